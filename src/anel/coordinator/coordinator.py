@@ -445,12 +445,12 @@ class Coordinator:
 
         self._scans.enter(begin)
 
-    def truncate(self, table: Table, done: Written) -> None:
-        """Delete everything written to a table so far, on all nodes (CORRECTNESS 12)."""
+    def truncate(self, table: Table, done: Written, *, spared: Sequence[bytes] = ()) -> None:
+        """Delete everything written to a table so far, on all nodes; see `TruncateOperation`."""
         services = self.services
         if (permit := services.permits.admit("truncates", done)) is None:
             return
-        TruncateOperation(services, table, permit).start()
+        TruncateOperation(services, table, permit, spared).start()
 
 
 def end_of(table: bytes) -> bytes:

@@ -12,12 +12,15 @@ show when it was issued, so all nodes first pause the table::
 A fence expires after FENCE_MS in case its coordinator died, and a TRUNCATE is then refused.
 Truncations of one table may overlap, each with its own fence.
 
+A FENCE may name partitions that the truncation must spare. Each node then tells what it knows of
+them, and the coordinator goes on only if that proves them empty (`anel.coordinator.truncate`).
+
 Source: CORRECTNESS 12.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import IntEnum
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -46,7 +49,7 @@ class Stage(IntEnum):
     RELEASE = 2
 
 
-class TruncateStep(msgspec.Struct, frozen=True, array_like=True):
+class TruncateStep(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """The body of a TRUNCATE message.
 
     Attributes:
@@ -55,6 +58,7 @@ class TruncateStep(msgspec.Struct, frozen=True, array_like=True):
         fence: The truncation's id: its coordinator's node id and a timestamp.
         stage: A `Stage`.
         at: The hybrid-clock time of the truncation; 0 until it is chosen.
+        spared: The prefixes of partitions that must be empty. Needs `Feature.RELEASE_0_7`.
     """
 
     epoch: int
@@ -62,20 +66,47 @@ class TruncateStep(msgspec.Struct, frozen=True, array_like=True):
     fence: bytes
     stage: int
     at: int = 0
+    spared: tuple[bytes, ...] = ()
 
 
-class TruncateReply(msgspec.Struct, frozen=True, array_like=True):
-    """The reply to TRUNCATE: a `Status`, and the replica's hybrid clock."""
+class MemberState(NamedTuple):
+    """A node's state in the Raft group that owns a partition.
+
+    `leads` is true once the node leads in `term` and has applied an entry of that term.
+    """
+
+    group: int
+    term: int
+    leads: bool
+
+
+MemberStates: TypeAlias = list[MemberState | None]
+"""One for each partition that was asked about; None if no group of the node owns it."""
+
+
+class TruncateReply(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
+    """The reply to TRUNCATE.
+
+    Attributes:
+        status: A `Status`.
+        clock: The replica's hybrid clock.
+        members: For a FENCE with spared partitions, unless the node may hold a write to one of them.
+    """
 
     status: int
     clock: int
+    members: MemberStates | None = None
 
 
 Stepped: TypeAlias = Callable[[TruncateReply], None]
 
 
 class Fences:
-    """The truncation fences on this node, and the requests that are queued behind them."""
+    """The truncation fences on this node, and the requests that are queued behind them.
+
+    Attributes:
+        members_if_empty: Returns `TruncateReply.members` for some partitions. The Raft engine sets it.
+    """
 
     def __init__(
         self, env: Env, store: Store, ring: RingPort, schema: SchemaPort, *, clock: HybridClock
@@ -88,6 +119,7 @@ class Fences:
         self.standing: dict[bytes, dict[bytes, Timer]] = {}
         self._since: dict[bytes, int] = {}  # The local clock when each table was first fenced.
         self._held: dict[bytes, list[Callback]] = {}
+        self.members_if_empty: Callable[[Sequence[bytes]], MemberStates | None] = lambda _: None
 
     def is_fenced(self, table: bytes) -> bool:
         """Return whether a table is paused for a truncation. Repair must skip it too."""
@@ -131,7 +163,8 @@ class Fences:
             self._reply(Status.UNKNOWN_TABLE, done)
         elif step.stage == Stage.FENCE:
             self._raise(step)
-            self._reply(Status.OK, done)
+            members = self.members_if_empty(step.spared) if step.spared else None
+            done(TruncateReply(Status.OK, self._clock.last_us, members))
         else:
             self._truncate(step, done)
 

@@ -5,13 +5,16 @@
     any node is down             Unavailable: nothing was sent
     FENCE to all                 once all ack, pick `at` above all their clocks
       a refusal or broken link   RELEASE to all; Unavailable or NotReady: nothing was done
+      a spared partition is used RELEASE to all; NotReady: nothing was done
     TRUNCATE(at) to all          once all ack, done
       a failure or timeout       WriteTimeout: some nodes may have truncated, so repeat it
 
-Source: CORRECTNESS 12. The replica's side is `anel.coordinator.fence`.
+Source: CORRECTNESS 12; decision 0123. The replica's side is `anel.coordinator.fence`.
 """
 
-from anel.coordinator.fence import Stage, TruncateReply, TruncateStep
+from collections.abc import Sequence
+
+from anel.coordinator.fence import MemberState, MemberStates, Stage, TruncateReply, TruncateStep
 from anel.coordinator.services import Services
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
@@ -23,7 +26,12 @@ from anel.limits import WRITE_TIMEOUT_MS
 
 
 class TruncateOperation:
-    """One truncation of a table on all nodes of the ring."""
+    """One truncation of a table on all nodes of the ring.
+
+    Args:
+        spared: The prefixes of partitions that must lose nothing. Unless all of them are certainly
+            empty, nothing is done.
+    """
 
     __slots__ = (
         "_at",
@@ -33,15 +41,21 @@ class TruncateOperation:
         "_ended",
         "_fence",
         "_nodes",
+        "_replies",
         "_round",
         "_services",
+        "_spared",
         "_stage",
         "_table",
         "_waiting",
     )
 
-    def __init__(self, services: Services, table: Table, done: Written) -> None:
+    def __init__(
+        self, services: Services, table: Table, done: Written, spared: Sequence[bytes] = ()
+    ) -> None:
         self._services = services
+        self._spared = tuple(spared)
+        self._replies: list[MemberStates | None] = []  # Of each node that has answered.
         self._table = table
         self._done = done
         self._nodes = services.ring.token_map.nodes
@@ -86,7 +100,8 @@ class TruncateOperation:
 
     def _step(self) -> TruncateStep:
         epoch = self._services.ring.epoch
-        return TruncateStep(epoch, self._table.id, self._fence, self._stage, self._at)
+        spared = self._spared if self._stage is Stage.FENCE else ()
+        return TruncateStep(epoch, self._table.id, self._fence, self._stage, self._at, spared)
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
         """Handle a node's reply to the current stage."""
@@ -101,12 +116,16 @@ class TruncateOperation:
             return
         self._waiting.remove(peer)
         self._clock = max(self._clock, reply.clock)
+        self._replies.append(reply.members)
         if self._waiting:
             return
-        if self._stage is Stage.FENCE:
+        if self._stage is not Stage.FENCE:
+            self._end(None)
+        elif not self._spared or proves_empty(self._replies):
             self._choose()
         else:
-            self._end(None)
+            self._release()
+            self._end(NotReady("a partition that must be spared is in use; nothing was done"))
 
     def _take_refusal(self, peer: NodeId, reply: TruncateReply) -> None:
         if reply.status == Status.WRONG_EPOCH and peer != self._services.self_id:
@@ -167,3 +186,23 @@ class TruncateOperation:
             if self._round != self._deadline:
                 services.requests.finish(self._round)
         self._done(outcome)
+
+
+def proves_empty(replies: Sequence[MemberStates | None]) -> bool:
+    """Return whether the replies of all fenced nodes rule out any write to the spared partitions.
+
+    That no node has one is not enough. A deposed leader may have dropped an entry that is still on
+    its way to a follower, which could then be elected and commit it. No such entry can be committed
+    if the latest term has a leader who has committed an entry of its own.
+    """
+    known = [states for states in replies if states is not None]
+    return len(known) == len(replies) and all(map(_has_leader, zip(*known, strict=True)))
+
+
+def _has_leader(states: Sequence[MemberState | None]) -> bool:
+    members = [state for state in states if state is not None]
+    return any(
+        state.leads
+        and all(each.group == state.group and each.term <= state.term for each in members)
+        for state in members
+    )

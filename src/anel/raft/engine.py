@@ -8,6 +8,7 @@ Source: CORRECTNESS 15 and 16.
 """
 
 from collections.abc import Callable
+from functools import partial
 
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
@@ -21,6 +22,7 @@ from anel.raft.evaluation import Evaluation
 from anel.raft.groups import Groups
 from anel.raft.member import LeaderPort, Member
 from anel.raft.ranges.ownership import Span
+from anel.raft.ranges.spared_partitions import members_if_empty
 
 HANDOVER_RETRY_MS = 50  # Between barriers while a range is on its way to its new replicas.
 _NS = 1_000_000
@@ -34,6 +36,7 @@ class RaftEngine:
     def __init__(self, services: Services, groups: Groups) -> None:
         self._services = services
         self._groups = groups
+        services.replica.fences.members_if_empty = partial(members_if_empty, groups)
 
     def submit(self, table: Table, request: ProgramRequest) -> None:
         if not self._groups.run(table, request):

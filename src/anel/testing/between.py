@@ -164,9 +164,9 @@ class WatchedServer(FaultyServer):
         backend.write = watched_write
         backend.read_row = watched_read_row
         backend.read_page = watched_read_page
-        backend.truncate = lambda table, done: self._run(
+        backend.truncate = lambda table, done, **options: self._run(
             Request(door, "write", level=ConsistencyLevel.ALL),
-            lambda taken: truncate(table, taken),
+            lambda taken: truncate(table, taken, **options),
             done,
         )
         programs = backend.programs

@@ -142,8 +142,19 @@ class Backend(Protocol):
     def is_built(self, table: Table, index: Index) -> bool:
         """Return whether this node has finished indexing the rows that are older than an index."""
 
-    def truncate(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
-        """Delete all rows of a table; fails unless every node is up."""
+    def truncate(
+        self,
+        table: Table,
+        done: Callable[[AnelError | None], None],
+        *,
+        spared: Sequence[bytes] = (),
+    ) -> None:
+        """Delete all rows of a table; fails unless every node is up.
+
+        Args:
+            spared: The prefixes of partitions that must lose nothing. Unless all are certainly
+                empty, nothing is done and the error is `NotReady`. Needs "RELEASE_0_7".
+        """
 
     @property
     def waits_for_fsync(self) -> bool:

@@ -209,8 +209,11 @@ class FakeNode:
         resume = rows[-1][0] + b"\0" if last < stop and rows else None
         return FakePage(rows, resume)
 
-    def truncate(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
+    def truncate(
+        self, table: Table, done: Callable[[AnelError | None], None], *, spared=()
+    ) -> None:
         assert table is self.redis
+        assert not spared  # Only a ring with Raft groups can spare partitions.
         self.do(lambda: self._empty(done))
 
     def _empty(self, done: Callable[[AnelError | None], None]) -> None:

@@ -1,11 +1,12 @@
-"""FLUSHALL, which truncates the table, and FLUSHDB, which deletes key by key.
+"""FLUSHALL and FLUSHDB, which truncate the table where they can, and else delete key by key.
 
-All databases share the table. FLUSHDB must not truncate it even if the others are empty, since a
-client may write to one of them at any moment.
+All databases share the table, and a client may write to an empty one at any moment. So FLUSHDB
+leaves it to the truncation itself to make sure that the others are empty.
 
-Source: CORRECTNESS 12.
+Source: CORRECTNESS 12; decision 0123.
 """
 
+from collections.abc import Sequence
 from functools import partial
 
 from anel.doors.kit.backend import Page
@@ -15,13 +16,15 @@ from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import DELETE, Command
 from anel.doors.resp.execution.flows import in_flow, reply_of
 from anel.doors.resp.execution.running import run_planned
-from anel.doors.resp.layout import head_of
+from anel.doors.resp.layout import head_of, prefix_of_tag
 from anel.doors.resp.plan import Plan, Spread, plan_of
 from anel.doors.resp.protocol.failure import SYNTAX
 from anel.doors.resp.protocol.reply import OK, error
-from anel.errors import RequestFailed
+from anel.errors import NotReady, RequestFailed, Unavailable
+from anel.flow import gather
 from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_RECORDS_MAX
 
+_PAST_ROWS = b"\xff"
 _PARTLY_DONE = error(
     "UNKNOWN X12: some keys were deleted and others may remain (anel status): send FLUSHDB again"
 )
@@ -32,10 +35,7 @@ async def flushall(client: Client, words: list[bytes]) -> bytes:
     """FLUSHALL [ASYNC | SYNC]."""
     if not _is_right(words):
         return SYNTAX
-    await call(partial(client.backend.truncate, client.table))
-    door = client.door
-    door.events.emptied()
-    door.watches.notify(door.watches.subscribers)  # Consumer groups are gone.
+    await _truncate(client)
     return OK
 
 
@@ -44,6 +44,38 @@ async def flushdb(client: Client, words: list[bytes]) -> bytes:
     """FLUSHDB [ASYNC | SYNC]."""
     if not _is_right(words):
         return SYNTAX
+    return OK if await _truncate_if_alone(client) else await _delete_all(client)
+
+
+async def _truncate(client: Client, spared: Sequence[bytes] = ()) -> None:
+    await call(partial(client.backend.truncate, client.table, spared=spared))
+    door = client.door
+    door.events.emptied()
+    door.watches.notify(door.watches.subscribers)  # Consumer groups are gone.
+
+
+async def _truncate_if_alone(client: Client) -> bool:
+    """Truncate the table if no other database has rows, and return whether that was done."""
+    backend, table = client.backend, client.table
+    others = [each.tag for each in client.door.databases if each is not client.database]
+    spared = [prefix_of_tag(table.id, tag) for tag in others if tag is not None]
+    if len(spared) < len(others):  # A spread database is no partition that could be spared.
+        return False
+    if not (client.door.has_transactions and backend.all_nodes_support("RELEASE_0_7")):
+        return False
+    # Look first, since the truncation's own check pauses the clients of all databases.
+    read = partial(Ring(backend).read_page, table, rows_max=1)
+    looks = [partial(read, prefix, prefix + _PAST_ROWS) for prefix in spared]
+    try:
+        if any(page.rows for page in await gather(backend, looks)):
+            return False
+        await _truncate(client, spared)
+    except (NotReady, Unavailable):  # Nothing was done, and deleting needs only a majority.
+        return False
+    return True
+
+
+async def _delete_all(client: Client) -> bytes:
     backend, table = client.backend, client.table
     database, leases = client.database, client.door.leases
     if leases is not None and database.tag is not None:
@@ -116,7 +148,8 @@ COMMANDS = tuple(
             "flushdb",
             flushdb,
             "Delete every key of the database.",
-            "Deletes page by page, with a `del` event for each key. `FLUSHALL` is much faster.",
+            "Deletes all keys at once if every node is up and the other databases are unused. "
+            "Otherwise, and with rounds, it deletes page by page, with a `del` event for each key.",
         ),
         (
             "flushall",
