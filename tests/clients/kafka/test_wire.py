@@ -304,7 +304,7 @@ def test_the_sweeper_finishes_a_deletion_that_failed_halfway(ring, wire):
     wire.append(topic, b"x")
     key = wire.describe(topic)["topic_id"] + bytes(4)
     ring.refuse_next(door="kafka", doing="write", key=key)
-    with pytest.raises(KafkaError, match="retry when more nodes are up"):
+    with pytest.raises(KafkaError, match="the ring completes it by itself"):
         wire.delete(topic)
     assert wire.describe(topic)["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
 
