@@ -151,7 +151,11 @@ class PageOperation(ReadExecutor):
         elif self._epoch != self._services.ring.epoch:
             self.start()
         elif isinstance(outcome, tuple):
-            self._among = outcome
+            # A read of every replica includes these, and would fail without a late one.
+            reads_all = (
+                self._joint is None and self._required == self._keyspace.replication.total
+            )
+            self._among = None if reads_all else outcome
             super()._begin()
         else:
             self._close()

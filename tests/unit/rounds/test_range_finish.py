@@ -179,3 +179,13 @@ def test_an_answer_tells_so_many() -> None:
     assert answer_of(names, 2).prefixes == names[:2]
     assert answer_of(names, 2).more
     assert not answer_of(names, 3).more
+
+
+def test_a_page_at_all_also_reads_a_replica_that_was_late_to_name_its_rounds() -> None:
+    made = cluster()
+    run(made, 0, b"set 7")
+    made.run()
+    made.nodes[2].mute(MessageType.PAXOS_PENDING)
+    found = page(made, 0, ALL)
+    made.advance(1_000)
+    assert found == [[b"7"]]
