@@ -280,7 +280,8 @@ class Queue(HttpClient):
         while True:
             while held := self._held():
                 yield from self._settle(held[:10])
-            if not self._take((yield self._receiving())):
+            # Receives earlier in the pipeline may have taken messages since `_held` was asked.
+            if not self._take((yield self._receiving())) and not self._held():
                 return
 
     def _poll_long(self):
