@@ -30,9 +30,7 @@ _SEEDS = {
 
 def main() -> int:
     options = _parser().parse_args()
-    signal.signal(
-        signal.SIGTERM, signal.default_int_handler
-    )  # So that all servers are stopped.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stops all servers, too.
     runs = (
         (seed, door) for seed in options.seeds or itertools.count() for door in options.doors
     )

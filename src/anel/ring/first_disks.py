@@ -27,9 +27,8 @@ Marks: TypeAlias = tuple[int, ...]
 """The mark of each founder's first disk, in order of node id, and 0 where it is unknown. The tuple
 is empty if none is known. On disk and between nodes: never change."""
 
-UNMARKED: Marks = (
-    -1,
-)  # Release 0.6 or an earlier one has founded the ring, with all its disks.
+# Release 0.6 or an earlier one has founded the ring, with all its disks.
+UNMARKED: Marks = (-1,)
 _META = b"first-disks"  # On disk: never change.
 _YOUNG_NS = 15 * 10**9  # A running member dials a missing one every second.
 _WIDE_MARKS_MAX = 256  # So many marks of 32 bits fit into a hello; more founders get 8 bits.

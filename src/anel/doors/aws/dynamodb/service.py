@@ -59,8 +59,7 @@ class DynamoDb:
         context = Context(self._ring, self.catalog, self._statistics, self._relay, caller)
         try:
             return await known.run(context, request)
-        except (
-            UnknownHereError
-        ):  # Another node may have said that the table exists (CORRECTNESS 13).
+        except UnknownHereError:
+            # Another node may have said that the table exists (CORRECTNESS 13).
             await self._ring.catch_up()
         return await known.run(context, request)

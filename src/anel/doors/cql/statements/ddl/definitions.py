@@ -71,10 +71,10 @@ def plan_definition(
 
 def _builds_on_schema(statement: Definition) -> bool:
     """Return whether an outdated schema could make a statement commit only part of its work."""
+    if isinstance(statement, syntax.AlterKeyspace):
+        return True  # It keeps the factors that it omits.
     if not isinstance(statement, syntax.AlterTable | syntax.AlterType):
-        return isinstance(
-            statement, syntax.AlterKeyspace
-        )  # It keeps the factors that it omits.
+        return False
     match statement.change:
         case syntax.AddColumns() as change:
             return change.if_not_exists
