@@ -8,7 +8,7 @@ from typing import Any
 from anel.data import row
 from anel.data.covers import Covers
 from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
-from anel.data.row_expiry import has_expiring_cells, may_end
+from anel.data.row_expiry import expiries_in
 from anel.derived.tally import Keys, Tally
 from anel.env import Callback
 from anel.errors import InvalidRequest
@@ -301,7 +301,7 @@ class Evaluation:
                 writes
                 and not skew_ms
                 and len(rows) > named_count
-                and _has_older_expiry(islice(rows.values(), named_count, None), own_since)
+                and self._has_unsure_expiry(islice(rows.values(), named_count, None), own_since)
             ):
                 skew_ms = CLOCK_DRIFT_MS_MAX
             elif rows.newest < stamp or not outcome.records:
@@ -311,6 +311,20 @@ class Evaluation:
             if is_step and takes_lock(outcome.records):
                 host.locked[prefix] = stamp
         return outcome, rows
+
+    def _has_unsure_expiry(self, rows: Iterable[bytes], own_since: int) -> bool:
+        """Return whether one of the rows has only just expired, at a time that another clock set.
+
+        Other old rows must not count, or a program on many keys would wait while any key expires.
+        """
+        for raw in filter(None, rows):
+            if any(
+                0 <= self._now_ms - at_ms < CLOCK_DRIFT_MS_MAX for at_ms in expiries_in(raw)
+            ):
+                oldest = row.oldest_stamp_of(raw)
+                if oldest is not None and oldest < own_since:
+                    return True
+        return False
 
     def _require_unlocked(self, prefix: bytes) -> None:
         """Raise LockedError if a transaction holds a partition.
@@ -366,13 +380,6 @@ class Evaluation:
             )
             if suffix[0] < FIRST_ROW_KIND:
                 self._host.store.expect_tombstones(prefix[:TABLE_SIZE])
-
-
-def _has_older_expiry(rows: Iterable[bytes], own_since: int) -> bool:
-    """Return whether one of the rows has an expiry that another node's clock may have set."""
-    expiring = (raw for raw in rows if raw and (may_end(raw) or has_expiring_cells(raw)))
-    stamps = map(row.oldest_stamp_of, expiring)
-    return any(stamp is not None and stamp < own_since for stamp in stamps)
 
 
 def check_sizes(records: Sequence[Record], rows: Mapping[bytes, bytes]) -> None:

@@ -10,7 +10,9 @@ from tests.kit.redis_doors import Doors
 from tests.unit.doors.resp.fake_lua import Interpreters
 
 TAKE = "return redis.call('SET', ARGV[1], 'mine', 'NX')"
-TAKE_IF_ALONE = "return #redis.call('KEYS', '*') == 0 and redis.call('SET', 'other', 'mine')"
+DELETE_ALL = (
+    "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', key) end return 'OK'"
+)
 LIFE_MS = 4_000
 
 
@@ -25,11 +27,16 @@ class PostedInterpreters(Interpreters):
         self._env.post(lambda: Interpreters.run(self, *arguments))
 
 
-def wait_after_expiry_ms(database, command, *, changes_leader):
-    """Return how long after a lock's expiry a script that is sent at that time can take it."""
+def ring_with_scripts():
     ring = Doors()
     for node in map(ring.node, range(3)):
         teach_scripts(node, PostedInterpreters(node.env), ScriptTexts(), Resp())
+    return ring
+
+
+def wait_after_expiry_ms(database, command, *, changes_leader):
+    """Return how long after a lock's expiry a script that is sent at that time can take it."""
+    ring = ring_with_scripts()
     client, now_ms = ring.connect(1, database), ring.doors[1].backend.now_ms
     ring.ask(client, f"SET {{t}}lock theirs PX {LIFE_MS}")
     expiry_ms = int(ring.ask(client, "PEXPIRETIME {t}lock"))
@@ -48,10 +55,28 @@ def wait_after_expiry_ms(database, command, *, changes_leader):
         (1, ["EVAL", TAKE, 0, "{t}lock"]),
         (0, ["EVAL", TAKE, 1, "{t}other", "{t}lock"]),
         (0, ["EVAL", TAKE, 2, "a", "b", "{t}lock"]),
-        (1, ["EVAL", TAKE_IF_ALONE, 0]),
     ],
-    ids=["named", "computed", "computed in its tag", "computed in any tag", "listed"],
+    ids=["named", "computed", "computed in its tag", "computed in any tag"],
 )
 def test_a_script_allows_for_skew_only_if_another_leader_set_the_expiry(database, command):
     assert wait_after_expiry_ms(database, command, changes_leader=True) >= CLOCK_DRIFT_MS_MAX
     assert wait_after_expiry_ms(database, command, changes_leader=False) < CLOCK_DRIFT_MS_MAX
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [["MULTI", "FLUSHDB", "EXEC"], [["EVAL", DELETE_ALL, 0]]],
+    ids=["MULTI", "script"],
+)
+def test_a_write_that_lists_keys_is_not_starved_by_keys_that_keep_expiring(commands):
+    ring = ring_with_scripts()
+    client, now_ms = ring.connect(1, 1), ring.doors[1].backend.now_ms
+    first_ms = now_ms() + LIFE_MS
+    for number in range(100):
+        ring.ask(client, f"SET key{number} value PXAT {first_ms + 200 * number}")
+    ring.stop(0)
+    ring.elect(1)
+    ring.world.run(first_ms + 1_050 - now_ms())
+    for command in commands:
+        ring.ask(client, command)
+    assert ring.ask(client, "EXISTS key99") == "0"

@@ -256,7 +256,6 @@ class KeyView:
                 key = stored[KEY_HASH_SIZE:]
                 if key not in self._keys:
                     self._keys[key] = _Key(raw)
-                    self._rows[suffix] = raw  # The engine allows for clock skew by these rows.
                 head = self.find(key)
                 if head is not None:
                     yield int.from_bytes(stored[:KEY_HASH_SIZE], "big"), key, head
