@@ -244,6 +244,21 @@ def test_dynamodb_finds_a_table_that_its_node_has_missed(town, operation, reques
     assert not isinstance(town.aws(LATE, operation, **request_), AwsError)
 
 
+def test_a_batch_of_statements_finds_a_table_that_its_node_has_missed(town):
+    town.leave()
+    town.aws(0, "CreateTable", **definition("orders"))
+    town.aws(0, "PutItem", **ITEM)
+    ((key, value),) = ITEM["Item"].items()
+    statements = [
+        {"Statement": f'SELECT * FROM {table} WHERE "{key}" = ?', "Parameters": [value]}
+        for table in ("orders", "absent")
+    ]
+    assert town.aws(LATE, "BatchExecuteStatement", Statements=statements).status == 500
+    town.come_back()
+    found, absent = town.aws(LATE, "BatchExecuteStatement", Statements=statements)["Responses"]
+    assert (found["Item"], absent["Error"]["Code"]) == (ITEM["Item"], "ResourceNotFound")
+
+
 def test_dynamodb_creates_a_table_whose_deletion_its_node_has_missed(town):
     town.aws(0, "CreateTable", **definition("orders"))
     town.leave()

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from anel.doors.aws.dynamodb.capacity import Capacity, wants_capacity
+from anel.doors.aws.dynamodb.catalog import table_name
 from anel.doors.aws.dynamodb.context import Context, Operation
 from anel.doors.aws.dynamodb.evaluator import ItemResult, decode_result
 from anel.doors.aws.dynamodb.operations import members, transactions
@@ -57,12 +58,15 @@ async def batch_execute_statement(context: Context, request: Json) -> Json:
     """Run statements independently; each has its own result or error."""
     entries: list[Json] = request["Statements"]
     responses: list[Json] = [{} for _ in entries]
-    statements, prepared = [], []
+    statements, prepared, has_caught_up = [], [], False
     for entry, response in zip(entries, responses, strict=True):
         await context.ring.let_others_run()  # A long statement takes milliseconds to parse.
         try:
             statements.append(statement := _parse(entry))
             response["TableName"] = statement.table
+            if not has_caught_up and context.catalog.find(table_name(statement.table)) is None:
+                await context.ring.catch_up()  # CORRECTNESS 13.
+                has_caught_up = True
             prepared.append((entry, response, prepare(context, request, statement, entry)))
         except AwsError as error:
             response["Error"] = _batch_error(error)
