@@ -384,10 +384,14 @@ class Table(HttpClient):
             found = yield from self._succeed("GetShardIterator", request, **api)
             iterators.append(found["ShardIterator"])
         for _ in self.polling("the stream's records"):
-            for number, iterator in enumerate(iterators):
-                request = {"ShardIterator": iterator, "Limit": self.pick((30, 1_000))}
+            unread = list(range(len(iterators)))
+            while unread:
+                number = unread.pop()
+                request = {"ShardIterator": iterators[number], "Limit": self.pick((30, 1_000))}
                 found = yield from self._succeed("GetRecords", request, **api)
                 iterators[number] = found["NextShardIterator"]
+                if found["Records"]:  # A shrunk page may hold only one.
+                    unread.append(number)
                 for record in (each["dynamodb"] for each in found["Records"]):
                     key = record["Keys"]["p"]["S"], int(record["Keys"]["s"]["N"])
                     changes[key].append({n: v for n, v in record.items() if "Image" in n})
