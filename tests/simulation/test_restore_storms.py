@@ -4,15 +4,17 @@
 """
 
 from collections import Counter
+from functools import partial
 from hashlib import sha256
 
 import pytest
 
-from anel.backup.node.restore_service import Restoring
+from anel.backup.node import restore_service
 from anel.backup.reading import copies
 from anel.backup.restoring import claims, plain_rows, tables
 from anel.backup.restoring.plan import Plan
 from anel.data import row
+from anel.doors.http.restore import Begun
 from anel.doors.kit.backups.objects import Attempt
 from anel.programs import claims as swaps
 from tests.simulation.storms import table_restore_storm
@@ -51,7 +53,12 @@ BUGS = {
     ),
     "a swap ignores its claim": (3, swaps, "_is_unchanged", lambda *_: True),
     "a merged topic keeps its id": (3, claims, "Attempt", keep_every_id),
-    "a table is not claimed": (7, Restoring, "_claims_tables", False),
+    "a table is not claimed": (
+        7,
+        restore_service,
+        "Begun",
+        partial(Begun, claims_tables=False),
+    ),
     "a backup keeps a claimed table": (7, copies, "claimed_tables", lambda _: []),
     "a hidden row counts as written": (6, tables.PlainCopy, "_merge", count_what_is_sent),
     "an undelete overwrites a live cell": (6, plain_rows, "revival", revive_every_column),

@@ -105,5 +105,9 @@ def test_flushdb_says_that_keys_are_gone_when_it_fails_halfway(step, monkeypatch
         reads.append(call)
         return await read_page(*call, **options)
 
+    async def cannot_truncate(_):
+        return False
+
+    monkeypatch.setattr(flush, "_truncate_if_alone", cannot_truncate)
     monkeypatch.setattr(Ring, "read_page", fail_from_the_second_page)
     assert "UNKNOWN X12: some keys were deleted" in str(town.ask(0, "FLUSHDB"))
