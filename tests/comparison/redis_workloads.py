@@ -201,7 +201,8 @@ def _workload(
         depth=chance.choice((1, 3, 20, 1_000, 1_000)),
         length=chance.randint(2, 8) if is_short else None,
         begins_with_flush=chance.random() < 0.5,
-        stays=chance.random() < 0.3,
+        # One connection's last WATCH would then apply to the next one's keys.
+        stays=chance.random() < 0.3 and takes_any_keys,
         read_share=chance.choice((0, 0.2, 0.6)),
         is_wide=kind.has_groups and chance.random() < 0.6,
         is_spread=takes_any_keys and chance.random() < 0.6,
