@@ -16,7 +16,13 @@ from anel.doors.kit.objects.commands import Delete
 from anel.repair.hint_replay import HintReplay
 from anel.simulation.script import draw_script
 from anel.simulation.storms.object_storm import LEASE_MS
-from tests.simulation.storms.disk_storm import BatchStorm, DiskStorm, batch_storm, disk_storm
+from tests.simulation.storms.disk_storm import (
+    SLOW_DOWNLOAD_MS,
+    BatchStorm,
+    DiskStorm,
+    batch_storm,
+    disk_storm,
+)
 from tests.simulation.test_object_storms import (
     ALWAYS,
     A,
@@ -111,7 +117,7 @@ def test_a_batch_would_tear_if_it_did_not_wait_for_a_majority(monkeypatch, storm
 async def object_is_deleted_during_its_download(run):
     await run.do(run.put, key=A, condition=ALWAYS)
     await run.flows.sleep(LEASE_MS)
-    run.flows.start(partial(run.do, run.download, key=A))
+    run.flows.start(partial(run.do, run.download, key=A, pause_ms=SLOW_DOWNLOAD_MS))
     await run.flows.sleep(100)
     await run.do(run.delete, key=A)
     await run.sweep_later(3)

@@ -5,6 +5,7 @@ Each story is a hard schedule. It must end well as the code is, and badly with e
 """
 
 from collections import Counter
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
@@ -12,13 +13,21 @@ import pytest
 
 from anel.doors.kit.objects import rows
 from anel.doors.kit.objects.evaluator import Shard
-from anel.doors.kit.objects.records import Condition, Metadata
-from anel.doors.kit.parts import sweeper
+from anel.doors.kit.objects.records import Condition, Content, Metadata
+from anel.doors.kit.objects.store import ObjectStore
+from anel.doors.kit.parts import reclaimer
+from anel.doors.kit.parts.downloads import Downloads
 from anel.doors.kit.parts.store import PartStore
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_storm import any_scripted
-from anel.simulation.storms.object_storm import AGE_MS, BUCKET, LEASE_MS, ObjectStorm
+from anel.simulation.storms.object_storm import (
+    AGE_MS,
+    BUCKET,
+    LEASE_MS,
+    RECLAIMED_MS,
+    ObjectStorm,
+)
 from tests.kit.planted_bugs import conditions_are_ignored
 from tools.soak_courses import COURSES
 
@@ -34,7 +43,7 @@ def test_storms_keep_every_promise():
         verdict = any_scripted(options.script()).run()
         assert verdict.complaints == [], options.command(None)
         counts.update(verdict.counts)
-    for event in ("unmet conditions", "copies", "uploads"):
+    for event in ("unmet conditions", "copies", "uploads", "downloads", "reclaimed"):
         assert counts[event] >= 2, event
 
 
@@ -107,6 +116,45 @@ async def object_is_replaced(run):
     await run.flows.sleep(LEASE_MS)
 
 
+async def overwrite_during(run, request):
+    """Overwrite A through one node, just after a request has read it through another."""
+    await run.do(run.put, key=A, condition=ALWAYS)
+    first, second, _ = run.ring.machines
+    run.flows.start(partial(run.call, request, first))
+    await run.flows.sleep(RECLAIMED_MS // 6)
+    await run.call(partial(run.put, key=A, condition=ALWAYS), second)
+    await run.flows.sleep(3 * RECLAIMED_MS)
+
+
+async def source_is_replaced_before_its_renewal(run):
+    await overwrite_during(run, partial(run.copy, source=A, key=B, pause_ms=RECLAIMED_MS))
+
+
+async def object_is_replaced_during_its_download(run):
+    await overwrite_during(run, partial(run.download, key=A, pause_ms=RECLAIMED_MS))
+
+
+async def object_is_replaced_while_its_lookup_is_answered(run):
+    async def download(store):
+        answer = store.run
+
+        async def answer_late(*arguments):
+            found = await answer(*arguments)
+            await store.ring.sleep(RECLAIMED_MS)
+            return found
+
+        store.run = answer_late
+        await run.download(store, A, pause_ms=0)
+
+    await overwrite_during(run, download)
+
+
+async def original_is_deleted(run):
+    await run.do(run.put, key=A, condition=ALWAYS)
+    await run.do(run.rename, source=A, key=B)
+    await run.flows.sleep(RECLAIMED_MS)
+
+
 async def two_clients_take_a_lock(run):
     for _ in range(2):
         await run.do(run.put, key=A, condition=ABSENT)
@@ -118,6 +166,28 @@ def copies_renew_nothing(patch):
         pass
 
     patch.setattr(PartStore, "renew", renew)
+
+
+def a_copy_skips_its_second_read(patch):
+    async def share(store, bucket, key):
+        not_after_ms = store.parts.lease_end_ms()
+        source = await store.get(bucket, key)
+        await store.parts.renew(source.extents)
+        return source, Content(source.extents, not_after_ms)
+
+    patch.setattr(ObjectStore, "share", share)
+
+
+def parts_go_under_a_download(patch):
+    patch.setattr(Downloads, "begin", lambda *_: None)
+
+
+def lookups_are_not_reported(patch):
+    patch.setattr(Downloads, "lookup", lambda _: nullcontext())
+
+
+def renewals_are_overlooked(patch):
+    patch.setattr(reclaimer, "is_as_uploaded", lambda _: True)
 
 
 def leases_never_end(patch):
@@ -133,11 +203,11 @@ def uploads_are_not_scanned(patch):
     )
 
 
-def nothing_is_swept(patch):
+def nothing_is_deleted(patch):
     async def delete(*_):
         pass
 
-    patch.setattr(sweeper.Sweeper, "_delete", delete)
+    patch.setattr(PartStore, "_delete", delete)
 
 
 def deleted_keys_stay_listed(patch):
@@ -148,7 +218,19 @@ BUGS = [
     (object_is_renamed_past_every_scan, copies_renew_nothing, "has lost bytes"),
     (name_comes_after_the_sweep, leases_never_end, "has lost bytes"),
     (upload_stays_open, uploads_are_not_scanned, "has lost bytes"),
-    (object_is_replaced, nothing_is_swept, "never swept"),
+    (object_is_replaced, nothing_is_deleted, "never swept"),
+    (
+        source_is_replaced_before_its_renewal,
+        a_copy_skips_its_second_read,
+        f"{B} has lost bytes",
+    ),
+    (object_is_replaced_during_its_download, parts_go_under_a_download, "a download of"),
+    (
+        object_is_replaced_while_its_lookup_is_answered,
+        lookups_are_not_reported,
+        "a download of",
+    ),
+    (original_is_deleted, renewals_are_overlooked, f"{B} has lost bytes"),
     (two_clients_take_a_lock, conditions_are_ignored, f"key '{A}'"),
     (two_clients_take_a_lock, deleted_keys_stay_listed, f"key '{A}'"),
 ]

@@ -14,8 +14,9 @@ A version is one upload. Its list grows before its parts are written, so that a 
 lists finds every part there is; its name comes last, so that a new version appears whole.
 
 S3's objects have the tables `lists` and `parts` in their own keyspace, where a part's key is its
-version and number. They refer to versions by extents, and a copy rewrites number -2 of each list
-that it shares. Number -3 is the sweeper's mark on a version that it has found unused.
+version and the timestamp of its upload (up to release 0.6, its version and number). They refer to
+versions by extents, and a copy rewrites number -2 of each list that it shares. Number -3 is the
+sweeper's mark on a version that it has found unused.
 """
 
 from collections.abc import Iterable, Mapping
@@ -65,6 +66,7 @@ TABLES = {
 }
 ONLY_ROW = ROW  # Of a partition without clustering columns.
 _ROWS_END = bytes((ROW[0] + 1,))
+_TIMESTAMP_SIZE = 8
 
 
 class File(NamedTuple):
@@ -130,6 +132,22 @@ def crc_of(data: bytes) -> bytes:
 
     crc: int = google_crc32c.value(data)
     return crc.to_bytes(4, "big")
+
+
+def stamped_key(version: bytes, timestamp: int) -> bytes:
+    """Return the key of an object's part whose two rows are written with this timestamp."""
+    return version + timestamp.to_bytes(_TIMESTAMP_SIZE, "big")
+
+
+def uploaded_at(key: bytes) -> int:
+    """Return the timestamp in a `stamped_key`."""
+    return int.from_bytes(key[-_TIMESTAMP_SIZE:], "big")
+
+
+def is_as_uploaded(raw: bytes) -> bool:
+    """Return whether a row of a list names a part, and was not written again since its upload."""
+    key = cells_of(raw, 0).get(b"part")
+    return key is not None and uploaded_at(key) == row.stamp_of(raw)
 
 
 def file_cells(file: File) -> dict[bytes, bytes]:

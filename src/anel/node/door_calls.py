@@ -87,6 +87,10 @@ class DoorCalls:
         """Return the number of other members, dead or alive."""
         return len(self._membership.endpoints()) - 1
 
+    def live_peers(self) -> list[NodeId]:
+        """List the other members that are not dead."""
+        return self._membership.live_peers()
+
     def on_door(self, peer: NodeId, message: bytes) -> None:
         """Handle DOOR. If the door is not open yet, the reply is empty."""
         door, question = body_of(message, tuple[str, bytes])

@@ -12,6 +12,7 @@ from anel.doors.kit.backups.objects import Wanted
 from anel.doors.kit.objects.records import Metadata
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.objects.store import ObjectStore
+from anel.doors.kit.parts.reclaimer import reclaimer_of
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.doors.kit.ring import spawn
 from anel.files.rows import PART_BYTES, PARTS, cells_of
@@ -90,6 +91,26 @@ def test_buckets_come_back_after_their_parts_were_swept(tmp_path):
         assert run(site, partial(check_photos, "before")) == (["before"], 3)
         site.restore(folder, merge=True)
         assert run(site, partial(check_photos, "photos")) == (["before", "other", "photos"], 4)
+
+
+def test_a_restored_copy_keeps_its_bytes_when_the_original_is_deleted(tmp_path):
+    async def store_object(store):
+        await store.create_bucket("photos")
+        await store.put("photos", "key", await store.write(b"restored"), "tag")
+
+    async def delete_original(store):
+        await store.delete("photos", "key")
+        await store.put("photos", "later", await store.write(b"reclaimed"), "tag")
+        await store.delete("photos", "later")
+        while not reclaimer_of(store.parts).deleted:
+            await store.ring.sleep(10)
+        return await store.read(await store.get("copy", "key")).read_all()
+
+    with ExitStack() as stack:
+        site = Site(stack, "rocksdb")
+        run(site, store_object)
+        site.restore(site.back_up(tmp_path / "backup"), only=Wanted("bucket", "photos", "copy"))
+        assert run(site, delete_original) == b"restored"
 
 
 def test_a_restore_says_what_it_makes_public_and_a_copy_is_private(tmp_path, capsys):

@@ -17,9 +17,7 @@ from functools import partial
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.objects.records import Condition
 from anel.doors.kit.objects.store import ObjectStore
-from anel.doors.kit.parts.reader import PartReader
-from anel.errors import NoSpace, RequestFailed
-from anel.files.rows import cut
+from anel.errors import NoSpace
 from anel.node.node import Node
 from anel.simulation.checkers.sequential import Get
 from anel.simulation.ring import Machine
@@ -87,30 +85,13 @@ class DiskStorm(FillingDisks, ObjectStorm):
         super()._client()
         if self._random.random() < 0.3:
             key = self._random.choice(self.object_keys)
-            self.flows.start(partial(self.call, partial(self.download, key=key)))
+            self.flows.start(
+                partial(self.call, partial(self.download, key=key, pause_ms=SLOW_DOWNLOAD_MS))
+            )
 
     async def put(self, store: ObjectStore, key: str, condition: Condition) -> None:
         data = self._random.randbytes(64)  # Large enough to be erased ahead of a purge.
         await self._name(store, key, await store.write(data), data, condition)
-
-    async def download(self, store: ObjectStore, key: str) -> None:
-        """Read the first byte of an object, and the rest when a sweep could have taken it."""
-        not_after_ms, store.parts.cache_bytes = store.parts.lease_end_ms(), 0
-        if (found := await self._get(store, key)) is None:
-            return
-        extents = cut(found.extents, 0, 1) + cut(found.extents, 1, found.size)
-        reader = PartReader(store.parts, extents, 0, found.size, not_after_ms)
-        try:
-            data = await reader.next_piece() or b""
-            await store.ring.sleep(SLOW_DOWNLOAD_MS)
-            data += await reader.read_all()
-        except RequestFailed as error:
-            if type(error) is RequestFailed and not reader.lease.has_lapsed:
-                self.ring.complaints.append(f"a download of {key} has lost bytes: {error.text}")
-            raise
-        if data != self.contents[found.etag]:
-            self.ring.complaints.append(f"a download of {key} gave {data!r}")
-        self._counts["downloads"] += 1
 
     async def _record_write(
         self, key: str, etag: str | None, condition: Condition, request: Awaitable[object]
@@ -127,7 +108,6 @@ class DiskStorm(FillingDisks, ObjectStorm):
 
     def counts(self) -> dict[str, int]:
         return super().counts() | {
-            "downloads": self._counts["downloads"],
             "no space": self._counts["no space"],
             "purges": max(node.purging.rounds for node in self._nodes),
         }

@@ -422,9 +422,11 @@ class HttpSession(PacedSession):
 
     def _respond(self, request: Request, response: Response) -> None:
         self._leave()
+        with_body = request.method != "HEAD"
+        if response.source is not None and (self.is_over or not with_body):
+            response.source.close()
         if self.is_over:
             return
-        with_body = request.method != "HEAD"
         # If the body was not read to its end, the next request cannot be found, so close.
         keep = request.keep_alive and (request.incoming is None or request.incoming.is_whole)
         self._write(self._door.encode(response, keep_alive=keep, with_body=with_body))

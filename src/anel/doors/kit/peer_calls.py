@@ -33,6 +33,9 @@ class DoorCalls(Protocol):
     def count_peers(self) -> int:
         """Count the other members of the ring, dead or alive."""
 
+    def live_peers(self) -> list[NodeId]:
+        """List the nodes to which `ask` would now send its request."""
+
 
 class PeerCalls:
     """Calls functions by name on other nodes, with arguments and results in MessagePack.

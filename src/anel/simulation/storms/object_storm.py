@@ -1,14 +1,15 @@
 """Storms over S3's store: writes, copies, uploads and listings, while a fast sweeper runs.
 
 Every write has an ETag of its own. The history of each key must be linearizable, and a listing
-counts as a read of every key. A read must give the bytes of its ETag. After the calm every object
-must have all its parts, and the sweeper must have deleted all others.
+counts as a read of every key. A read must give the bytes of its ETag. A download that outlasts its
+object must end whole, unless its lease has lapsed or its node was taken for dead. After the calm
+every object must have all its parts, and the reclaimers or the sweeper must have deleted all others.
 
 Source: CORRECTNESS 29.
 """
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Container, Iterator
+from collections.abc import Awaitable, Callable, Container, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import ClassVar, TypeVar, Unpack
@@ -17,12 +18,15 @@ from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.doors.kit.objects.records import Condition, Content, Metadata, Object, ObjectError
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.objects.store import ObjectStore
+from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.doors.kit.ring import spawn
+from anel.env import NodeId
 from anel.errors import AnelError, InternalError, RequestFailed
-from anel.files.rows import LISTS, cells_of
+from anel.files.rows import LISTS, PARTS, Extent, cells_of, cut
 from anel.flow import Signal
+from anel.node.node import Node
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.sequential import (
@@ -46,6 +50,7 @@ T = TypeVar("T")
 
 BUCKET = "storm"
 LEASE_MS, AGE_MS = 1_500, 1_600
+RECLAIMED_MS = 300  # Time for a reclaimer's round, and too little for the renewal of a lease.
 _SWEEP_EVERY_MS = 400
 _SWEEPS_AFTERWARDS_MS = (
     3_000  # The sweeper goes on for so long after the last client has begun.
@@ -75,6 +80,21 @@ class ObjectStorm(ServiceStorm):
         self._seen: dict[str, str] = {}  # An ETag that each key has had lately.
         self._counts: Counter[str] = Counter()
         self._has_true_clocks = all(step.kind is not Kind.CLOCK_STEP for step in script.steps)
+        self._reclaimers: dict[Reclaimer, None] = {}
+        self._passed_over_ns: dict[NodeId, int] = {}  # When a question last left each node out.
+        self.ring.preparations.append(self._watch_questions)
+
+    def _watch_questions(self, node: Node) -> None:
+        ask = node.door_calls.ask
+
+        def watched(door: str, question: bytes, done: Callable[..., None]) -> None:
+            asked = (node.settings.node, *node.door_calls.live_peers())
+            for machine in self.ring.machines:
+                if machine.settings.node not in asked:
+                    self._passed_over_ns[machine.settings.node] = self.world.now_ns
+            ask(door, question, done)
+
+        node.door_calls.ask = watched  # type: ignore[method-assign,assignment]
 
     def _begin(self) -> None:
         super()._begin()
@@ -94,10 +114,12 @@ class ObjectStorm(ServiceStorm):
             condition = random.choice(
                 (Condition(), Condition(is_absent=True), Condition((self._seen.get(key, ""),)))
             )
+            pause_ms = random.choice((0, RECLAIMED_MS))
             requests: dict[Callable[[ObjectStore], Awaitable[object]], int] = {
                 partial(self.put, key=key, condition=condition): 5,
-                partial(self.read, key=key): 4,
-                partial(self.copy, source=other, key=key): 2,
+                partial(self.read, key=key): 2,
+                partial(self.download, key=key, pause_ms=pause_ms): 2,
+                partial(self.copy, source=other, key=key, pause_ms=pause_ms): 2,
                 partial(self.rename, source=other, key=key): 2,
                 partial(self.upload, source=other, key=key, condition=condition): 2,
                 partial(self.delete, key=key): 1,
@@ -118,6 +140,7 @@ class ObjectStorm(ServiceStorm):
         if machine.node is None or not machine.serves:
             return RequestFailed("the node is down")
         store = _store_at(machine)
+        self._reclaimers[reclaimer_of(store.parts)] = None
         self.world.schedule(PATIENCE_MS * MS, partial(ended.fire, RequestFailed("no answer")))
         spawn(partial(request, store), ended.fire, store.backend)
         outcome = await ended
@@ -130,7 +153,16 @@ class ObjectStorm(ServiceStorm):
         data = self._random.randbytes(8)
         await self._name(store, key, await store.write(data), data, condition)
 
-    async def copy(self, store: ObjectStore, source: str, key: str) -> None:
+    async def copy(self, store: ObjectStore, source: str, key: str, pause_ms: int = 0) -> None:
+        """Copy an object, with a pause between each read of the source and its renewal."""
+        renew = store.parts.renew
+
+        async def renew_later(extents: Iterable[Extent]) -> None:
+            await store.ring.sleep(pause_ms)
+            await renew(extents)
+
+        if pause_ms:
+            store.parts.renew = renew_later  # type: ignore[method-assign]
         found, content = await store.share(BUCKET, source)
         await self._name(store, key, content, self.contents[found.etag], Condition())
         self._counts["copies"] += 1
@@ -173,6 +205,27 @@ class ObjectStorm(ServiceStorm):
             raise
         if data != self.contents[found.etag]:
             self.ring.complaints.append(f"{key} gave {data!r} for {found.etag}")
+
+    async def download(self, store: ObjectStore, key: str, pause_ms: int) -> None:
+        """Read the first byte of an object, and the rest after a pause."""
+        began_ns = self.world.now_ns
+        not_after_ms, store.parts.cache_bytes = store.parts.lease_end_ms(), 0
+        if (found := await self._get(store, key)) is None:
+            return
+        extents = cut(found.extents, 0, 1) + cut(found.extents, 1, found.size)
+        reader = store.read(Content(tuple(extents), not_after_ms))
+        try:
+            data = await reader.next_piece() or b""
+            await store.ring.sleep(pause_ms)
+            data += await reader.read_all()
+        except RequestFailed as error:
+            seemed_dead = self._passed_over_ns.get(store.backend.node, -1) >= began_ns
+            if type(error) is RequestFailed and not (reader.lease.has_lapsed or seemed_dead):
+                self.ring.complaints.append(f"a download of {key} has lost bytes: {error.text}")
+            raise
+        if data != self.contents[found.etag]:
+            self.ring.complaints.append(f"a download of {key} gave {data!r}")
+        self._counts["downloads"] += 1
 
     async def list_keys(self, store: ObjectStore) -> None:
         began_ns, after = self.world.now_ns, ""
@@ -284,10 +337,12 @@ class ObjectStorm(ServiceStorm):
         in_use = await versions_in_use(store.parts)
 
         def note(key: bytes, raw: bytes) -> None:
-            if cells_of(raw, 0) and prefix_of_key(key)[PREFIX_HEAD_SIZE:] not in in_use:
+            version = prefix_of_key(key)[PREFIX_HEAD_SIZE:][:16]  # A part's key begins with it.
+            if cells_of(raw, 0) and version not in in_use:
                 self.ring.complaints.append("a version without a reference was never swept")
 
         await store.parts.scan(LISTS, note)
+        await store.parts.scan(PARTS, note)
 
     def _succeed(self, request: Callable[[ObjectStore], Awaitable[object]]) -> None:
         """Run a request while there are no faults."""
@@ -303,7 +358,8 @@ class ObjectStorm(ServiceStorm):
 
     def counts(self) -> dict[str, int]:
         names = ("writes", "reads", "done", "refused", "unmet conditions", "copies", "uploads")
-        return {name: self._counts[name] for name in names}
+        counts = {name: self._counts[name] for name in (*names, "downloads")}
+        return counts | {"reclaimed": sum(each.deleted for each in self._reclaimers)}
 
     def events(self) -> Iterator[tuple[int, str]]:
         return ((each.began, f"client on {each.key}, {each}") for each in self.history)

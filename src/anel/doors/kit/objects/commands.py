@@ -197,6 +197,19 @@ class Watch(Record, frozen=True, tag=22):
     """
 
 
+Removal: TypeAlias = Put | Delete | PutPart | Complete | Abort | Expire
+"""The commands that may give up references to versions."""
+
+
+class Reclaiming(Record, frozen=True, tag=24):
+    """Runs a command, and answers with its answer and the versions that it has given up.
+
+    Needs `Feature.RELEASE_0_7`.
+    """
+
+    command: Removal
+
+
 class Scanned(Record, Generic[T], frozen=True):
     """The answer to `Scan`: records and common prefixes by suffix, and where to resume."""
 
@@ -229,6 +242,7 @@ Command: TypeAlias = (
     | Scan
     | Expire
     | Watch
+    | Reclaiming
 )
 READS = (ListBuckets, Describe, Get, ListParts, Scan)
 DONE, REFUSED = b"\x01", b"\x00"  # An answer's first byte; a value or an error follows.

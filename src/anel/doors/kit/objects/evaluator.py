@@ -1,6 +1,6 @@
 """The language OBJECTS: evaluates one command on the catalog or on a shard of a bucket."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Any
 
@@ -39,6 +39,7 @@ from anel.doors.kit.objects.rows import (
     row_of,
     upload_row,
 )
+from anel.files.rows import Extent
 from anel.limits import (
     OBJECT_BUCKETS_MAX,
     OBJECT_EXPIRY_PERIOD_MS,
@@ -60,7 +61,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)
     command = commands.decode(payload)
-    needs_room = isinstance(command, _GROWING)
+    inner = command.command if isinstance(command, commands.Reclaiming) else command
+    needs_room = isinstance(inner, _GROWING)
     shard = Shard(rows, moment)
     try:
         answer = _METHODS[type(command)](shard, command)
@@ -83,6 +85,23 @@ def not_empty() -> ObjectError:
 
 class Shard(ObjectRows):
     """Evaluates commands on one partition: the catalog, or a shard of a bucket."""
+
+    def __init__(self, rows: Rows, moment: Moment) -> None:
+        super().__init__(rows, moment)
+        self._given_up: dict[bytes, None] = {}
+
+    def reclaiming(self, wrapped: commands.Reclaiming) -> tuple[object, list[bytes]]:
+        answer = _METHODS[type(wrapped.command)](self, wrapped.command)
+        return answer, list(self._given_up)
+
+    def _give_up(self, former: Object | UploadedPart | None) -> None:
+        """Note the versions of an object or a part that this program removes."""
+        if former is not None:
+            self._given_up |= dict.fromkeys(extent.version for extent in former.extents)
+
+    def _retain(self, extents: Iterable[Extent]) -> None:
+        for extent in extents:
+            self._given_up.pop(extent.version, None)
 
     # The catalog.
 
@@ -173,7 +192,7 @@ class Shard(ObjectRows):
 
     def put_object(self, command: commands.Put) -> Object:
         key, content, now_ms = command.key, command.content, self._moment.now_ms
-        self._check(key, command.condition)
+        self._give_up(self._check(key, command.condition))
         self._check_lease(content)
         etag, checksum, metadata = command.etag, command.checksum, command.metadata
         stored = Object(key, content.size, etag, now_ms, checksum, metadata, content.extents)
@@ -243,12 +262,14 @@ class Shard(ObjectRows):
         self._rows.read(listed)
         self.put(listed, Entry(key, size, etag, stored.modified_ms, *details))
         self.put(row_of(OBJECT, key), stored)
+        self._retain(stored.extents)
         self._remove(WATCH)
         self._notify(stored, event, cause)
 
     def _delete(self, stored: Object, event: str, cause: Cause) -> None:
         self._remove(row_of(ENTRY, stored.key))
         self.delete(row_of(OBJECT, stored.key))
+        self._give_up(stored)
         self._notify(stored, event, cause)
 
     # Multipart uploads.
@@ -275,6 +296,8 @@ class Shard(ObjectRows):
             number, content.size, etag, command.checksum, now_ms, content.extents
         )
         self.put(suffix, part)
+        self._give_up(former)
+        self._retain(part.extents)
         self._keep(replace(upload, extent_count=count))
         return part
 
@@ -284,7 +307,7 @@ class Shard(ObjectRows):
 
     def complete(self, command: commands.Complete) -> Object:
         upload = self._upload(command.key, command.upload_id)
-        self._check(upload.key, command.condition)
+        self._give_up(self._check(upload.key, command.condition))
         uploaded = {(each.number, each.etag, each.checksum): each for each in self._end(upload)}
         if not all(each in uploaded for each in command.parts):
             raise ObjectError(
@@ -332,6 +355,7 @@ class Shard(ObjectRows):
         parts = list(self._parts(upload))
         for part in parts:
             self.delete(part_row(upload.id, part.number))
+            self._give_up(part)
         self.delete(upload_row(upload.key, upload.id))
         return parts
 
@@ -458,4 +482,5 @@ _METHODS: dict[type, Callable[[Shard, Any], object]] = {
     commands.SettleEvent: Shard.settle_event,
     commands.Scan: Shard.scan_keys,
     commands.Expire: Shard.expire,
+    commands.Reclaiming: Shard.reclaiming,
 }

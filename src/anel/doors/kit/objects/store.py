@@ -2,14 +2,16 @@
 
 Every call on one key is linearizable. Bytes are stored first, as `Content`, and one program
 then attaches them to a key, so a failed or refused write leaves only parts for the sweeper.
+The parts of what a program replaces or deletes go to the node's reclaimer.
 Refusals are `ObjectError`s. Callers validate names, sizes and the order of parts.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from types import NoneType
 from typing import TypeVar
 
+from msgspec import Raw, msgpack
 from msgspec.structs import replace
 
 from anel.data.schema.schema import S3
@@ -50,12 +52,14 @@ from anel.doors.kit.objects.rows import (
     shards_of,
     upload_row,
 )
+from anel.doors.kit.parts.lease import Lease
 from anel.doors.kit.parts.reader import PartReader
+from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.parts.writer import PartWriter
 from anel.doors.kit.ring import call
 from anel.errors import AnelError
-from anel.files.rows import Extent, cut, prefix_of
+from anel.files.rows import PART_BYTES, Extent, cut, prefix_of
 from anel.flow import gather
 from anel.limits import OBJECT_ROWS_SCANNED_MAX, PROGRAM_RUNNING_MAX, S3_PARTS_MAX
 from anel.programs.program import Language, Program
@@ -64,6 +68,7 @@ T = TypeVar("T")
 
 _ALWAYS, _NO_CAUSE, _NO_METADATA = Condition(), Cause(), Metadata()
 _UPLOAD_ID_LENGTH = 32
+_SHARE_TRIES = 3  # A source that is replaced so often within milliseconds is small.
 
 
 class ObjectStore:
@@ -77,6 +82,10 @@ class ObjectStore:
         self.backend = backend
         self.parts = PartStore(backend, draw, S3)
         self.ring = self.parts.ring
+
+    @cached_property
+    def _reclaimer(self) -> Reclaimer:
+        return reclaimer_of(self.parts)
 
     @property
     def is_in_use(self) -> bool:
@@ -172,25 +181,60 @@ class ObjectStore:
         """Prepare a copy that shares the source's bytes instead of duplicating them.
 
         Return the source object and its content, or only the byte range that `span` selects.
+        The bytes are shared only if the source still has them after their renewal, since whoever
+        replaced it earlier may be deleting them (CORRECTNESS 29).
         """
+
+        def extents_of(source: Object) -> tuple[Extent, ...]:
+            wanted = range(source.size) if span is None else span(source)
+            return tuple(cut(source.extents, wanted.start, wanted.stop))
+
         not_after_ms = self.parts.lease_end_ms()
-        source = await self.get(bucket, key)
-        wanted = range(source.size) if span is None else span(source)
-        extents = tuple(cut(source.extents, wanted.start, wanted.stop))
-        await self.parts.renew(extents)
-        return source, Content(extents, not_after_ms)
+        extents = extents_of(await self.get(bucket, key))
+        for _ in range(_SHARE_TRIES):
+            await self.parts.renew(extents)
+            source = await self.get(bucket, key)
+            renewed, extents = extents, extents_of(source)
+            if extents == renewed:
+                return source, Content(extents, not_after_ms)
+        return source, await self._duplicate(Content(extents, not_after_ms))
+
+    async def _duplicate(self, content: Content) -> Content:
+        """Store the bytes of a source that was just read as a new version."""
+        whole = Extent(self.parts.draw(16), 0, content.size)
+        reader, lease = (
+            self.read(content),
+            Lease(self.parts, [whole], self.parts.lease_end_ms()),
+        )
+        try:
+            data = b""
+            for number, start in enumerate(range(0, whole.size, PART_BYTES)):
+                lease.touch()
+                while len(data) < min(PART_BYTES, whole.size - start):
+                    data += await reader.next_piece() or b""
+                await self.parts.add_part(whole.version, number, data[:PART_BYTES])
+                data = data[PART_BYTES:]
+        finally:
+            reader.close()
+            lease.end()
+        return _content(whole, lease.not_after_ms)
 
     def read(
         self, stored: Object | Content, start: int = 0, stop: int | None = None
     ) -> PartReader:
+        """Begin to read bytes. After `get`, call this before any `await`, or they may be gone."""
         stop = stored.size if stop is None else stop
         not_after_ms = stored.not_after_ms if isinstance(stored, Content) else 0
-        return PartReader(self.parts, stored.extents, start, stop, not_after_ms)
+        downloads = self._reclaimer.downloads
+        return PartReader(
+            self.parts, stored.extents, start, stop, not_after_ms, downloads=downloads
+        )
 
     # Objects.
 
     async def get(self, bucket: str, key: str) -> Object:
-        return await self.run(shard_of(bucket, key), commands.Get(key), Object)
+        with self._reclaimer.downloads.lookup():
+            return await self.run(shard_of(bucket, key), commands.Get(key), Object)
 
     async def put(
         self,
@@ -399,10 +443,17 @@ class ObjectStore:
 
     async def run(self, partition: bytes, command: Command, answer: type[T]) -> T:
         """Run a command on one partition, and decode its answer."""
-        table = self._table()
-        return read_answer(
-            await self.ring.run(table, _program(table, partition, command)), answer
+        if not (isinstance(command, commands.Removal) and self._reclaimer.is_enabled):
+            return read_answer(await self._run(partition, command), answer)
+        raw, versions = read_answer(
+            await self._run(partition, commands.Reclaiming(command)), tuple[Raw, list[bytes]]
         )
+        self._reclaimer.take(versions)
+        return msgpack.decode(raw, type=answer)
+
+    async def _run(self, partition: bytes, command: Command) -> bytes:
+        table = self._table()
+        return await self.ring.run(table, _program(table, partition, command))
 
     async def _transact(self, *steps: tuple[bytes, Command]) -> None:
         """Run commands on several partitions, all or none."""

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from anel.doors.kit.body import TakePiece
+from anel.doors.kit.parts.downloads import Downloads
 from anel.doors.kit.parts.lease import Lease
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import spawn
@@ -16,8 +17,11 @@ class PartReader:
 
     It implements `anel.doors.kit.body.Source`.
 
+    Args:
+        downloads: Keeps an object's bytes from the reclaimer until `close`.
+
     Attributes:
-        lease: Keeps the bytes while they are read, even if they lose their last name.
+        lease: Keeps the bytes from the sweeper while they are read, even if they lose their last name.
     """
 
     def __init__(
@@ -27,6 +31,8 @@ class PartReader:
         start: int,
         stop: int,
         not_after_ms: int = 0,
+        *,
+        downloads: Downloads | None = None,
     ) -> None:
         self._store = store
         self._unread = cut(extents, start, stop)[::-1]  # The next one is the last.
@@ -35,12 +41,15 @@ class PartReader:
         ] = {}  # Some parts of the next extent's version, by number.
         self.size = stop - start
         self.lease = Lease(store, tuple(self._unread), not_after_ms)
+        self._end_download = downloads.begin(self._unread) if downloads else None
 
     def read(self, take: TakePiece) -> None:
         spawn(self.next_piece, take, self._store.backend)
 
     def close(self) -> None:
         self.lease.end()
+        if self._end_download is not None:
+            self._end_download()
 
     async def next_piece(self) -> bytes | None:
         """Return the next bytes, or None at the end."""

@@ -9,13 +9,13 @@ bytes, and a slow client then holds no memory of its own.
 """
 
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from hashlib import blake2b, sha256
 from typing import TypeVar
 
-from anel.data import mutation
+from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend
@@ -44,6 +44,7 @@ from anel.files.rows import (
     list_suffix,
     prefix_of,
     read_list,
+    stamped_key,
     written,
 )
 from anel.flow import gather
@@ -61,6 +62,7 @@ T = TypeVar("T")
 _ENTRY_BYTES = 200  # What a cached part costs beyond its bytes; objects can be tiny.
 _PAUSE_MS = 250  # Before a write is tried again.
 _WRITES_AT_ONCE = 16
+_LIST_ROWS_AT_ONCE = 100  # Deleted by one write, which takes a replica about a millisecond.
 _RETRIED = (Unavailable, Timeout, Failed, Overloaded)
 
 
@@ -95,7 +97,7 @@ class PartStore:
     Attributes:
         draw: Returns random bytes.
         lease_ms: For how long after a version's last write a new reference to it may be committed.
-        shares_equal_parts: A part's key is its SHA-256, not its version and number. That stores equal
+        shares_equal_parts: A part's key is its SHA-256, not a `stamped_key`. That stores equal
             parts once, and costs a second scan for each batch of a sweep.
     """
 
@@ -161,12 +163,41 @@ class PartStore:
 
     async def add_part(self, version: bytes, number: int, data: bytes) -> Part:
         """Add a part to a version's list, and only then store it: the sweeper relies on this."""
-        key = sha256(data).digest() if self.shares_equal_parts else version + b"%d" % number
+        stamp = None if self.shares_equal_parts else self.backend.now()
+        key = sha256(data).digest() if stamp is None else stamped_key(version, stamp)
         part = Part(key, crc_of(data))
-        listed = partial(written, {b"part": part.digest, b"crc": part.crc})
+
+        def row_of(cells: dict[bytes, bytes]) -> Callable[[int], bytes]:
+            return lambda now: written(cells, stamp or now)
+
+        listed = row_of({b"part": key, b"crc": part.crc})
         await self.write(LISTS, version, list_suffix(number), listed)
-        await self.write(PARTS, part.digest, ONLY_ROW, partial(written, {b"data": data}))
+        await self.write(PARTS, key, ONLY_ROW, row_of({b"data": data}))
         return part
+
+    async def delete_part(self, key: bytes, timestamp: int) -> None:
+        """Delete a part as of a timestamp; its cell's tombstone frees the bytes without a purge."""
+        now = self.backend.now()
+        entries = row.row_deletion(timestamp, now), row.tombstone(b"data", timestamp, now)
+        await self._delete(PARTS, key, [(ONLY_ROW, row.encode(entries))], now)
+
+    async def delete_list(self, version: bytes, timestamps: Mapping[int, int]) -> None:
+        """Delete rows of a version's list, each number as of its timestamp, in the given order."""
+        rows = list(timestamps.items())
+        for start in range(0, len(rows), _LIST_ROWS_AT_ONCE):
+            now = self.backend.now()
+            deletions = [
+                (list_suffix(number), row.encode([row.row_deletion(timestamp, now)]))
+                for number, timestamp in rows[start : start + _LIST_ROWS_AT_ONCE]
+            ]
+            await self._delete(LISTS, version, sorted(deletions), now)
+
+    async def _delete(
+        self, name: str, key: bytes, deletions: list[tuple[bytes, bytes]], issued: int
+    ) -> None:
+        if (table := self.table(name)) is not None:
+            change = mutation.encode(issued, prefix_of(table, key), deletions)
+            await self.ring.write(table, change, server_stamped=False)
 
     async def write(
         self, name: str, key: bytes, suffix: bytes, row_at: Callable[[int], bytes]

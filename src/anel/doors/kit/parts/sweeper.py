@@ -13,6 +13,8 @@ marked only if that lease had ended before the scan, and any later write voids t
 between mark and deletion is longer than a lease, so a request that has read a reference has the
 time to renew it (`anel.doors.kit.parts.lease`).
 
+Most objects' parts are gone before a sweep meets them (`anel.doors.kit.parts.reclaimer`).
+
 Files share equal parts. A writer lists each part before it stores it, and always stores it again.
 So a part that comes into use meanwhile is either seen by the second pass, or is younger than its
 deletion and stays.
@@ -35,7 +37,6 @@ from anel.data.mutation import (
     suffix_in,
 )
 from anel.data.schema.schema import FILES
-from anel.doors.kit.backend import Table
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import is_first_alive, spawn
 from anel.env import Timer
@@ -43,8 +44,8 @@ from anel.errors import AnelError
 from anel.files.rows import (
     LISTS,
     MARK_NUMBER,
-    PARTS,
     PEERS,
+    RENEWAL_NUMBER,
     TORRENT_NUMBER,
     Part,
     cells_of,
@@ -62,6 +63,7 @@ from anel.limits import (
 from anel.storage.summary import after
 
 MARK = list_suffix(MARK_NUMBER)
+_RENEWAL = list_suffix(RENEWAL_NUMBER)
 # A pause is so many times as long as the sweep before it, if that found garbage or none.
 _BUSY_PAUSE, _IDLE_PAUSE = 10, 50
 
@@ -82,6 +84,7 @@ class _Unused:
     last_write: int = 0
     marked_write: int | None = None
     marked_at: int = 0
+    is_renewed: bool = False
 
     def add(self, key: bytes, raw: bytes) -> None:
         if suffix_in(key) == MARK:
@@ -90,6 +93,12 @@ class _Unused:
         else:
             self.last_write = max(self.last_write, row.stamp_of(raw))
             self.parts |= _parts_in(key, raw)
+            self.is_renewed |= suffix_in(key) == _RENEWAL
+
+    @property
+    def numbers(self) -> list[int]:
+        """The numbers of its list's rows, once it is marked."""
+        return [*self.parts, *[RENEWAL_NUMBER] * self.is_renewed, MARK_NUMBER]
 
 
 class Sweeper:
@@ -168,9 +177,11 @@ class Sweeper:
                 if each.last_write <= (began_ms - store.lease_ms) * 1000:
                     unmarked.append((version, each.last_write))
             elif each.marked_at <= before_ms * 1000:
-                abandoned[version] = each.parts
+                abandoned[version] = each
         await store.for_each(unmarked, self._mark)
-        unused = {key: number for parts in abandoned.values() for number, key in parts.items()}
+        unused = {
+            key: number for each in abandoned.values() for number, key in each.parts.items()
+        }
 
         def spare(key: bytes, raw: bytes) -> None:
             if _version_in(key) not in abandoned:
@@ -180,14 +191,16 @@ class Sweeper:
         async def delete_part(key: bytes) -> None:
             if unused[key] == TORRENT_NUMBER:
                 await self._delete_swarm(key, before_ms)
-            await self._delete(store.table(PARTS), key, before_ms)
+            await store.delete_part(key, before_ms * 1000)
+
+        async def delete_list(version: bytes) -> None:
+            timestamps = dict.fromkeys(abandoned[version].numbers, before_ms * 1000)
+            await store.delete_list(version, timestamps)
 
         if unused and store.shares_equal_parts:
             await store.scan(LISTS, spare)
         await store.for_each(unused, delete_part)
-        await store.for_each(
-            abandoned, partial(self._delete, store.table(LISTS), before_ms=before_ms)
-        )
+        await store.for_each(abandoned, delete_list)
 
     async def _mark(self, unused: tuple[bytes, int]) -> None:
         version, last_write = unused
@@ -195,21 +208,18 @@ class Sweeper:
         await self._store.write(LISTS, version, MARK, row_at)
 
     async def _delete_swarm(self, torrent: bytes, before_ms: int) -> None:
+        """Delete the clients that a torrent had at `before_ms`."""
         try:
             info = await self._store.part(Part(torrent))
         except AnelError:
             return  # An interrupted sweep has already deleted the swarm and the torrent.
-        peers = self._store.backend.table(FILES, PEERS)
-        await self._delete(peers, sha1(info, usedforsecurity=False).digest(), before_ms)
-
-    async def _delete(self, table: Table | None, key: bytes, before_ms: int) -> None:
-        """Delete what a partition held at `before_ms`."""
-        if table is None:
+        if (peers := self._store.backend.table(FILES, PEERS)) is None:
             return
         now = self._store.backend.now()
+        prefix = prefix_of(peers, sha1(info, usedforsecurity=False).digest())
         deletion = mutation.encode_deletion(Deletion(before_ms * 1000, now))
-        change = mutation.encode(now, prefix_of(table, key), [(PARTITION_DELETION, deletion)])
-        await self._store.ring.write(table, change, server_stamped=False)
+        change = mutation.encode(now, prefix, [(PARTITION_DELETION, deletion)])
+        await self._store.ring.write(peers, change, server_stamped=False)
 
 
 def _version_in(key: bytes) -> bytes:

@@ -1,0 +1,166 @@
+"""Deletes the parts of a replaced or deleted object at once, unless they may still be needed.
+
+::
+
+    a program has given up a reference
+      -> ask the live nodes         one of them reads the version: ask again, for a while
+      -> read its list at QUORUM    anything but the upload's own writes: leave it to the sweeper
+      -> delete parts, then list    each row as of the timestamp with which it was uploaded
+
+An upload commits one reference to its version. Every other reference follows a write to the list. A
+copy renews the lease and then reads its source again, so either the reclaimer sees that renewal or
+the copy sees that its source is gone. A restore writes the list and the parts again, under
+timestamps that these deletions do not cover.
+
+All this is kept in memory only. Whatever a restart or an error leaves undone, the sweeper finds.
+
+Source: CORRECTNESS 29; decision 0127.
+"""
+
+from functools import partial
+from itertools import islice
+
+import msgspec
+
+from anel.coordinator.fault import log
+from anel.doors.kit.parts.downloads import Downloads, Reading
+from anel.doors.kit.parts.store import PartStore
+from anel.doors.kit.ring import spawn
+from anel.env import NodeId
+from anel.errors import AnelError
+from anel.files.rows import (
+    LISTS,
+    MARK_NUMBER,
+    cells_of,
+    is_as_uploaded,
+    list_range,
+    prefix_of,
+    read_list,
+    uploaded_at,
+)
+from anel.flow import Signal
+
+_CALLS = "downloads"  # Between nodes: never change.
+_PAUSE_MS = 100  # Before each round, so that one question serves many requests.
+_PATIENCE_MS = 30_000  # For downloads to end. A longer one soon renews its lease anyway.
+_WAITING_MAX = 50_000  # Versions: all those of the largest object, in 8 MB.
+_ASKED_MAX = 1_000  # Versions in one round: a question of 18 KB.
+_DELETED_AT_ONCE = 32  # Versions whose lists are in memory; each has up to 5,120 parts.
+
+_decode_question = msgspec.msgpack.Decoder(list[bytes]).decode
+_decode_answer = msgspec.msgpack.Decoder(Reading).decode
+
+
+class Reclaimer:
+    """Deletes the versions that were given up through one node; `reclaimer_of` returns it.
+
+    Attributes:
+        deleted: How many versions it has deleted.
+    """
+
+    def __init__(self, store: PartStore) -> None:
+        self._store = store
+        self._backend = store.backend
+        self._waiting: dict[bytes, int] = {}  # Since when each version is given up, in ns.
+        self._is_running = False
+        self.downloads = Downloads(store.backend)
+        self.deleted = 0
+
+    def __call__(self, peer: NodeId, question: bytes) -> bytes:
+        """Tell another node's reclaimer what this node is reading."""
+        del peer
+        return msgspec.msgpack.encode(self.downloads.reading(_decode_question(question)))
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether versions may be given up to it.
+
+        Nodes of release 0.6 neither report their downloads nor read a copy's source twice. And
+        without fsync, a power loss could bring an object back after its parts were deleted.
+        """
+        return self._backend.waits_for_fsync and self._backend.all_nodes_support("RELEASE_0_7")
+
+    def take(self, versions: list[bytes]) -> None:
+        """Take versions that have each lost a reference by a committed program."""
+        room = _WAITING_MAX - len(self._waiting)  # The others are left to the sweeper.
+        self._waiting |= dict.fromkeys(versions[:room], self._backend.now_ns())
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiting and not self._is_running:
+            self._is_running = True
+            self._backend.set_timer(_PAUSE_MS, partial(spawn, self._run_round, self._on_round))
+
+    def _on_round(self, error: AnelError | None) -> None:
+        if error is not None:
+            log.warning("the parts of replaced objects are left to the sweeper: %s", error)
+        self._is_running = False
+        self._wake()
+
+    async def _run_round(self) -> None:
+        now_ns = self._backend.now_ns()
+        asked = dict(islice(self._waiting.items(), _ASKED_MAX))
+        unread = await self._unread({each: now_ns - at_ns for each, at_ns in asked.items()})
+        for version, at_ns in asked.items():
+            del self._waiting[version]
+            if version not in unread and now_ns - at_ns < _PATIENCE_MS * 1_000_000:
+                self._waiting[version] = at_ns
+        versions = list(unread)
+        for start in range(0, len(versions), _DELETED_AT_ONCE):
+            await self._delete(versions[start : start + _DELETED_AT_ONCE])
+
+    async def _unread(self, ages_ns: dict[bytes, int]) -> dict[bytes, int]:
+        """Return the versions that no live node reads or is about to read."""
+        calls = self._backend.door_calls
+        answered: Signal[dict[NodeId, bytes]] = Signal()
+        readings, peers = [self.downloads.reading(ages_ns)], calls.live_peers()
+        calls.ask(_CALLS, msgspec.msgpack.encode(list(ages_ns)), answered.fire)
+        answers = await answered
+        if any(peer not in answers for peer in peers):
+            return {}
+        # The answer is empty if the node has not served objects since its start.
+        readings += (_decode_answer(answer) for answer in answers.values() if answer)
+        read = {version for each in readings for version in each.versions}
+        lookup_ns = max(each.lookup_ns for each in readings)
+        return {
+            v: age_ns for v, age_ns in ages_ns.items() if v not in read and age_ns > lookup_ns
+        }
+
+    async def _delete(self, versions: list[bytes]) -> None:
+        store = self._store
+        lists: dict[bytes, dict[int, bytes]] = {}
+
+        async def read(version: bytes) -> None:
+            lists[version] = await self._unshared_parts(version)
+
+        async def delete_list(version: bytes) -> None:
+            stamps = {number: uploaded_at(key) for number, key in lists[version].items()}
+            await store.delete_list(version, stamps)
+            self.deleted += bool(stamps)
+
+        await store.for_each(versions, read)
+        keys = [key for parts in lists.values() for key in parts.values()]
+        await store.for_each(keys, lambda key: store.delete_part(key, uploaded_at(key)))
+        await store.for_each(lists, delete_list)
+
+    async def _unshared_parts(self, version: bytes) -> dict[int, bytes]:
+        """Return the keys of a version's parts by number; none if it may have another reference."""
+        table = self._store.table(LISTS)
+        if table is None:
+            return {}
+        prefix = prefix_of(table, version)
+        parts: dict[int, bytes] = {}
+        async for page in self._store.ring.scan(table, *list_range(prefix, MARK_NUMBER)):
+            if not all(is_as_uploaded(raw) for _, raw in page.rows if cells_of(raw, 0)):
+                return {}
+            parts |= {n: part.digest for n, part in read_list(prefix, page.rows, 0).items()}
+        return parts
+
+
+def reclaimer_of(store: PartStore) -> Reclaimer:
+    """Return the node's reclaimer, which all its doors share, and create it at its first use."""
+    answerers = store.backend.door_calls.answerers
+    found = answerers.get(_CALLS)
+    if not isinstance(found, Reclaimer):
+        found = answerers[_CALLS] = Reclaimer(store)
+    return found
