@@ -132,7 +132,7 @@ HINT_REPLAY_IN_FLIGHT = 64  # Hints awaiting a durable ack, per target: bounds t
 HEAL_AFTER_S = 600  # Longer than a reboot takes. CockroachDB waits five minutes, and Ceph ten.
 HEALING_SUSPENDED_S_MAX = 30 * 86_400  # So that a forgotten suspension ends.
 PURGE_INTERVAL_S = 3_600  # A round is some messages, comparisons, and a look at deletions.
-PURGE_TOMBSTONES_MAX = 10_000  # Of one partition at a time; more stay for later.
+PURGE_TOMBSTONES_MAX = 10_000  # Of one partition in memory; more take further passes.
 ANTI_ENTROPY_BYTES_PER_S = 16 * MIB  # What one node moves for repair at most.
 
 # Disk space.

@@ -24,7 +24,9 @@ from anel.coordinator.tracing import Tracer
 from anel.data.mutation import (
     KEY_TABLE,
     MUTATION_TABLE,
+    PARTITION_DELETION,
     PREFIX_HEAD_SIZE,
+    ROW,
     STATIC,
     issued_of,
     prefix_of_key,
@@ -59,6 +61,7 @@ from anel.limits import (
 )
 from anel.repair.purge_bounds import PurgeBounds
 from anel.storage.store import LARGE_VALUE_BYTES, Record, Search, Store
+from anel.storage.summary import after
 
 Mutated: TypeAlias = Callable[[Status, int | None], None]
 """Receives the status, and the timestamp of a stored cell that shadows the write, if any."""
@@ -127,6 +130,8 @@ class Replica:
 
     Args:
         ring: Every request must carry the epoch of this ring view.
+        all_trim_tombstones: Returns whether all members leave out of a page the tombstones that
+            cover none of its keys. Release 0.6 sends all those of the partition.
 
     Attributes:
         has_tombstones: Returns whether a table may have partition or range tombstones here.
@@ -148,7 +153,9 @@ class Replica:
         *,
         clock: HybridClock,
         indexes: Indexes,
+        all_trim_tombstones: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._all_trim_tombstones = all_trim_tombstones
         self.fences = Fences(env, store, ring, schema, clock=clock)
         self.has_tombstones = store.has_tombstones
         self._fenced = self.fences.standing
@@ -408,8 +415,8 @@ class Replica:
     ) -> None:
         """Read a page of records.
 
-        If the page starts inside a partition, that partition's tombstones are put in front. Going
-        backward, this applies to the partition in which the page stops.
+        If the page starts inside a partition, the newest tombstone over each of its keys there is
+        put in front. Going backward, this applies to the partition in which the page stops.
 
         Args:
             lookup: Read only the rows found in an index (`anel.derived.index_search.find`).
@@ -556,9 +563,9 @@ class Replica:
         return Status.WRONG_EPOCH if table in self._fenced else _OK
 
     def is_overlaid(self, key: bytes) -> bool:
-        """Return whether a key's partition has partition or range tombstones."""
+        """Return whether a partition or range tombstone covers a row's key."""
         prefix = prefix_of_key(key)
-        return bool(self.store.page(prefix, prefix + STATIC, 1, RANGE_BYTES_MAX).records)
+        return bool(self.store.tombstones.over(prefix, (key[len(prefix) :],)))
 
     def _page(self, page: PageRequest) -> tuple[list[Record], bool]:
         read = self.store.page_back if page.backward else self.store.page
@@ -576,12 +583,32 @@ class Replica:
             return records, more
         # A page that reaches `start` covers that partition, even if it has no row of it.
         cut = records[-1][0] if page.backward and more else page.start
-        return [*self._tombstones_before(cut), *records], more
+        if len(cut) <= PREFIX_HEAD_SIZE:
+            return records, more
+        if not self._all_trim_tombstones():  # Unequal pages would be repaired on every read.
+            return [*self._tombstones_before(cut), *records], more
+        end = records[-1][0] + b"\0" if more and not page.backward else page.end
+        return [*self._tombstones_over(cut, end), *records], more
+
+    def _tombstones_over(self, start: bytes, end: bytes) -> list[Record]:
+        """List the tombstones before `start` that matter for its partition's keys up to `end`.
+
+        Another replica may have a row anywhere in that range, even where this one has none.
+        """
+        prefix = prefix_of_key(start)
+        if start <= prefix + PARTITION_DELETION:
+            return []
+        rows, tombstones = prefix + ROW, self.store.tombstones
+        if end <= rows or start >= after(rows):
+            found = tombstones.over(prefix, (STATIC,))
+        else:
+            first = start[len(rows) :] if start > rows else b""
+            last = end[len(rows) :] if end.startswith(rows) else None
+            found = tombstones.between(prefix, first, last)
+        return [(prefix + suffix, value) for suffix, value in found if prefix + suffix < start]
 
     def _tombstones_before(self, key: bytes) -> list[Record]:
-        """Read the tombstones of a key's partition that sort before the key."""
-        if len(key) <= PREFIX_HEAD_SIZE:
-            return []
+        """Read all tombstones of a key's partition that sort before the key."""
         prefix = prefix_of_key(key)
         end = min(key, prefix + STATIC)
         tombstones: list[Record] = []

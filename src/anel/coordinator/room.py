@@ -13,7 +13,6 @@ from anel.coordinator.ports import RingPort, SchemaPort
 from anel.data import mutation
 from anel.data.growth import only_deletes, taking_no_room
 from anel.env import NodeId
-from anel.limits import PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX
 from anel.registry import DOORS
 from anel.storage.store import Record, Store
 
@@ -104,8 +103,11 @@ class Room:
     def _admitted(self, prefix: bytes, records: list[Record]) -> list[Record]:
         if self._frees_space(prefix[: mutation.TABLE_SIZE]):
             return records
-        store, end = self._store, prefix + mutation.STATIC
-        tombstones = store.page(prefix, end, PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX).records
+        store, size = self._store, len(prefix)
+        rows = [key[size:] for key, _ in records if key[size] >= mutation.FIRST_ROW_KIND]
+        tombstones = [
+            (prefix + suffix, value) for suffix, value in store.tombstones.over(prefix, rows)
+        ]
         taken = list(taking_no_room(prefix, [*tombstones, *records], store.get))
         return taken[len(tombstones) :]
 

@@ -55,6 +55,7 @@ _U16 = Struct(">H")
 _U32 = Struct(">I")
 _TOKEN = Struct(">Q")
 _DELETION = Struct(">BQQ")
+DELETION_SIZE = _DELETION.size
 
 # Packs a mutation's head: issued (biased), table, token (biased) and the key's size.
 pack_head = _HEAD.pack

@@ -45,7 +45,7 @@ from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.fitting import shortage
 from anel.node.healing import Healing
 from anel.node.membership_check import MembershipCheck
-from anel.node.own_states import level_of
+from anel.node.own_states import Feature, level_of
 from anel.node.place import Place
 from anel.node.purge_barrier import PurgeBarrier
 from anel.node.ring_history import RingHistory
@@ -224,7 +224,13 @@ class NodeParts:
         env, store, settings = self.env, self.store, self.settings
         self.indexes = Indexes(env, store, self.schema, self._worker)
         self.replica = Replica(
-            env, store, self.ring, self.schema, clock=self.clock, indexes=self.indexes
+            env,
+            store,
+            self.ring,
+            self.schema,
+            clock=self.clock,
+            indexes=self.indexes,
+            all_trim_tombstones=partial(self.history.all_support, Feature.RELEASE_0_7),
         )
         self.hints = HintStore(
             env,

@@ -7,7 +7,14 @@ from typing import Any
 
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, decode_deletion, merge_record
+from anel.data.mutation import (
+    FIRST_ROW_KIND,
+    STATIC,
+    TABLE_SIZE,
+    covered_to,
+    decode_deletion,
+    merge_record,
+)
 from anel.data.row_expiry import expiries_in
 from anel.derived.tally import Keys, Tally
 from anel.env import Callback
@@ -17,10 +24,8 @@ from anel.limits import (
     GROUP_ENTRY_BYTES_MAX,
     PROGRAM_CHANGE_BYTES_MAX,
     ROW_BYTES_MAX,
-    TOMBSTONES_SCANNED_MAX,
 )
 from anel.programs.growth import judged
-from anel.programs.partition_rows import too_large
 from anel.programs.program import (
     Language,
     Moment,
@@ -73,24 +78,31 @@ class AppliedRows(Rows):
         self._written = written
         self._unwritten: list[bytes] | None = None
         self._has_scanned = False
+        # Only the tombstones that are not in the store yet; None if the store has none either.
         self._covers: Covers | None = None
         newest = 0
         if host.store.has_tombstones(program.prefix[:TABLE_SIZE]):
-            tombstones = list(
-                islice(self._present(b"", STATIC, False), TOMBSTONES_SCANNED_MAX + 1)
-            )
-            if len(tombstones) > TOMBSTONES_SCANNED_MAX:
-                raise too_large()
-            newest = max(
-                (decode_deletion(value).timestamp for _, value in tombstones), default=0
-            )
-            self._covers = Covers(tombstones) if tombstones else None
+            newest = self._find_tombstones()
         Rows.__init__(self, {suffix: self._read(suffix) for suffix in program.suffixes}, pause)
         self.lacking: list[Record] = []
         if program.quorum_read is not None:
             self._merge(program.quorum_read.rows)
         if newest > self.newest:
             self.newest = newest
+
+    def _find_tombstones(self) -> int:
+        """Set `_covers` if the partition has tombstones, and return their greatest timestamp."""
+        self._has_scanned = True
+        prefix = self._prefix
+        suffixes = [key[len(prefix) :] for key in self._changed(prefix, prefix + STATIC)]
+        unwritten = [(suffix, self._merged(suffix)) for suffix in suffixes]
+        stamps = [decode_deletion(value).timestamp for _, value in unwritten]
+        stored = self._host.store.tombstones.newest(prefix, self._host.keep_alive)
+        if stored is not None:
+            stamps.append(stored)
+        if stamps:
+            self._covers = Covers(unwritten)
+        return max(stamps, default=0)
 
     @property
     def are_durable(self) -> bool:
@@ -146,7 +158,12 @@ class AppliedRows(Rows):
 
     def _shown(self, suffix: bytes, value: bytes) -> bytes:
         """Return a row with the partition's range tombstones applied."""
-        covered = self._covers.over(suffix) if self._covers and value else None
+        if self._covers is None or not value:
+            return value
+        tombstones = self._host.store.tombstones.over(self._prefix, (suffix,))
+        if unwritten := self._covers.newest_over(suffix):
+            tombstones.append(unwritten)
+        covered = covered_to(suffix, tombstones)
         if covered is None:
             return value
         return row.merge(value, row.encode([row.row_deletion(covered, covered)]))
@@ -154,13 +171,7 @@ class AppliedRows(Rows):
     def _scan(
         self, start: bytes, end: bytes, backward: bool, bytes_max: int
     ) -> Iterator[Record]:
-        for suffix, value in self._present(start, end, backward, bytes_max):
-            yield suffix, self._shown(suffix, value)
-
-    def _present(
-        self, start: bytes, end: bytes, backward: bool, bytes_max: int = 0
-    ) -> Iterator[Record]:
-        """Scan raw records, including range tombstones and changes not yet in the store."""
+        """Scan rows, including changes that are not yet in the store."""
         self._has_scanned = True
         prefix, store = self._prefix, self._host.store
         size = len(prefix)
@@ -168,11 +179,16 @@ class AppliedRows(Rows):
         changed = self._changed(first, last)
         if backward:
             changed.reverse()
-        above = ((key, self._merged(key[size:])) for key in changed)
+        above = ((key, self._read(key[size:])) for key in changed)
 
         def page(*bounds: Any) -> Page:
             self._host.keep_alive()
-            return store.page_back(*bounds) if backward else store.page(*bounds)
+            found = store.page_back(*bounds) if backward else store.page(*bounds)
+            if self._covers is None:
+                return found
+            # At once: after a pause, a purge may have removed these rows with their tombstones.
+            shown = [(key, self._shown(key[size:], value)) for key, value in found.records]
+            return Page(shown, found.more)
 
         below = pages(page, first, last, backward, bytes_max)
         for key, value in overlaid(below, above, backward=backward):

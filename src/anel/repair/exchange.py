@@ -20,11 +20,9 @@ from enum import Enum
 from functools import partial
 from typing import NamedTuple
 
-from anel.data.covers import newest_over
 from anel.data.growth import taking_no_room
 from anel.data.mutation import (
     FIRST_ROW_KIND,
-    STATIC,
     encode,
     merge_record,
     prefix_of_key,
@@ -38,7 +36,6 @@ from anel.internode.messages import Status, pack_move
 from anel.internode.window import Window
 from anel.limits import (
     KIB,
-    PURGE_TOMBSTONES_MAX,
     RANGE_BYTES_MAX,
     ROW_BYTES_MAX,
     WRITE_TIMEOUT_MS,
@@ -248,10 +245,10 @@ class Exchange:
             return group
         prefix = prefix_of_key(group[0][0])
         size = len(prefix)
-        tombstones = store.page(prefix, prefix + STATIC, PURGE_TOMBSTONES_MAX, RANGE_BYTES_MAX)
         rows = [key[size:] for key, _ in group if key[size] >= FIRST_ROW_KIND]
-        found = newest_over([(key[size:], value) for key, value in tombstones.records], rows)
-        covers = {prefix + suffix: value for suffix, value in found}
+        covers = {
+            prefix + suffix: value for suffix, value in store.tombstones.over(prefix, rows)
+        }
         return [*covers.items(), *(record for record in group if record[0] not in covers)]
 
     def _send(self, mutation: bytes, read_at: int) -> Signal[Status | None]:

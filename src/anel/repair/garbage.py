@@ -10,17 +10,16 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from anel.data.covers import Covers
 from anel.data.element_lives import ElementLives
 from anel.data.erasing import erased
-from anel.data.mutation import FIRST_ROW_KIND, prefix_of_key
+from anel.data.mutation import FIRST_ROW_KIND, covered_to, prefix_of_key
 from anel.data.purging import purged
 from anel.data.row_expiry import RowExpiry
 from anel.flow import pause
-from anel.limits import KIB, PURGE_TOMBSTONES_MAX, SLICE_NS_MAX
+from anel.limits import KIB, SLICE_NS_MAX
 from anel.repair.purging import PAUSE_MS
 from anel.repair.services import RepairServices, RepairTable
-from anel.storage.store import Record
+from anel.storage.store import Record, Tombstones
 from anel.storage.summary import leaf_bounds
 
 _SAMPLED_LEAVES = 64  # Of each table.
@@ -38,23 +37,21 @@ class Garbage(NamedTuple):
 class _Partitions:
     """Follows the records of a leaf in key order, and tells what covers each row."""
 
-    def __init__(self) -> None:
-        self._prefix = b""
-        self._tombstones: list[Record] = []
-        self._covers: Covers | None = None
+    def __init__(self, tombstones: Tombstones) -> None:
+        self._tombstones = tombstones
+        self._prefix = b""  # Of the last partition that began with a tombstone.
 
     def rows(self, records: Iterable[Record]) -> Iterator[tuple[bytes, bytes, int | None]]:
         """Yield each row's key and value, and the greatest tombstone's timestamp over it."""
         for key, value in records:
-            if (prefix := prefix_of_key(key)) != self._prefix:
-                self._prefix, self._tombstones, self._covers = prefix, [], None
+            prefix = prefix_of_key(key)
             suffix = key[len(prefix) :]
-            if suffix[0] >= FIRST_ROW_KIND:
-                if self._tombstones and self._covers is None:
-                    self._covers = Covers(self._tombstones)
-                yield key, value, self._covers.over(suffix) if self._covers else None
-            elif len(self._tombstones) < PURGE_TOMBSTONES_MAX:
-                self._tombstones.append((suffix, value))
+            if suffix[0] < FIRST_ROW_KIND:
+                self._prefix = prefix
+            elif prefix == self._prefix:
+                yield key, value, covered_to(suffix, self._tombstones.over(prefix, (suffix,)))
+            else:
+                yield key, value, None
 
 
 class _Tally:
@@ -64,11 +61,11 @@ class _Tally:
         read: How many records it has seen.
     """
 
-    def __init__(self, instant: int, expiry: RowExpiry | None) -> None:
+    def __init__(self, instant: int, expiry: RowExpiry | None, tombstones: Tombstones) -> None:
         self._instant, self._expiry = instant, expiry
         life_of = expiry and expiry.life_of
         self._lives = ElementLives(instant, life_of) if life_of else None
-        self._partitions = _Partitions()
+        self._partitions = _Partitions(tombstones)
         self.read = self.rows = self.size_bytes = 0
 
     def add(self, records: list[Record]) -> None:
@@ -116,7 +113,7 @@ class GarbageScan:
             leaves = summary.purgeable_leaves()
             sample = leaves[:: len(leaves) // _SAMPLED_LEAVES + 1]
             for leaf in sample:
-                found = _Tally(instant, table.row_expiry)
+                found = _Tally(instant, table.row_expiry, self._store.tombstones)
                 await self._breathe()
                 for records in islice(
                     self._pages(table, leaf), _PAGES_MAX if is_thorough else 1
@@ -142,7 +139,7 @@ class GarbageScan:
     async def _erase_leaf(self, table: RepairTable, leaf: int) -> int:
         store, bounds = self._store, self._services.bounds
         summary, fence = store.summary(table.id), bounds.fence
-        partitions, saved = _Partitions(), 0
+        partitions, saved = _Partitions(store.tombstones), 0
         for records in self._pages(table, leaf):
             # A purge or a truncation may have removed the tombstones of earlier pages.
             is_outdated = bounds.fence != fence or store.summary(table.id) is not summary

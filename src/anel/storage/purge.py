@@ -3,11 +3,10 @@
 Only leaves that received something purgeable since the last purge are read; after a start, all
 are. A partition's tombstones sort before its rows, but are removed after them::
 
-    P  tombstones   remembered, and removed last unless the leaf was written in the meantime
+    P  tombstones   remembered, and removed last unless a covered row arrives (`DueTombstones`)
        rows         covered data (`anel.data.purging`) and elements of ended keys are removed
 
-The exception is needed because a repair may have restored a row, together with its tombstone,
-in the part that the purge has already passed. The tombstone then stays for the next purge.
+If there are too many to remember, those read so far get a pass of their own over their rows.
 
 Overwriting a key that has elements writes nothing purgeable. In tables whose rows have
 elements, the purge therefore also reads leaves whose number of records has changed, and leaves
@@ -16,18 +15,19 @@ with elements after any change.
 Source: CORRECTNESS 1, 8 and 23.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol, TypeAlias
 
-from anel.data.covers import Covers
 from anel.data.element_lives import ElementLives
 from anel.data.mutation import FIRST_ROW_KIND, decode_deletion, prefix_of_key
 from anel.data.purging import is_purgeable, purged
 from anel.data.row_expiry import RowExpiry, may_end
 from anel.errors import AnelError
-from anel.limits import LEAVES, PURGE_TOMBSTONES_MAX
+from anel.limits import LEAVES
+from anel.storage.due_tombstones import DueTombstones
 from anel.storage.store import Page
 from anel.storage.summary import TableSummary, leaf_bounds
+from anel.storage.tombstones import TombstoneCache
 
 _RECORDS = 100  # Per step, as in the upkeep: about 0.1 ms, or 1 ms if all are removed.
 _BYTES = 256 * 1024
@@ -40,6 +40,9 @@ _Change: TypeAlias = tuple[bytes, bytes, bytes]
 class _Purged(Protocol):
     @property
     def now_ns(self) -> Callable[[], int]: ...
+
+    @property
+    def tombstones(self) -> TombstoneCache: ...
 
     def summary(self, table: bytes) -> TableSummary: ...
     def page(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
@@ -66,14 +69,10 @@ class Purge:
         self._leaf = -1  # The current leaf, or -1 between leaves.
         self._next_leaf = 0
         self._unmarked = range(0)  # Leaves that `_mark_changed` has yet to examine.
-        self._cursor = b""
-        self._end = b""
-        self._begun = (0, 0)  # The leaf's record count and XOR when its purge began.
-        self._xor = 0
+        self._steps: Iterator[bool] = iter(())  # Those that are left of the current leaf.
         self._prefix = b""
-        self._tombstones: list[tuple[bytes, bytes]] = []
-        self._covers: Covers | None = None
-        self._is_touched = False
+        self._due: DueTombstones | None = None  # Of the current partition.
+        self._passed: list[DueTombstones] = []  # Of earlier partitions, to be removed next.
         self._is_purgeable = False
         self._has_elements = False
         self._lives: ElementLives | None = None
@@ -107,11 +106,7 @@ class Purge:
             if leaf >= 0:
                 summary.purgeable[leaf] = 0  # Any purgeable write from now on sets it again.
                 self._leaf, self._next_leaf = leaf, leaf + 1
-                self._cursor, self._end = leaf_bounds(summary.table, leaf)
-                self._xor = summary.leaf(leaf)
-                self._begun = summary.records[leaf], self._xor
-                self._begin_partition(b"")
-                self._is_purgeable = self._has_elements = False
+                self._steps = self._purge_leaf(summary, leaf)
                 return True
             if summary.removed * _WORTH_IT > summary.rows:
                 summary.removed = 0
@@ -120,99 +115,133 @@ class Purge:
             self._summary = None
         return False
 
-    def _begin_leaf_again(self, summary: TableSummary) -> None:
-        summary.purgeable[self._leaf] = 1
-        self._next_leaf, self._leaf = self._leaf, -1
+    def _step(self) -> None:
+        summary = self._summary
+        assert summary is not None
+        try:
+            is_truncated = self._store.summary(summary.table) is not summary
+            if is_truncated or not next(self._steps, False):
+                self._end_leaf()
+        except AnelError:  # The leaf begins again.
+            summary.purgeable[self._leaf] = 1
+            self._next_leaf = self._leaf
+            self._end_leaf()
+            raise
+
+    def _end_leaf(self) -> None:
+        self._begin_partition(b"")
+        for due in self._passed:
+            self._store.tombstones.end_purge(due.prefix)
+        self._leaf, self._passed = -1, []
+
+    def _purge_leaf(self, summary: TableSummary, leaf: int) -> Iterator[bool]:
+        """Purge one leaf, and yield True between its steps."""
+        begun_records, begun_xor = summary.records[leaf], summary.leaf(leaf)
+        self._is_purgeable = self._has_elements = False
+        for records, more in self._pages(*leaf_bounds(summary.table, leaf)):
+            changes: list[_Change] = []
+            for key, value in records:
+                self._look(key, value, changes)
+            if not more:
+                self._begin_partition(b"")
+            self._replace(changes)
+            due = self._due
+            if due is not None:
+                due.pass_row(records[-1][0][len(due.prefix) :])
+            yield from self._remove_passed()
+            if due is not None and due.is_full:
+                yield from self._purge_covered(due)
+                yield from self._remove(due, due.in_order())
+            if more:
+                yield True
+        if self._is_purgeable:
+            summary.purgeable[leaf] = 1
+        if self._lives is not None:
+            summary.looked[leaf] = begun_records, begun_xor if self._has_elements else None
+
+    def _pages(self, start: bytes, end: bytes) -> Iterator[Page]:
+        """Yield the pages of a key range, each of which is read when it is asked for."""
+        while True:
+            page = self._store.page(start, end, _RECORDS, _BYTES)
+            yield page
+            if not page.more:
+                return
+            start = page.records[-1][0] + b"\0"
 
     def _begin_partition(self, prefix: bytes) -> None:
-        self._prefix = prefix
-        self._tombstones = []
-        self._covers = None
-        self._is_touched = False
+        """End the current partition, all of whose records have been seen, and begin another."""
+        if self._lives is not None:
+            self._has_elements = self._has_elements or self._lives.has_elements
+            self._is_purgeable = self._is_purgeable or self._lives.has_unreplicated
+        if self._due is not None:
+            self._passed.append(self._due)
+        self._prefix, self._due = prefix, None
         life_of = self._expiry.life_of if self._expiry is not None else None
         self._lives = ElementLives(self._instant, life_of) if life_of is not None else None
 
-    def _step(self) -> None:
-        summary, leaf = self._summary, self._leaf
-        assert summary is not None
-        if self._store.summary(summary.table) is not summary:
-            self._leaf = -1  # Truncated meanwhile.
-            return
-        self._is_touched = self._is_touched or summary.leaf(leaf) != self._xor
-        changes: list[_Change] = []
-        page = self._store.page(self._cursor, self._end, _RECORDS, _BYTES)
-        for key, value in page.records:
-            self._look(key, value, changes)
-        if not page.more:
-            self._end_partition(changes)
-        if changes:
-            try:
-                self._replace(changes)
-            except AnelError:
-                self._begin_leaf_again(summary)
-                raise
-        self._xor = summary.leaf(leaf)
-        if page.more:
-            self._cursor = page.records[-1][0] + b"\0"
-        else:
-            self._leaf = -1
-            if self._is_purgeable:
-                summary.purgeable[leaf] = 1
-            if self._lives is not None:
-                records, xor = self._begun
-                summary.looked[leaf] = records, xor if self._has_elements else None
-
     def _look(self, key: bytes, value: bytes, changes: list[_Change]) -> None:
-        prefix = self._prefix
-        if not prefix or not key.startswith(prefix):
-            self._end_partition(changes)
-            prefix = prefix_of_key(key)
-            self._begin_partition(prefix)
-        size = len(prefix)
-        if key[size] < FIRST_ROW_KIND:
-            is_due = decode_deletion(value).issued <= self._instant
-            if is_due and len(self._tombstones) < PURGE_TOMBSTONES_MAX:
-                self._tombstones.append((key, value))
-            else:
-                self._is_purgeable = True
+        if not self._prefix or not key.startswith(self._prefix):
+            self._begin_partition(prefix_of_key(key))
+        suffix = key[len(self._prefix) :]
+        if suffix[0] < FIRST_ROW_KIND:
+            self._look_at_tombstone(suffix, value)
             return
-        left = self._left_of(key, value)
-        if self._lives is not None and self._lives.is_left_over(key[size:], value, left):
+        left = purged(value, self._instant, self._due.over(suffix) if self._due else None)
+        if left and self._expiry is not None and self._expiry.has_ended(left, self._instant):
+            left = b""
+        if self._lives is not None and self._lives.is_left_over(suffix, value, left):
             left = b""
         if left != value:
             changes.append((key, value, left))
         if left and (is_purgeable(left) or (self._expiry is not None and may_end(left))):
             self._is_purgeable = True
 
-    def _left_of(self, key: bytes, value: bytes) -> bytes:
-        size = len(self._prefix)
-        covered = None
-        if self._tombstones:
-            if self._covers is None:
-                self._covers = Covers(
-                    (tombstone[size:], cover) for tombstone, cover in self._tombstones
-                )
-            covered = self._covers.over(key[size:])
-        left = purged(value, self._instant, covered)
-        if left and self._expiry is not None and self._expiry.has_ended(left, self._instant):
-            return b""
-        return left
-
-    def _end_partition(self, changes: list[_Change]) -> None:
-        """Add the removal of a finished partition's tombstones to `changes`.
-
-        They stay if the leaf was written to during the purge.
-        """
-        if self._lives is not None:
-            self._has_elements = self._has_elements or self._lives.has_elements
-            self._is_purgeable = self._is_purgeable or self._lives.has_unreplicated
-        if self._is_touched and self._tombstones:
+    def _look_at_tombstone(self, suffix: bytes, value: bytes) -> None:
+        if decode_deletion(value).issued > self._instant:
             self._is_purgeable = True
-        else:
-            changes += [(key, value, b"") for key, value in self._tombstones]
-        self._tombstones = []
+            return
+        if self._due is None:
+            self._due = DueTombstones(self._prefix, self._instant)
+            self._store.tombstones.begin_purge(self._prefix, self._due)
+        self._due.add(suffix, value)
+
+    def _purge_covered(self, due: DueTombstones) -> Iterator[bool]:
+        """Remove only what these tombstones cover, ahead of the pass over all rows."""
+        prefix, size = due.prefix, len(due.prefix)
+        start, end = due.span()
+        if start >= end:
+            return
+        yield True
+        for records, more in self._pages(prefix + start, prefix + end):
+            changes: list[_Change] = []
+            for key, value in records:
+                covered = due.over(key[size:])
+                left = value if covered is None else purged(value, self._instant, covered)
+                if left != value:
+                    changes.append((key, value, left))
+            self._replace(changes)
+            if more:
+                due.pass_row(records[-1][0][size:])
+                yield True
+
+    def _remove_passed(self) -> Iterator[bool]:
+        """Remove the tombstones of the partitions whose rows have all been purged."""
+        for due, suffixes in [(due, due.in_order()) for due in self._passed]:
+            yield from self._remove(due, suffixes)
+            self._store.tombstones.end_purge(due.prefix)
+        self._passed = []
+
+    def _remove(self, due: DueTombstones, suffixes: list[bytes]) -> Iterator[bool]:
+        for at in range(0, len(suffixes), _RECORDS):
+            yield True
+            if self._store.tombstones.is_purging(due.prefix):  # Or it has gone to another node.
+                taken = due.take(suffixes[at : at + _RECORDS])
+                self._replace([(due.prefix + suffix, value, b"") for suffix, value in taken])
+        self._is_purgeable = self._is_purgeable or due.has_kept
 
     def _replace(self, changes: list[_Change]) -> None:
+        if not changes:
+            return
         self._store.replace(changes)
         removed = sum(not left for _, _, left in changes)
         self.removed += removed

@@ -55,6 +55,7 @@ from anel.storage.summary import (
     leaf_of,
     mark_name,
 )
+from anel.storage.tombstones import TombstoneCache
 from anel.storage.upkeep import SCRUB_PERIOD_S_MAX, SCRUB_RECORDS_PER_S, Upkeep
 
 _STATIC_KIND = STATIC[0]  # The last byte of a static row's key.
@@ -98,6 +99,7 @@ class RecordStore(KeySpaces):
         self._derives: dict[bytes, Derive] = {}
         self._static_only: dict[bytes, bool] = {}
         self.observers: dict[bytes, Observer] = {}
+        self.tombstones = TombstoneCache(self.scan)
         self.large = LargeRows(self)
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
@@ -191,6 +193,8 @@ class RecordStore(KeySpaces):
             raise self._write_fault(error) from error
         if self.observers:
             self._report({key: (old or b"", new)})
+        if summary.has_tombstones:
+            self.tombstones.note([(key, old or b"", new)])
         if new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:  # As `may_end`.
             summary.purgeable[leaf] = 1
         seed = HASH_SEED + len(key)
@@ -395,6 +399,7 @@ class RecordStore(KeySpaces):
     def _drop_observers(self, start: bytes, end: bytes) -> None:
         for prefix in [prefix for prefix in self.observers if start <= prefix < end]:
             del self.observers[prefix]
+        self.tombstones.forget_between(start, end)
 
     def _new_summary(self, table: bytes) -> TableSummary:
         summary = TableSummary(table)
@@ -474,11 +479,14 @@ class RecordStore(KeySpaces):
             for leaf in unmarked:
                 summary.mark(leaf)
             summary.note_rows(own)
+            if summary.has_tombstones:
+                self.tombstones.note([(key, *change) for key, change in own.items()])
         if self.large.waiting:
             for key in rows:
                 self.large.forget(key)
         for key, (name, change) in deferred.items():
             self.large.took(name, change, as_read[key][0])
+            self.tombstones.note([(key, *as_read[key])])
         if self.commit.tracks:
             self.commit.fresh.update(as_read)
 
@@ -544,7 +552,7 @@ class RecordStore(KeySpaces):
         values: dict[bytes, bytes] = {}
         seen = visibility.Seen(self, prefix)
         if looks and self.has_tombstones(table):
-            seen.read_tombstones()
+            seen.read_tombstones(suffix for suffix, _ in records)
         for suffix, new in records:
             check(suffix, new)
             key = prefix + suffix
@@ -581,6 +589,7 @@ class RecordStore(KeySpaces):
             states += as_states(derive(key, (), new))
         self.write((), states, is_patient=False)
         self.observers.pop(prefix_of_key(key), None)
+        self.tombstones.note([(key, old, new)])
         self.large.took(name, new, old)
         if self.waits:
             self.commit.fresh.add(key)
@@ -650,6 +659,8 @@ class RecordStore(KeySpaces):
         for key, old, new in changes:
             summary.note(leaf, key, old, new)
             self.large.forget(key)
+        if has_tombstones:
+            self.tombstones.note(changes)
         if self.commit.tracks:
             fresh = self.commit.fresh
             for key, _, _ in changes:

@@ -11,6 +11,7 @@ it until the callback of a later `when_durable` has run.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeAlias
 
+from anel.data.covers import Tombstone
 from anel.data.row_expiry import RowExpiry
 from anel.flow import Signal
 
@@ -114,6 +115,29 @@ class Observer(Protocol):
         """Handle a change that has just been written; b"" stands for no record."""
 
 
+class Tombstones(Protocol):
+    """Looks up a partition's stored partition and range tombstones.
+
+    A lookup reads them all only if the partition is not in the cache. It may raise CorruptData.
+    """
+
+    def over(self, prefix: bytes, suffixes: Iterable[bytes]) -> list[Tombstone]:
+        """List in key order the newest tombstone over each of these rows."""
+
+    def between(self, prefix: bytes, first: bytes, last: bytes | None) -> list[Tombstone]:
+        """List the same for any row from one clustering key to another, both included.
+
+        The partition tombstone is always among them. `last` is None for no bound.
+        """
+
+    def newest(self, prefix: bytes, keep_alive: Callable[[], None]) -> int | None:
+        """Return the greatest timestamp of the partition's tombstones; None if it has none.
+
+        Args:
+            keep_alive: Called between the pages, if the tombstones must be read.
+        """
+
+
 class Store(Protocol):
     """One node's store.
 
@@ -202,6 +226,10 @@ class Store(Protocol):
 
         While False, a row's value alone tells what is live, and one `get` reads it.
         """
+
+    @property
+    def tombstones(self) -> Tombstones:
+        """The tombstones of the tables for which `has_tombstones` is true."""
 
     def page(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read records with start <= key < end, in order; at least one when there is one."""

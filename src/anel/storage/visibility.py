@@ -12,20 +12,20 @@ in between counts too: it is concurrent with the tombstone, and may be ordered b
 Source: CORRECTNESS 9 and 23.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from anel.data import row
+from anel.data.covers import Covers
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     PARTITION_DELETION,
     ROW,
     STATIC,
-    covered_to,
     decode_deletion,
     range_of_deletion,
 )
-from anel.storage.store import Page, Record
+from anel.storage.store import Page, Record, Tombstones
 from anel.storage.summary import after
 
 _RUN = 256  # Records read at a time: about 0.5 ms.
@@ -34,6 +34,9 @@ _RUN = 256  # Records read at a time: about 0.5 ms.
 class _Scanned(Protocol):
     @property
     def now_ns(self) -> Callable[[], int]: ...
+
+    @property
+    def tombstones(self) -> Tombstones: ...
 
     def page(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
 
@@ -46,12 +49,12 @@ class Seen:
             None.
     """
 
-    __slots__ = ("_prefix", "_store", "_tombstones", "_unread", "hidden")
+    __slots__ = ("_covers", "_prefix", "_store", "_unread", "hidden")
 
     def __init__(self, store: _Scanned, prefix: bytes) -> None:
         self._store = store
         self._prefix = prefix
-        self._tombstones: list[Record] = []
+        self._covers: Covers | None = None
         self._unread: list[tuple[bytes, bytes, int]] = []
         self.hidden: int | None = None
 
@@ -60,18 +63,11 @@ class Seen:
         """Whether `go_on` must still examine rows under a tombstone."""
         return bool(self._unread)
 
-    def read_tombstones(self) -> None:
-        """Load the partition's stored tombstones; otherwise `look` assumes there are none."""
-        start, end = self._prefix + PARTITION_DELETION, self._prefix + STATIC
-        more = True
-        while more:
-            page = self._store.page(start, end, _RUN, 1 << 62)
-            self._tombstones += [
-                (key[len(self._prefix) :], value) for key, value in page.records
-            ]
-            more = page.more
-            if more:
-                start = page.records[-1][0] + b"\0"
+    def read_tombstones(self, suffixes: Iterable[bytes]) -> None:
+        """Find the stored tombstones over these records; otherwise `look` assumes there are none."""
+        rows = [suffix for suffix in suffixes if suffix[:1] >= STATIC]
+        if found := self._store.tombstones.over(self._prefix, rows):
+            self._covers = Covers(found)
 
     def look(self, record: Record, old: bytes) -> None:
         """Update `hidden` with any stored data that hides one record of the mutation.
@@ -89,7 +85,7 @@ class Seen:
         hidden = row.dominant(old, new)
         if hidden is not None:
             self._hide(hidden)
-        covered = covered_to(suffix, self._tombstones)
+        covered = self._covers.over(suffix) if self._covers else None
         if covered is not None and any(entry.timestamp <= covered for entry in row.decode(new)):
             self._hide(covered)
 

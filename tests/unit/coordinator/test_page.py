@@ -18,7 +18,7 @@ from anel.data.mutation import (
     range_deletion_suffix,
 )
 from anel.errors import AnelError, Overloaded, ReadFailed, ReadTimeout, UnknownTable
-from anel.internode.messages import MessageType
+from anel.internode.messages import MessageType, PageRequest
 from anel.limits import READ_TIMEOUT_MS, STORE_KEY_BYTES_MAX
 from anel.storage.store import Record
 from tests.unit.coordinator.cluster import START_US, TABLE, Cluster, value_of
@@ -267,6 +267,40 @@ def test_too_many_tombstones_fail_the_read(monkeypatch: pytest.MonkeyPatch) -> N
     (failure,) = outcome
     assert isinstance(failure, ReadFailed)
     assert "tombstones" in str(failure)
+
+
+def delete_every_other_row(cluster: Cluster, count: int) -> None:
+    for n in range(0, 2 * count, 2):
+        for node in range(3):
+            suffix = range_deletion_suffix(b"%03d" % n, b"%03d!" % n)
+            delete(cluster, node, b"cart", suffix, START_US)
+
+
+@pytest.mark.parametrize("backward", [False, True])
+def test_a_page_carries_only_the_tombstones_over_its_keys(
+    monkeypatch: pytest.MonkeyPatch, backward: bool
+) -> None:
+    monkeypatch.setattr("anel.coordinator.replica.TOMBSTONES_SCANNED_MAX", 8)
+    cluster = Cluster()
+    delete_every_other_row(cluster, 30)
+    for n in range(60):
+        cluster.nodes[n % 3].plant(b"v", START_US, suffix=ROW + b"%03d" % n)
+    rows = cluster.prefix(b"cart") + ROW
+    found = walk_of(cluster, ALL, Extent(rows, rows + b"\xff", backward, 2))
+    assert sorted(live_keys(found)) == [b"cart" + ROW + b"%03d" % n for n in range(1, 60, 2)]
+
+
+@pytest.mark.parametrize(("all_trim", "count"), [(True, 1), (False, 30)])
+def test_pages_are_those_of_release_0_6_while_it_serves(all_trim: bool, count: int) -> None:
+    cluster = Cluster()
+    delete_every_other_row(cluster, 30)
+    replica, key = cluster.nodes[0].replica, cluster.prefix(b"cart") + ROW + b"020"
+    replica._all_trim_tombstones = lambda: all_trim
+    request = PageRequest(cluster.nodes[0].ring.epoch, False, 1, 1_000, key, key + b"\0")
+    sizes: list[int] = []
+    replica.read_page(request, lambda _status, _more, records: sizes.append(len(records)))
+    cluster.run()
+    assert sizes == [count]
 
 
 def test_an_empty_extent_is_the_end() -> None:

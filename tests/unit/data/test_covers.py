@@ -87,3 +87,18 @@ def test_rows_travel_with_the_newest_tombstone_over_each(
         covered_to(suffix, tombstones) for suffix in suffixes
     ]
     assert len(chosen) <= len(suffixes)
+
+
+@given(RANGES, st.integers(0, 12), KEYS, KEYS)
+def test_tombstones_that_are_added_later_give_the_same_pieces(
+    ranges: list[tuple[bytes, bytes]], at: int, one: bytes, other: bytes
+) -> None:
+    whole, grown = Covers(ranges), Covers(ranges[:at])
+    for each in ranges[at:]:
+        grown.add(*each)
+    assert grown.between(b"", None) == whole.between(b"", None)
+    assert grown.size_bytes == whole.size_bytes
+    first, last = sorted((one, other))
+    grown.narrow(first, last)
+    assert grown.reaches(first, last)
+    assert grown.between(grown.first, grown.last) == whole.between(grown.first, grown.last)

@@ -11,13 +11,14 @@ from anel.data.mutation import (
     encode,
     encode_deletion,
     one_row,
+    range_deletion_suffix,
 )
 from anel.data.replication import simple
 from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
 from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import REPLY, MessageType, pack_control
-from anel.limits import LEAVES, MIB
+from anel.limits import LEAVES, MIB, RANGE_BYTES_MAX
 from anel.repair import anti_entropy
 from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S, Turn
 from anel.repair.leaves import ComparisonStatus, Leaves, shared_spans, verdict_on_purge
@@ -473,6 +474,24 @@ def test_rows_move_together_with_the_tombstone_over_them(
     assert ring.equal()
     assert len(arrived) == 2
     assert all(PARTITION_DELETION in suffixes for suffixes in arrived)
+
+
+def test_rows_move_with_their_tombstone_however_many_come_before_it() -> None:
+    ring = RepairRing(2)
+    one, two = ring.nodes
+    value = encode_deletion(Deletion(9, 9))
+    # Together they are larger than a page.
+    names = [b"%03d" % k + bytes(RANGE_BYTES_MAX // 100) for k in range(60)]
+    ranges = [(range_deletion_suffix(name, name + b"!"), value) for name in names]
+    for node in (one, two):
+        node.write(encode(9, prefix(b"p"), ranges))
+    old = ROW + names[-1], row.encode([row.cell(b"value", b"old", 1)])
+    one.write(encode(1, prefix(b"p"), [old]))
+    arrived, apply = [], two.store.apply
+    two.store.apply = lambda change, looks: arrived.append(change) or apply(change, looks)
+    one.anti_entropy.start()
+    ring.run(10 * SECOND, one.is_in_sync)
+    assert [decode(change).records for change in arrived] == [[ranges[-1], old]]
 
 
 def test_who_has_removed_and_who_is_about_to_are_not_compared() -> None:

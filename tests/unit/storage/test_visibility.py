@@ -89,7 +89,7 @@ def test_many_tombstones_of_a_partition_are_all_read() -> None:
     for number in range(600):
         store.apply(delete_range(number, number + 1, STAMP + number), looks=False)
     seen = Seen(store, prefix(0))
-    seen.read_tombstones()
+    seen.read_tombstones([suffix_of(599)])
     seen.look((suffix_of(599), row.encode([row.cell(b"value", b"v", 1)])), b"")
     assert seen.hidden == STAMP + 599
     assert store.has_tombstones(TABLE)
