@@ -190,7 +190,8 @@ class ObjectStore:
             return tuple(cut(source.extents, wanted.start, wanted.stop))
 
         not_after_ms = self.parts.lease_end_ms()
-        extents = extents_of(await self.get(bucket, key))
+        source = await self.get(bucket, key)
+        extents = extents_of(source)
         for _ in range(_SHARE_TRIES):
             await self.parts.renew(extents)
             source = await self.get(bucket, key)

@@ -17,7 +17,6 @@ All this is kept in memory only. Whatever a restart or an error leaves undone, t
 Source: CORRECTNESS 29; decision 0127.
 """
 
-from functools import partial
 from itertools import islice
 
 import msgspec
@@ -89,7 +88,10 @@ class Reclaimer:
     def _wake(self) -> None:
         if self._waiting and not self._is_running:
             self._is_running = True
-            self._backend.set_timer(_PAUSE_MS, partial(spawn, self._run_round, self._on_round))
+            self._backend.set_timer(_PAUSE_MS, self._on_timer)
+
+    def _on_timer(self) -> None:
+        spawn(self._run_round, self._on_round)
 
     def _on_round(self, error: AnelError | None) -> None:
         if error is not None:
