@@ -4,7 +4,12 @@ A deleted value would stay on disk until every node has confirmed a purge. But a
 time give a covered cell a tombstone with the cell's own timestamp. That changes nothing for
 readers, replaces the value at once (rule 4), and reaches other replicas like any write.
 
-Source: CORRECTNESS 1, 4 and 31; decision 0095.
+Expired values cannot be erased like that, because one node alone cannot know that they are gone for
+good. Its clock may be wrong; it may not have applied a PERSIST yet, which keeps the value's cell;
+and the tombstone would beat a cell with the same timestamp and a later expiry on another replica.
+In each case repair would spread the loss. Only a purge has the agreement that this takes.
+
+Source: CORRECTNESS 1, 2, 4 and 31; decision 0095.
 """
 
 from anel.data import row
