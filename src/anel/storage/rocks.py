@@ -11,6 +11,8 @@ Pitfalls of rocksdict 0.3.29:
 - Errors are plain `Exception`s, which differ only in their text.
 - The lock is released only when every handle of every column family is gone.
 - `set_options` holds the GIL during its fsyncs, so it stalls the loop from any thread.
+- `compact_range` drops RocksDB's status, so failures are read from its count of errors.
+- `set_iterate_lower_bound` sets the upper bound, so backward scans have no bound of RocksDB's.
 
 Source: CORRECTNESS 5, 6 and 7.
 """
@@ -26,12 +28,21 @@ from math import floor, log2
 from pathlib import Path
 from typing import Any, cast
 
-from rocksdict import CompactOptions, Rdict, RdictIter, ReadOptions, WriteBatch, WriteOptions
+from rocksdict import (
+    BottommostLevelCompaction,
+    CompactOptions,
+    Rdict,
+    RdictIter,
+    ReadOptions,
+    WriteBatch,
+    WriteOptions,
+)
 
+from anel.data.mutation import TABLE_SIZE
 from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
 from anel.limits import CACHE_BYTES, KIB, LEAVES, MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.commit import Durability, GroupCommit
-from anel.storage.folder import StoreFolder, size_of
+from anel.storage.folder import StoreFolder
 from anel.storage.key_spaces import ENTRY_STATE
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
@@ -49,9 +60,11 @@ from anel.storage.rocks_options import (
     write_options,
 )
 from anel.storage.row_cache import RowCache
-from anel.storage.space.freed_ranges import FreedRanges
+from anel.storage.space.disk_usage import database_bytes
+from anel.storage.space.freed_ranges import FreedRanges, PurgedRanges
 from anel.storage.space.full_disk import FullDisk
 from anel.storage.space.guard import SpaceGuard
+from anel.storage.space.option_changes import OptionChanges
 from anel.storage.store import LARGE_VALUE_BYTES, Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
 from anel.storage.syncer import Syncer
@@ -68,6 +81,9 @@ _BULK_BYTES_MIN = (
     8 * KIB
 )  # Smaller values spread over all leaves, which no checkpoint keeps clean.
 _COMPACTED_BYTES = 32 * MIB  # Per compaction: half a second, for which `close` waits.
+# A backward step that passes more deletion markers first looks where its range begins. That seek
+# costs about as much as these steps did.
+_MARKERS_MAX = 50
 
 _PAST_TABLES = b"\xff" * 32
 
@@ -104,6 +120,8 @@ class RocksStore(RecordStore):
         self._garbage_share = _GARBAGE_SHARE
         self._to_compact: deque[Callable[[], None]] = deque()
         self.freed = FreedRanges(_COMPACTED_BYTES)
+        self.purged = PurgedRanges()
+        self._options = OptionChanges(self._families)
         self._folder, self._live = folder, str(folder.live)
         self._ledger = opened.ledger
         self.database: Rdict = opened.database
@@ -150,7 +168,7 @@ class RocksStore(RecordStore):
                 None, only RocksDB's automatic compactions run.
             must_exist: A store existed here before; if it is gone, the new one is `recovering`.
             buffers_log: The caller promises to write `log_buffer` out, if the store has one.
-            cache_bytes: Half of it caches rows, and half RocksDB's blocks.
+            cache_bytes: Half of it caches rows, and half RocksDB's blocks, indexes and filters.
 
         Raises:
             ConfigurationError: Another process has it open.
@@ -170,6 +188,7 @@ class RocksStore(RecordStore):
                     TO_LAST_WHOLE,
                     buffers_log=is_group or buffers_log,
                     compactions=compactions,
+                    cache_bytes=cache_bytes,
                 )
                 opened = open_folder(folder, now_ns, cache_bytes // 2, must_exist=must_exist)
             except OSError as error:
@@ -227,8 +246,7 @@ class RocksStore(RecordStore):
         now_ns = self._now_ns()
         if now_ns >= self._disk_bytes_due_ns:
             self._disk_bytes_due_ns = now_ns + _SIZE_PERIOD_NS
-            files = sorted(self._folder.database.iterdir())
-            self._disk_bytes = sum(size_of(file) for file in files)
+            self._disk_bytes = database_bytes(self._folder.database, self._families())
         return self._disk_bytes
 
     def free_bytes(self) -> int:
@@ -287,7 +305,9 @@ class RocksStore(RecordStore):
         """
         if self.compactor is not None:
             self._garbage_share = _RECLAIMED_GARBAGE_SHARE
-        self._reclaim(_runs_of(table, self.disk_bytes()))
+        runs = _runs_of(table, self.disk_bytes())
+        # In a small store, a file of deletion markers may overlap nothing, and only move down.
+        self._reclaim(runs, is_forced=len(runs) == 1)
 
     def _compact_all(self) -> None:
         """Compact every table. Small ones that follow each other are compacted together."""
@@ -305,16 +325,33 @@ class RocksStore(RecordStore):
                 size_bytes = 0
         self._reclaim(list(pairwise([*bounds, _PAST_TABLES])))
 
-    def _reclaim(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
+    def _reclaim(
+        self, ranges: Sequence[tuple[bytes, bytes]], *, is_forced: bool = False
+    ) -> None:
         if self.compactor is None or not ranges:
             return
         is_busy = bool(self._to_compact)
         for start, end in ranges:
-            self._to_compact.append(partial(self._compact, self.database, start, end))
+            self._to_compact.append(
+                partial(self._compact, self.database, start, end, is_forced=is_forced)
+            )
         # Conditional writes keep values among the states for a while.
         self._to_compact.append(partial(self._compact, self._states, b"", b"\xff"))
         if not is_busy:
             self._compact_next()
+
+    def replace(self, changes: Sequence[tuple[bytes, bytes, bytes]]) -> None:
+        """Write a purge's changes, and note where they have left deletion markers."""
+        super().replace(changes)
+        self.purged.note(key for key, _, new in changes if not new)
+
+    def _compact_purged(self, first: bytes, last: bytes) -> None:
+        """Remove the deletion markers of a purged range. Runs in the compactor's thread."""
+        began_ns = self._now_ns()
+        self._compact(self.database, first, last, is_forced=True)
+        if first[:TABLE_SIZE] in self._derives:  # The purge has removed index entries too.
+            self._compact(self._states, ENTRY_STATE, after(ENTRY_STATE))
+        self.purged.rest(began_ns, self._now_ns())
 
     def write_rows(self, rows: RowChanges, changes: Changes) -> None:
         """Write the rows of programs, and note where they have freed space."""
@@ -356,7 +393,7 @@ class RocksStore(RecordStore):
         return self.database, self._states
 
     def _adapt_to_disk(self) -> None:
-        """Change RocksDB's options to suit the free space and the garbage."""
+        """Change RocksDB's options to suit the free space and the garbage; compact after a purge."""
         if self.compactor is None or self._to_compact or self.found_corrupt:
             return
         if (fitting := self._guard.fitting_compactions()) is not self._guard.compactions:
@@ -364,12 +401,18 @@ class RocksStore(RecordStore):
             # Tables from before may each overlap too much for a small compaction.
             self._must_compact |= fitting is Compactions.SMALL
         self._collect_garbage()
+        if self._options.should_repeat():
+            self._to_compact.append(self._options.repeat)
+        if self._guard.compactions is not Compactions.PAUSED and (
+            purged := self.purged.take(self._now_ns())
+        ):
+            self._to_compact.append(partial(self._compact_purged, *purged))
         if self._to_compact:
             self._compact_next()
 
     def _set_compactions(self, compactions: Compactions) -> None:
-        for name, family in zip(FAMILIES, self._families(), strict=True):
-            family.set_options(compaction_options(name, compactions))
+        for name in FAMILIES:
+            self._options.set(name, compaction_options(name, compactions))
         self._guard.compactions = compactions
 
     def _collect_garbage(self) -> None:
@@ -393,19 +436,20 @@ class RocksStore(RecordStore):
                 share = min(1.0, 2.0 ** floor(log2((files_max + 1) / files)))
                 self._guard.moving_bytes = min(size - garbage, files_max * BUFFER_BYTES)
             if share != self._moving.get(name, 0.0):
-                self._to_compact.append(partial(self._set_moving, name, family, share))
+                self._to_compact.append(partial(self._set_moving, name, share))
         if not self._to_compact and not any(self._moving.values()):
             self._garbage_share = _GARBAGE_SHARE
 
-    def _set_moving(self, name: str, family: Rdict, share: float) -> None:
-        family.set_options(
+    def _set_moving(self, name: str, share: float) -> None:
+        self._options.set(
+            name,
             {
                 BLOBS_MOVE: str(share > 0).lower(),
                 "blob_garbage_collection_age_cutoff": str(share),
                 "blob_file_size": str(BUFFER_BYTES),  # As flushes leave them: all count alike.
                 # The oldest files may hold no garbage, and must move for the others to follow.
                 "blob_garbage_collection_force_threshold": "0.1" if share == 1 else "0",
-            }
+            },
         )
         self._moving[name] = share
 
@@ -414,15 +458,31 @@ class RocksStore(RecordStore):
         self._guard.is_compacting = True
         self.compactor.run(self._to_compact[0], self._compacted)
 
-    def _compact(self, family: Rdict, start: bytes, end: bytes) -> None:
-        """Rewrite a range's files without the removed data. Runs in the compactor's thread."""
+    def _compact(
+        self, family: Rdict, start: bytes, end: bytes, *, is_forced: bool = False
+    ) -> None:
+        """Rewrite a range's files without the removed data. Runs in the compactor's thread.
+
+        Args:
+            is_forced: Also rewrite the files of the last level that nothing is merged into.
+        """
         if self._guard.fitting_compactions() is Compactions.PAUSED:
             if self._guard.can_flush():
                 family.flush()  # This frees the commit log.
             return
         options = CompactOptions()
         options.set_exclusive_manual_compaction(False)  # Or writes would soon be refused.
+        if is_forced:
+            options.set_bottommost_level_compaction(BottommostLevelCompaction.force_optimized())
+        errors = self._background_errors()
         family.compact_range(start, end, options)
+        if self._background_errors() != errors:
+            family.flush()  # Raises RocksDB's own error, unless it has recovered already.
+            raise DiskFailed(f"a compaction failed; see {self._folder.database / 'LOG'}")
+
+    def _background_errors(self) -> int | None:
+        """Return how many flushes and compactions have failed; the default family counts all."""
+        return self.database.property_int_value("rocksdb.background-errors")
 
     def _compacted(self, error: BaseException | None) -> None:
         if not self._is_open:
@@ -583,15 +643,28 @@ class RocksStore(RecordStore):
 
     def _run_back(self, family: Rdict, start: bytes, end: bytes, most: tuple[int, int]) -> Page:
         try:
-            rows = _between(family, start, end)
+            try:
+                rows = _below(family, end, _MARKERS_MAX)
+                rows.seek_to_last()
+                return _page(rows, rows.prev, start, start, *most)
+            except Exception as error:
+                if "Too many internal keys skipped" not in str(error):
+                    raise
+            # The markers may go on far below `start`, so never step back from the first record.
+            rows = _below(family, end)
+            rows.seek(start)
+            if not rows.valid():
+                rows.status()
+                return Page([], more=False)
+            first = rows.key()
             rows.seek_to_last()
-            return _page(rows, rows.prev, start, start, *most)
+            return _page(rows, rows.prev, start, first, *most)
         except Exception as error:
             raise self.fault(error) from error
 
     def _run(self, family: Rdict, start: bytes, end: bytes, most: tuple[int, int]) -> Page:
         try:
-            rows = _between(family, start, end)
+            rows = _below(family, end)
             rows.seek(start)
             return _page(rows, rows.next, start, end.removesuffix(b"\0"), *most)
         except Exception as error:
@@ -640,13 +713,17 @@ def _runs_of(table: bytes, size_bytes: int) -> list[tuple[bytes, bytes]]:
     return list(pairwise([*bounds, after(table)]))
 
 
-def _between(family: Rdict, start: bytes, end: bytes) -> RdictIter:
-    """Return an iterator over start <= key < end.
+def _below(family: Rdict, end: bytes, markers_max: int = 0) -> RdictIter:
+    """Return an iterator over the keys below `end`.
 
-    Without the bounds, RocksDB might read a large value that lies beyond them.
+    Without the bound, RocksDB might read a large value that lies beyond it.
+
+    Args:
+        markers_max: A step fails once it has passed more deletion markers and overwritten
+            values; 0 for no limit.
     """
     options = ReadOptions()
-    options.set_iterate_lower_bound(start)
+    options.set_max_skippable_internal_keys(markers_max)
     options.set_iterate_upper_bound(end)
     return family.iter(options)
 
@@ -665,16 +742,18 @@ def _page(
     valid, key_of, value_of = rows.valid, rows.key, rows.value
     while valid():
         key = key_of()
-        if key < start:  # `seek_to_last` does not heed the lower bound.
+        if key < start:
             return Page(records, more=False)
         if len(records) == records_max or (records and size >= bytes_max):
             return Page(records, more=True)
         value = value_of()
         records.append((key, value))
         size += len(key) + len(value)
+        if key == final:
+            return Page(records, more=False)
         if size >= bytes_max and len(value) >= LARGE_VALUE_BYTES:
             # A step would read the next value, which the next page then reads again.
-            return Page(records, more=key != final)
+            return Page(records, more=True)
         step()
     rows.status()  # Raises when it ended at a corrupt block rather than at the last record.
     return Page(records, more=False)

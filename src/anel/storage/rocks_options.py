@@ -4,6 +4,10 @@ An idle node should stay within 50 MB, so buffers are small. Writes must never s
 loop, so RocksDB's stall thresholds are high, and a write that would wait is refused
 (`no_slowdown`).
 
+Indexes and filters are about 2 % of the tables' size. They are therefore split into partitions of
+4 KiB, which share the block cache with the data. Tables are equally large at all levels, because
+a compaction on a nearly full disk must have room for three of them (`anel.storage.space.guard`).
+
 Source: RocksDB 9.8 (options.h, advanced_options.h); CORRECTNESS 6.
 """
 
@@ -12,12 +16,16 @@ from pathlib import Path
 
 from rocksdict import Cache, Options, Rdict, WriteOptions
 
+from anel.limits import CACHE_BYTES
 from anel.system import open_files
 
 # Each full buffer is a table to compact: with 2 MiB, compactions of a million rows cost twice as
 # much CPU for each write.
 BUFFER_BYTES = 8 << 20
 _TABLES_SHARE = 8  # Tables may use one eighth of the process's limit on open files.
+# An open table takes up to 8 KiB beside the cache, so together they add at most an eighth to it.
+_CACHE_BYTES_PER_TABLE = 64 << 10
+LOGS_BYTES_MAX = 24 << 20  # Beyond this size of the commit logs, RocksDB flushes.
 _TABLES_OPEN_MIN = 20  # RocksDB's lowest limit. It then opens two tables at the start, not 16.
 # Larger values go to blob files; otherwise each seek, in any table, would read some of them.
 # Compactions do not move them, except while disk space is being reclaimed: writing 1 GB in
@@ -78,6 +86,11 @@ _FAMILY = """
   filter_policy=bloomfilter:10:false
   block_size=4096
   checksum=kXXH3
+  index_type=kTwoLevelIndexSearch
+  partition_filters=true
+  cache_index_and_filter_blocks=true
+  pin_top_level_index_and_filter=true
+  pin_l0_filter_and_index_blocks_in_cache=true
 """
 
 _OPTIONS = """[Version]
@@ -93,7 +106,7 @@ _OPTIONS = """[Version]
   skip_checking_sst_file_sizes_on_db_open={opens_lazily}
   skip_stats_update_on_db_open={opens_lazily}
   max_background_jobs=2
-  max_total_wal_size=25165824
+  max_total_wal_size={logs_bytes_max}
   manifest_preallocation_size=65536
   keep_log_file_num=2
   max_log_file_size=1048576
@@ -115,6 +128,7 @@ def write_options(
     buffers_log: bool = False,
     opens_lazily: bool = False,
     compactions: Compactions = Compactions.USUAL,
+    cache_bytes: int = CACHE_BYTES,
 ) -> None:
     """Write the options as `Options.load_latest` reads them.
 
@@ -124,11 +138,13 @@ def write_options(
         buffers_log: Write the commit log to the kernel only on request, such as at a sync,
             instead of with each write. This halves the cost of a write.
         opens_lazily: Open as few tables as possible before their keys are read.
+        cache_bytes: The size of the store's caches, which bounds the number of open tables.
     """
     text = _OPTIONS.format(
         recovery=recovery,
         buffers_log=str(buffers_log).lower(),
-        tables_open_max=_TABLES_OPEN_MIN if opens_lazily else _tables_open_max(),
+        tables_open_max=_TABLES_OPEN_MIN if opens_lazily else _tables_open_max(cache_bytes),
+        logs_bytes_max=LOGS_BYTES_MAX,
         opens_lazily=str(opens_lazily).lower(),
     ) + "".join(
         _FAMILY.format(
@@ -146,10 +162,10 @@ def write_options(
     (folder / "rocksdict-config.json").write_text(_CONFIG)
 
 
-def _tables_open_max() -> int:
-    """Return the limit on open table files, or -1 for none."""
+def _tables_open_max(cache_bytes: int) -> int:
+    tables_max = max(_TABLES_OPEN_MIN, cache_bytes // _CACHE_BYTES_PER_TABLE)
     files_max = open_files.limit()
-    return -1 if files_max is None else files_max // _TABLES_SHARE
+    return tables_max if files_max is None else min(tables_max, files_max // _TABLES_SHARE)
 
 
 def open_database(database: Path, options: Path, cache_bytes: int, *, create: bool) -> Rdict:

@@ -1,11 +1,14 @@
-"""Finds the key ranges in which large values were overwritten by small ones.
+"""Finds the key ranges that are worth a compaction of their own.
 
-Retention frees the space of a log this way. RocksDB reclaims the space only in a compaction,
-which later writes trigger. For a partition that is no longer written, the store must request
-one.
+Retention overwrites the large values of a log with small ones. A purge leaves one of RocksDB's
+deletion markers for each record, and every scan steps over them. RocksDB drops both only in a
+compaction, which later writes trigger. For a partition that is seldom written, the store must
+request one.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass
+from heapq import nlargest
 
 from anel.data import row
 from anel.data.mutation import KEY_TOKEN
@@ -16,6 +19,9 @@ QUIET_NS = 5_000_000_000  # A partition is compacted once nothing was freed in i
 _RANGES_MAX = 32  # or once it has this many ranges.
 WORTH_BYTES = 8 * MIB  # Less is left to RocksDB.
 _ROW_BYTES_MIN = 64  # A row that shrinks by less is not counted.
+WORTH_MARKERS = 1_000  # A scan steps over fewer in less than a millisecond.
+_PURGED_KEPT = 256  # The partitions with the most markers; at most twice as many are tracked.
+_REST = 20  # After a purged range, the pause is so many times as long as its compaction was.
 
 
 @dataclass(slots=True)
@@ -23,6 +29,7 @@ class _Range:
     first: bytes
     last: bytes
     freed_bytes: int = 0
+    markers: int = 0
 
 
 class FreedRanges:
@@ -71,3 +78,46 @@ class FreedRanges:
                 if sum(each.freed_bytes for each in ranges) >= WORTH_BYTES:
                     found += [(each.first, each.last) for each in ranges]
         return found
+
+
+class PurgedRanges:
+    """Tracks the partitions in which purges have left the most deletion markers.
+
+    A compaction rewrites whole files, however few markers they hold. The ranges therefore take
+    turns, the worst first, in a twentieth of the time. Markers that are spread thinly are left to
+    the compaction of the whole table (`anel.storage.purge`).
+    """
+
+    def __init__(self) -> None:
+        self._ranges: dict[bytes, _Range] = {}
+        self._busy = b""  # The token in which the purge may still be at work.
+        self._due_ns = 0
+
+    def note(self, keys: Iterable[bytes]) -> None:
+        """Count the keys that one step of a purge has removed."""
+        if len(self._ranges) > 2 * _PURGED_KEPT:
+            kept = nlargest(_PURGED_KEPT, self._ranges, key=self._markers)
+            self._ranges = {token: self._ranges[token] for token in kept}
+        for key in keys:
+            self._busy = token = key[: KEY_TOKEN.stop]
+            if (found := self._ranges.get(token)) is None:
+                found = self._ranges[token] = _Range(key, key)
+            found.first, found.last = min(found.first, key), max(found.last, key)
+            found.markers += 1
+
+    def take(self, now_ns: int) -> tuple[bytes, bytes] | None:
+        """Return the first and last key of the range that should be compacted now, if any."""
+        busy, self._busy = self._busy, b""
+        quiet = (token for token in self._ranges if token != busy)
+        token = max(quiet, key=self._markers, default=None)
+        if token is None or self._markers(token) < WORTH_MARKERS or now_ns < self._due_ns:
+            return None
+        found = self._ranges.pop(token)
+        return found.first, found.last
+
+    def rest(self, began_ns: int, ended_ns: int) -> None:
+        """Delay the next range by the duration of a compaction. Any thread may call this."""
+        self._due_ns = ended_ns + _REST * (ended_ns - began_ns)
+
+    def _markers(self, token: bytes) -> int:
+        return self._ranges[token].markers
