@@ -54,7 +54,7 @@ def a_lead_is_dropped_when_the_wall_clock_is_right(patch):
 
 
 def purges_go_by_timestamps(patch):
-    patch.setattr(Purging, "_wall_us", lambda self: self._bounds.clock.now())
+    patch.setattr(Purging, "_wall_us", lambda self: self._clock.now())
 
 
 # Storms.

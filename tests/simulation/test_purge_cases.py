@@ -15,7 +15,7 @@ from anel.doors.resp.layout import expiring_row
 from anel.env import NodeId
 from anel.internode.messages import Origin, Status, pack_move
 from anel.node.purge_barrier import PurgeBarrier
-from anel.repair import anti_entropy, leaves
+from anel.repair import leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
 from anel.repair.purging import Phase, Purging
@@ -418,9 +418,7 @@ def test_an_old_copy_of_a_disk_is_filled_anew() -> None:
 def test_a_deleted_row_would_come_back_with_it_otherwise(monkeypatch: Patch) -> None:
     monkeypatch.setattr(Purging, "_is_old_copy", lambda _: False)
     monkeypatch.setattr(leaves, "verdict_on_purge", lambda *_: leaves.ComparisonStatus.COMPARED)
-    monkeypatch.setattr(
-        anti_entropy, "verdict_on_purge", lambda *_: leaves.ComparisonStatus.COMPARED
-    )
+    monkeypatch.setattr(leaves, "verdict_on_purge", lambda *_: leaves.ComparisonStatus.COMPARED)
     assert play_old_copy(Case()) == [b"old"] * 3
 
 

@@ -223,6 +223,7 @@ class NodeConfig(Strict, frozen=True):
     log_to: Literal["file", "stderr", "both"] = "file"
     heal_after_s: int = HEAL_AFTER_S
     forget_after_s: int = 0
+    pass_dead_nodes: bool = True
     purge_interval_s: int = PURGE_INTERVAL_S
     disk_quota_bytes: int = 0
     listen: dict[str, str] = msgspec.field(default_factory=default_listen)

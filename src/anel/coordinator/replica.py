@@ -8,6 +8,7 @@ from the local coordinator. The numbers below are rules of CORRECTNESS:
      6  a recovering store applies writes but acks with RECOVERING, which counts in no quorum
     12  writes issued up to the table's last truncation are dropped
      8  writes issued before the last purge of tombstones are refused
+    33  a passed node takes no rows of serial tables, and serves none until it has them again
 
 It never contacts other replicas, and never interprets the contents of a row.
 """
@@ -308,6 +309,7 @@ class Replica:
         table = key[KEY_TABLE]
         if (
             store.recovering
+            or self._bounds.lacks_serial
             or self._fenced
             or self._table_by_id(table) is None
             or not store.can_read_alone(key)
@@ -344,6 +346,11 @@ class Replica:
         if (truncated_at or mutation < self._bounds.key) and self._is_past(
             mutation, origin, truncated_at, done
         ):
+            return
+        is_fenced_off = origin != _MOVED and mutation < self._bounds.serial.key
+        if (is_fenced_off or self._bounds.is_passed) and table.is_serial:
+            self._bounds.refused += 1
+            done(Status.TOO_OLD, None)
             return
         try:
             if self.is_stalled or self.room.turns_away(mutation):
@@ -385,7 +392,7 @@ class Replica:
             done = self.tracer.timed("Read a row", self.tracer.bind(done))
         store = self.store
         table = key[KEY_TABLE]
-        if epoch != self._ring.epoch or store.recovering or self._table_by_id(table) is None:
+        if epoch != self._ring.epoch or not self._has_rows_of(table):
             done(self._refusal(epoch, key), b"")
             return
         if self._fenced and table in self._fenced:
@@ -430,11 +437,7 @@ class Replica:
     ) -> None:
         store = self.store
         table = page.start[KEY_TABLE]
-        if (
-            page.epoch != self._ring.epoch
-            or store.recovering
-            or self._table_by_id(table) is None
-        ):
+        if page.epoch != self._ring.epoch or not self._has_rows_of(table):
             done(self._refusal(page.epoch, table), False, [])
             return
         if self._fenced and table in self._fenced:
@@ -541,6 +544,15 @@ class Replica:
         if not self.fences.hold(table, go_on):
             refuse(Status.OVERLOADED)
 
+    def _has_rows_of(self, table: bytes) -> bool:
+        """Return whether a table is known, and this node's copy of it counts."""
+        known = self._table_by_id(table)
+        return not (
+            known is None
+            or self.store.recovering
+            or (self._bounds.lacks_serial and known.is_serial)
+        )
+
     def _refusal(self, epoch: int, key: bytes) -> Status:
         """Return the status that explains why a read cannot be served."""
         if epoch != self._ring.epoch:
@@ -554,11 +566,7 @@ class Replica:
 
         During a truncation the status is WRONG_EPOCH, which makes the reader try again.
         """
-        if (
-            epoch != self._ring.epoch
-            or self.store.recovering
-            or self._table_by_id(table) is None
-        ):
+        if epoch != self._ring.epoch or not self._has_rows_of(table):
             return self._refusal(epoch, table)
         return Status.WRONG_EPOCH if table in self._fenced else _OK
 

@@ -225,9 +225,8 @@ class Participant:
             own.report = Report(State.FAILED, error.text)
             return
         self._store.hold_syncs()
-        own.report = Report(
-            State.PAUSED, "", self._ring.epoch, self._schema.digest, self._store.recovering
-        )
+        lacks_rows = self._store.recovering or self._services.replica.bounds.lacks_serial
+        own.report = Report(State.PAUSED, "", self._ring.epoch, self._schema.digest, lacks_rows)
         self._expire_in(BACKUP_PAUSE_MS_MAX * self._services.stretch, id_, own)
 
     def _resume(self, own: _Own) -> None:
@@ -366,6 +365,7 @@ class Checkpoints:
         or being refilled.
         """
         recovering = [node for node, report in reports.items() if report.is_recovering]
+        recovering += [node for node in self._ring.token_map.passed if node in stopped]
         for keyspace in self._schema.keyspaces():
             for part in self._ring.token_map.ranges(self._schema.placement_of(keyspace)):
                 for side in part.sides or (part.replicas,):

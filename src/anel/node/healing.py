@@ -5,8 +5,9 @@
     in  --dead for `heal_after_s`-->  out  --up for a while-->  in
                                        `--`anel remove`, or dead for `forget_after_s`--> gone
 
-Each step is an ordinary ring change. A node that is out is a member without tokens, so purges and
-truncations wait for it, and it hands over what it alone has (`anel.repair.leftovers`).
+Each step is an ordinary ring change. A node that is out is a member without tokens, so truncations
+and the purge of plain tables wait for it, and it hands over what it alone has
+(`anel.repair.leftovers`).
 
 Every node counts the seconds by itself, and any node may propose the change. The count restarts
 during an outage, so a node that was cut off blames nobody. No change starts that could do harm
@@ -174,7 +175,7 @@ class Healing:
 
     def _forget(self) -> None:
         node, view = self._node, self._node.ring.view
-        if view.change is not None or self._is_proposing or self._is_suspended():
+        if view.change is not None or self._is_proposing or self.is_suspended():
             return
         idle = [member.node for member in view.members if not member.tokens]
         for dead in self._overdue(idle, node.settings.forget_after_s)[:1]:
@@ -205,7 +206,8 @@ class Healing:
         due_s = after_s + turn_s
         return tuple(node for node in nodes if after_s and self._dead_s.get(node, 0) >= due_s)
 
-    def _is_suspended(self) -> bool:
+    def is_suspended(self) -> bool:
+        """Return whether an operator has suspended healing."""
         return self._node.env.wall_us() // 1000 < self._node.ring.view.heals_from_ms
 
     # ------------------------------------------------------------------ this node's return
@@ -219,6 +221,7 @@ class Healing:
             and view.change is None
             and recorded == node.groups.incarnation
             and not node.store.recovering
+            and node.settings.node not in node.ring.token_map.passed
         )
 
     @property
@@ -272,6 +275,7 @@ class Healing:
             requests.insert(0, partial(Draft.bring_back, newcomer=newcomer))
         view = node.change_requests.preview(requests)
         recovering = [*filter(node.membership.is_recovering, node.ring.members)]
+        recovering += node.ring.token_map.passed
         if reason := harm(view, self._keyspaces(view), dead=dead, recovering=recovering):
             raise NotReady(reason)
         return view
@@ -280,7 +284,7 @@ class Healing:
         node, view = self._node, self._node.ring.view
         if not node.settings.heal_after_s:
             return "healing is turned off"
-        if self._is_suspended():
+        if self.is_suspended():
             return "healing is suspended"
         if not view.uses_raft or view.is_switching:
             return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"

@@ -107,6 +107,7 @@ class Node(NodeParts):
         self.hints.load()
         self.batches.load()
         self.purging.load()
+        self.serial_purging.load()
         if formed:
             self._ring_changed(self.ring.view)
             self.membership_check.start()
@@ -165,6 +166,7 @@ class Node(NodeParts):
         else:
             self.loaded_rounds.pruning.start()
         self.purging.start()
+        self.serial_purging.start()
         self.disk_space.start()
         self.acceptor.pending.load()
         self._beat = self.env.set_timer(BEAT_MS, self._on_beat)
@@ -242,6 +244,8 @@ class Node(NodeParts):
             self.groups,
             self.lost_ranges,
             self.purging,
+            self.serial_purging,
+            self.passed_node,
             self.disk_space,
             self.sweeper,
             self.membership,
@@ -305,6 +309,7 @@ class Node(NodeParts):
 
     def _ring_changed(self, view: RingView) -> None:
         self.clock.is_in_ring = True
+        self.passed_node.ring_changed(view)
         self.membership.ring_changed(view)
         self.membership.update(ring_epoch=view.epoch)
         self.log_gossip.begin_if_first()
@@ -313,6 +318,7 @@ class Node(NodeParts):
         self._choose_engine(view)
         if self.is_ready:
             self._start_groups()
+            self.serial_purging.start()
         self.transfer.ring_changed(view)
         self.ring_changes.ring_changed(view)
         self.store.when_durable(self._serve_when_formed, forced=True)
@@ -353,6 +359,8 @@ class Node(NodeParts):
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
         self.healing.beat()
+        self.passing.beat()
+        self.passed_node.beat()
         self.place.record()
         self.ring_changes.retire_if(self._holds_nothing, self.hints.close)
 

@@ -46,8 +46,10 @@ from anel.node.fitting import shortage
 from anel.node.healing import Healing
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, level_of
+from anel.node.passed_node import PassedNode
+from anel.node.passing import Passing
 from anel.node.place import Place
-from anel.node.purge_barrier import PurgeBarrier
+from anel.node.purge_barrier import PurgeBarrier, SerialBarrier
 from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
 from anel.paxos.acceptor import Acceptor
@@ -77,6 +79,7 @@ from anel.repair.leftovers import Leftovers
 from anel.repair.purging import Purging
 from anel.repair.range_transfer import RangeTransfer
 from anel.repair.refill import Refill
+from anel.repair.serial_purging import SerialPurging
 from anel.repair.services import RepairServices
 from anel.ring.admission import Joining
 from anel.ring.first_disks import FirstDisks
@@ -138,13 +141,14 @@ class NodeParts:
         hint_replay, batch_replay: Deliver stored hints and abandoned batches.
         anti_entropy: Compares and repairs rows with the other replicas.
         refill, acceptor_refill: Recover the rows and the Paxos states after the store is lost.
-        purging: Removes old tombstones.
+        purging, serial_purging: Remove old tombstones; the second does so without passed nodes.
         disk_space: Watches the free space, and has garbage removed early.
         debt, lagging: Estimate how many writes are not fully replicated.
         admission: Founds or joins a ring.
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
         healing: Takes dead nodes out, and brings this node back in.
+        passing, passed_node: Mark dead nodes as passed, and bring this node back from its mark.
         place: Keeps this node's place in the ring view.
         transfer: Fetches the rows of ranges that this node gains.
         leftovers: Hands over and deletes the rows of ranges that it has lost.
@@ -336,20 +340,30 @@ class NodeParts:
         self.checkpoints = Checkpoints(
             self.coordinator.services, self.store, self.ring, self.schema
         )
+        barrier = PurgeBarrier(
+            env,
+            self.batches,
+            self.hints,
+            self.acceptor,
+            self.groups.is_logged,
+            self.indexes.locked.has_older,
+        )
         self.purging = Purging(
             repair,
             self.anti_entropy,
-            PurgeBarrier(
-                env,
-                self.batches,
-                self.hints,
-                self.acceptor,
-                self.groups.is_logged,
-                self.indexes.locked.has_older,
-            ),
-            self._told_of_purge,
-            is_held=self._is_moving,
+            barrier,
+            self._gossiped,
+            is_held=lambda: bool(self.ring.token_map.passed) or self._is_moving(),
             interval_s=settings.purge_interval_s,
+            wanted=lambda: self.disk_space.wanted_purge(),
+        )
+        self.serial_purging = SerialPurging(
+            repair,
+            self.anti_entropy,
+            SerialBarrier(barrier),
+            self._gossiped,
+            whole=self.purging,
+            is_held=partial(self._is_moving, only_serial=True),
             wanted=lambda: self.disk_space.wanted_purge(),
         )
         self.disk_space = DiskSpace(repair, settings, self.replica.room, self.purging)
@@ -450,6 +464,8 @@ class NodeParts:
             record_built_in=self.schema.record_built_in,
         )
         self.healing = Healing(self)
+        self.passing = Passing(self)
+        self.passed_node = PassedNode(self)
         self.place = Place(settings.place, self.ring, self.log)
 
     def _introduce(self) -> None:
@@ -540,17 +556,17 @@ class NodeParts:
         engine = self.groups if self.loaded_rounds is None else self.proposers
         return engine.is_settled(prefix)
 
-    def _is_moving(self) -> bool:
+    def _is_moving(self, *, only_serial: bool = False) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""
         return (
             self.ring.token_map.is_moving
-            or not self.leftovers.is_clean
+            or not (self.leftovers.is_serial_clean if only_serial else self.leftovers.is_clean)
             or not self.groups.is_in_place()
         )
 
-    def _told_of_purge(self, node: NodeId) -> str | None:
+    def _gossiped(self, node: NodeId, name: str) -> str | None:
         endpoint = self.membership.endpoint(node)
-        return None if endpoint is None else str(endpoint.states.get("purge", ""))
+        return None if endpoint is None else str(endpoint.states.get(name, ""))
 
     def _unfinished_log(self, prefix: bytes) -> tuple[bytes, int]:
         """Return the state of a partition of the ring's log on this acceptor.

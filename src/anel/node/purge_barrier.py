@@ -5,7 +5,7 @@ linger in accepted Paxos values, in Raft logs, in logged batches and in hints. H
 last, because the others can create them. A transaction's lock holds the purge back too, since the
 transaction may prolong a key that it saw before the key expired.
 
-Source: CORRECTNESS 5, 8 and 17.
+Source: CORRECTNESS 5, 8, 17 and 33.
 """
 
 from collections.abc import Callable
@@ -51,9 +51,13 @@ class PurgeBarrier:
     async def wait(self, instant: int) -> None:
         """Wait until no write issued up to `instant` is left in Paxos, Raft, batches or hints."""
         await self._wait_for_pending(instant)
+        await self.wait_for_groups(instant)
+        await self.wait_for_kept(instant)
+
+    async def wait_for_groups(self, instant: int) -> None:
+        """Wait until no Raft entry and no lock from up to `instant` is left."""
         while self._is_logged(instant) or self._is_locked(instant):
             await pause(self._env, _PAUSE_MS)
-        await self.wait_for_kept(instant)
 
     async def wait_for_kept(self, instant: int) -> None:
         """Wait until no write issued up to `instant` is left in batches or hints."""
@@ -92,3 +96,16 @@ class PurgeBarrier:
         # Check the origins, since a later round may have adopted an older change.
         value = unpack_value(state.accepted_value)
         return any(time_of(origin) <= instant for origin, _ in value)
+
+
+class SerialBarrier:
+    """The barrier of serial tables in a ring with groups, which only Raft entries write."""
+
+    def __init__(self, barrier: PurgeBarrier) -> None:
+        self._barrier = barrier
+
+    async def wait(self, instant: int) -> None:
+        await self._barrier.wait_for_groups(instant)
+
+    async def wait_for_kept(self, instant: int) -> None:
+        """Return at once: hints and logged batches hold rows of plain tables alone."""

@@ -60,6 +60,7 @@ class NodeSettings:
             0 for never.
         forget_after_s: For how long a member without tokens must be dead before it is removed; 0 for
             never.
+        pass_dead_nodes: Whether serial tables are purged without a member that stays dead.
         timing: The intervals of the failure detector.
         disk_quota_bytes: The most that its store may take; 0 for as much as the disk has.
         disk_headroom_bytes: What must stay free beside an empty store.
@@ -94,6 +95,7 @@ class NodeSettings:
     feature_level: int | None = None
     heal_after_s: int = HEAL_AFTER_S
     forget_after_s: int = 0
+    pass_dead_nodes: bool = True
     timing: Timing = field(default_factory=Timing)
     requests_in_flight_max: int = REQUESTS_IN_FLIGHT_MAX
     write_timeout_ms: int = WRITE_TIMEOUT_MS

@@ -51,11 +51,13 @@ class Roles:
 class Dispatcher:
     """The handlers of a node's Raft messages. Votes and entries from non-voters are ignored.
 
+    So are all messages of a passed node. It can then neither lead, nor catch up, nor serve a read.
+
     Args:
         roles: The loaded groups, by id.
         join: Returns this node's member of a group, creating it if needed; None for a non-member.
         wake: Loads an idle group that a peer has mentioned.
-        is_on: Returns whether the ring uses Raft.
+        is_on: Returns whether this node takes part in Raft groups.
         on_rows_received: Called after each page of a snapshot or handover.
     """
 
@@ -103,7 +105,7 @@ class Dispatcher:
             message[HEARTBEAT.size :]
         ):
             member = self._member(group)
-            if member is None or peer not in member.others:
+            if member is None or peer not in member.others or peer in self._host.passed:
                 continue
             if term != member.log.term:
                 member.observe_term(term)
@@ -115,7 +117,11 @@ class Dispatcher:
     def _roles_in(self, peer: NodeId, group: int) -> Roles | None:
         """Return a group's roles, or None unless both this node and `peer` are its voters."""
         roles = self._roles.get(group) or self._wake(peer, group)
-        return roles if roles is not None and peer in roles.member.others else None
+        return (
+            roles
+            if roles and peer in roles.member.others and peer not in self._host.passed
+            else None
+        )
 
     def _member(self, group: int) -> Member | None:
         roles = self._roles.get(group)
@@ -162,7 +168,12 @@ class Dispatcher:
                 peer, READ_POINT_REPLY.pack(kind, group, number, *point or ReadPoint())
             )
 
-        if member is None or member.lead is None or term != member.log.term:
+        if (
+            member is None
+            or member.lead is None
+            or term != member.log.term
+            or peer in self._host.passed
+        ):
             reply(None)
         else:
             member.lead.confirm(peer, reply)
@@ -191,7 +202,7 @@ class Dispatcher:
 
     def on_snapshot(self, peer: NodeId, message: bytes) -> None:
         """Receive a page of rows, from this node's leader or from the source of a handover."""
-        if self._is_on():
+        if self._is_on() and peer not in self._host.passed:
             roles = self._roles.get(request_of(message))
             term = SNAPSHOT.unpack_from(message)[2]
             follows = (
@@ -206,7 +217,7 @@ class Dispatcher:
 
     def on_snapshot_reply(self, peer: NodeId, message: bytes) -> None:
         member = self._member(request_of(message))
-        if member is not None and member.lead is not None:
+        if member is not None and member.lead is not None and peer not in self._host.passed:
             member.lead.on_snapshot_reply(peer, message)
 
     def send(self, node: NodeId, message: bytes) -> None:

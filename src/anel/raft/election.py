@@ -8,7 +8,9 @@ a candidate for its shorter log campaigns itself if it has no leader.
 Timeouts are staggered by rank. The group's first member campaigns soonest, and any other leader
 transfers leadership back to it.
 
-Source: Ongaro (2014), sections 3.4 and 9.6.
+A member that has forgotten its log still votes by that log's end, also when it comes to itself.
+
+Source: Ongaro (2014), sections 3.4 and 9.6; CORRECTNESS 33.
 """
 
 from collections.abc import Callable
@@ -111,6 +113,8 @@ class Election:
         """Start an election; a pre-vote does not raise the term (Ongaro, 9.6)."""
         member = self._member
         log, host = member.log, member.host
+        if log.needs_snapshot or log.end < log.acknowledged:
+            return
         member.stir()
         self._campaigned_ns = host.env.now_ns()
         term = log.term + 1
@@ -160,8 +164,8 @@ class Election:
         member = self._member
         log, host = member.log, member.host
         now_ns = host.env.now_ns()
-        is_ahead = (last_term, last) > (log.last_term, log.last)
-        is_up_to_date = (last_term, last) >= (log.last_term, log.last)
+        is_ahead = (last_term, last) > log.acknowledged
+        is_up_to_date = (last_term, last) >= log.acknowledged
         is_leaderless = member.lead is None and (
             member.leader in host.unlinked or now_ns - member.heard_ns > self._timeout_ns // 2
         )

@@ -14,7 +14,15 @@ from anel.internode.messages import MessageType
 from anel.limits import GROUP_ENTRY_BYTES_MAX
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.member import Member
-from anel.raft.messages import APPEND, APPEND_REPLY, ENTRY, LACKS_ROWS, items_in, step_in
+from anel.raft.messages import (
+    APPEND,
+    APPEND_REPLY,
+    ENTRY,
+    LACKS_ROWS,
+    NEEDS_SNAPSHOT,
+    items_in,
+    step_in,
+)
 from anel.raft.ranges.ownership import Open
 
 
@@ -56,8 +64,8 @@ class Follower:
             # The sender may lead the present term too, and then takes the index as a hint.
             self._reply(peer, log.term, log.last, status=False)
             return
-        if prev_index > log.last:
-            self._reply(peer, term, log.last, status=False)
+        if prev_index > log.last or log.needs_snapshot:
+            self._reply(peer, term, log.last, status=NEEDS_SNAPSHOT * log.needs_snapshot)
             return
         index = prev_index
         if prev_index >= log.applied:

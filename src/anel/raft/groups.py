@@ -51,6 +51,7 @@ from anel.raft.ranges.ownership import (
     RangeOwnership,
     RangeStep,
     Span,
+    by_keyspace,
     without,
 )
 from anel.raft.ranges.placement import (
@@ -90,6 +91,7 @@ class Groups(GroupHost):
 
     Attributes:
         members: The loaded members, by group id.
+        suspended: Its members while the ring has marked this node as passed, or else None.
         incarnation: 0 for the node's first disk; for a later one, the stamp at which it began.
     """
 
@@ -109,6 +111,7 @@ class Groups(GroupHost):
         keyspaces.listeners.append(self._keyspaces_changed)
         self.incarnation = 0
         self.members: dict[int, Member] = {}
+        self.suspended: list[Member] | None = None
         self.roles: dict[int, Roles] = {}
         self._owners = Owners()
         self._starts: dict[bytes, int] = {}  # The global number of each table's first leaf.
@@ -138,7 +141,7 @@ class Groups(GroupHost):
             self.local_reads,
             join=self._join,
             wake=self._wake,
-            is_on=lambda: self.is_on,
+            is_on=lambda: self._takes_part,
             on_rows_received=on_rows_received,
         )
 
@@ -149,14 +152,26 @@ class Groups(GroupHost):
         """Whether the ring has formed and uses Raft rather than Paxos rounds."""
         return self._ring.is_formed and self._ring.view.uses_raft
 
+    @property
+    def _takes_part(self) -> bool:
+        return self.is_on and self.suspended is None
+
     def ring_changed(self, view: RingView, redis_copies: int | None) -> None:
-        """Load or create the groups on the first ring view that uses Raft.
+        """Load or create the groups on the first ring view that uses Raft, and follow its marks.
 
         `redis_copies` is the configured replication factor of Redis, used only for a new ring.
         """
         self.hurry()
-        if not view.uses_raft or self.members:
-            return
+        self.passed = dict(view.passed or ())
+        self.receiver.abandon(self.passed)
+        if self.self_id not in self.passed:
+            self.suspended = None
+        if view.uses_raft and not self.members and self.suspended is None:
+            self._open(view, redis_copies)
+        if self.self_id in self.passed and self.suspended is None:
+            self.suspended = self._unload()
+
+    def _open(self, view: RingView, redis_copies: int | None) -> None:
         stored = self.store.get_meta(INCARNATION)
         if stored is not None:
             self.incarnation = int.from_bytes(stored, "big")
@@ -174,16 +189,31 @@ class Groups(GroupHost):
 
     def _begin_incarnation(self) -> None:
         """Leave all groups and become a new member, because the Raft state is lost or stale."""
-        for member in self.members.values():
+        self._unload()
+        self.incarnation = self.clock.now()
+        self.batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
+
+    def _unload(self) -> list[Member]:
+        """Stop acting in all groups, and return this node's members of them."""
+        members = list(self.members.values())
+        for member in members:
             member.step_down()
         self.members.clear()
         self.roles.clear()
         self._behind.clear()
         self.unapplied.clear()
-        self.incarnation = self.clock.now()
-        self.batch.put(INCARNATION, self.incarnation.to_bytes(8, "big"))
         self._map_owners()
         self._steps.update(self.members)
+        return members
+
+    def forget(self) -> None:
+        """Empty the suspended logs that stand for rows, before this passed node drops those."""
+        for member in self.suspended or ():
+            spans = by_keyspace((*member.log.ownership.spans, *member.log.opening))
+            if not all(self._keyspaces.is_gone(number) for number, _ in spans):
+                member.log.forget()
+                member.committed = member.matched = 0
+        self.receiver.forget()
 
     def _load(self) -> None:
         found = self.store.metas(RECORD, RECORD, 1_000)
@@ -214,7 +244,7 @@ class Groups(GroupHost):
         self._starts.clear()
         self.hurry()
         self._placed = None
-        if not self.is_on:
+        if not self._takes_part:
             return
         self._steps.find_openings(self._join)
         self._steps.update(self.members)
@@ -280,7 +310,7 @@ class Groups(GroupHost):
 
     def _join(self, group: Group) -> Member | None:
         """Return this node's member of `group`, creating it if needed; None for a non-member."""
-        if not self.is_on:  # This node's incarnation is not known yet.
+        if not self._takes_part:  # Its incarnation is not known yet, or it is passed.
             return None
         if not group.has(self.self_id, self.incarnation):
             self._foreign[group.id] = True
@@ -296,7 +326,7 @@ class Groups(GroupHost):
 
     def _wake(self, peer: NodeId, group: int) -> Roles | None:
         """Load an idle group that `peer` mentioned, or ask for the members of an unknown one."""
-        if not self.is_on or group in self._foreign:
+        if not self._takes_part or group in self._foreign:
             return None
         record = self.batch.state(RECORD + group.to_bytes(8, "big"))
         if record is None:

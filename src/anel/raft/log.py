@@ -6,6 +6,7 @@ It is kept in the store's metadata, under "group", the group's id, and one of th
     s               applied(8) compacted(8) term(8) stamp(8)    of the last compacted entry
     o               the group's `RangeOwnership`
     l               index(8)                                    of the last long entry begun
+    f               term(8) index(8) needs_snapshot(1)          of the last entry that it forgot
     e index(8)      term(8) stamp(8) item*                      every entry after `compacted`
 
 The state machine is the store's rows. `applied` is written atomically with them, so compaction
@@ -42,6 +43,7 @@ from anel.storage.store import Record
 GROUP = b"group"
 _TERM = Struct(">Q16s")
 _STATE = Struct(">QQQQ")
+_FORGOTTEN = Struct(">QQ?")
 _U64 = Struct(">Q")
 _NOBODY = NodeId(bytes(16))
 _NS = 1_000_000
@@ -65,6 +67,8 @@ class GroupLog:
             compaction deleted.
         results: The results of the programs in the applied entries that are still in the log.
         ownership: The group's ranges as of `applied`.
+        forgotten: The term and index at which the log ended when `forget` emptied it.
+        needs_snapshot: No snapshot has come since, so no entry can be applied.
     """
 
     def __init__(
@@ -110,6 +114,9 @@ class GroupLog:
             if stored is None
             else msgspec.msgpack.decode(stored, type=RangeOwnership)
         )
+        stored = batch.state(self._name + b"f") or bytes(_FORGOTTEN.size)
+        term, index, self.needs_snapshot = _FORGOTTEN.unpack(stored)
+        self.forgotten: tuple[int, int] = term, index
         self._load(metas)
 
     def _load(
@@ -146,6 +153,16 @@ class GroupLog:
     def may_vote_for(self, candidate: NodeId) -> bool:
         """Return whether this node has not voted for anyone else in the present term."""
         return self.vote in (_NOBODY, candidate)
+
+    @property
+    def end(self) -> tuple[int, int]:
+        """The term and index of the last entry, by which logs are compared."""
+        return self.last_term, self.last
+
+    @property
+    def acknowledged(self) -> tuple[int, int]:
+        """Where a log must end at least, to have all that this member may have acknowledged."""
+        return max(self.end, self.forgotten)
 
     # ------------------------------------------------------------------ entries
 
@@ -377,6 +394,22 @@ class GroupLog:
         self.compacted_term = self.last_term = term
         self.compacted_stamp = self.last_stamp = stamp
         self._save_state()
+        if self.needs_snapshot:
+            self._save_forgotten(needs_snapshot=False)
+
+    def forget(self) -> None:
+        """Give up all entries and ranges, because their rows are about to be dropped.
+
+        The term and the vote stay, and so does the log's end: elections go on as if the entries
+        were here, except that this member cannot win one until it has them again.
+        """
+        self.forgotten = self.acknowledged
+        self.reset_after(0, 0, 0, RangeOwnership())
+        self._save_forgotten(needs_snapshot=True)
+
+    def _save_forgotten(self, *, needs_snapshot: bool) -> None:
+        self.needs_snapshot = needs_snapshot
+        self._batch.put(self._name + b"f", _FORGOTTEN.pack(*self.forgotten, needs_snapshot))
 
 
 def _is_long(items: Sequence[Item]) -> bool:

@@ -1,7 +1,7 @@
 """A node's replica of one Raft group (`Member`), and the node that hosts it (`GroupHost`)."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -68,6 +68,7 @@ class GroupHost(ABC):
         bounds: The limits below which rows are refused, because tombstones were purged.
         room: Which nodes lack disk space.
         accepted_losses: For each node, the latest incarnation whose loss an operator accepted.
+        passed: The nodes whose Raft messages are ignored, since their rows may be out of date.
         due: The members that have work to do at the end of this tick, as an ordered set.
         long_programs: The partitions on which this node's leaders are running long programs.
         unapplied: The partitions that an entry in flight changes, in groups of one member. Reads
@@ -114,6 +115,7 @@ class GroupHost(ABC):
         self.has_bundles = self.is_slow = False
         self.stretch = 1
         self.accepted_losses: dict[NodeId, int] = {}
+        self.passed: Container[NodeId] = ()
         self.due: dict[Member, None] = {}
         self.long_programs: dict[bytes, None] = {}
         self.unapplied: dict[bytes, Member] = {}

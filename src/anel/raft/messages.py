@@ -64,6 +64,7 @@ SNAPSHOT_REPLY = Struct(">BQQQI")
 REQUEST = Struct(">BQQBBBIH")  # Ends with the prefix's size and the number of suffixes.
 RESPONSE = Struct(">BQBB")
 LACKS_ROWS = 2
+NEEDS_SNAPSHOT = 3
 ENTRY = Struct(">QQ")
 ITEM = Struct(">QQIII")
 ROW = Struct(">II")

@@ -20,7 +20,7 @@ from anel.internode.messages import MessageType
 from anel.limits import FRAME_TARGET_BYTES, GROUP_LOG_MS
 from anel.raft.heartbeat import Heartbeats
 from anel.raft.member import Member
-from anel.raft.messages import APPEND, LACKS_ROWS, Item, step_in
+from anel.raft.messages import APPEND, LACKS_ROWS, NEEDS_SNAPSHOT, Item, step_in
 from anel.raft.progress import Progress, ProgressTracker
 from anel.raft.ranges.ownership import Open, without
 from anel.raft.snapshot import SnapshotSender, handover_end, snapshot_end
@@ -108,10 +108,14 @@ class Replicator:
         """
         progress = self._followers[peer]
         progress.last_ack_ns = self._host.env.now_ns()
-        if status == LACKS_ROWS:
+        if status >= LACKS_ROWS:
             progress.next_index = index + 1
             progress.is_probing = True
-            self._send_opening_rows(peer, index + 1)
+            if status != NEEDS_SNAPSHOT:
+                self._send_opening_rows(peer, index + 1)
+            elif progress.snapshot is None:
+                progress.match_index = progress.durable_index = progress.bulk_index = 0
+                self._send_snapshot(peer)
         elif status:
             if progress.snapshot is not None and progress.snapshot.has_ended:
                 self._end_snapshot(progress)

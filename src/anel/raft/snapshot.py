@@ -28,7 +28,7 @@ Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
 
 from collections import deque
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Container, Generator, Iterator, Sequence
 from functools import reduce
 from operator import xor
 from struct import Struct
@@ -365,6 +365,17 @@ class SnapshotReceiver:
         )
         return arriving + staged
 
+    def forget(self) -> None:
+        """Give up all transfers and staged openings, because their rows are about to be dropped."""
+        self._transfers.clear()
+        self._keep_only([])
+
+    def abandon(self, senders: Container[NodeId]) -> None:
+        """Give up the transfers from some nodes, so that no late page of theirs is taken."""
+        self._transfers = {
+            key: it for key, it in self._transfers.items() if key[0] not in senders
+        }
+
     def _expire_transfers(self, now_ns: int) -> None:
         self._transfers = {
             key: each
@@ -533,7 +544,7 @@ def _install(member: Member, peer: NodeId, term: int, end: SnapshotMeta) -> None
     log = member.log
     index = end.index
     has_it = index <= log.applied or (index <= log.last and log.term_at(index) == end.term)
-    if not has_it:
+    if not has_it or log.needs_snapshot:
         log.reset_after(index, end.term, end.stamp, end.ownership)
         member.committed = index
         member.host.on_ownership_changed(member)

@@ -19,7 +19,7 @@ Source: Dynamo (SOSP 2007), section 4.7; CORRECTNESS 7, 12 and 23.
 
 import logging
 from collections import deque
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import NamedTuple
 
 from anel.env import NodeId, short
@@ -37,7 +37,7 @@ from anel.repair.leaves import (
     compare_with,
     runs_of,
     shared_spans,
-    verdict_on_purge,
+    verdict_on_purges,
 )
 from anel.repair.services import RepairServices, RepairTable
 from anel.ring.token_map import Placement, TokenMap
@@ -146,7 +146,8 @@ class AntiEntropy:
         bounds = self._services.bounds
         fence = (bounds.fence, bounds.purged) if bounds.is_known else (-1, -1)
         digest = self._services.tables.digest()
-        answer = LeavesAnswer(verdict, digest, compared, runs, fence)
+        serial_fence = bounds.serial.fence, bounds.serial.purged
+        answer = LeavesAnswer(verdict, digest, compared, runs, fence, serial_fence)
         reply = pack_control(MessageType.LEAVES | REPLY, request_of(message), answer)
         self._env.send(peer, reply)
 
@@ -180,7 +181,7 @@ class AntiEntropy:
             return ComparisonStatus.TRUNCATED  # It is about to be truncated.
         if not self._services.store.summary(question.table).is_complete:
             return ComparisonStatus.INCOMPLETE
-        return verdict_on_purge(self._services.bounds, question.purge)
+        return verdict_on_purges(self._services.bounds, question, is_serial=table.is_serial)
 
     # For a purge.
 
@@ -189,10 +190,13 @@ class AntiEntropy:
         self._swept = {}
         self._listed = self._listed._replace(unswept=deque(self._listed.turns))
 
-    def unswept(self) -> list[NodeId]:
+    def unswept(self, is_needed: Callable[[Turn], bool]) -> list[NodeId]:
         """List the replicas that the sweep has yet to compare; if none is left, end the sweep.
 
         The data that was compared or exchanged is durable here after the store's next sync.
+
+        Args:
+            is_needed: Returns whether the purge needs a turn.
         """
         swept = self._swept
         if swept is None:
@@ -201,7 +205,7 @@ class AntiEntropy:
             peer
             for table in self._services.tables.all()
             for peer in sorted(self._spans_with(table.replication))
-            if (table.id, peer) not in swept
+            if (table.id, peer) not in swept and is_needed(Turn(table, peer))
         ]
         if not behind:
             self._swept = None
@@ -281,6 +285,8 @@ class AntiEntropy:
     async def _reconcile(self, turn: Turn) -> bool:
         if not self._services.store.summary(turn.table.id).is_complete:
             return False
+        if turn.table.is_serial and self._services.bounds.lacks_serial:
+            return False  # The Raft groups bring these rows.
         spans = self._spans_with(turn.table.replication).get(turn.peer, [])
         first = await self._compare(turn, spans)
         if first is None:

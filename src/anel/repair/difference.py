@@ -145,6 +145,8 @@ def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> C
     table = services.tables.get(question.table)
     if table is None:
         return ComparisonStatus.UNKNOWN_TABLE
+    if table.is_serial and services.bounds.lacks_serial:
+        return ComparisonStatus.RECOVERING
     if table.truncated_at != question.truncated_at or services.is_fenced(question.table):
         return ComparisonStatus.TRUNCATED
     return ComparisonStatus.COMPARED

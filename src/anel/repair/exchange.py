@@ -285,6 +285,9 @@ class Exchange:
         if bounds.is_dropping or not bounds.lets_pass(read_at):
             self._fail("deleted rows are being purged")
             return False
+        if bounds.is_passed and self._table.is_serial:
+            self._fail("the table was purged without this node")
+            return False
         if self._services.is_fenced(self._table.id):
             # Our own truncation would remove the rows that the peer received after its
             # truncation.

@@ -20,7 +20,7 @@ from msgspec import Meta, Struct
 from anel.env import NodeId
 from anel.internode.messages import MessageType, body_of, pack_control
 from anel.limits import LEAVES, READ_TIMEOUT_MS
-from anel.repair.purge_bounds import PurgeBounds
+from anel.repair.purge_bounds import Bounds, PurgeBounds
 from anel.repair.services import RepairServices
 from anel.ring.token_map import Placement, TokenMap
 from anel.storage.store import Summary
@@ -34,6 +34,10 @@ Span: TypeAlias = tuple[int, int]
 """First and last leaf, both included."""
 
 PurgeOf: TypeAlias = tuple[int, int, int, int]
+"""These fields of a node's `Bounds`: swept_from, purged, dropped_to and ready_for."""
+
+Fence: TypeAlias = tuple[int, int]
+"""A node's `Bounds.fence` and `.purged`."""
 
 _Leaf = Annotated[int, Meta(ge=0, lt=LEAVES)]
 _Xor = Annotated[bytes, Meta(min_length=XOR_SIZE, max_length=XOR_SIZE)]
@@ -45,7 +49,7 @@ class ComparisonStatus(IntEnum):
     COMPARED = 0
     WRONG_EPOCH = 1  # The ring views differ.
     UNKNOWN_TABLE = 2
-    RECOVERING = 3  # The peer's own store is being refilled.
+    RECOVERING = 3  # The peer's own store, or its copy of this table, is being refilled.
     INCOMPLETE = 4  # The peer is still rebuilding its leaves after a crash.
     TRUNCATED = 5  # One of the two has not applied the table's last truncation.
     BUSY = 6  # The peer is repairing the same rows with the asker.
@@ -63,8 +67,7 @@ class SpanXor(Struct, array_like=True, frozen=True, gc=False):
 class Leaves(Struct, array_like=True, frozen=True):
     """The LEAVES request. An empty table id asks for the schema's digest alone.
 
-    `purge` holds these fields of the asker's `PurgeBounds`: swept_from, purged, dropped_to and
-    ready_for.
+    `purge` and `serial_purge` say how far the asker is in the two kinds of purge.
     """
 
     epoch: int
@@ -72,6 +75,7 @@ class Leaves(Struct, array_like=True, frozen=True):
     truncated_at: int
     spans: Annotated[list[SpanXor], Meta(max_length=SPANS_PER_MESSAGE)]
     purge: PurgeOf = (0, 0, 0, 0)
+    serial_purge: PurgeOf = (0, 0, 0, 0)
 
 
 class LeafRun(Struct, array_like=True, frozen=True, gc=False):
@@ -89,14 +93,16 @@ class LeavesAnswer(Struct, array_like=True, frozen=True):
         schema: The digest of the peer's schema.
         compared: How many of the request's first spans this reply covers.
         runs: The leaves of the spans that differ.
-        fence: The peer's `PurgeBounds.fence` and `.purged`, or -1 if it does not know them.
+        fence: That of the purge of all tables, or -1 twice if the peer does not know it.
+        serial_fence: That of the purge of serial tables.
     """
 
     verdict: ComparisonStatus
     schema: bytes
     compared: int
     runs: list[LeafRun]
-    fence: tuple[int, int] = (0, 0)
+    fence: Fence = (0, 0)
+    serial_fence: Fence = (0, 0)
 
 
 class Comparison(NamedTuple):
@@ -238,32 +244,41 @@ async def compare_with(
             return Comparison(ComparisonStatus.COMPARED, answer.schema, found)
 
 
-async def ask_fence(services: RepairServices, peer: NodeId) -> tuple[int, int] | None:
-    """Return a peer's purge bounds, or None if it does not reply or does not know them."""
+async def ask_fence(services: RepairServices, peer: NodeId) -> LeavesAnswer | None:
+    """Return a reply with a peer's fences, or None if it does not reply or does not know them."""
     question = _question(services, b"", 0, [])
     answer = await services.ask(peer, question, _read_answer, READ_TIMEOUT_MS)
-    return None if answer is None or answer.fence[0] < 0 else answer.fence
+    return None if answer is None or answer.fence[0] < 0 else answer
 
 
-def verdict_on_purge(bounds: PurgeBounds, theirs: PurgeOf) -> ComparisonStatus:
-    """Return COMPARED if two nodes' purge states let them compare rows, or else a refusal.
+def verdict_on_purges(
+    bounds: PurgeBounds, question: Leaves, *, is_serial: bool
+) -> ComparisonStatus:
+    """Return COMPARED if two nodes' purge states let them compare a table, or else a refusal."""
+    if is_serial and bounds.lacks_serial:
+        return ComparisonStatus.RECOVERING
+    verdict = verdict_on_purge(bounds, question.purge)
+    if is_serial and verdict is ComparisonStatus.COMPARED:
+        verdict = verdict_on_purge(bounds.serial, question.serial_purge)
+    if bounds.is_dropping and verdict is ComparisonStatus.COMPARED:
+        return ComparisonStatus.BUSY
+    return verdict
 
-    A node that has already purged would get the data back from one that is about to.
-    """
+
+def verdict_on_purge(bounds: Bounds, theirs: PurgeOf) -> ComparisonStatus:
+    """Judge one kind of purge: a node that has purged would get data back from one that has not."""
     swept_from, purged, dropped_to, ready_for = theirs
     if swept_from > bounds.fence:
         return ComparisonStatus.INCOMPLETE  # Old writes might still arrive here.
     if purged < bounds.dropped_to or bounds.purged < dropped_to:
-        return (
-            ComparisonStatus.BUSY
-        )  # An old copy of a disk was restored, and will soon be detected.
-    if bounds.is_dropping or 0 < ready_for <= bounds.dropped_to:
+        return ComparisonStatus.BUSY  # An old copy of a disk, which will soon be detected.
+    if 0 < ready_for <= bounds.dropped_to or 0 < bounds.ready_for <= dropped_to:
         return ComparisonStatus.BUSY
-    return (
-        ComparisonStatus.BUSY
-        if 0 < bounds.ready_for <= dropped_to
-        else ComparisonStatus.COMPARED
-    )
+    return ComparisonStatus.COMPARED
+
+
+def _purge_of(bounds: Bounds) -> PurgeOf:
+    return bounds.swept_from, bounds.purged, bounds.dropped_to, bounds.ready_for
 
 
 def _read_answer(message: bytes) -> LeavesAnswer:
@@ -280,9 +295,8 @@ def _question(
         for first, last in spans
         if summary is not None
     ]
-    bounds = services.bounds
-    purge = (bounds.swept_from, bounds.purged, bounds.dropped_to, bounds.ready_for)
-    return _Build(Leaves(services.ring.epoch, table, truncated_at, xors, purge))
+    purges = _purge_of(services.bounds), _purge_of(services.bounds.serial)
+    return _Build(Leaves(services.ring.epoch, table, truncated_at, xors, *purges))
 
 
 class _Build:

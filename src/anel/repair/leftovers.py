@@ -7,8 +7,11 @@ of them have, and a write at ONE may exist only here, where it is no longer read
         each current replica is compared, and sent what it lacks, until all have it on disk
         the rows and the states of conditional writes are removed here
 
-The removal waits for replicas that are down. Source: CORRECTNESS 21; Cassandra's `nodetool
-cleanup`, which needs an operator and hands nothing over.
+The removal waits for replicas that are down, except that a passed node neither gets nor gives rows
+of serial tables.
+
+Source: CORRECTNESS 21 and 33; Cassandra's `nodetool cleanup`, which needs an operator and hands
+nothing over.
 """
 
 from collections.abc import Callable
@@ -59,7 +62,7 @@ class Leftovers:
         self._is_claimed = is_claimed
         self._totals = Totals()
         self._flow: Flow | None = None
-        self.clean_epoch = 0
+        self.clean_epoch = self._serial_clean_epoch = 0
         self._has_news = False
         self.removed = 0
         self.waiting_for = ""
@@ -75,12 +78,17 @@ class Leftovers:
     def rows_came(self) -> None:
         """Look for leftovers again, because rows have arrived from a node whose view may be old."""
         self._has_news = True
-        self.clean_epoch = 0
+        self.clean_epoch = self._serial_clean_epoch = 0
 
     @property
     def is_clean(self) -> bool:
         """Whether this node holds no leftovers at the current epoch."""
         return self.clean_epoch == self._services.ring.epoch
+
+    @property
+    def is_serial_clean(self) -> bool:
+        """Whether it holds none of serial tables; those of others may wait for a passed node."""
+        return self._services.ring.epoch in (self.clean_epoch, self._serial_clean_epoch)
 
     async def _run(self) -> None:
         while True:
@@ -89,16 +97,25 @@ class Leftovers:
             epoch = services.ring.epoch
             is_stable = not services.ring.token_map.is_moving
             if is_stable and not services.store.recovering and not self.is_clean:
-                self._has_news = False
-                self.waiting_for = await self._look()
-                is_whole = not self.waiting_for and not self._has_news
-                if is_whole and services.ring.epoch == epoch:
+                tables = services.tables.all()
+                if services.bounds.is_passed:
+                    await self._cleans([table for table in tables if not table.is_serial])
+                elif services.ring.token_map.passed and not self.is_serial_clean:
+                    if await self._cleans([table for table in tables if table.is_serial]):
+                        self._serial_clean_epoch = epoch
+                elif await self._cleans(tables):
                     self.clean_epoch = epoch
 
-    async def _look(self) -> str:
+    async def _cleans(self, tables: list[RepairTable]) -> bool:
+        """Clear some tables; return whether they have no leftovers at the present epoch."""
+        epoch, self._has_news = self._services.ring.epoch, False
+        self.waiting_for = await self._look(tables)
+        return not (self.waiting_for or self._has_news) and self._services.ring.epoch == epoch
+
+    async def _look(self, tables: list[RepairTable]) -> str:
         services = self._services
         epoch = services.ring.epoch
-        for table in services.tables.all():
+        for table in tables:
             if not services.store.summary(table.id).is_complete:
                 return "this node's store to be read to its end"
             ranges = services.ring.token_map.ranges(table.replication)
@@ -118,7 +135,9 @@ class Leftovers:
         leaves = part.leaves
         if summary.span(leaves.start, leaves.stop - 1):
             spans = [span for span in runs_of(list(leaves)) if summary.span(*span)]
-            gifts = [partial(self._give, table, owner, spans) for owner in part.replicas]
+            passed = self._services.ring.token_map.passed if table.is_serial else ()
+            owners = [owner for owner in part.replicas if owner not in passed] or part.replicas
+            gifts = [partial(self._give, table, owner, spans) for owner in owners]
             if missing := next(filter(None, await gather(self._env, gifts)), ""):
                 return missing
             for span in spans:

@@ -8,7 +8,9 @@
 A mutation starts with its issue time, so one comparison of bytes accepts nearly all of them. A
 damaged store has lost its fence, and accepts nothing until it learns the fence from a peer.
 
-Source: CORRECTNESS 8.
+The purge that passes dead nodes has bounds of its own, which hold for serial tables besides.
+
+Source: CORRECTNESS 8 and 33.
 """
 
 from anel.data.row import BIAS
@@ -18,44 +20,28 @@ from anel.internode.messages import Status
 _UNKNOWN = b"\xff" * 9  # Sorts after every mutation.
 
 
-class PurgeBounds:
-    """One node's purge bounds. All times are in microseconds.
+class Bounds:
+    """The bounds that one kind of purge has set on one node. All times are in microseconds.
 
     Attributes:
         key: Mutations whose bytes sort below this are refused.
         refusal: The status with which such mutations are refused.
-        refused: How many mutations were refused.
         swept_from: While this node compares its ranges for a purge, the purge's cutoff time;
             otherwise 0.
         ready_for: The time up to which this node is about to purge, or 0.
         dropped_to: The time up to which this node has purged.
-        is_dropping: Whether it is removing data now, during which it does not compare leaves.
     """
 
-    __slots__ = (
-        "clock",
-        "dropped_to",
-        "fence",
-        "is_dropping",
-        "key",
-        "purged",
-        "ready_for",
-        "refusal",
-        "refused",
-        "swept_from",
-    )
+    __slots__ = ("dropped_to", "fence", "key", "purged", "ready_for", "refusal", "swept_from")
 
-    def __init__(self, clock: HybridClock) -> None:
-        self.clock = clock
+    def __init__(self) -> None:
         self.key = b""
         self.refusal = Status.TOO_OLD
         self.fence = 0
         self.purged = 0
-        self.refused = 0
         self.swept_from = 0
         self.ready_for = 0
         self.dropped_to = 0
-        self.is_dropping = False
 
     def forget(self) -> None:
         """Refuse all mutations until `raise_to`, because the fence is unknown."""
@@ -74,6 +60,28 @@ class PurgeBounds:
         self.refusal = Status.TOO_OLD
         self.key = (self.fence + 1 + BIAS).to_bytes(8, "big") if self.fence else b""
 
+
+class PurgeBounds(Bounds):
+    """The bounds of the purge of all tables, and what both kinds of purge share.
+
+    Attributes:
+        serial: The bounds of the purge of serial tables (`anel.repair.serial_purging`).
+        refused: How many mutations were refused.
+        is_dropping: Whether this node is removing data now, during which it compares no leaves.
+        is_passed: The ring has marked this node as passed, so it takes no serial rows.
+        lacks_serial: It is passed, or has dropped its serial rows and does not have them again.
+            Nobody reads them here.
+    """
+
+    __slots__ = ("clock", "is_dropping", "is_passed", "lacks_serial", "refused", "serial")
+
+    def __init__(self, clock: HybridClock) -> None:
+        super().__init__()
+        self.clock = clock
+        self.serial = Bounds()
+        self.refused = 0
+        self.is_dropping = self.is_passed = self.lacks_serial = False
+
     def lets_pass(self, read_at: int) -> bool:
         """Return whether rows that were read at or after `read_at` may be written here."""
-        return self.is_known and read_at >= self.fence
+        return self.is_known and read_at >= self.fence and read_at >= self.serial.fence

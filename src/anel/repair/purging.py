@@ -15,7 +15,7 @@ purge, and enters the next phase once all members have reached the current one::
 A tombstone and the data that it covers are thus removed only when every replica has the
 tombstone, and a copy of that data which was read earlier cannot come back. The ring's first
 member chooses the instants. A member that is down blocks the purge until it returns or is
-removed, and `waiting_for` names it.
+removed, and `waiting_for` names it. Serial tables are then purged by `anel.repair.serial_purging`.
 
 Source: CORRECTNESS 8; docs/design/decisions/0021.
 """
@@ -30,9 +30,10 @@ from anel.env import NodeId, short
 from anel.errors import Overloaded, StorageError, UnknownFormat
 from anel.flow import Flow, pause
 from anel.limits import SLICE_NS_MAX
-from anel.repair.anti_entropy import AntiEntropy
-from anel.repair.leaves import ask_fence
-from anel.repair.services import RepairServices
+from anel.repair.anti_entropy import AntiEntropy, Turn
+from anel.repair.leaves import LeavesAnswer, ask_fence
+from anel.repair.purge_bounds import Bounds
+from anel.repair.services import RepairServices, RepairTable
 from anel.storage.store import synced
 
 META = b"purge"
@@ -85,7 +86,7 @@ NOTHING = PurgeProgress(0, Phase.DROPPED, 0, 0)
 
 
 class Kept(NamedTuple):
-    """The purge state stored on disk; `fence` and `purged` are as in `PurgeBounds`."""
+    """The purge state stored on disk; `fence` and `purged` are as in `Bounds`."""
 
     progress: PurgeProgress
     fence: int
@@ -117,8 +118,8 @@ class PurgeBarrierPort(Protocol):
 class States(Protocol):
     """A function that looks up the purge state that a member has gossiped."""
 
-    def __call__(self, node: NodeId) -> str | None:
-        """Return a member's gossiped `purge` state, or None if it is not known."""
+    def __call__(self, node: NodeId, name: str) -> str | None:
+        """Return one of a member's gossiped states, or None if it is not known."""
 
 
 def read_progress(text: str | None) -> PurgeProgress | None:
@@ -145,7 +146,11 @@ class Purging:
         removed_bytes: How many bytes were removed.
         interval_s: The time between purges; with 0, this node starts only those that are wanted.
         calm_us: How long after a ring change no purge is started.
+        when_learnt: Called with each reply from which this node adopts a peer's fence.
     """
+
+    _meta = META
+    _state = "purge"  # Between nodes: never change.
 
     def __init__(
         self,
@@ -160,7 +165,8 @@ class Purging:
     ) -> None:
         self._services = services
         self._env = services.env
-        self._bounds = services.bounds
+        self._bounds: Bounds = services.bounds
+        self._clock = services.bounds.clock
         self._anti_entropy = anti_entropy
         self._clearance = clearance
         self._heard = heard
@@ -180,6 +186,7 @@ class Purging:
         self.rounds = 0
         self.removed = 0
         self.removed_bytes = 0
+        self.when_learnt: list[Callable[[LeavesAnswer], None]] = []
 
     # ------------------------------------------------------------------ lifecycle
 
@@ -189,7 +196,7 @@ class Purging:
         Raises:
             UnknownFormat: A newer release wrote the state.
         """
-        kept = self._services.store.get_meta(META)
+        kept = self._services.store.get_meta(self._meta)
         if kept is not None:
             self.progress, fence, purged = unpack_kept(kept)
             self._is_silent = fence == _UNTOLD
@@ -222,7 +229,7 @@ class Purging:
                 self.adopt(0, 0)  # The operator has accepted the loss.
             await self._ask_fence()
         while True:
-            if self._services.store.recovering:
+            if not self._takes_part():
                 await pause(self._env, IDLE_MS)
                 continue
             if self._is_old_copy():
@@ -253,10 +260,15 @@ class Purging:
 
         A joining node does this before its first row, or purged data could return through it.
         """
-        fence = await ask_fence(self._services, member)
-        if fence is not None:
-            self.adopt(*fence)
-        return fence is not None
+        answer = await ask_fence(self._services, member)
+        if answer is not None:
+            self._learn(answer)
+        return answer is not None
+
+    def _learn(self, answer: LeavesAnswer) -> None:
+        for listener in self.when_learnt:
+            listener(answer)
+        self.adopt(*answer.fence)
 
     def adopt(self, fence: int, purged: int) -> None:
         """Adopt other nodes' purge bounds. A node without its own must do so before it takes rows.
@@ -264,7 +276,7 @@ class Purging:
         This applies to a store that has lost everything, and to a new owner of ranges.
 
         Args:
-            fence, purged: The greatest `PurgeBounds.fence` and `.purged` of any source.
+            fence, purged: The greatest `Bounds.fence` and `.purged` of any source.
         """
         self._bounds.raise_to(fence, purged)
         if purged > self.progress.instant:
@@ -292,13 +304,17 @@ class Purging:
             for _, progress in self._members()
         )
 
+    @property
+    def is_new(self) -> bool:
+        """Whether this store began empty, so that purges of which it has no record missed nothing."""
+        return self._is_new or self._is_silent
+
     async def _begin_anew(self) -> None:
         services = self._services
         token_map = services.ring.token_map
         is_joining = services.node not in (*token_map.owners, *token_map.out)
         if (
-            self._is_new
-            or self._is_silent
+            self.is_new
             or is_joining
             or not any(services.store.summary(table.id).rows for table in services.tables.all())
         ):
@@ -306,6 +322,19 @@ class Purging:
         else:
             services.store.distrust("an old copy of it was put back, without later deletions")
             await pause(self._env, IDLE_MS)
+
+    # ------------------------------------------------------------------ what a purge covers
+
+    def _takes_part(self) -> bool:
+        return not self._services.store.recovering
+
+    def _covers(self, table: RepairTable) -> bool:
+        del table
+        return True
+
+    def _waits_for(self, node: NodeId) -> bool:
+        del node
+        return True
 
     # ------------------------------------------------------------------ what to do
 
@@ -315,9 +344,10 @@ class Purging:
                 node,
                 self.progress
                 if node == self._services.node
-                else read_progress(self._heard(node)),
+                else read_progress(self._heard(node, self._state)),
             )
             for node in self._services.ring.token_map.nodes
+            if self._waits_for(node)
         ]
 
     def _notice_ring(self) -> None:
@@ -365,7 +395,7 @@ class Purging:
         Instants go by the wall clock, as expiry does. Timestamps may lead it by days, and an
         instant taken from them would remove cells that have yet to expire.
         """
-        return min(self._env.wall_us(), self._bounds.clock.now())
+        return min(self._env.wall_us(), self._clock.now())
 
     def _begin(self, instant: int) -> None:
         self._keep(PurgeProgress(instant, Phase.BEGUN, self._services.ring.epoch, 0))
@@ -390,7 +420,7 @@ class Purging:
             if await self._sweep():
                 await self._reach(Phase.SYNCED)
         elif progress.phase == Phase.SYNCED:
-            mark = self._bounds.clock.now()
+            mark = self._clock.now()
             await self._end_requests()
             await self._clearance.wait_for_kept(mark)
             await self._reach(Phase.READY, mark)
@@ -430,11 +460,18 @@ class Purging:
             await pause(self._env, BEAT_MS)
 
     async def _sweep(self) -> bool:
-        """Compare this node's ranges with all replicas; return False if the ring changed."""
+        """Compare this node's ranges with all replicas; return False to begin again."""
+        shared = self._services.bounds
+        if shared.swept_from or shared.serial.swept_from:
+            return False  # The other purge is comparing.
+
+        def is_needed(turn: Turn) -> bool:
+            return self._covers(turn.table) and self._waits_for(turn.peer)
+
         self._bounds.swept_from = self.progress.instant
         self._anti_entropy.begin_sweep()
         try:
-            while behind := self._anti_entropy.unswept():
+            while behind := self._anti_entropy.unswept(is_needed):
                 self.waiting_for = self._names(behind)
                 await pause(self._env, BEAT_MS)
                 if self._services.ring.epoch != self.progress.epoch:
@@ -444,9 +481,10 @@ class Purging:
         return self._services.ring.epoch == self.progress.epoch
 
     async def _drop(self) -> bool:
-        """Remove the purged data. Return False on a disk error, to be retried later."""
+        """Remove the purged data. Return False if that must be retried later."""
         services = self._services
-        bounds = self._bounds
+        if services.bounds.is_dropping:
+            return False  # The other purge is removing rows.
         instant = self.progress.instant
         marks = [
             progress.mark
@@ -455,11 +493,12 @@ class Purging:
             and progress.instant == instant
             and progress.phase >= Phase.READY
         ]
-        bounds.is_dropping = True
-        bounds.raise_to(min(marks), instant)
+        services.bounds.is_dropping = True
+        self._bounds.raise_to(min(marks), instant)
         self._keep(self.progress)  # Before the first removal, and in the same commit log.
         try:
-            tables = {table.id: table.row_expiry for table in services.tables.all()}
+            covered = filter(self._covers, services.tables.all())
+            tables = {table.id: table.row_expiry for table in covered}
             while not all(services.store.summary(table).is_complete for table in tables):
                 await pause(self._env, BEAT_MS)
             purge = services.store.purge(tables, instant)
@@ -476,7 +515,7 @@ class Purging:
             await pause(self._env, IDLE_MS)
             return False
         finally:
-            bounds.is_dropping = False
+            services.bounds.is_dropping = False
         self._reclaim_tables()
         self.removed += purge.removed
         self.removed_bytes += purge.removed_bytes
@@ -505,7 +544,7 @@ class Purging:
         self._is_silent = self._is_silent and not progress.instant
         fence = bounds.fence if bounds.is_known and not self._is_silent else _UNTOLD
         state = _STATE.pack(FORMAT, *progress, fence, bounds.purged)
-        self._services.store.put_meta(META, state)
+        self._services.store.put_meta(self._meta, state)
         self._show()
 
     def _show(self) -> None:
@@ -517,4 +556,4 @@ class Purging:
     def _tell(self, progress: PurgeProgress) -> None:
         self.progress = progress
         self._show()
-        self._services.membership.update(purge=str(progress))
+        self._services.membership.update(**{self._state: str(progress)})

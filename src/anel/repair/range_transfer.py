@@ -201,7 +201,8 @@ class RangeTransfer:
 
     def _is_able(self, node: NodeId) -> bool:
         membership = self._services.membership
-        return membership.is_alive(node) and not membership.is_recovering(node)
+        is_passed = node in self._services.ring.token_map.passed
+        return membership.is_alive(node) and not (is_passed or membership.is_recovering(node))
 
     async def _agree_with_all(self) -> str:
         """Check that all live members have this node's epoch and schema; return what blocks, or "".

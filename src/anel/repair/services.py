@@ -33,7 +33,7 @@ class RepairTable(NamedTuple):
     Attributes:
         keyspace: The keyspace's name.
         truncated_at: The time of the last truncation, or 0 if there was none.
-        is_serial: Whether its Paxos rounds always involve all replicas, at any level.
+        is_serial: Whether its replicas agree on every write.
         row_expiry: How whole rows expire, or None if only cells do.
     """
 

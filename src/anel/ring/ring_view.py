@@ -29,13 +29,15 @@ CHANGING_FORMAT = 2  # Of views that an earlier release would not understand.
 GROUPS_FORMAT = 3  # Of rings that agree by groups: a release without groups must not start.
 LAYOUT_FORMAT = 4  # Of rings with a group for each set of replicas, a chain or named machines.
 HEALING_FORMAT = 5  # Of rings with nodes that are out, named places or suspended healing.
-_FORMATS = (FORMAT, CHANGING_FORMAT, GROUPS_FORMAT, LAYOUT_FORMAT, HEALING_FORMAT)
+PASSING_FORMAT = 6  # Of rings in which a purge has passed a dead node.
+_FORMATS = range(FORMAT, PASSING_FORMAT + 1)
 # How many fields a view, a member and a change have in the earlier formats.
 _FIELDS = {
     FORMAT: (3, 4, 0),
     CHANGING_FORMAT: (5, 5, 4),
     GROUPS_FORMAT: (9, 5, 4),
     LAYOUT_FORMAT: (11, 7, 5),
+    HEALING_FORMAT: (13, 8, 6),
 }
 RING_ID_SIZE = 16
 
@@ -133,6 +135,8 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         out: The members that lost their tokens while they were dead (`anel.node.healing`). They
             may hold writes that no other node has, so they stay until an operator removes them.
         heals_from_ms: The wall time until which healing is suspended.
+        passed: The nodes without which serial tables are purged (`anel.node.passing`), each with
+            the epoch at which it was marked. None in a ring that has never marked one.
     """
 
     ring_id: bytes
@@ -148,6 +152,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     is_chain: bool = False
     out: tuple[NodeId, ...] = ()
     heals_from_ms: int = 0
+    passed: tuple[tuple[NodeId, int], ...] | None = None
 
     @property
     def uses_raft(self) -> bool:
@@ -309,6 +314,16 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         """Return the next epoch's view, in which healing is suspended until a wall time."""
         return msgspec.structs.replace(self, epoch=self.epoch + 1, heals_from_ms=wall_ms)
 
+    def passing(self, node: NodeId) -> "RingView":
+        """Return the next epoch's view, in which a dead member is marked as passed."""
+        passed = tuple(sorted((*(self.passed or ()), (node, self.epoch + 1))))
+        return msgspec.structs.replace(self, epoch=self.epoch + 1, passed=passed)
+
+    def unpassing(self, node: NodeId) -> "RingView":
+        """Return the next epoch's view, in which a node's mark has ended."""
+        passed = tuple(mark for mark in self.passed or () if mark[0] != node)
+        return msgspec.structs.replace(self, epoch=self.epoch + 1, passed=passed)
+
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""
         return blake2b(encode(self), digest_size=16).digest()
@@ -385,11 +400,13 @@ def encode(view: RingView) -> bytes:
     A view has the earliest format that can hold it, so that a node of an earlier release can read it.
     """
     number = _format_of(view)
-    fields = view if number == HEALING_FORMAT else fields_in(number, view)
+    fields = view if number == PASSING_FORMAT else fields_in(number, view)
     return bytes((number,)) + _encoder.encode(fields)
 
 
 def _format_of(view: RingView) -> int:
+    if view.passed is not None:
+        return PASSING_FORMAT
     sides = view, view.change or view
     members = [member for side in sides for member in side.members]
     if view.heals_from_ms or any(side.out for side in sides) or any(m.place for m in members):

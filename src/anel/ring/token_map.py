@@ -47,6 +47,7 @@ class TokenMap:
             operator has accepted the loss of the rows that only they held.
         out: Members that are out, and stay so in the current ring change.
         idle: Members of a ring with Raft groups that have no tokens, and get none in that change.
+        passed: Members without which serial tables are purged (`anel.node.passing`).
     """
 
     def __init__(self, view: RingView) -> None:
@@ -67,6 +68,7 @@ class TokenMap:
         self.is_moving = view.change is not None
         self.lost: tuple[NodeId, ...] = () if view.change is None else view.change.lost
         self.out = tuple(node for node in view.out if node in (view.change or view).out)
+        self.passed = tuple(node for node, _ in view.passed or () if node in self.nodes)
         holders = [each.node for each in (*view.members, *view.next_members) if each.tokens]
         self.idle = tuple(node for node in self.nodes if node not in holders and view.uses_raft)
         if view.change is not None:

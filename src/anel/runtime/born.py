@@ -89,6 +89,7 @@ def settings_of(
         repair_bytes_per_s=limits.anti_entropy_bytes_per_s,
         heal_after_s=config.heal_after_s,
         forget_after_s=config.forget_after_s,
+        pass_dead_nodes=config.pass_dead_nodes,
         purge_interval_s=config.purge_interval_s,
         disk_quota_bytes=config.disk_quota_bytes,
     )

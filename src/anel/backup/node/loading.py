@@ -135,7 +135,8 @@ class Loader:
             # A purge cannot finish without this node, which first waits for requests in flight.
             # So only a purge that this node knows of can have removed the earlier parts as
             # leftovers.
-            if self._node.purging.progress.instant >= put.staged.issued:
+            purges = self._node.purging, self._node.serial_purging
+            if max(each.progress.instant for each in purges) >= put.staged.issued:
                 raise _refusal(Obstacle.PART_IS_GONE)
             life, follows = put.staged.life, put.staged.last
             _head_of(follows)

@@ -11,7 +11,9 @@ Paxos rounds, an accepted value that no later commit has superseded is included,
 proposer would do. For Raft groups, see `anel.backup.reading.groups`. Transactions that were decided
 are finished (`anel.backup.reading.transactions`).
 
-Source: CORRECTNESS 1, 12, 16 and 28.
+The serial rows and Raft logs of a passed node are left out, unless there are no others.
+
+Source: CORRECTNESS 1, 12, 16, 28 and 33.
 """
 
 from bisect import bisect_left
@@ -35,6 +37,7 @@ from anel.errors import CommandFailed
 from anel.metadata.log_store import META as LOG_META
 from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
+from anel.node.passed_node import META as LACKS_SERIAL
 from anel.paxos.acceptor_state import unpack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot
 from anel.paxos.state_store import STATE
@@ -114,7 +117,8 @@ class Copies:
         self.claimed = claimed_tables(self.schema)
         for table in self.claimed:
             self.schema = without(self.schema, table)
-        self._late = late_rows([copy.store for copy in copies])
+        self._unpassed = _unpassed(copies, latest) or copies
+        self._late = late_rows([copy.store for copy in self._unpassed])
         self._tables = {table.id: table for table in self.tables()}
         # By table id: chosen values that are not yet applied to any copy's rows.
         self._chosen: dict[bytes, list[Record]] = {}
@@ -158,6 +162,7 @@ class Copies:
             copy.node: places[copy.view.epoch]
             for copy in self._holders(table)
             if not copy.store.is_recovering
+            and not (table.is_serial and copy.store.get_meta(LACKS_SERIAL))
         }
         for token in sorted({end for place in places.values() for end in place.ends}):
             missing: list[NodeId] = []
@@ -180,9 +185,9 @@ class Copies:
         return _Place(TokenMap(view), keyspace.replication)
 
     def _holders(self, table: Table) -> list[NodeCopy]:
-        """Return the copies made after the table was last truncated; others have old rows."""
+        """Return the copies that no truncation or purge of the table has left behind."""
         holders = []
-        for copy in self.copies:
+        for copy in self._unpassed if table.is_serial else self.copies:
             keyspace = copy.schema.keyspace(table.keyspace)
             known = None if keyspace is None else keyspace.table(table.name)
             if known is not None and (known.id, known.truncated_at) == (
@@ -266,6 +271,14 @@ class Copies:
                 records = records_of(unpack_value(value), table.truncated_at)
                 found += [(prefix + suffix, record) for suffix, record in records.items()]
         return found
+
+
+def _unpassed(copies: Sequence[NodeCopy], latest: RingView) -> list[NodeCopy]:
+    return [
+        copy
+        for copy in copies
+        if not any(copy.node in dict(view.passed or ()) for view in (latest, copy.view))
+    ]
 
 
 def _place_in_log(copy: NodeCopy) -> tuple[int, int]:

@@ -47,6 +47,7 @@ from anel.node.checkpoints import Instant
 from anel.printable import printable
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
+from anel.repair.serial_purging import META as SERIAL_PURGE_META
 from anel.runtime.identity import STORE, has_left
 from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders
@@ -72,11 +73,11 @@ class _NoInstantError(Exception):
 
 
 class _Copy(NamedTuple):
-    """One node's copy: its manifest, its schema and its progress in the ring-wide purge."""
+    """One node's copy: its manifest, its schema and its progress in both kinds of purge."""
 
     manifest: dict[str, Any]
     schema: Schema
-    purge: Kept | None
+    purges: list[Kept | None]
 
     def is_behind(self, other: "_Copy") -> bool:
         """Return whether the other node may have handed over or purged data since this copy."""
@@ -84,7 +85,8 @@ class _Copy(NamedTuple):
             return True
         if self.schema.merge(other.schema).digest() != self.schema.digest():
             return True  # A table may have been truncated, which would void this copy's rows.
-        return bool(self.purge and other.purge and _is_overtaken(self.purge, other.purge))
+        pairs = zip(self.purges, other.purges, strict=True)
+        return any(ours and theirs and _is_overtaken(ours, theirs) for ours, theirs in pairs)
 
 
 def _is_overtaken(own: Kept, other: Kept) -> bool:
@@ -322,7 +324,8 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
     copy_database(_database(source), target / "db")
     identity = json.loads((source / "node.json").read_bytes())
     with closing(StoreCopy(target / "db")) as store:
-        schema, purge = opened_schema(store), store.get_meta(PURGE_META)
+        schema = opened_schema(store)
+        purges = [store.get_meta(name) for name in (PURGE_META, SERIAL_PURGE_META)]
         manifest = manifest_of(
             identity["cluster_name"],
             NodeId(bytes.fromhex(identity["node_id"])),
@@ -336,7 +339,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
         manifest["instant"] = msgspec.to_builtins(instant)
     manifest["files"] = sizes(target / "db")
     write_manifest(target, manifest)
-    return _Copy(manifest, schema, None if purge is None else unpack_kept(purge))
+    return _Copy(manifest, schema, [unpack_kept(each) if each else None for each in purges])
 
 
 def _text(target: Path, copies: Manifests, reason: str) -> str:

@@ -195,6 +195,12 @@ class Keyspaces:
     def _is_dropped(self, started: KeyspaceStart) -> bool:
         return self._drops_of(started.keyspace) > started.drops
 
+    def restarted(self) -> tuple[tuple[int, int, int], ...]:
+        """List the lost ranges that began anew without rows, as (first leaf, last leaf, epoch)."""
+        return tuple(
+            (*span, each.epoch) for each in self._state.restarts for span in each.spans
+        )
+
     def initial_ranges(self) -> list[InitialRanges]:
         """List the initial ranges of every keyspace except `redis`, then all restarted ranges."""
         state = self._state

@@ -58,12 +58,16 @@ class RangesReply(msgspec.Struct, frozen=True, array_like=True):
         owned: (group id, first leaf, last leaf, stamp of the opening) for the ranges being served.
         moving: (first leaf, last leaf, stamp of the seal) for the ranges that this node is handing
             over, or could still open.
+        ends: The term and index of the last entry in each group's log, by group id.
+        restarted: See `Keyspaces.restarted`.
     """
 
     epoch: int
     spans: tuple[Span, ...]
     owned: tuple[tuple[int, int, int, int], ...]
     moving: tuple[tuple[int, int, int], ...]
+    ends: dict[int, tuple[int, int]] = {}
+    restarted: tuple[tuple[int, int, int], ...] = ()
 
 
 class LostRanges:
@@ -121,7 +125,7 @@ class LostRanges:
             if incarnations.get(member.node, 0) > accepted_losses.get(member.node, -1)
         ]
 
-    async def _poll(self, epoch: int) -> Replies[RangesReply]:
+    async def poll(self, epoch: int) -> Replies[RangesReply]:
         """Ask all remaining nodes; return the replies that came, and this node's own."""
         own = self._ring.self_id
         answered: Signal[Replies[RangesReply]] = Signal()
@@ -140,7 +144,7 @@ class LostRanges:
         """Return the replies of `POLLS` polls, or None if one is missing or of another epoch."""
         found: list[RangesReply] = []
         for _ in range(POLLS):
-            replies = await self._poll(epoch)
+            replies = await self.poll(epoch)
             if any(each.epoch != epoch for each in replies.values()) or any(
                 node not in replies for node in self._remaining()
             ):
@@ -166,9 +170,9 @@ class LostRanges:
             if ownership.leaving is not None:
                 moves.append(ownership.leaving)
         moving = tuple((*span, each.sealed) for each in moves for span in each.spans)
-        return RangesReply(
-            self._ring.epoch, tuple(groups.claimed_spans()), tuple(owned), moving
-        )
+        ends = {id_: member.log.end for id_, member in groups.members.items()}
+        claimed, restarted = tuple(groups.claimed_spans()), self._keyspaces.restarted()
+        return RangesReply(self._ring.epoch, claimed, tuple(owned), moving, ends, restarted)
 
     # ------------------------------------------------------------------ lost ranges
 
@@ -256,7 +260,7 @@ class LostRanges:
         Such a member would block every purge of tombstones, and its node could never leave. One
         whose ranges are not known to be elsewhere stays, since it may hold their last copy.
         """
-        replies = await self._poll(self._ring.epoch)
+        replies = await self.poll(self._ring.epoch)
         groups = self._groups
         in_place = [
             (*span, since)
@@ -277,6 +281,10 @@ class LostRanges:
                 member.dissolve()
 
 
+def opened_since(stamp: int, runs: Iterable[tuple[int, int, int]]) -> list[Span]:
+    """Return the spans of the (first leaf, last leaf, stamp) runs from `stamp` on."""
+    return [(first, last) for first, last, each in runs if each >= stamp]
+
+
 def _after(stamp: int, runs: Iterable[tuple[int, int, int]]) -> list[Span]:
-    """Return the spans of the (first leaf, last leaf, stamp) runs that are later than `stamp`."""
-    return [(first, last) for first, last, each in runs if each > stamp]
+    return opened_since(stamp + 1, runs)

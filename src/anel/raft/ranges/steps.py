@@ -58,6 +58,8 @@ class KeyspaceSteps:
 
     def to_open(self, member: Member) -> list[Open]:
         """List the openings of initial ranges that a group has not applied yet."""
+        if member.log.needs_snapshot:  # It has forgotten which those are.
+            return []
         last_opened, id_ = member.log.ownership.last_opened, member.group.id
         return [
             openings[id_]

@@ -386,11 +386,15 @@ class NodeAdmin:
         begin_log_anew(self._node, without, done)
 
     def accept_loss(self, node: str) -> None:
-        """End this node's blocked recovery, giving up data that only its damaged store held."""
+        """End this node's blocked recovery, giving up data that only its damaged or old store holds."""
         if node != self._node.settings.node.hex():
             raise InvalidRequest(
                 f"this is node {self._node.settings.node.hex()}, and it reaches no node {node[:40]}"
             )
+        if self._node.passed_node.obstacle:
+            log.warning("accepted the loss of the outdated serial rows that only this node has")
+            self._node.passed_node.accept_loss()
+            return
         if not self._node.refill.waiting_for:
             raise InvalidRequest(
                 "this node's recovery is not blocked, so there is no loss to accept; see "

@@ -1,0 +1,70 @@
+"""Serial tables are purged without a dead node, and nothing deleted returns with it."""
+
+import pytest
+
+from tests.kit.passing import HEAL_S, PassingRing
+
+
+def has_returned(ring: PassingRing, index: int) -> None:
+    ring.until(lambda: ring.passed(index) == [index])
+    ring.until(lambda: ring.is_back(index))
+    assert ring.rows(index) == 1
+    assert ring.ask(index, "GET gone") is None
+    assert ring.ask(index, "GET kept") == "1"
+
+
+@pytest.mark.parametrize("dead", [0, 2], ids=["the leader", "a follower"])
+def test_a_passed_node_returns_without_what_was_deleted(dead: int) -> None:
+    ring = PassingRing()
+    ring.stop(dead)
+    ring.purge_without(dead)
+    ring.start(dead)
+    has_returned(ring, dead)
+    ring.until(lambda: ring.leaders() == [0])
+    assert ring.ask(dead, "KEYS *") == ["kept"]
+
+
+def test_a_leader_that_was_only_cut_off_drops_its_rows_too() -> None:
+    ring = PassingRing()
+    ring.cut_off(0)
+    ring.purge_without(0)
+    ring.heal()
+    has_returned(ring, 0)
+
+
+@pytest.mark.parametrize("other", [0, 1])
+def test_a_passed_node_and_either_other_one_serve(other: int) -> None:
+    ring = PassingRing()
+    ring.stop(2)
+    ring.purge_without(2)
+    ring.stop(other)
+    ring.start(2)
+    has_returned(ring, 2)
+    assert ring.ask(2, "SET new 1") == "OK"
+
+
+def test_the_purge_of_all_tables_goes_on_after_the_return() -> None:
+    ring = PassingRing()
+    ring.stop(2)
+    ring.purge_without(2)
+    ring.start(2)
+    has_returned(ring, 2)
+    assert ring.ask(2, "DEL kept") == "1"
+    for index in range(3):
+        ring.node(index).disk_space.wanted_purge = ring.wish()
+    ring.until(lambda: not any(map(ring.rows, range(3))), 200_000)
+
+
+@pytest.mark.parametrize("settings", [{"pass_dead_nodes": False}, {"heal_after_s": 0}])
+def test_a_setting_keeps_the_purge_waiting(settings: dict) -> None:
+    ring = PassingRing(**settings)
+    ring.stop(2)
+    for index in range(2):
+        ring.node(index).disk_space.wanted_purge = ring.wish()
+    assert not ring.world.run(4_000 * HEAL_S, lambda: bool(ring.passed(0)))
+
+
+def test_a_node_is_not_passed_before_a_purge_is_needed() -> None:
+    ring = PassingRing()
+    ring.stop(2)
+    assert not ring.world.run(4_000 * HEAL_S, lambda: bool(ring.passed(0)))
