@@ -156,7 +156,9 @@ class Purge:
                 yield True
         if self._is_purgeable:
             summary.purgeable[leaf] = 1
-        if self._lives is not None:
+        if not summary.records[leaf]:
+            summary.looked.pop(leaf, None)
+        elif self._lives is not None:
             summary.looked[leaf] = begun_records, begun_xor if self._has_elements else None
 
     def _pages(self, start: bytes, end: bytes) -> Iterator[Page]:

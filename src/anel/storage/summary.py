@@ -56,7 +56,7 @@ GROUP_LEAVES = 8  # Per dirty mark, so that at most 2,048 writes a minute set on
 BLOCK_SHIFT = 5  # 32 leaves, about the square root of a vnode's range, make spans cheapest.
 SPANS_KEPT_MAX = 4_096  # Span sums cached until the next write: enough for a large ring.
 CHUNK_LEAVES = 64  # Leaves kept under one name: 16,384 small values would slow each start.
-SPARSE_LEAVES_MAX = 256  # A table that uses more leaves keeps them in lists.
+SPARSE_LEAVES_MAX = 256  # A table that uses more leaves keeps them in lists, until it shrinks.
 
 _ALL_CLEAN = bytes(LEAVES)
 _LEAF = Struct(">16sI")
@@ -265,6 +265,21 @@ class TableSummary:
             self.rows += added
             if self.sums:
                 self.sums.clear()
+            if not new:
+                self._forget_if_empty(leaf)
+
+    def _forget_if_empty(self, leaf: int) -> None:
+        """Keep a small table sparse, however many leaves it has used in its life."""
+        leaves, records = self.leaves, self.records
+        if leaves[leaf] or records[leaf]:
+            return
+        if isinstance(leaves, _Sparse) and isinstance(records, _Sparse):
+            leaves.pop(leaf, None)
+            records.pop(leaf, None)
+        elif self.is_complete and self.rows <= SPARSE_LEAVES_MAX // 2:
+            digests, counts = _between(leaves, 0, LEAVES), _between(records, 0, LEAVES)
+            self.leaves = _Sparse(compress(enumerate(digests), digests))
+            self.records = _Sparse(compress(enumerate(counts), counts))
 
     def unmarked(self, keys: Iterable[bytes]) -> list[int]:
         """Return the leaves of `keys` that need a dirty mark written along with the keys."""
@@ -318,6 +333,7 @@ class TableSummary:
             self.blocks[leaf >> BLOCK_SHIFT] ^= self.leaves[leaf]
             self.rows -= self.records[leaf]
             self.leaves[leaf] = self.records[leaf] = 0
+            self._forget_if_empty(leaf)
         self.sums.clear()
         self.mark(leaf)
 

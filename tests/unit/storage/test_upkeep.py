@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from anel.data.redis_rows import KEY_EXPIRY
 from anel.limits import LEAVES
 from anel.storage.memory import MemoryStore
 from anel.storage.summary import (
@@ -27,7 +28,7 @@ from anel.storage.upkeep import (
     SCRUB_RECORD_BYTES,
     SCRUB_RUN_LEAVES,
 )
-from tests.unit.storage.rows import END, TABLE, put
+from tests.unit.storage.rows import END, TABLE, delete_partition, put
 
 S = 1_000_000_000
 
@@ -262,6 +263,27 @@ def test_a_summary_takes_room_for_all_leaves_only_once_it_uses_many(
     store = store.reopen()
     assert len(store.summary(TABLE).leaves) == LEAVES
     assert is_exact(store)
+
+
+@pytest.mark.parametrize("most_rows", [1, 2 * SPARSE_LEAVES_MAX])
+def test_a_summary_forgets_the_leaves_that_were_emptied(
+    store: MemoryStore, most_rows: int
+) -> None:
+    for first in range(0, 2 * SPARSE_LEAVES_MAX, most_rows):
+        for number in range(first, first + most_rows):
+            store.apply(put(number))
+        for key, value in store.page(TABLE, END, 1 << 30, 1 << 30).records[:-1]:
+            store.replace([(key, value, b"")])
+    summary = store.summary(TABLE)
+    assert len(summary.leaves) == len(summary.records) == 1
+    assert is_exact(store)
+
+
+def test_a_purge_keeps_no_note_of_an_empty_leaf(store: MemoryStore) -> None:
+    store.apply(delete_partition(0, stamp=2))
+    assert not store.purge({TABLE: KEY_EXPIRY}, 2).go_on(S)
+    summary = store.summary(TABLE)
+    assert (summary.rows, summary.looked) == (0, {})
 
 
 def test_the_scrub_rests_after_a_leaf_of_large_records(
