@@ -201,7 +201,6 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:KAFKA_SLICE_BYTES": (2_000, 20_000),
     "limits:KAFKA_SLICE_RECORDS": (2,),
     "limits:KAFKA_UNUSED_PARTS_MAX": (4,),
-    "doors.kafka.fetch_sessions:KAFKA_PARTITIONS_MAX": (2,),
     "doors.kafka.logs.access:KAFKA_PARTITIONS_MAX": (2,),
     "doors.kafka.logs.appends:KAFKA_PARTITIONS_MAX": (1,),
     "doors.kafka.pending_batches:KAFKA_TOPIC_PARTITIONS_MAX": (2,),

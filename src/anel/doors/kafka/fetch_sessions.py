@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.topics.topic import NAME_CHARS_MAX, NameOrId
-from anel.limits import KAFKA_PARTITIONS_MAX, KAFKA_SESSION_PARTITIONS_MAX
+from anel.limits import KAFKA_SESSION_PARTITIONS_MAX
 
 _OPENING, _SESSIONLESS = 0, -1  # The epochs of requests that name all partitions.
 _INT_MAX = (1 << 31) - 1
@@ -105,16 +105,19 @@ class FetchSessions:
         self._sessions: dict[object, FetchSession] = {}
         self.partitions = 0
         self._news_ns: dict[bytes, int] = {}  # When each key last had news.
-        self._cleared_ns = now_ns()  # Any key may have had news until then.
+        self._pruned_ns = now_ns()
 
     def on_news(self, key: bytes) -> None:
-        if len(self._news_ns) > KAFKA_PARTITIONS_MAX:
-            self._news_ns, self._cleared_ns = {}, self._now_ns()
-        self._news_ns[key] = self._now_ns()
+        now_ns = self._now_ns()
+        oldest_ns = now_ns - _QUIET_NS_MAX  # A partition that was read earlier is due anyway.
+        if self._pruned_ns < oldest_ns:
+            self._news_ns = {each: ns for each, ns in self._news_ns.items() if ns > oldest_ns}
+            self._pruned_ns = now_ns
+        self._news_ns[key] = now_ns
 
     def due(self, session: FetchSession) -> list[Subscription]:
         """Return the partitions of a session that may have changed since their last read."""
-        oldest_ns = max(self._now_ns() - session.quiet_ns, self._cleared_ns)
+        oldest_ns = self._now_ns() - session.quiet_ns
         news_ns = self._news_ns
         return [
             each

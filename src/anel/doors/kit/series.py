@@ -62,10 +62,13 @@ class History:
         if not point.requests:
             return
         for name, window in WINDOWS.items():
-            points = self.windows[name]
-            points.setdefault(at_ms // window.step_ms, Point()).add(point)
-            if len(points) > window.steps + 1:
-                del points[next(iter(points))]
+            points, step = self.windows[name], at_ms // window.step_ms
+            points.setdefault(step, Point()).add(point)
+            # A clock that was set back leaves steps in the future, which only the count bounds.
+            while (first := next(iter(points))) < step - window.steps or (
+                len(points) > window.steps + 1
+            ):
+                del points[first]
 
 
 class Series(msgspec.Struct):

@@ -31,7 +31,6 @@ T = TypeVar("T")
 EXCLUSIVE = b""
 """The group of polls that remove what they find, so that nothing is left for any other poll."""
 
-_KEYS_KEPT = 10_000  # With more subscribed keys, those whose leases have run out are dropped.
 _LEASE_MS = 60_000  # A subscription ends this long after its last renewal.
 _RENEWAL_MS = 5_000  # Also the longest delay that a lost notification can cause.
 # A door opens for its first client, and other nodes subscribe to it only at their next renewal.
@@ -181,7 +180,7 @@ class Watches:
         self._timer: Timer | None = None
         # As a writer.
         self.subscribers: dict[bytes, dict[NodeId, int]] = {}
-        self._started_ms = backend.now_ms()
+        self._started_ms = self._looked_ms = backend.now_ms()
         self._sent: dict[NodeId, int] = {}
         self._unsent: dict[bytes, None] = {}
 
@@ -194,6 +193,9 @@ class Watches:
         outcome is unknown. Do not call it after an attempt that found nothing, or polls would
         wake each other for ever.
         """
+        if not self.subscribers:
+            return
+        self._forget_lapsed()
         wanted = [key for key in keys if key in self.subscribers]
         if wanted and not self._unsent:
             self.backend.post(self._send)
@@ -227,16 +229,22 @@ class Watches:
 
     def _on_subscribe(self, peer: NodeId, keys: list[bytes]) -> tuple[int, int]:
         """Grant or renew leases; return our start time and how often we have notified the peer."""
+        self._forget_lapsed()
+        until_ms = self.backend.now_ms() + _LEASE_MS
+        for key in keys:
+            self.subscribers.setdefault(key, {})[peer] = until_ms
+        return self._started_ms, self._sent.get(peer, 0)
+
+    def _forget_lapsed(self) -> None:
+        """Drop the keys whose subscriptions have all ended; look at most once in each lease."""
         now_ms = self.backend.now_ms()
-        if len(self.subscribers) > _KEYS_KEPT:
+        if not 0 <= now_ms - self._looked_ms < _LEASE_MS:
+            self._looked_ms = now_ms
             self.subscribers = {
                 key: leases
                 for key, leases in self.subscribers.items()
                 if max(leases.values()) > now_ms
             }
-        for key in keys:
-            self.subscribers.setdefault(key, {})[peer] = now_ms + _LEASE_MS
-        return self._started_ms, self._sent.get(peer, 0)
 
     # Waiting.
 

@@ -8,8 +8,8 @@ import pytest
 
 from anel.coordinator.tracing import Tracer
 from anel.doors.kit.activity import Activity
-from anel.doors.kit.meter import Meter
-from anel.doors.kit.series import WINDOWS
+from anel.doors.kit.meter import Meter, OperationStats
+from anel.doors.kit.series import WINDOWS, History
 from anel.limits import METER_NAMES_MAX, REQUESTS_KEPT_MAX, TRACES_BURST_MAX, TRACES_PER_S_MAX
 from anel.security.roles import ANYONE, Roles
 
@@ -117,6 +117,15 @@ def test_history_and_names_are_bounded() -> None:
         meter.reject(f"name{number}", f"CODE{number} text")
     assert len(meter.operations) == len(meter.errors) == METER_NAMES_MAX + 1
     assert meter.totals().rejected == 2 * METER_NAMES_MAX
+
+
+def test_history_forgets_the_steps_that_have_left_its_windows() -> None:
+    history = History()
+    for day in range(3):
+        totals = OperationStats()
+        totals.untimed = day + 1
+        history.advance(totals, day * 86_400_000)
+    assert [len(points) for points in history.windows.values()] == [1, 1]
 
 
 def test_requests_are_traced_only_while_somebody_on_any_node_watches() -> None:

@@ -19,7 +19,6 @@ from anel.doors.aws.dynamodb.table import (
 from anel.doors.aws.errors import AwsError, shown
 from anel.doors.kit.ring import Ring, call
 from anel.errors import AlreadyExists, AnelError
-from anel.limits import TABLES_MAX
 from anel.security.audit import THE_NODE, Actor
 from anel.security.changes import own
 from anel.security.permissions import table_path
@@ -57,6 +56,7 @@ class Catalog:
         self._ring = ring
         self._schema = ring.backend.schema
         self._decoded: dict[bytes, ItemTable] = {}
+        self._prune_at = 0  # Twice the live tables, so that pruning costs little for each.
 
     def find(self, name: str) -> ItemTable | None:
         return self._match(name, self._schema.table(KEYSPACE, stored_name(name)))
@@ -156,10 +156,15 @@ class Catalog:
     def _decode(self, stored: Table) -> ItemTable:
         table = self._decoded.get(stored.id)
         if table is None or table.stored is not stored:
-            if len(self._decoded) > 2 * TABLES_MAX:  # Most of them have been dropped.
-                self._decoded.clear()
+            if len(self._decoded) >= self._prune_at:
+                self._forget_dropped()
             table = self._decoded[stored.id] = ItemTable(stored)
         return table
+
+    def _forget_dropped(self) -> None:
+        exists = self._ring.backend.table_by_id
+        self._decoded = {id_: table for id_, table in self._decoded.items() if exists(id_)}
+        self._prune_at = 2 * len(self._decoded)
 
 
 def _with_indexes(
