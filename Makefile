@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -176,6 +176,9 @@ format: $(VENV)/.check  ## Rewrite the code in the house format
 bench: $(VENV)/.test  ## Measure beside redis-server; writes bench/history.jsonl and bench/README.md
 	@$(BIN)/python -m compileall -q src/anel  # Else the starts may include compiling.
 	@$(BIN)/python -m bench $(ARGS)
+
+ageing: $(VENV)/.test  ## A year at constant live data on RocksDB, in which no cost may grow; ARGS=--short
+	@$(BIN)/python -m bench.ageing $(ARGS)
 
 docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, settings
 	$(PYTEST) tests/docs

@@ -13,13 +13,17 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import boto3
 import redis
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
 
-from bench.churn import MIB, aws_client, create_table, create_topic, folder_mib
+from anel.limits import MIB
 from bench.servers import Server, ring
 
 FREED_SHARE = 0.9
@@ -33,6 +37,40 @@ class Kind(NamedTuple):
     size_bytes: int
     put: Callable[[int, bytes], object]
     delete: Callable[[int], object]
+
+
+def aws_client(server: Server, service: str) -> Any:
+    host, port = server.aws[0]
+    keys: dict[str, Any] = {"aws_access_key_id": "bench", "aws_secret_access_key": "bench"}
+    return boto3.client(service, "us-east-1", endpoint_url=f"http://{host}:{port}", **keys)
+
+
+def create_table(dynamodb: Any, name: str, id_type: str) -> None:
+    """Create a DynamoDB table whose key is the attribute `id`."""
+    dynamodb.create_table(
+        TableName=name,
+        BillingMode="PAY_PER_REQUEST",
+        KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "id", "AttributeType": id_type}],
+    )
+
+
+def create_topic(
+    server: Server, name: str, settings: dict[str, str]
+) -> tuple[AdminClient, Producer]:
+    """Create a topic with one partition, and return clients for it."""
+    kafka: dict[str, Any] = {"bootstrap.servers": "{}:{}".format(*server.kafka[0])}
+    admin = AdminClient(kafka)
+    admin.create_topics([NewTopic(name, 1, config=settings)])[name].result()
+    return admin, Producer(kafka)
+
+
+def folder_mib(folder: Path) -> float:
+    size = 0
+    for file in folder.rglob("*"):
+        with suppress(FileNotFoundError):  # RocksDB removes files meanwhile.
+            size += file.stat().st_size
+    return size / MIB
 
 
 def kinds(server: Server) -> list[Kind]:

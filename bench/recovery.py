@@ -20,9 +20,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from bench.churn import aws_client
 from bench.parts import fill
 from bench.processes import cpu_s, peak_mib
+from bench.reclaim import aws_client
 from bench.servers import anel, page, ring
 
 MIB = 1 << 20
