@@ -245,13 +245,13 @@ def test_a_replica_that_says_nothing_of_a_slice_without_rows_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Reading backward, such a replica kept its tombstones."""
-    real = Replica._page
+    real = Replica._with_tombstones
 
-    def page(self: Replica, page: PageRequest) -> tuple[list[Record], bool]:
-        records, more = real(self, page)
+    def page(self: Replica, page: PageRequest, rows: list[Record], more: bool) -> list[Record]:
+        records = real(self, page, rows, more)
         head = 26 + int.from_bytes(page.start[24:26], "big")
         has_rows = any(key[head] >= FIRST_ROW_KIND for key, _ in records)
-        return (records if has_rows or not page.backward else []), more
+        return records if has_rows or not page.backward else []
 
-    monkeypatch.setattr(Replica, "_page", page)
+    monkeypatch.setattr(Replica, "_with_tombstones", page)
     assert play(CAUGHT_BY)

@@ -84,6 +84,7 @@ class Coordinator:
         batches: The local batch log, used when too few peers can log a batch.
         replica: The local replica, which is called without a message.
         before_page: Makes committed programs visible before a scan reads a page.
+        can_skip_gaps: Returns whether all nodes know `PageRequest.skips_gaps`.
         in_flight_max: The number of unanswered requests above which new ones get `Overloaded`.
 
     Attributes:
@@ -105,6 +106,7 @@ class Coordinator:
         replica: Replica,
         clock: HybridClock,
         before_page: BeforePage,
+        can_skip_gaps: Callable[[], bool] = bool,
         in_flight_max: int = REQUESTS_IN_FLIGHT_MAX,
         write_timeout_ms: int = WRITE_TIMEOUT_MS,
         read_timeout_ms: int = READ_TIMEOUT_MS,
@@ -127,6 +129,7 @@ class Coordinator:
             Credit(env),
             HotKeys(env.now_ns),
             before_page=before_page,
+            can_skip_gaps=can_skip_gaps,
             permits=Permits(in_flight_max),
             write_timeout_ms=write_timeout_ms,
             read_timeout_ms=read_timeout_ms,
@@ -384,8 +387,8 @@ class Coordinator:
         """Read one page of rows with start <= store key < end.
 
         A page never spans two replica sets, so it may be short or empty although more follows;
-        only `MergedPage.resume` marks the end. It includes deleted and expired rows. Partition and
-        range tombstones are applied to the rows and not returned.
+        only `MergedPage.resume` marks the end. It includes expired rows, and deleted ones unless
+        they lie in a gap. Partition and range tombstones are applied to the rows and not returned.
 
         Args:
             start: Begins with the table's id; the id alone is the start of the table.

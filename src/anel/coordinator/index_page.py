@@ -60,6 +60,9 @@ class IndexPage(PageOperation):
         assert not extent.backward
         self._lookup = lookup
 
+    def _may_skip_gaps(self) -> bool:
+        return False
+
     def _message(self, request: int) -> bytes:
         lookup = self._lookup
         values = (lookup.value, lookup.end)

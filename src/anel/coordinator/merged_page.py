@@ -17,6 +17,7 @@ from anel.data.covers import Covers, newest_over
 from anel.data.mutation import FIRST_ROW_KIND, encode, merge_record, prefix_of_key
 from anel.env import NodeId
 from anel.limits import MUTATION_RECORDS_MAX
+from anel.storage.gaps import is_deleted_row
 from anel.storage.store import Record
 
 
@@ -25,7 +26,7 @@ class MergedPage(NamedTuple):
 
     Attributes:
         rows: (store key, raw row) pairs in the order of the scan, including deleted and expired
-            rows. The list may be empty although more follow.
+            rows, but not always all of them. The list may be empty although more follow.
         resume: The start of the next page (going backward, its exclusive end), or None at the end.
     """
 
@@ -34,11 +35,23 @@ class MergedPage(NamedTuple):
 
 
 class PageReply(NamedTuple):
-    """One replica's page, which may begin with tombstones (see `Replica.read_page`)."""
+    """One replica's page, which may begin with tombstones (see `Replica.read_page`).
+
+    Attributes:
+        past_gap: The replica has only deleted rows between its last record and this key.
+    """
 
     peer: NodeId
     more: bool
     records: list[Record]
+    past_gap: bytes | None = None
+
+    def with_gap(self) -> "PageReply":
+        """Decode the reply to a request with `skips_gaps`."""
+        records = self.records
+        if not records or records[-1][1]:
+            return self
+        return self._replace(records=records[:-1], past_gap=records[-1][0])
 
 
 class Merged(NamedTuple):
@@ -118,6 +131,24 @@ def bound_of(replies: Sequence[PageReply], *, backward: bool) -> bytes | None:
     if not last:
         return None
     return max(last) if backward else min(last)
+
+
+def past_gaps(replies: Sequence[PageReply], bound: bytes, *, backward: bool) -> bytes:
+    """Return how far beyond `bound` all replies have nothing but deleted rows.
+
+    Merging what lies between would yield no live row, so the next page may resume there.
+    """
+    stops = []
+    for _, more, records, past_gap in replies:
+        stops += (
+            record[0] + b"\0" * backward
+            for record in records
+            if (record[0] < bound if backward else record[0] > bound)
+            and not is_deleted_row(record)
+        )
+        if more:
+            stops.append(past_gap or records[-1][0] + b"\0" * (not backward))
+    return max(stops) if backward else min(stops)
 
 
 def _is_beyond(key: bytes, bound: bytes, *, backward: bool) -> bool:

@@ -8,7 +8,12 @@
       -> return the rows with tombstones applied, and where the next page starts
 
 Within a page, each replica reads a partition's rows from one snapshot. There is no snapshot across
-partitions or pages. Source: CORRECTNESS 10 and 11.
+partitions or pages.
+
+The next page starts beyond a gap (`anel.storage.gaps`) that all replies report, unless the read
+must repair the tombstones in it.
+
+Source: CORRECTNESS 10 and 11.
 """
 
 from collections.abc import Callable
@@ -22,11 +27,13 @@ from anel.coordinator.merged_page import (
     merge_replies,
     mutations_of,
     overlaid_rows,
+    past_gaps,
 )
 from anel.coordinator.read_executor import ReadExecutor
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TOKEN, TOKEN_BIAS
+from anel.data.row import is_deleted
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import RequestFailed
@@ -47,6 +54,17 @@ class Extent(NamedTuple):
     end: bytes
     backward: bool
     records_max: int
+
+    def within(self, resume: bytes) -> bytes | None:
+        """Return where the next page resumes, or None if that leaves nothing to read."""
+        return resume if (resume > self.start if self.backward else resume < self.end) else None
+
+
+def _counted(services: Services, page: MergedPage) -> MergedPage:
+    """Count a page's deleted rows if it ends among them; a node that reads many asks for a purge."""
+    if page.resume is not None and page.rows and is_deleted(page.rows[-1][1]):
+        services.counters.deleted_rows_read += sum(is_deleted(raw) for _, raw in page.rows)
+    return page
 
 
 def read_own_page(
@@ -70,15 +88,13 @@ def read_own_page(
             return
         resume = None
         if more:
+            _, _, records, past_gap = PageReply(services.self_id, more, records).with_gap()
             last = records[-1][0]
-            if extent.backward:
-                resume = last if last > extent.start else None
-            elif last + b"\0" < extent.end:
-                resume = last + b"\0"
+            resume = extent.within(past_gap or (last if extent.backward else last + b"\0"))
         # The table may have been truncated while the reply waited for a sync.
         if had_tombstones or replica.has_tombstones(table.id):
             records = overlaid_rows(records)
-        done(MergedPage(records, resume))
+        done(_counted(services, MergedPage(records, resume)))
 
     request = PageRequest(
         services.ring.epoch,
@@ -87,6 +103,7 @@ def read_own_page(
         RANGE_BYTES_MAX,
         extent.start,
         extent.end,
+        skips_gaps=True,
     )
     replica.read_page(request, services.await_own_read(level, take, done))
 
@@ -94,7 +111,16 @@ def read_own_page(
 class PageOperation(ReadExecutor):
     """Reads one page from R replicas."""
 
-    __slots__ = ("_done", "_end_key", "_extent", "_merged", "_replies", "_start_key")
+    __slots__ = (
+        "_done",
+        "_end_key",
+        "_extent",
+        "_is_finished",
+        "_merged",
+        "_replies",
+        "_skips_gaps",
+        "_start_key",
+    )
 
     def __init__(
         self,
@@ -114,6 +140,8 @@ class PageOperation(ReadExecutor):
         self._done = partial(services.replica.tracer.answer, self._exchange.recall, done)
         self._replies: list[PageReply] = []
         self._merged: Merged | None = None
+        self._is_finished = False  # Whether `before_page` has made earlier programs visible.
+        self._skips_gaps = False
 
     def _begin(self) -> None:
         """Trim the extent to tokens with one replica set, and send the requests."""
@@ -132,6 +160,7 @@ class PageOperation(ReadExecutor):
             bound = table + (last + TOKEN_BIAS + 1).to_bytes(8, "big")
             self._end_key = min(extent.end, bound)
         between = (self._start_key, self._end_key)
+        self._is_finished = False
         services = self._services
         if self._table.is_serial and not self._round:
             # The page's timeout includes the wait for earlier programs.
@@ -156,6 +185,7 @@ class PageOperation(ReadExecutor):
                 self._joint is None and self._required == self._keyspace.replication.total
             )
             self._among = None if reads_all else outcome
+            self._is_finished = True
             super()._begin()
         else:
             self._close()
@@ -172,6 +202,19 @@ class PageOperation(ReadExecutor):
         is_bound = not end[KEY_TOKEN.stop :].strip(b"\0")
         return max(biased_token(end) - is_bound, 0) - TOKEN_BIAS
 
+    def _ask_first(self) -> None:
+        self._skips_gaps = self._may_skip_gaps()
+        super()._ask_first()
+
+    def _may_skip_gaps(self) -> bool:
+        """Return whether later reads stay as recent as this one without a repair of tombstones.
+
+        One replica promises nothing of the kind, and each strong read of a serial table waits for
+        all committed deletions itself.
+        """
+        is_single = self._required == 1 and self._joint is None
+        return (is_single or self._is_finished) and self._services.can_skip_gaps()
+
     def _request(self) -> PageRequest:
         extent = self._extent
         return PageRequest(
@@ -181,6 +224,7 @@ class PageOperation(ReadExecutor):
             RANGE_BYTES_MAX,
             self._start_key,
             self._end_key,
+            self._skips_gaps,
         )
 
     def _message(self, request: int) -> bytes:
@@ -207,7 +251,7 @@ class PageOperation(ReadExecutor):
         if status is not Status.OK:
             self._refused(reply.peer, status)
             return
-        self._replies.append(reply)
+        self._replies.append(reply.with_gap() if self._skips_gaps else reply)
         if self._is_enough():
             self._resolve()
 
@@ -237,15 +281,15 @@ class PageOperation(ReadExecutor):
     def _end_repaired(self) -> None:
         assert self._merged is not None
         rows = overlaid_rows(self._merged.records)
-        self._done(MergedPage(rows, self._resume(self._merged.bound)))
+        self._done(_counted(self._services, MergedPage(rows, self._resume(self._merged.bound))))
 
     def _resume(self, bound: bytes | None) -> bytes | None:
         extent = self._extent
-        if extent.backward:
-            resume = self._start_key if bound is None else bound
-            return resume if resume > extent.start else None
-        resume = self._end_key if bound is None else bound + b"\0"
-        return resume if resume < extent.end else None
+        if bound is None:
+            return extent.within(self._start_key if extent.backward else self._end_key)
+        if any(reply.past_gap for reply in self._replies):
+            return extent.within(past_gaps(self._replies, bound, backward=extent.backward))
+        return extent.within(bound if extent.backward else bound + b"\0")
 
     def _end_with(self, failure: RequestFailed) -> None:
         self._done(failure)

@@ -32,6 +32,7 @@ from anel.data.mutation import (
     issued_of,
     prefix_of_key,
 )
+from anel.data.row import is_deleted
 from anel.data.schema.schema import KAFKA
 from anel.data.timestamp import HybridClock
 from anel.derived.index_search import IndexSearch, Lookup, find
@@ -452,7 +453,9 @@ class Replica:
             self._read_index(page, done, lookup)
             return
         try:
-            records, more = self._page(page)
+            records, more = self._stored_page(page)
+            records, past_gap = self._cut_at_gap(page, records, more)
+            records = self._with_tombstones(page, records, more)
         except CorruptData:
             done(Status.DAMAGED, False, [])
             return
@@ -466,8 +469,12 @@ class Replica:
             else:
                 done(Status.OVERLOADED, False, [])
             return
-        is_durable = store.is_durable
-        if not store.waits or all(is_durable(record[0]) for record in records):
+        if past_gap is None:
+            is_durable = not store.waits or all(store.is_durable(key) for key, _ in records)
+        else:  # Any unsynced write may be one of the deletions in the gap.
+            is_durable = store.is_synced
+            records.append((past_gap, b""))
+        if is_durable:
             done(_OK, more, records)
         else:
             self.waited_for_sync += 1
@@ -575,7 +582,7 @@ class Replica:
         prefix = prefix_of_key(key)
         return bool(self.store.tombstones.over(prefix, (key[len(prefix) :],)))
 
-    def _page(self, page: PageRequest) -> tuple[list[Record], bool]:
+    def _stored_page(self, page: PageRequest) -> tuple[list[Record], bool]:
         read = self.store.page_back if page.backward else self.store.page
         records, more = read(
             page.start,
@@ -587,16 +594,38 @@ class Replica:
             last = records[-1][0]
             rest = (page.start, last) if page.backward else (last + b"\0", page.end)
             more = bool(read(*rest, 1, 1).records)
+        return records, more
+
+    def _cut_at_gap(
+        self, page: PageRequest, records: list[Record], more: bool
+    ) -> tuple[list[Record], bytes | None]:
+        """Learn a page's gaps. If one goes on beyond it, return a shorter page and the gap's end."""
+        if not (page.skips_gaps and records) or self.half_applied:
+            return records, None
+        if not (is_deleted(records[0][1]) or is_deleted(records[-1][1])):
+            return records, None  # A gap that lies within one page saves nothing.
+        backward = page.backward
+        last = self.store.gaps.learn((records, more), page.start, page.end, backward=backward)[
+            -1
+        ]
+        if not more or (far_end := last.far_end(backward=backward)) is None:
+            return records, None
+        kept = records[: len(records) - len(last.records) + 1]
+        return kept, max(far_end, page.start) if backward else min(far_end, page.end)
+
+    def _with_tombstones(
+        self, page: PageRequest, records: list[Record], more: bool
+    ) -> list[Record]:
         if not self.store.has_tombstones(page.start[KEY_TABLE]):
-            return records, more
+            return records
         # A page that reaches `start` covers that partition, even if it has no row of it.
         cut = records[-1][0] if page.backward and more else page.start
         if len(cut) <= PREFIX_HEAD_SIZE:
-            return records, more
+            return records
         if not self._all_trim_tombstones():  # Unequal pages would be repaired on every read.
-            return [*self._tombstones_before(cut), *records], more
+            return [*self._tombstones_before(cut), *records]
         end = records[-1][0] + b"\0" if more and not page.backward else page.end
-        return [*self._tombstones_over(cut, end), *records], more
+        return [*self._tombstones_over(cut, end), *records]
 
     def _tombstones_over(self, start: bytes, end: bytes) -> list[Record]:
         """List the tombstones before `start` that matter for its partition's keys up to `end`.

@@ -108,6 +108,7 @@ class Counters:
     differing_reads: int = 0
     repairs_sent: int = 0
     speculations: int = 0
+    deleted_rows_read: int = 0  # In pages that ended among deleted rows.
 
 
 @dataclass(slots=True)
@@ -140,6 +141,7 @@ class Services:
     credit: Credit
     hot_keys: HotKeys
     before_page: BeforePage
+    can_skip_gaps: Callable[[], bool]
     permits: Permits
     write_timeout_ms: int
     read_timeout_ms: int

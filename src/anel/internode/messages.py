@@ -132,6 +132,7 @@ READ_PAGE = Struct(">BQIBIIH")  # type, request, epoch, backward, records, bytes
 # then start key and end key. Several partitions may lie between them. With LONG_START added to
 # backward, the size has four bytes of its own before the start.
 LONG_START = 2
+SKIPS_GAPS = 4  # Added to backward as well; see `PageRequest`.
 READ_PAGE_REPLY = Struct(">BQBBI")  # type, request, status, more, count; then count records:
 RECORD = Struct(">HI")  # key size, value size; then key and value.
 LONG_RECORD = Struct(">II")  # The same for keys beyond 65,535 bytes, all of a reply alike.
@@ -212,7 +213,13 @@ def pack_batch_remove(batch: bytes) -> bytes:
 
 
 class PageRequest(NamedTuple):
-    """A decoded READ_PAGE: records with start <= key < end, up to a count and a size."""
+    """A decoded READ_PAGE: records with start <= key < end, up to a count and a size.
+
+    Attributes:
+        skips_gaps: If a gap (`anel.storage.gaps`) goes on beyond the page, the replica ends the
+            page with its first row there, and appends the gap's far end as a record with an empty
+            value. Needs `Feature.RELEASE_0_7`.
+    """
 
     epoch: int
     backward: bool
@@ -220,6 +227,7 @@ class PageRequest(NamedTuple):
     bytes_max: int
     start: bytes
     end: bytes
+    skips_gaps: bool = False
 
 
 def pack_read_page(request: int, page: PageRequest) -> bytes:
@@ -233,7 +241,7 @@ def pack_read_page(request: int, page: PageRequest) -> bytes:
         MessageType.READ_PAGE,
         request,
         page.epoch,
-        page.backward + LONG_START * is_long,
+        page.backward + LONG_START * is_long + SKIPS_GAPS * page.skips_gaps,
         page.records_max,
         page.bytes_max,
         min(size, _U16_MAX),
@@ -247,9 +255,9 @@ def unpack_read_page(message: bytes) -> PageRequest:
     if backward & LONG_START:
         start_size = _U32.unpack_from(message, at)[0]
         at += 4
-    start = message[at : at + start_size]
+    start, end = message[at : at + start_size], message[at + start_size :]
     return PageRequest(
-        epoch, bool(backward & 1), records, size, start, message[at + start_size :]
+        epoch, bool(backward & 1), records, size, start, end, bool(backward & SKIPS_GAPS)
     )
 
 

@@ -18,6 +18,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from anel.coordinator.room import Room
+from anel.coordinator.services import Counters
 from anel.env import Callback, NodeId
 from anel.errors import AnelError
 from anel.flow import Flow, pause
@@ -39,6 +40,7 @@ RECLAIM = "reclaim"  # The door call of `anel reclaim`. Between nodes: never cha
 _STATE = "space"  # Between nodes, likewise.
 _SCAN_MS = 20_000  # Between two estimates of the garbage,
 _SHORT_SCAN_MS = 3_000  # and while some node is short of space.
+_DELETED_ROWS_READ_MAX = 100_000  # By pages, between two estimates: about a second of work.
 _SCAN_DUTY = 50  # The pause is at least so many times as long as the work was.
 _TREND_S = 1_800  # The forecast looks back so far, which spans several purges,
 _TREND_S_MIN = 300  # and needs at least this much.
@@ -94,7 +96,12 @@ class DiskSpace:
     """
 
     def __init__(
-        self, services: RepairServices, settings: NodeSettings, room: Room, purging: Purging
+        self,
+        services: RepairServices,
+        settings: NodeSettings,
+        room: Room,
+        purging: Purging,
+        counters: Counters,
     ) -> None:
         self._services = services
         self._env = services.env
@@ -103,6 +110,8 @@ class DiskSpace:
         self._settings = settings
         self._room = room
         self._purging = purging
+        self._counters = counters
+        self._deleted_rows_read = 0  # Up to the last estimate.
         self._flow: Flow | None = None
         self._used_bytes = 0
         self._garbage = Garbage()
@@ -303,6 +312,11 @@ class DiskSpace:
         if not is_pressing:
             worth_bytes = max(GARBAGE_BYTES_MIN, int(GARBAGE_SHARE_MAX * self._used_bytes))
         has_many = garbage.rows >= max(GARBAGE_ROWS_MIN, GARBAGE_SHARE_MAX * rows)
+        read_before, self._deleted_rows_read = (
+            self._deleted_rows_read,
+            self._counters.deleted_rows_read,
+        )
+        has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
         if (garbage.size_bytes >= worth_bytes or has_many) and self._purging.interval_s:
             self._want_purge(instant)
         freed_bytes = (

@@ -256,6 +256,7 @@ class NodeParts:
             replica=self.replica,
             clock=self.clock,
             before_page=lambda *asked: self.programs.before_page(*asked),
+            can_skip_gaps=partial(self.history.all_support, Feature.RELEASE_0_7),
             in_flight_max=settings.requests_in_flight_max,
             write_timeout_ms=settings.write_timeout_ms,
             read_timeout_ms=settings.read_timeout_ms,
@@ -366,7 +367,9 @@ class NodeParts:
             is_held=partial(self._is_moving, only_serial=True),
             wanted=lambda: self.disk_space.wanted_purge(),
         )
-        self.disk_space = DiskSpace(repair, settings, self.replica.room, self.purging)
+        self.disk_space = DiskSpace(
+            repair, settings, self.replica.room, self.purging, self.coordinator.counters
+        )
         self.disk_space.when_urgent.append(self.hint_replay.sift)
         self.debt = DebtGauge(
             env,

@@ -2,15 +2,15 @@
 
 This is the read phase of optimistic concurrency control (Kung and Robinson, 1981). Rows that were
 absent are recorded like any other, and a range is recorded as far as it was read, so a row that
-has since been inserted into it is noticed.
+has since been inserted into it is noticed. Of a range only the live rows are recorded, since two
+scans need not yield the same deleted ones.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import TypeAlias
 
-from anel.data.row import stamp_of
+from anel.data.row import is_deleted, stamp_of
 from anel.limits import PROGRAM_ROWS_BYTES_MAX
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -25,13 +25,23 @@ class _Scan:
     end: bytes
     backward: bool
     found: list[Record] = field(default_factory=list)
+    reached: bytes | None = None  # The last row that was yielded, live or not.
     is_exhausted: bool = False
+
+    @property
+    def covered(self) -> tuple[bytes, bytes]:
+        """The part of the range that was read."""
+        if self.is_exhausted:
+            return self.start, self.end
+        if self.reached is None:
+            return self.start, self.start
+        return (self.reached, self.end) if self.backward else (self.start, self.reached + b"\0")
 
 
 class ReadSet(Rows):
     """Reads through to `source`, and remembers every row and range.
 
-    Deleted rows do not count against a program's limit, so ranges have a limit of their own here.
+    Suffixes do not count against a program's limit, so ranges have a limit of their own here.
     """
 
     def __init__(self, source: Rows) -> None:
@@ -50,9 +60,11 @@ class ReadSet(Rows):
     ) -> Iterator[Record]:
         self._scans.append(scan := _Scan(start, end, backward))
         for record in self._source._scan(start, end, backward, bytes_max):
-            self._scanned_bytes += len(record[0]) + len(record[1])
-            if self._scanned_bytes <= PROGRAM_ROWS_BYTES_MAX:
-                scan.found.append(record)
+            scan.reached, raw = record
+            if raw and not is_deleted(raw):
+                self._scanned_bytes += len(record[0]) + len(raw)
+                if self._scanned_bytes <= PROGRAM_ROWS_BYTES_MAX:
+                    scan.found.append(record)
             yield record
         scan.is_exhausted = True
 
@@ -64,7 +76,7 @@ class ReadSet(Rows):
     def read_again(self, rows: Rows) -> list[Reread] | None:
         """Repeat all reads on `rows`, whose `newest` then covers them.
 
-        Return None if a range has gained or lost a row, or if the set is not whole.
+        Return None if a range has gained or lost a live row, or if the set is not whole.
         """
         if not self.is_whole:
             return None
@@ -74,15 +86,22 @@ class ReadSet(Rows):
             rows.step()
             rereads.append((suffix, before, rows.read(suffix)))
         for scan in self._scans:
-            found = rows._scan(scan.start, scan.end, scan.backward, 0)
+            found = _live_rows(rows, scan)
             for suffix, before in scan.found:
-                rows.step()
                 now = next(found, None)
                 if now is None or now[0] != suffix:
                     return None
-                rereads.append((suffix, before, after := now[1]))
-                if after and after != before:
-                    rows.newest = max(rows.newest, stamp_of(after))
-            if scan.is_exhausted and any(islice(found, 1)):
+                rereads.append((suffix, before, now[1]))
+            if next(found, None) is not None:
                 return None
         return rereads
+
+
+def _live_rows(rows: Rows, scan: _Scan) -> Iterator[Record]:
+    """Repeat a scan as far as it went. Unlike `Rows.scan`, this counts against no limit."""
+    for suffix, raw in rows._scan(*scan.covered, scan.backward, 0):
+        rows.step()
+        if raw:
+            rows.newest = max(rows.newest, stamp_of(raw))
+            if not is_deleted(raw):
+                yield suffix, raw

@@ -3,17 +3,21 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import filterfalse
 from math import inf
+from operator import itemgetter
+from typing import NamedTuple
 
 from anel.data import row
 from anel.derived.tally import Keys
 from anel.env import Callback
 from anel.limits import PROGRAM_ROWS_BYTES_MAX, PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX
 from anel.programs.partition_rows import too_large
+from anel.storage.gaps import Gaps
 from anel.storage.store import Page, Record
 
 _RECORDS_FIRST = 4  # In the first page: most ranges are short or are abandoned early.
 _RECORDS_MAX = 1_024
 _PAGE_BYTES = 1 << 20
+_DELETED_PER_STEP = 8  # Dropping so many from a page takes as long as handling one row.
 _READ_AT_ONCE = 16  # Small, because rows are loaded before their size is checked.
 
 
@@ -143,7 +147,8 @@ class Rows(dict[bytes, bytes]):
         """Yield the rows with start <= suffix < end in order, skipping deleted ones.
 
         A caller that stops after about `bytes_max` should say so: no more is then read ahead.
-        With `counts_steps` each row is a `step`, even a deleted one.
+        With `counts_steps` each row is a `step`, even a deleted one. Consecutive deleted rows
+        count by the time that they take, here and for `deleted_max`; see `GapSkipper`.
 
         Raises:
             InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
@@ -183,8 +188,41 @@ class Rows(dict[bytes, bytes]):
     def _scan(
         self, start: bytes, end: bytes, backward: bool, bytes_max: int
     ) -> Iterator[Record]:
-        """Fetch a range of rows, including deleted ones."""
+        """Fetch a range of rows, with at least one of each run of deleted rows.
+
+        The `newest` of the partition's own `Rows` must cover the rows that are left out.
+        """
         raise NotImplementedError
+
+
+class GapSkipper(NamedTuple):
+    """Takes most deleted rows out of the pages of one partition, and seeks past its gaps.
+
+    Of each run of deleted rows the first stays, and then one in `_DELETED_PER_STEP`, so that a scan
+    can still bound its work. The rest of a gap is not read at all.
+
+    Attributes:
+        rows: Its `newest` is raised to cover what is left out.
+    """
+
+    gaps: Gaps
+    rows: Rows
+
+    def thin_out(
+        self, page: Page, start: bytes, end: bytes, backward: bool
+    ) -> tuple[list[Record], bytes | None]:
+        """Return what stays of a page that was just read, and the far end of a gap that it ends in."""
+        if not any(map(row.is_deleted, map(itemgetter(1), page.records))):
+            return page.records, None
+        runs = self.gaps.learn(page, start, end, backward=backward, is_one_partition=True)
+        kept = []
+        for records, newest, _ in runs:
+            if newest is None:
+                kept += records
+            else:
+                kept += records[::_DELETED_PER_STEP]
+                self.rows.newest = max(self.rows.newest, newest)
+        return kept, runs[-1].far_end(backward=backward)
 
 
 def pages(
@@ -193,6 +231,7 @@ def pages(
     end: bytes,
     backward: bool,
     bytes_max: int = 0,
+    skipper: GapSkipper | None = None,
 ) -> Iterator[Record]:
     """Yield the records with start <= key < end, reading the store in pages of growing size.
 
@@ -201,22 +240,26 @@ def pages(
         bytes_max: How many bytes the caller expects to use, or 0 if it does not know. The pages
             read ahead by at most one record beyond that. If the caller keeps iterating, it gets
             pages of the usual size.
+        skipper: Without one, all deleted rows are yielded too.
     """
     count = _RECORDS_FIRST
     while start < end:
         found = page(
             start, end, count, min(bytes_max, _PAGE_BYTES) if bytes_max > 0 else _PAGE_BYTES
         )
-        yield from found.records
+        records, past_gap = (
+            skipper.thin_out(found, start, end, backward) if skipper else (found.records, None)
+        )
+        yield from records
         if not found.more:
             return
         if bytes_max > 0:
             bytes_max -= sum(len(value) for _, value in found.records)
         if backward:
-            end = found.records[-1][0]
+            end = past_gap or found.records[-1][0]
         else:
-            start = found.records[-1][0] + b"\0"
-        count = min(4 * count, _RECORDS_MAX)
+            start = past_gap or found.records[-1][0] + b"\0"
+        count = _RECORDS_FIRST if past_gap else min(4 * count, _RECORDS_MAX)
 
 
 def overlaid(

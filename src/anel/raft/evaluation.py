@@ -34,7 +34,7 @@ from anel.programs.program import (
     UnreadyError,
     WithShortPath,
 )
-from anel.programs.rows import Rows, no_pause, overlaid, pages, too_long
+from anel.programs.rows import GapSkipper, Rows, no_pause, overlaid, pages, too_long
 from anel.programs.transactions.locks import require_unlocked, takes_lock
 from anel.raft.member import GroupHost
 from anel.storage.store import Page, Record, Store
@@ -190,7 +190,9 @@ class AppliedRows(Rows):
             shown = [(key, self._shown(key[size:], value)) for key, value in found.records]
             return Page(shown, found.more)
 
-        below = pages(page, first, last, backward, bytes_max)
+        # A gap must not rest on a range tombstone, which may not even be committed.
+        skipper = GapSkipper(store.gaps, self) if self._covers is None else None
+        below = pages(page, first, last, backward, bytes_max, skipper)
         for key, value in overlaid(below, above, backward=backward):
             yield key[size:], value
 

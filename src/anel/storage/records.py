@@ -33,6 +33,7 @@ from anel.errors import CorruptData, DiskFailed
 from anel.limits import ROW_BYTES_MAX
 from anel.storage import visibility
 from anel.storage.commit import GroupCommit
+from anel.storage.gaps import Gaps
 from anel.storage.key_spaces import META, RECOVERING, KeySpaces, as_states
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
 from anel.storage.purge import Purge
@@ -100,6 +101,7 @@ class RecordStore(KeySpaces):
         self._static_only: dict[bytes, bool] = {}
         self.observers: dict[bytes, Observer] = {}
         self.tombstones = TombstoneCache(self.scan)
+        self.gaps = Gaps()
         self.large = LargeRows(self)
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
@@ -193,6 +195,8 @@ class RecordStore(KeySpaces):
             raise self._write_fault(error) from error
         if self.observers:
             self._report({key: (old or b"", new)})
+        if self.gaps.bounds:
+            self.gaps.note_write(key, new)
         if summary.has_tombstones:
             self.tombstones.note([(key, old or b"", new)])
         if new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:  # As `may_end`.
@@ -399,6 +403,7 @@ class RecordStore(KeySpaces):
     def _drop_observers(self, start: bytes, end: bytes) -> None:
         for prefix in [prefix for prefix in self.observers if start <= prefix < end]:
             del self.observers[prefix]
+        self.gaps.forget(start, end)
         self.tombstones.forget_between(start, end)
 
     def _new_summary(self, table: bytes) -> TableSummary:
@@ -474,6 +479,9 @@ class RecordStore(KeySpaces):
         self.write([(key, new) for key, (_, new) in rows.items()], states, is_patient=False)
         if self.observers:
             self._report(as_read)
+        if self.gaps.bounds:
+            for key, (_, new) in as_read.items():
+                self.gaps.note_write(key, new)
         for summary, unmarked, own in to_note:
             self._tables[summary.table] = summary
             for leaf in unmarked:
@@ -589,6 +597,7 @@ class RecordStore(KeySpaces):
             states += as_states(derive(key, (), new))
         self.write((), states, is_patient=False)
         self.observers.pop(prefix_of_key(key), None)
+        self.gaps.note_unknown_write(key)
         self.tombstones.note([(key, old, new)])
         self.large.took(name, new, old)
         if self.waits:
@@ -650,6 +659,9 @@ class RecordStore(KeySpaces):
         self.write([(key, new or None) for key, _, new in changes], states)
         if self.observers:
             self._report({key: (old, new) for key, old, new in as_read})
+        if self.gaps.bounds:
+            for key, _, new in as_read:
+                self.gaps.note_write(key, new)
         self._tables[table] = summary
         summary.has_tombstones = has_tombstones
         if is_purgeable:

@@ -14,6 +14,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 from anel.data.covers import Tombstone
 from anel.data.row_expiry import RowExpiry
 from anel.flow import Signal
+from anel.storage.gaps import Gaps
 
 LARGE_VALUE_BYTES = 64 << 10  # From this size on, a store does not read a value ahead.
 
@@ -145,10 +146,12 @@ class Store(Protocol):
         found_corrupt: Damage was found. The node restarts at once, which sets the store aside.
         observers: By partition prefix. The store removes an observer when its partition changes in
             a way that it cannot report record by record, as in a truncation.
+        gaps: The runs of deleted rows that scans have found. The store keeps them true.
     """
 
     found_corrupt: bool
     observers: dict[bytes, Observer]
+    gaps: Gaps
 
     @property
     def recovering(self) -> bool:

@@ -6,6 +6,7 @@ from typing import Self, TypeVar
 
 from anel.coordinator.fault import fault, guarded, log
 from anel.data.consistency import ConsistencyLevel
+from anel.data.row import is_deleted
 from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Schema, Stamp, TableDefinition
 from anel.derived.sorted_index import SortedPage, SortedRange
@@ -227,7 +228,11 @@ class Scan:
         page = await self._read(self._start, rows_max=self.rows_max)
         self._start = page.resume
         if self._past is not None and page.resume is not None and page.rows:
-            self._start = max(page.resume, self._past(page.rows[-1][0]))
+            *before, (last, raw) = page.rows[-2:]
+            past = self._past(last)
+            # Among deleted keys, pages must adjoin for the replicas to join them into one gap.
+            if not (before and is_deleted(raw) and self._past(before[0][0]) != past):
+                self._start = max(page.resume, past)
         return page
 
 
