@@ -86,6 +86,8 @@ class Door(NamedTuple):
             built-in table that is declared in none of these ways cannot be merged.
         freeing_space: KEYSPACE.TABLE of its plain tables whose writes only prepare deletions.
             Even an exhausted replica takes them (`anel.coordinator.room`).
+        holding_parts: KEYSPACE.TABLE of its plain tables of parts and their lists, for which a
+            dead node gets few hints (`anel.repair.hint_store`).
         replacing_rows: Its KEYSPACEs whose plain writes take the place of larger rows, so that
             no coordinator refuses them for lack of space.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
@@ -118,6 +120,7 @@ class Door(NamedTuple):
     positions: tuple[str, ...] = ()
     merged_by_row: tuple[str, ...] = ()
     freeing_space: tuple[str, ...] = ()
+    holding_parts: tuple[str, ...] = ()
     replacing_rows: tuple[str, ...] = ()
     usage: Mapping[str, str] = MappingProxyType({})
 
@@ -227,6 +230,7 @@ register(
         objects=("anel.doors.http.files.restored:FILE",),
         merged_by_row=("anel_buckets.versions", "anel_files.peers"),
         freeing_space=("anel_files.lists",),  # The leases and marks by which parts are swept.
+        holding_parts=("anel_files.lists", "anel_files.parts"),
         views={
             "buckets": View(
                 "Buckets",
@@ -296,6 +300,7 @@ register(
         },
         not_restored=("anel_aws.transactions", "anel_s3.transactions"),
         freeing_space=("anel_s3.lists",),
+        holding_parts=("anel_s3.lists", "anel_s3.parts"),
         objects=(
             "anel.doors.aws.sqs.restored:QUEUE",  # An event of S3 is dropped without its queue.
             "anel.doors.aws.restored:SNS_TOPIC",
@@ -372,6 +377,7 @@ register(
             "anel.doors.kafka.restored:TRANSACTIONAL_ID",
         ),
         positions=("anel.doors.kafka.restored:OFFSET",),
+        holding_parts=("anel_kafka.log_parts",),
         replacing_rows=("anel_kafka",),  # The parts of logs.
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",

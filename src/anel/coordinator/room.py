@@ -34,6 +34,7 @@ class Room:
         self._ring = ring
         self._schema = schema
         self._freeing = {name for door in DOORS.values() for name in door.freeing_space}
+        self._parts = {name for door in DOORS.values() for name in door.holding_parts}
         self._replacing = {name for door in DOORS.values() for name in door.replacing_rows}
         self.full: list[NodeId] = []
         self.exhausted: list[NodeId] = []
@@ -115,11 +116,18 @@ class Room:
         """Return whether a hint would only take up space, which no deletion could free."""
         return (self.lacks_room or node in self.exhausted) and self._adds_data(change)
 
+    def rations_hint(self, node: NodeId, change: bytes) -> bool:
+        """Return whether a hint is about a part, which may be deleted before a dead node returns."""
+        return node in self.dead and self._name_of(mutation.table_of(change)) in self._parts
+
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""
         frees_space = self._frees_space(mutation.table_of(change))
         return not (frees_space or only_deletes(mutation.decode(change).records))
 
     def _frees_space(self, table_id: bytes) -> bool:
+        return self._name_of(table_id) in self._freeing
+
+    def _name_of(self, table_id: bytes) -> str | None:
         table = self._schema.table_by_id(table_id)
-        return table is not None and f"{table.keyspace}.{table.name}" in self._freeing
+        return None if table is None else f"{table.keyspace}.{table.name}"

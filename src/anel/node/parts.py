@@ -242,6 +242,7 @@ class NodeParts:
             generation=settings.generation,
             bytes_max=settings.hints_bytes_max,
             is_spared=self.replica.room.spares_hint,
+            is_rationed=self.replica.room.rations_hint,
         )
         self.batches = BatchLog(env, store)
         self.coordinator = Coordinator(

@@ -30,6 +30,9 @@ PREFIX = b"hint/"
 _FOR_ANY = 0
 _OTHER = 1
 _NAME = Struct(">5s16sBQQ")
+# Parts are large and often short-lived, and no deletion frees the bytes in a hint. So those for a
+# dead node get only this share of the limit: 32 MiB by default.
+PARTS_SHARE = 1 / 16
 _LOAD_COUNT = 64  # Hints to load between checks of the clock.
 
 
@@ -68,6 +71,7 @@ class HintStore:
         generation: The node's generation, which grows with each start.
         bytes_max: The limit per target node.
         is_spared: Returns whether full disks leave a node's mutation to anti-entropy.
+        is_rationed: Returns whether a node's mutation must fit into `PARTS_SHARE` of the limit.
 
     Attributes:
         is_loaded: Whether the hints from before the restart have been counted. Replay waits for
@@ -84,11 +88,13 @@ class HintStore:
         generation: int,
         bytes_max: int = HINTS_BYTES_MAX_PER_NODE,
         is_spared: Callable[[NodeId, bytes], bool] = lambda _node, _mutation: False,
+        is_rationed: Callable[[NodeId, bytes], bool] = lambda _node, _mutation: False,
     ) -> None:
         self._env = env
         self._store = store
         self._bytes_max = bytes_max
         self.is_spared = is_spared
+        self._is_rationed = is_rationed
         self._targets: dict[NodeId, Kept] = {}
         # Above every sequence number of an earlier process, so that names never collide. The
         # wall clock would not do: it may jump back across a restart (seeds 364 and 512).
@@ -152,8 +158,10 @@ class HintStore:
     def has_room(self, node: NodeId, mutation: bytes) -> bool:
         """Return whether one more mutation for a node stays within the bound and the disk."""
         target = self._targets.get(node)
-        size_bytes = 0 if target is None else target.size_bytes
-        is_within = size_bytes + len(mutation) <= self._bytes_max
+        size_bytes = len(mutation) + (0 if target is None else target.size_bytes)
+        is_within = size_bytes <= self._bytes_max * PARTS_SHARE or (
+            size_bytes <= self._bytes_max and not self._is_rationed(node, mutation)
+        )
         return is_within and not self._is_closed and self._store.has_room(len(mutation))
 
     def close(self) -> None:
