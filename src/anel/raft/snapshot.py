@@ -328,6 +328,7 @@ class _Transfer(NamedTuple):
     number: int  # The pages up to this one have been taken in.
     spans: tuple[Span, ...]
     heard_ns: int
+    purged: int  # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
     leaf: int = 0  # The highest leaf at which a page has started.
     is_partial: bool = False  # Rows were left out for lack of disk space.
 
@@ -433,13 +434,14 @@ class SnapshotReceiver:
         is_ahead, kind = kind & AHEAD, kind & ~AHEAD
         if number == 1 and transfer is None:
             self._expire_transfers(now_ns)
-            transfer = _Transfer(0, (), now_ns)
+            transfer = _Transfer(0, (), now_ns, host.store.tombstones.purged)
         elif is_ahead and transfer is not None and number > transfer.number + 1:
             return  # The sender will go back to the page that is missing.
         elif (
             transfer is None
             or number > transfer.number + 1
             or (kind == ROWS and body and self._is_outdated(body))
+            or (kind == ROWS and transfer.purged != host.store.tombstones.purged)
             or (transfer.is_partial and not host.room.is_exhausted)
         ):
             # This node has restarted or expired the transfer, the rows are out of date, or

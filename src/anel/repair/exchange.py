@@ -129,6 +129,7 @@ class Exchange:
         self.read_bytes = Counter[Span]()
         self._has_left_out = self._is_peer_full = False
         self._obstacle = ""
+        self._purged = services.store.tombstones.purged
 
     @property
     def failure(self) -> str:
@@ -282,7 +283,9 @@ class Exchange:
             self._fail("the table was truncated or dropped meanwhile")
             return False
         bounds = self._services.bounds
-        if bounds.is_dropping or not bounds.lets_pass(read_at):
+        # An earlier page may have compared a tombstone that is gone now, and this one has its rows.
+        has_purged = self._services.store.tombstones.purged != self._purged
+        if bounds.is_dropping or has_purged or not bounds.lets_pass(read_at):
             self._fail("deleted rows are being purged")
             return False
         if bounds.is_passed and self._table.is_serial:

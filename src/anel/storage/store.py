@@ -122,6 +122,10 @@ class Tombstones(Protocol):
     A lookup reads them all only if the partition is not in the cache. It may raise CorruptData.
     """
 
+    @property
+    def purged(self) -> int:
+        """How many of them purges have removed since the store was opened."""
+
     def over(self, prefix: bytes, suffixes: Iterable[bytes]) -> list[Tombstone]:
         """List in key order the newest tombstone over each of these rows."""
 

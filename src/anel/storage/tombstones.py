@@ -83,13 +83,14 @@ class TombstoneCache:
 
     Attributes:
         size_bytes: An estimate of the memory in use, at most CACHE_BYTES_MAX.
+        purged: How many tombstones purges have removed since the start.
     """
 
     def __init__(self, scan: Callable[[bytes, bytes, int, int], Page]) -> None:
         self._scan = scan
         self._partitions: OrderedDict[bytes, _Partition] = OrderedDict()
         self._purges: dict[bytes, Observer] = {}
-        self.size_bytes = 0
+        self.size_bytes = self.purged = 0
 
     def over(self, prefix: bytes, suffixes: Iterable[bytes]) -> list[Tombstone]:
         found: list[Tombstone | None] = []
@@ -118,6 +119,7 @@ class TombstoneCache:
             suffix = key[len(prefix) :]
             if (purge := self._purges.get(prefix)) is not None:
                 purge.on_change(suffix, old, new)
+                self.purged += not new and suffix[0] < FIRST_ROW_KIND
             if suffix[0] < FIRST_ROW_KIND and prefix in self._partitions:
                 self._change(prefix, suffix, new)
             elif new and suffix[:1] == RANGE_DELETION:

@@ -4,7 +4,17 @@ from random import Random
 
 import pytest
 
-from anel.data.mutation import TABLE_SIZE
+from anel.data import row
+from anel.data.mutation import (
+    PARTITION_DELETION,
+    ROW,
+    TABLE_SIZE,
+    Deletion,
+    encode,
+    encode_deletion,
+    prefix_of,
+    token_of_key,
+)
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, GROUP_RUN_BYTES, KIB
 from anel.raft import snapshot
@@ -115,6 +125,38 @@ def test_the_log_does_not_wait_for_a_member_that_answers_but_takes_no_rows() -> 
     assert town.world.run(3 * GROUP_LOG_MS, lambda: log.compacted == log.last)
     store.is_slow = False
     assert town.world.run(3_000, lambda: town.member(2).log.applied == log.last)
+
+
+def test_a_transfer_starts_over_if_its_receiver_purges_the_tombstone_over_its_rows(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    town = GroupRing()
+    town.loses = lambda _source, _peer, message: message[0] == MessageType.LEAVES
+    town.stop(2)
+    town.add(0)
+    prefix = prefix_of(town.prefix[:TABLE_SIZE], token_of_key(town.prefix), b"deleted")
+    tombstone = PARTITION_DELETION, encode_deletion(Deletion(9, 9))
+    rows = [
+        (ROW + b"%04d" % k, row.encode([row.cell(b"v", bytes(KIB), 5)])) for k in range(600)
+    ]
+    for index in (0, 1):
+        town.member(index).host.store.apply(encode(9, prefix, [tombstone, *rows]))
+    town.world.run(GROUP_LOG_MS + 1_000)
+    merge, purges = SnapshotReceiver._merge, []
+
+    def merge_and_purge(receiver, records):
+        is_merged, store = merge(receiver, records), receiver._host.store
+        if not purges and store.get(prefix + PARTITION_DELETION):
+            purges.append(store.purge({prefix[:TABLE_SIZE]: None}, 10).go_on(1 << 62))
+        return is_merged
+
+    monkeypatch.setattr(SnapshotReceiver, "_merge", merge_and_purge)
+    town.start(2)
+    assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
+    store = town.member(2).host.store
+    assert purges
+    assert store.get(prefix + rows[-1][0])
+    assert store.get(prefix + PARTITION_DELETION)
 
 
 def test_transfers_that_are_refused_again_and_again_are_not_kept(monkeypatch) -> None:

@@ -18,9 +18,10 @@ from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefini
 from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import REPLY, MessageType, pack_control
-from anel.limits import LEAVES, MIB, RANGE_BYTES_MAX
+from anel.limits import LEAVES, MIB, RANGE_BYTES_MAX, RANGE_RECORDS_MAX
 from anel.repair import anti_entropy
 from anel.repair.anti_entropy import BUSY_BYTES_PER_S, BUSY_RECORDS_PER_S, Turn
+from anel.repair.exchange import Exchange
 from anel.repair.leaves import ComparisonStatus, Leaves, shared_spans, verdict_on_purge
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
@@ -492,6 +493,35 @@ def test_rows_move_with_their_tombstone_however_many_come_before_it() -> None:
     one.anti_entropy.start()
     ring.run(10 * SECOND, one.is_in_sync)
     assert [decode(change).records for change in arrived] == [[ranges[-1], old]]
+
+
+def test_an_exchange_ends_if_a_purge_has_run_between_its_pages(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The later pages would bring rows without the tombstone, which the first one compared."""
+    ring = RepairRing(2)
+    one, two = ring.nodes
+    deletion = encode(9, prefix(b"p"), [(PARTITION_DELETION, encode_deletion(Deletion(9, 9)))])
+    old = row.encode([row.cell(b"value", b"old", 1)])
+    rows = encode(
+        1, prefix(b"p"), [(ROW + b"%04d" % k, old) for k in range(RANGE_RECORDS_MAX + 9)]
+    )
+    one.write(deletion, rows)
+    two.write(deletion, rows, one_row(20, prefix(b"p"), ROW + b"new", old))
+    reconcile_page, pages = Exchange._reconcile_page, []
+
+    async def purge_after_first(*given):
+        pages.append(await reconcile_page(*given))
+        if len(pages) == 1:
+            one.store.purge({REDIS_TABLE: None}, 10).go_on(1 << 62)
+        else:
+            one.anti_entropy.stop()
+        return pages[-1]
+
+    monkeypatch.setattr(Exchange, "_reconcile_page", purge_after_first)
+    one.anti_entropy.start()
+    assert ring.run(10 * SECOND, lambda: len(pages) >= 2)
+    assert not records(one.store)
 
 
 def test_who_has_removed_and_who_is_about_to_are_not_compared() -> None:
