@@ -37,7 +37,9 @@ def purged(value: bytes, instant: int, covered_to: int | None = None) -> bytes:
             if entry.kind is Kind.ROW_DELETION:
                 floor = max(floor, entry.timestamp)
             elif entry.kind is Kind.COLLECTION_DELETION:
-                collections[entry.name] = entry.timestamp
+                collections[entry.name] = max(
+                    entry.timestamp, collections.get(entry.name, _NEVER)
+                )
     kept = [
         entry
         for entry in entries

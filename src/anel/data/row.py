@@ -15,8 +15,9 @@ liveness marker of CQL's INSERT. Two such rows of one shape are reconciled by co
 stamps alone, which covers nearly every overwrite.
 
 Reconciling takes, slot by slot, the greater entry by `Entry.rank` (CORRECTNESS 4). It is
-commutative, associative and idempotent on these bytes. A deletion never removes what it covers:
-readers skip what is covered, and the purge protocol removes it (CORRECTNESS 1, 2 and 8).
+commutative, associative and idempotent on these bytes. Readers skip what a deletion covers, and the
+purge protocol removes it (CORRECTNESS 1, 2 and 8). The exception is a collection's deletion with
+the path PRUNING: no row holds an entry that it covers, so a replaced collection leaves nothing.
 
 Source: CORRECTNESS 1 to 4; Cassandra's storage engine for the kinds of entry.
 """
@@ -36,6 +37,7 @@ STAMP = slice(2, 10)
 SHAPE_SIZE = slice(10, 14)
 HEADER_SIZE = 14
 NO_EXPIRY = 0
+PRUNING = b"\0"  # Release 0.6 does not prune, so this path needs `Feature.RELEASE_0_7`.
 
 _HEADER = Struct(">BBQI")
 _STAMP = Struct(">Q")
@@ -111,7 +113,8 @@ class Entry(NamedTuple):
 
     Attributes:
         name: Column name bytes; empty for LIVENESS, EXPIRING_LIVENESS and ROW_DELETION.
-        path: Identifies the element, if the column is a collection; otherwise empty.
+        path: Identifies the element, if the column is a collection; otherwise empty. That of a
+            COLLECTION_DELETION is empty or PRUNING.
         timestamp: Microseconds, signed 64 bits.
         value: The CQL wire bytes of the value; empty for kinds that have none.
         expiry_ms: When an expiring entry stops being live: milliseconds since the Unix epoch.
@@ -172,7 +175,7 @@ def encode(entries: Iterable[Entry]) -> bytes:
     return _encode(sorted((*entry.slot, *entry.rank, entry.kind) for entry in entries))
 
 
-def _encode(flats: Sequence[_Flat]) -> bytes:
+def _encode(flats: Sequence[_Flat], *, is_pruned: bool = False) -> bytes:
     if not flats:
         return b""
     stamp = max(flat[3] for flat in flats)
@@ -186,6 +189,8 @@ def _encode(flats: Sequence[_Flat]) -> bytes:
             head |= _HAS_LONG_PATH
             rest = _U32.pack(len(path)) + path
         elif path:
+            if kind == _COLLECTION_DELETION and not is_pruned:
+                return _encode(_pruned(flats), is_pruned=True)
             head |= _HAS_PATH
             rest = _U16.pack(len(path)) + path
         if timestamp != stamp:
@@ -204,6 +209,20 @@ def _encode(flats: Sequence[_Flat]) -> bytes:
     shape_size = sum(map(len, shape))
     header = _HEADER.pack(FORMAT, simple, stamp + BIAS, shape_size)
     return b"".join((header, *shape, *values))
+
+
+def _pruned(flats: Sequence[_Flat]) -> list[_Flat]:
+    """Leave out what PRUNING deletions cover.
+
+    Only timestamps may decide, not kinds: an entry that stayed could have lost its slot to one that
+    goes, and the result would then depend on the order of the merges.
+    """
+    deletions = {flat[0]: flat for flat in flats if flat[1] == 2 and flat[2]}
+    return [
+        flat
+        for flat in flats
+        if flat[1] < 2 or (over := deletions.get(flat[0], flat)) is flat or flat[3] > over[3]
+    ]
 
 
 def shape_of(row: bytes) -> bytes:
@@ -564,7 +583,7 @@ def _areas_over(flat: _Flat) -> tuple[tuple[bytes, int, bytes], ...]:
     # The slots of the deletions that cover an entry: the row's, its collection's.
     slot_class = flat[1]
     if slot_class == 3:
-        return (_ROW_SLOT, (flat[0], 2, b""))
+        return (_ROW_SLOT, (flat[0], 2, b""), (flat[0], 2, PRUNING))
     return (_ROW_SLOT,) if slot_class else ()
 
 
@@ -604,7 +623,7 @@ def live(entries: Iterable[Entry], now_ms: int, covered_to: int | None = None) -
         if kind == _ROW_DELETION:
             floor = max(floor, timestamp)
         elif kind == _COLLECTION_DELETION:
-            collection[name] = timestamp
+            collection[name] = max(timestamp, collection.get(name, timestamp))
         elif timestamp <= floor or kind == _TOMBSTONE or 0 < expiry_ms <= now_ms:
             continue
         elif kind in _LIVENESS:

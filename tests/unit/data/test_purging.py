@@ -15,7 +15,10 @@ ENTRIES = st.one_of(
     st.builds(row.row_deletion, STAMPS, STAMPS),
     st.builds(row.liveness, STAMPS),
     st.builds(
-        lambda t, i: Entry(Kind.COLLECTION_DELETION, b"c", b"", t, issued=i), STAMPS, STAMPS
+        lambda path, t, i: Entry(Kind.COLLECTION_DELETION, b"c", path, t, issued=i),
+        st.sampled_from([b"", row.PRUNING]),
+        STAMPS,
+        STAMPS,
     ),
     st.builds(
         lambda t, i, e: Entry(Kind.EXPIRING, b"a", b"", t, b"z", e, 1, i),

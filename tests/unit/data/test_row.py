@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
-from itertools import pairwise, permutations
+from itertools import combinations, pairwise, permutations
 from operator import attrgetter
 
 import pytest
@@ -32,7 +32,12 @@ TIMES = {"expiry_ms": EXPIRIES, "ttl_s": EXPIRIES, "issued": ISSUED}
 CELLS = entries_of(Kind.CELL, name=NAMES, path=PATHS, value=VALUES)
 EXPIRING = entries_of(Kind.EXPIRING, name=NAMES, path=PATHS, value=VALUES, **TIMES)
 TOMBSTONES = st.builds(row.tombstone, NAMES, STAMPS, ISSUED, PATHS)
-COLLECTIONS = entries_of(Kind.COLLECTION_DELETION, name=NAMES, issued=ISSUED)
+COLLECTIONS = entries_of(
+    Kind.COLLECTION_DELETION,
+    name=NAMES,
+    path=st.sampled_from([b"", row.PRUNING]),
+    issued=ISSUED,
+)
 LIVENESS = st.builds(row.liveness, STAMPS)
 EXPIRING_LIVENESS = entries_of(Kind.EXPIRING_LIVENESS, **TIMES)
 DELETIONS = st.builds(row.row_deletion, STAMPS, ISSUED)
@@ -117,10 +122,61 @@ def test_the_laws_catch_a_fast_path_that_ignores_equal_stamps(
     assert_fails(test_merging_is_commutative, ROWS, ROWS)
 
 
+def prunes(deletion: Entry, other: Entry) -> bool:
+    return (
+        deletion.slot == (other.name, 2, row.PRUNING)
+        and other.slot[1] >= 2
+        and other != deletion
+        and other.timestamp <= deletion.timestamp
+    )
+
+
+def one_collection() -> list[bytes]:
+    """List rows of one entry each: an element in every kind and age, and both deletions."""
+    entries = [
+        entry
+        for at in (1, 2, 3)
+        for entry in (
+            row.cell(b"m", b"x", at, b"1"),
+            row.tombstone(b"m", at, 9 - at, b"1"),
+            Entry(Kind.EXPIRING, b"m", b"1", at, b"x", 5, 5, 9 - at),
+            Entry(Kind.COLLECTION_DELETION, b"m", b"", at, issued=at),
+            Entry(Kind.COLLECTION_DELETION, b"m", row.PRUNING, at, issued=at),
+        )
+    ]
+    return [row.encode([entry]) for entry in entries]
+
+
+def test_a_collection_is_pruned_alike_in_every_order_and_readers_see_no_difference() -> None:
+    for rows in combinations(one_collection(), 3):
+        [merged] = {
+            row.merge(row.merge(one, two), three) for one, two, three in permutations(rows)
+        }
+        assert merged == row.merged(rows)
+        entries = sorted((row.decode(each)[0] for each in rows), key=attrgetter("rank"))
+        unpruned = list({entry.slot: entry for entry in entries}.values())
+        assert row.live(row.decode(merged), 0) == seen_by_the_rules(unpruned, 0, None)
+
+
+def test_the_order_would_matter_if_pruning_kept_covered_tombstones(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    pruned = row._pruned
+
+    def sparing(flats):
+        kept = pruned(flats)
+        return [flat for flat in flats if flat in kept or flat[-1] == Kind.TOMBSTONE]
+
+    monkeypatch.setattr(row, "_pruned", sparing)
+    with pytest.raises(ValueError, match="too many values"):
+        test_a_collection_is_pruned_alike_in_every_order_and_readers_see_no_difference()
+
+
 @given(ENTRIES)
 def test_entries_survive_their_bytes(entries: list[Entry]) -> None:
     ordered = sorted(entries, key=lambda entry: entry.slot)
-    assert row.decode(row.encode(entries)) == ordered
+    kept = [each for each in ordered if not any(prunes(other, each) for other in entries)]
+    assert row.decode(row.encode(entries)) == kept
     assert row.encode(reversed(entries)) == row.encode(entries)
 
 

@@ -137,7 +137,7 @@ class PlainCopy(TableCopy):
 
     def _copy(self, records: Iterable[Record], start: bytes) -> None:
         rest = (each for each in plain_rows.uncovered(records) if each[0] > start)
-        for batch in batches(rest, self._link.batch_bytes):
+        for batch in batches(map(plain_rows.without_pruning, rest), self._link.batch_bytes):
             now_ms = self._link.now_ms()
             live = dict(each for each in batch if plain_rows.is_live(self._table, each, now_ms))
             if self._life:  # The table has nothing that could hide them.

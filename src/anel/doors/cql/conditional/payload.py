@@ -115,6 +115,10 @@ class AddTo(RowStep, frozen=True, tag=10):
     value: bytes
 
 
+class Prune(Clear, frozen=True, tag=11):
+    """Clear a collection, and drop its elements from the row at once (`anel.data.row.PRUNING`)."""
+
+
 AnyStep: TypeAlias = (
     Put
     | Remove
@@ -127,6 +131,7 @@ AnyStep: TypeAlias = (
     | RemoveValues
     | Count
     | AddTo
+    | Prune
 )
 
 

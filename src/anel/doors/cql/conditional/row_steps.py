@@ -12,7 +12,7 @@ Source: Cassandra's `PartitionUpdate.withUpdatedTimestamps`; CORRECTNESS 3 and 1
 
 from anel.data import row
 from anel.data.mutation import Deletion, encode_deletion
-from anel.data.row import Entry, Kind
+from anel.data.row import PRUNING, Entry, Kind
 from anel.data.types.parse import parse_type
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import (
@@ -25,6 +25,7 @@ from anel.doors.cql.conditional.payload import (
     Mark,
     Payload,
     Prepend,
+    Prune,
     Put,
     PutAt,
     Remove,
@@ -130,7 +131,9 @@ class PartitionWriter:
             case Remove(name, path):
                 self._add(Kind.TOMBSTONE, name, path)
             case Clear(name, is_final):
-                self._add(Kind.COLLECTION_DELETION, name)
+                self._add(
+                    Kind.COLLECTION_DELETION, name, PRUNING if isinstance(step, Prune) else b""
+                )
                 if is_final:
                     self._emptied.add((self._suffix, name))
             case Mark():

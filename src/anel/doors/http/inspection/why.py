@@ -254,7 +254,7 @@ def _column_text(shape: TableShape, suffix: bytes, entry: Entry) -> str:
         return "(row)"
     name = cell(entry.name.lstrip(b"\0"))
     column = shape.columns.get(name)
-    if not entry.path:
+    if not entry.path or entry.kind is Kind.COLLECTION_DELETION:
         return name
     if column is not None and column.type.name.startswith(("set<", "map<")):
         key_type = column.type.element_types[0]

@@ -30,6 +30,7 @@ from anel.doors.cql.conditional.payload import (
     Mark,
     Payload,
     Prepend,
+    Prune,
     Put,
     PutAt,
     Recording,
@@ -153,7 +154,8 @@ class ProgramWriting(Writing):
 
     def clear(self, name: bytes, *, is_overwrite: bool) -> None:
         """Delete a collection's cells; an overwrite deletes only older ones."""
-        self._steps.append(Clear(name, is_final=not is_overwrite))
+        step = Prune if self.run.prunes else Clear
+        self._steps.append(step(name, is_final=not is_overwrite))
 
     def liveness(self) -> None:
         """Write the liveness marker, so that the row exists even without cells."""

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from hashlib import blake2b
 
 from anel.data.mutation import Deletion
-from anel.data.row import BIAS, Entry, Kind
+from anel.data.row import BIAS, PRUNING, Entry, Kind
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema_state import KEY_KINDS
 from anel.data.schema.table_shape import ShapeColumn, TableShape, check_key_size
@@ -122,6 +122,11 @@ class Run:
             self._node = blake2b(node, digest_size=8).digest()
         return self._node
 
+    @property
+    def prunes(self) -> bool:
+        """Whether all replicas drop from a row the elements that a PRUNING deletion covers."""
+        return self.catalog.backend.all_nodes_support("RELEASE_0_7")
+
     def next_elements(self) -> None:
         """Take a new timestamp, so that the next list elements sort after all earlier ones."""
         self._list_us = self.catalog.backend.now()
@@ -182,7 +187,10 @@ class Writing:
     def clear(self, name: bytes, *, is_overwrite: bool) -> None:
         """Delete a collection's cells; an overwrite deletes only older ones."""
         timestamp = self.timestamp - is_overwrite
-        self._add(Entry(Kind.COLLECTION_DELETION, name, b"", timestamp, issued=self.run.issued))
+        path = PRUNING if self.run.prunes else b""
+        self._add(
+            Entry(Kind.COLLECTION_DELETION, name, path, timestamp, issued=self.run.issued)
+        )
 
     def liveness(self) -> None:
         """Write the liveness marker, so that the row exists even without cells."""
