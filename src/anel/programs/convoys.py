@@ -12,7 +12,10 @@ that evaluation checks what the script read (`UnreadyError`). So if program 1 do
 all, program 2 runs again. Other writes to the partition wait for the convoy, and those to other
 partitions do not.
 
-Source: CORRECTNESS 16; decision 0096.
+Scripts on several partitions name theirs as they run, so their convoy begins on the whole table. If
+it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
+
+Source: CORRECTNESS 16 and 23; decisions 0096 and 0132.
 """
 
 from collections.abc import Callable, Iterator
@@ -22,6 +25,7 @@ from itertools import islice
 from typing import Generic, Protocol, TypeAlias, TypeVar
 
 from anel.coordinator.fault import guarded
+from anel.data.mutation import TABLE_SIZE
 from anel.env import Env
 from anel.errors import AnelError
 from anel.limits import PROGRAM_SHARING_MS
@@ -44,12 +48,24 @@ class Draft(Protocol[T_contra]):
     def slow_work_of(self, request: T_contra, /) -> UnreadyError | None:
         """Evaluate a waiting program; return its slow work if it has any and may join."""
 
+    def uses(self, prefix: bytes, /) -> bool:
+        """Return whether one of the convoy's programs has opened a partition."""
+
+    def narrow(self, running: T_contra, /) -> bool:
+        """Return whether writes to other partitions may pass this slow program.
+
+        If so, `uses` covers the partitions of its earlier runs from now on.
+        """
+
+    def end(self) -> None:
+        """Remember what a narrowed convoy has used, for the next attempt of its slow program."""
+
 
 Release: TypeAlias = Callable[[list[tuple[T, bytes | AnelError]], list[T]], None]
 """Takes a convoy's requests with their prepared payloads or errors, and those that still wait."""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Convoy(Generic[T]):
     scope: bytes
     draft: Draft[T]
@@ -58,6 +74,7 @@ class _Convoy(Generic[T]):
     prepared: list[tuple[T, bytes | AnelError]] = field(default_factory=list)
     waiting: list[T] = field(default_factory=list)
     passed: int = 0  # So many of `waiting` cannot join.
+    is_slow: bool = False
 
     def __iter__(self) -> Iterator[T]:
         yield from (request for request, _ in self.prepared)
@@ -69,25 +86,55 @@ class Convoys(Generic[T]):
     """A leader's convoys, at most one for each `Program.scope`.
 
     Attributes:
-        by_scope: The convoys under way. Other classes only look at its keys.
+        by_scope: The convoys that hold their whole scope. Other classes only look at its keys.
+        narrowed: The slow convoys that have given up their table.
     """
 
     def __init__(self, env: Env, release: Release[T]) -> None:
         self._env = env
         self._release = release
         self.by_scope: dict[bytes, _Convoy[T]] = {}
+        self.narrowed: list[_Convoy[T]] = []
+
+    def __iter__(self) -> Iterator[_Convoy[T]]:
+        yield from self.by_scope.values()
+        yield from self.narrowed
+
+    @property
+    def has_slow(self) -> bool:
+        """Whether `on_timer` has found one of the convoys to be slow."""
+        return any(convoy.is_slow for convoy in self)
 
     @property
     def requests(self) -> list[T]:
         """All requests that are part of a convoy or wait for one."""
-        return [request for convoy in self.by_scope.values() for request in convoy]
+        return [request for convoy in self for request in convoy]
 
     def hold(self, scope: bytes, request: T) -> bool:
-        """Make a request wait if a convoy is under way on `scope`, and return whether it is."""
-        convoy = self.by_scope.get(scope)
+        """Make a request wait if a convoy holds `scope`, and return whether one does."""
+        convoy = self.holder(scope)
         if convoy is not None:
             convoy.waiting.append(request)
         return convoy is not None
+
+    def holder(self, scope: bytes, besides: object = None) -> _Convoy[T] | None:
+        """Return a convoy that holds a partition or table, unless its draft is `besides`."""
+        for convoy in self.narrowed:
+            if convoy.draft is not besides and convoy.draft.uses(scope):
+                return convoy
+        return self.by_scope.get(scope)
+
+    def on_timer(self, now_ns: int) -> list[T]:
+        """Narrow the convoys that have become slow, and return the requests that waited for them."""
+        released: list[T] = []
+        for convoy in list(self.by_scope.values()):
+            if now_ns >= convoy.closes_ns and not convoy.is_slow:
+                convoy.is_slow = True
+                if len(convoy.scope) == TABLE_SIZE and convoy.draft.narrow(convoy.running):
+                    self.narrowed.append(self.by_scope.pop(convoy.scope))
+                    released += convoy.waiting
+                    convoy.waiting, convoy.passed = [], 0
+        return released
 
     def begin(self, scope: bytes, request: T, unready: UnreadyError, draft: Draft[T]) -> None:
         """Start a convoy with a request's slow work, in a later callback."""
@@ -100,7 +147,8 @@ class Convoys(Generic[T]):
         self._env.post(guarded(partial(unready.begin, prepared), prepared))
 
     def _on_prepared(self, convoy: _Convoy[T], payload: bytes | AnelError) -> None:
-        if self.by_scope.get(convoy.scope) is not convoy:
+        is_narrowed = convoy in self.narrowed
+        if not is_narrowed and self.by_scope.get(convoy.scope) is not convoy:
             return
         convoy.prepared.append((convoy.running, payload))
         if (
@@ -116,11 +164,16 @@ class Convoys(Generic[T]):
                     self._prepare(convoy, unready)
                     return
                 convoy.passed += 1
-        del self.by_scope[convoy.scope]
+        if is_narrowed:
+            self.narrowed.remove(convoy)
+            convoy.draft.end()
+        else:
+            del self.by_scope[convoy.scope]
         self._release(convoy.prepared, convoy.waiting)
 
     def drain(self) -> list[T]:
         """Abandon all convoys, and return their requests as they were submitted."""
         requests = self.requests
         self.by_scope.clear()
+        self.narrowed.clear()
         return requests

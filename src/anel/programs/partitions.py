@@ -27,7 +27,7 @@ class ElsewhereError(Exception):
 
 
 class HeldError(Exception):
-    """A transaction's lock or a running script holds the partition with this `prefix`."""
+    """A lock, a running script or a long program holds the partition with this `prefix`."""
 
     def __init__(self, prefix: bytes, *, is_locked: bool) -> None:
         super().__init__(prefix)
@@ -67,6 +67,11 @@ class Partitions(Rows):
             self.step(_STEPS_TO_OPEN)
             rows = self.opened[prefix] = self._open(prefix, suffixes, may_be_locked)
         return rows
+
+    @property
+    def newest_of_all(self) -> int:
+        """The greatest timestamp in any row read so far, by whichever partition."""
+        return max([self.newest, *(each.newest for each in self.opened.values())])
 
     def _read(self, suffix: bytes) -> bytes:
         rows = self.opened.get(prefix := self.prefix_of(suffix))

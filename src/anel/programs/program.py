@@ -53,6 +53,8 @@ CROSS_PARTITION = frozenset((Language.BUNDLE, Language.RESP_ACROSS_TAGS))
 """The languages whose evaluators get a whole group's rows (`anel.programs.partitions`)."""
 LEADER_ONLY = CROSS_PARTITION | {Language.NOTHING}
 """The languages that take none of the engine's fast paths."""
+RESTAMPING = frozenset((Language.RESP, Language.RESP_ACROSS_TAGS))
+"""The languages whose evaluators call `Moment.restamp`, so that writes may pass their long ones."""
 
 ALL_ACCEPTORS = b"all"
 """The payload of a NOTHING program whose Paxos round waits for all acceptors, not a quorum."""
@@ -146,6 +148,8 @@ class Moment(NamedTuple):
         is_full: The partition's replicas have no room for new data (`anel.programs.growth`).
         relied_on: Collects the expiry times that `has_passed` has found to lie ahead. Until the
             program's writes are applied, no read may find that one of them has passed.
+        restamp: Set for a long program that other writes pass. The evaluator calls it with
+            `timestamp` just before it builds its records, and stamps them with the result.
     """
 
     timestamp: int
@@ -153,6 +157,7 @@ class Moment(NamedTuple):
     skew_ms: int
     is_full: bool = False
     relied_on: list[int] | None = None
+    restamp: Callable[[int], int] | None = None
 
     def has_passed(self, expire_at_ms: int) -> bool:
         """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).

@@ -29,6 +29,7 @@ from anel.limits import (
     GROUP_ENTRY_BYTES_MAX,
     GROUP_QUEUE_MAX,
     GROUP_RUNNING_MAX,
+    PROGRAM_SHARING_MS,
 )
 from anel.programs.errors import unpack_failure
 from anel.programs.port import ProgramRequest
@@ -373,6 +374,8 @@ class RaftClient:
         pending.deadline_ns = max(
             pending.deadline_ns, min(now_ns + timeout_ms * _NS, latest_ns)
         )
+        if now_ns - pending.slot.since_ns > PROGRAM_SHARING_MS * _NS:
+            pending.slot.leave()  # Requests for other partitions must not queue behind it.
         if pending.node == leader:
             # A busy leader may be late, so the attempt gets as long as it does from its followers.
             pending.sent_ns, pending.timeouts = now_ns, max(pending.timeouts, _BUSY_DOUBLINGS)

@@ -3,7 +3,7 @@
 ::
 
     the group does not own a partition, or a truncation fences it    refused
-    a script is running on it, or an entry in flight changes it      waits for that
+    a script or a long program holds it, or an entry changes it      waits for that
     a transaction has locked it                                      waits briefly, then refused
     a bundled LOCK finds it locked                                   refused
 
@@ -13,11 +13,10 @@ one item for each partition, all under its id and in one entry.
 Source: CORRECTNESS 19; decision 0071.
 """
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from anel.data import row
 from anel.data.mutation import TABLE_SIZE, prefix_of_key
 from anel.env import Callback, NodeId
 from anel.errors import InvalidRequest
@@ -36,6 +35,7 @@ from anel.programs.program import (
 from anel.programs.rows import Rows, TooLongError, too_long
 from anel.programs.transactions.locks import LockedError, takes_lock
 from anel.raft.evaluation import AppliedRows, Evaluation, check_sizes
+from anel.raft.leading.slow_programs import SlowProgram, SlowPrograms
 from anel.raft.member import Member
 from anel.raft.messages import ClientRequest, Item
 from anel.storage.store import Record
@@ -62,9 +62,15 @@ class GroupEvaluation(Evaluation):
 
     Attributes:
         unapplied: The partitions that entries in flight change, which a write may not open.
+        partitions: Those of the latest cross-partition program.
+        draft: The convoy that it works for, whose partitions it may open.
+        take: Set for a long program, which must call it before it opens a partition.
     """
 
     unapplied: Container[object] = ()
+    partitions: Partitions | None = None
+    draft: "GroupDraft | None" = None
+    take: Callable[[bytes], None] | None = None
 
     def __init__(
         self,
@@ -79,7 +85,7 @@ class GroupEvaluation(Evaluation):
     def fork(self) -> "GroupEvaluation":
         """Return an evaluation at the present time, with a copy of this one's changes."""
         other = GroupEvaluation(self._member, self._own_since)
-        other._written = dict(self._written)
+        other._written, other.draft = dict(self._written), self.draft
         return other
 
     def run_across(self, request: ClientRequest, stamp: int) -> Changes:
@@ -90,7 +96,7 @@ class GroupEvaluation(Evaluation):
             UnsureError, UnreadyError, TooLongError: As in `run`.
         """
         program = request.program
-        partitions = Partitions(
+        self.partitions = partitions = Partitions(
             program.scope, partial(self._open, program.language), self._pause
         )
         try:
@@ -132,34 +138,26 @@ class GroupEvaluation(Evaluation):
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
+            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
             try:
-                outcome = judged(
-                    evaluator,
-                    program.payload,
-                    partitions,
-                    Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on),
-                )
+                outcome = judged(evaluator, program.payload, partitions, moment)
             except (UnsureError, UnreadyError):
-                if skew_ms and not self._has_older_rows(partitions):
+                if skew_ms and not self._needs_skew(partitions):
                     skew_ms = 0
                     continue
                 partitions.pause = self._host.keep_alive  # A script cannot be suspended.
                 raise
-            newest = max(
-                [partitions.newest, *(each.newest for each in partitions.opened.values())]
-            )
-            if program.writes and not skew_ms and self._has_older_rows(partitions):
+            newest = partitions.newest_of_all
+            if program.writes and not skew_ms and self._needs_skew(partitions):
                 skew_ms = CLOCK_DRIFT_MS_MAX
             elif outcome.records and newest >= stamp:
                 stamp = newest + 1
             else:
                 return outcome, stamp
 
-    def _has_older_rows(self, partitions: Partitions) -> bool:
-        """Return whether another node's clock may have set the expiry of a row that was read."""
+    def _needs_skew(self, partitions: Partitions) -> bool:
         values = (value for rows in partitions.opened.values() for value in rows.values())
-        stamps = map(row.oldest_stamp_of, filter(None, values))
-        return any(stamp is not None and stamp < self._own_since for stamp in stamps)
+        return self._has_unsure_expiry(partitions.paced(values), self._own_since)
 
     def _open(
         self,
@@ -175,7 +173,9 @@ class GroupEvaluation(Evaluation):
             or prefix[:TABLE_SIZE] in host.fences.standing
         ):
             raise ElsewhereError
-        if prefix in lead.convoys.by_scope or prefix in self.unapplied:
+        if self.take is not None:
+            self.take(prefix)
+        elif prefix in self.unapplied or lead.is_held(prefix, self.draft):
             raise HeldError(prefix, is_locked=False)
         if not may_be_locked:
             try:
@@ -195,14 +195,42 @@ class GroupDraft:
     """
 
     def __init__(
-        self, member: Member, evaluation: GroupEvaluation, stamp: int, first: Program
+        self,
+        member: Member,
+        evaluation: GroupEvaluation,
+        stamp: int,
+        first: Program,
+        slow_programs: SlowPrograms,
     ) -> None:
         self._member = member
+        self._slow_programs = slow_programs
+        self._slow: SlowProgram | None = None
+        self._used: list[Collection[bytes]] = []
         self._evaluation = evaluation
         self._kind = first.language, first.scope
         self._stamp = stamp
         # The keys that a script creates are named by its stamp, so no other program may get it.
         member.host.clock.advance_to(stamp)
+        if first.language in CROSS_PARTITION:
+            evaluation.draft = self
+            self._note_used(first)
+
+    def _note_used(self, program: Program) -> None:
+        """Follow the partitions that a script opens. Its retries come by its own prefix."""
+        if (partitions := self._evaluation.partitions) is not None:
+            self._used += (program.prefix,), partitions.opened
+
+    def uses(self, prefix: bytes) -> bool:
+        return any(prefix in each for each in self._used)
+
+    def narrow(self, running: tuple[NodeId, ClientRequest]) -> bool:
+        self._slow = self._slow_programs.of(running[1].id, self._member.host.env.now_ns())
+        self._used.append(self._slow.used)
+        return self._slow.begin_attempt()
+
+    def end(self) -> None:
+        assert self._slow is not None
+        self._slow.used = set().union(*self._used)
 
     def may_join(self, waiter: tuple[NodeId, ClientRequest]) -> bool:
         request, program = waiter[1], waiter[1].program
@@ -227,6 +255,7 @@ class GroupDraft:
         try:
             self._evaluate(waiter[1])
         except UnreadyError as unready:
+            self._note_used(waiter[1].program)
             return unready
         except Exception:  # noqa: BLE001 - The leader will hit the same error and report it.
             return None
@@ -252,12 +281,12 @@ def _by_partition(outcome: Outcome, partitions: Partitions) -> dict[bytes, list[
     """
     by_partition: dict[bytes, list[Record]] = {}
     size = 0
-    for key, value in outcome.records:
+    for key, value in partitions.paced(outcome.records):
         prefix = prefix_of_key(key)
         by_partition.setdefault(prefix, []).append((key[len(prefix) :], value))
         size += len(key) + len(value)
     if size > PROGRAM_CHANGE_BYTES_MAX:
         raise InvalidRequest("the changes do not fit into one entry")
-    for prefix, records in by_partition.items():
+    for prefix, records in partitions.paced(by_partition.items()):
         check_sizes(records, partitions.opened[prefix])
     return by_partition

@@ -1,7 +1,7 @@
 """Evaluates programs at the leader, on the applied rows and the entry being built."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
 from typing import Any
 
@@ -256,7 +256,10 @@ class Evaluation:
 
     Attributes:
         relied_on: The `Moment.relied_on` of all its programs.
+        restamp: Their `Moment.restamp`.
     """
+
+    restamp: Callable[[int], int] | None = None
 
     def __init__(
         self,
@@ -308,7 +311,7 @@ class Evaluation:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
-            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on)
+            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
             try:
                 outcome = judged(evaluator, payload, rows, moment)
             except UnreadyError:  # A script goes on with these rows, and cannot be suspended.

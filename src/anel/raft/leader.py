@@ -14,8 +14,8 @@ the empty first entry of its term is applied.
 A step that changes which ranges the group owns (`anel.raft.ranges.ownership`) is an entry of its
 own. Requests for ranges that have been handed over are routed again. A program that is too long for
 one tick also gets its own entry (`anel.raft.long_program`). A program may use several partitions of
-the group (`anel.raft.cross_partition`). Scripts run before their entry is built, while other
-entries go on (`anel.programs.convoys`).
+the group (`anel.raft.cross_partition`). Scripts run before their entry is built
+(`anel.programs.convoys`). They and long programs hold their partitions, while other entries go on.
 
 A write that changes nothing is answered like a read, unless it is a retry. A retry is always
 logged, so that an earlier attempt which arrives late finds its result and is not evaluated.
@@ -48,6 +48,7 @@ from anel.raft.election import QUIET_HEARTBEAT_MS
 from anel.raft.evaluation import FEW_ROWS, AppliedRows
 from anel.raft.heartbeat import Heartbeats
 from anel.raft.leading.in_flight import NEVER_MS, Entry, InFlight, Response
+from anel.raft.leading.slow_programs import SlowPrograms
 from anel.raft.leading.succession import Succession
 from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
@@ -87,6 +88,7 @@ class Leader:
         self._steps: list[RangeStep] = []
         self._long: LongProgram | None = None  # Until its entry is applied.
         self._long_failure: tuple[ProgramId, AnelError] | None = None  # The latest.
+        self._slow = SlowPrograms()
         self._spans = member.log.ownership.spans
         self.convoys = Convoys[tuple[NodeId, ClientRequest]](host.env, self._on_prepared)
         self.lock_queue = LockQueue[tuple[NodeId, ClientRequest]]()
@@ -125,7 +127,12 @@ class Leader:
 
     @property
     def busy_since(self) -> int:
-        return 1 << 63 if self._long is None else self._long.stamp
+        return 1 << 63 if self._long is None else self._long.first_stamp
+
+    def is_held(self, prefix: bytes, draft: object) -> bool:
+        if self._long is not None and self._long.holds(prefix):
+            return True
+        return self.convoys.holder(prefix, besides=draft) is not None
 
     def _next_stamp(self) -> int:
         return max(self._host.clock.now(), self.member.log.last_stamp + 1)
@@ -144,8 +151,10 @@ class Leader:
         if self._long is not None and log.applied == log.last:
             self._advance_long(self._long)
         now_ns = self._host.env.now_ns()
-        if self._long is None and now_ns >= self.succession.paused_until_ns:
-            if self._steps and log.applied == log.last:
+        if now_ns >= self.succession.paused_until_ns and not (
+            self._long is not None and self._long.stops_group
+        ):
+            if self._steps and log.applied == log.last and self._long is None:
                 self._append_step()
             if self._queue and (log.applied == log.last or self._may_follow(now_ns)):
                 if self._host.batch.is_backlogged:
@@ -257,14 +266,14 @@ class Leader:
                 host.counters.repeated += 1
                 responses.append(in_this_entry[id_]._replace(peer=peer, request=request))
                 continue
-            if id_[0] <= results.forgotten:
+            if id_[0] <= results.forgotten and not self._slow.is_unlogged(id_):
                 host.respond(peer, request, Reply.TOO_OLD, b"")
                 continue
             if prefix[:TABLE_SIZE] in fenced_tables:
                 fenced.append((peer, request))
                 continue
             # A script that has run is not held up by one that began later on the whole table.
-            if convoys and self._waits_for_script(
+            if (convoys or self._long or self.convoys.narrowed) and self._waits_for_holder(
                 (prefix,) if is_prepared else (prefix, prefix[:TABLE_SIZE]), peer, request
             ):
                 continue
@@ -284,6 +293,9 @@ class Leader:
                     if quorum_read is not None:
                         write_back = WriteBack.of(quorum_read, stamp, records, rows.lacking)
             except TooLongError:
+                if self._long is not None:  # One at a time, which bounds their memory.
+                    self._long.waiting.append((peer, request))
+                    continue
                 if items or holders:
                     self._drain_for(peer, request)
                 else:
@@ -323,6 +335,8 @@ class Leader:
                 stamp
             )  # The node's later timestamps must exceed this entry's.
             host.counters.logged += len(in_this_entry)
+            if self._slow:
+                self._slow.forget(in_this_entry)
             parts[0] = ENTRY.pack(self._term, stamp)
             ahead_bytes = in_flight.size_bytes if holders else 0
             self.replicator.append(b"".join(parts), items, ahead_bytes)
@@ -364,10 +378,13 @@ class Leader:
         else:
             responses.append(Response(peer, request, Reply.FAILED, pack_failure(error), None))
 
-    def _waits_for_script(
+    def _waits_for_holder(
         self, scopes: tuple[bytes, ...], peer: NodeId, request: ClientRequest
     ) -> bool:
-        """Postpone a request if a script is running on one of these partitions or tables."""
+        """Postpone a request if a long program or a script holds one of these partitions or tables."""
+        if self._long is not None and any(map(self._long.holds, scopes)):
+            self._long.waiting.append((peer, request))
+            return True
         return any(self.convoys.hold(scope, (peer, request)) for scope in scopes)
 
     def _release_locks(self, items: Sequence[Item]) -> None:
@@ -389,9 +406,9 @@ class Leader:
         if isinstance(error, UnsureError):
             host.route_at(error.until_ms, peer, request)
         elif isinstance(error, UnreadyError):
-            if not self._waits_for_script((program.scope,), peer, request):
+            if not self._waits_for_holder((program.scope,), peer, request):
                 host.slow_across_partitions += program.language in CROSS_PARTITION
-                draft = GroupDraft(self.member, evaluation, stamp, program)
+                draft = GroupDraft(self.member, evaluation, stamp, program, self._slow)
                 self.convoys.begin(program.scope, (peer, request), error, draft)
         elif isinstance(error, LockedError):
             self.lock_queue.add(program.prefix, (peer, request), error, host.env.now_ns())
@@ -400,7 +417,7 @@ class Leader:
                 self.lock_queue.add(
                     error.prefix, (peer, request), LockedError(), host.env.now_ns()
                 )
-            elif not self._waits_for_script((error.prefix,), peer, request):
+            elif not self._waits_for_holder((error.prefix,), peer, request):
                 self.requeue(peer, request)
         elif host.store.found_corrupt:
             self._queue.appendleft((peer, request))
@@ -451,7 +468,7 @@ class Leader:
         self.member.wake()
 
     def _abandon_convoys(self) -> None:
-        tables = sum(len(scope) == TABLE_SIZE for scope in self.convoys.by_scope)
+        tables = sum(len(convoy.scope) == TABLE_SIZE for convoy in self.convoys)
         self._host.slow_across_partitions -= tables
         self._queue += self.convoys.drain()
 
@@ -467,11 +484,12 @@ class Leader:
             self._host.fail(peer, request, self._long_failure[1])
             return
         self._host.expect_long_work()
-        self._long = LongProgram(self.member, peer, request, stamp, self.own_since)
+        slow = self._slow.of(request.id, self._host.env.now_ns())
+        self._long = LongProgram(self.member, peer, request, stamp, slow, self.in_flight)
         self._host.long_programs[request.program.prefix] = None
         self._host.slow_across_partitions += request.program.language in CROSS_PARTITION
         if request.program.writes:
-            self.reads.changing = request.program.scope
+            self.reads.changing = self._long.holds
 
     def _advance_long(self, long: LongProgram) -> None:
         """Log or answer a long program once it is evaluated. No entry is in flight."""
@@ -485,10 +503,11 @@ class Leader:
             self._end_long(long)
             if isinstance(evaluated, InvalidRequest):
                 self._long_failure = request.id, InvalidRequest(*evaluated.args)
-            evaluation = GroupEvaluation(self.member, self.own_since)
-            if failure := self._on_error(peer, request, evaluated, evaluation, long.stamp):
+            if failure := self._on_error(peer, request, evaluated, long.evaluation, long.stamp):
+                self._slow.forget([request.id])
                 self._host.fail(peer, request, failure)
             return
+        self._slow.forget([request.id])
         result = evaluated.items[-1][1]
         if not (evaluated.items[-1][3] or (request.is_retry and request.program.writes)):
             self._end_long(long)
@@ -511,6 +530,7 @@ class Leader:
 
     def _end_long(self, long: LongProgram) -> None:
         self._long = self.reads.changing = None
+        self._queue.extendleft(reversed(long.waiting))
         program = long.request.program
         self._host.long_programs.pop(program.prefix, None)
         self._host.slow_across_partitions -= program.language in CROSS_PARTITION
@@ -531,7 +551,29 @@ class Leader:
         waiting += [each[:2] for entry in self.in_flight.entries for each in entry.responses]
         if self._long is not None and not self._long.is_appended:
             waiting.append((self._long.peer, self._long.request))
+        if self._long is not None:
+            waiting += self._long.waiting
         self._send_busy(waiting)
+
+    def _attend_to_slow(self, now_ns: int) -> None:
+        """Narrow slow convoys, and note that slow programs and their waiters are not in the log."""
+        if released := self.convoys.on_timer(now_ns):
+            self._queue += released
+            self.member.wake()
+        self._slow.expire(now_ns)
+        waiting = self.convoys.requests if self.convoys.has_slow else []
+        if (long := self._long) is not None and not long.is_appended:
+            waiting += [(long.peer, long.request), *long.waiting]
+        if not waiting:
+            return
+        results = self.member.log.results
+        logged = {
+            each.request.id for entry in self.in_flight.entries for each in entry.responses
+        }
+        for _, request in waiting:
+            id_ = request.id
+            if id_[0] > results.forgotten and results.get(id_) is None and id_ not in logged:
+                self._slow.of(id_, now_ns).is_unlogged = True
 
     def _send_busy(self, waiting: Iterable[tuple[NodeId, ClientRequest]]) -> None:
         for peer, request in waiting:
@@ -569,6 +611,7 @@ class Leader:
         self.own_since = max([self.own_since, *(since for _, _, since in ownership.owned)])
         self._abandon_long()
         self._abandon_convoys()
+        self._slow.clear()  # Another group may log them from now on.
         self._queue += self.lock_queue.drain()
         writes, self._queue = self._queue, deque()
         reads = self.reads.drain()  # Their rows may be deleted before they are confirmed.
@@ -634,6 +677,7 @@ class Leader:
         if self._long is not None or self.member.log.is_half_applied:
             self._report_busy()
         self._send_busy(self.convoys.requests)
+        self._attend_to_slow(now_ns)
         if now_ns < self.succession.paused_until_ns:
             self._send_busy(list(self._queue))
         for peer, request in self.lock_queue.expire(now_ns):
@@ -642,7 +686,8 @@ class Leader:
             self.propose_next_step()
             self.handover.on_timer(now_ns)
         self.in_flight.round_trip_ns = self.tracker.round_trip_ns()
-        self.succession.on_timer(now_ns, may_transfer=self._long is None)
+        is_busy = self._long is not None or self.convoys.has_slow
+        self.succession.on_timer(now_ns, may_transfer=not is_busy)
         member = self.member
         if not self._is_at_rest(now_ns):
             member.stir()
@@ -661,7 +706,7 @@ class Leader:
             self.succession.target is None
             and member.log.applied == last
             and self._long is None
-            and not (self._queue or self.lock_queue.waiting or self.convoys.by_scope)
+            and not (self._queue or self.lock_queue.waiting or self.convoys.requests)
             and member.log.ownership.leaving is None
             and host.misplaced(member) is None
             and all(

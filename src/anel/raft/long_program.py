@@ -3,14 +3,18 @@
 ::
 
     a first attempt raises `TooLongError`      at a replica, on a fast path, or at the leader
-    the leader evaluates it again, in slices   and appends nothing else meanwhile
+    the leader evaluates it again, in slices   it holds each partition that it opens; others go on
+    it takes a new stamp and builds its rows   from here on the leader appends nothing else
     its changes become an entry of their own   which every member applies in slices (`GroupLog`)
 
-To the log this is one evaluation that took a while: no entry comes between its stamp and its own
-entry, so it sees the rows of one moment. The node meanwhile serves everything else, including
-reads of the group's other partitions.
+This is two-phase locking. A partition is read only once no entry in flight changes it, and nothing
+changes it afterwards, so the program sees the rows of the moment at which it opened its last one.
+No entry comes between its new stamp and its own entry, so its rows are newer than all earlier ones.
 
-Source: CORRECTNESS 16 and 23; decision 0066.
+A write whose language cannot take a new stamp stops the group from its start, as does a program
+whose earlier attempts were spoiled (`anel.raft.leading.slow_programs`).
+
+Source: CORRECTNESS 16 and 23; decisions 0066 and 0132.
 """
 
 from typing import NamedTuple
@@ -18,11 +22,14 @@ from typing import NamedTuple
 from anel.data.mutation import TABLE_SIZE
 from anel.env import Callback, NodeId
 from anel.limits import PROGRAM_SLICE_STEPS
-from anel.programs.program import CROSS_PARTITION
+from anel.programs.partitions import HeldError
+from anel.programs.program import CROSS_PARTITION, RESTAMPING
 from anel.programs.slices import Slices
 from anel.raft.cross_partition import GroupEvaluation
+from anel.raft.leading.in_flight import NEVER_MS, Entry, InFlight
+from anel.raft.leading.slow_programs import SlowProgram
 from anel.raft.member import Member
-from anel.raft.messages import ClientRequest, Item, pack_item
+from anel.raft.messages import ClientRequest, Item, ProgramId, pack_item
 
 
 class Evaluated(NamedTuple):
@@ -35,35 +42,74 @@ class Evaluated(NamedTuple):
 class LongProgram:
     """One program that is being evaluated in slices. It wakes `member` when it has finished.
 
+    No entry may be in flight when it begins.
+
     Attributes:
+        first_stamp: The stamp with which it began.
+        stamp: The stamp of its entry.
+        stops_group: The leader must append nothing else.
+        waiting: The requests that need one of its partitions, or are long too.
         result: The evaluated program or its exception; None until the evaluation has ended.
         is_appended: The program's entry has been appended to the log.
     """
 
+    evaluation: GroupEvaluation
+    _pause: Callback
+
     def __init__(
-        self, member: Member, peer: NodeId, request: ClientRequest, stamp: int, own_since: int
+        self,
+        member: Member,
+        peer: NodeId,
+        request: ClientRequest,
+        stamp: int,
+        slow: SlowProgram,
+        in_flight: InFlight,
     ) -> None:
+        program = request.program
         self._member = member
         self._host = host = member.host
-        self._own_since = own_since
-        self._table = request.program.prefix[:TABLE_SIZE]
+        self._in_flight = in_flight
+        self._table = program.prefix[:TABLE_SIZE]
         self._truncated_at = host.truncated_at(self._table)
+        may_share = program.language in RESTAMPING or not program.writes
+        self._is_shared = may_share and slow.begin_attempt()
+        self._held = slow.used
+        self._held.add(program.prefix)
+        self._last_taken_ms = 0
+        # `InFlight.holders`, as of the entry `_holders_index`.
+        self._holders: dict[bytes | ProgramId, Entry] = {}
+        self._holders_index = member.log.last
         self.peer = peer
         self.request = request
-        self.stamp = stamp
+        self.first_stamp = self.stamp = stamp
+        self.stops_group = not self._is_shared
+        self.waiting: list[tuple[NodeId, ClientRequest]] = []
         self.result: Evaluated | Exception | None = None
         self.is_appended = False
         host.clock.advance_to(stamp)  # The node's later timestamps must exceed its entry's.
         self._slices = Slices(host.env, self._evaluate, self._on_result)
 
+    def holds(self, prefix: bytes) -> bool:
+        """Return whether other programs must keep away from a partition."""
+        if self._is_shared:
+            return prefix in self._held
+        return prefix.startswith(self.request.program.scope)
+
     def _evaluate(self, pause: Callback) -> Evaluated:
         request, program = self.request, self.request.program
-        evaluation = GroupEvaluation(self._member, self._own_since, pause)
+        assert self._member.lead is not None
+        self._pause = pause
+        self.evaluation = evaluation = GroupEvaluation(
+            self._member, self._member.lead.own_since, pause
+        )
+        evaluation.take, evaluation.restamp = self._take, self._restamp
         if program.language in CROSS_PARTITION:
             items = evaluation.run_across(request, self.stamp).items(request)
         else:
             outcome, _ = evaluation.run(program, self.stamp)
             items = [(request.id, outcome.answer, program.prefix, outcome.records)]
+        if not items[-1][3]:
+            self._stop_group()  # A retry is logged even so.
         parts = []
         for number, item in enumerate(items):
             if not number % PROGRAM_SLICE_STEPS:
@@ -71,18 +117,66 @@ class LongProgram:
             parts.append(pack_item(item, pause))
         return Evaluated(items, b"".join(parts))
 
+    def _take(self, prefix: bytes) -> None:
+        """Hold a partition, and pause until the entries in flight that change it are applied.
+
+        A short script that is running on it loses its turn, and is checked afterwards.
+
+        Raises:
+            HeldError: A slow script holds it.
+        """
+        lead, log = self._member.lead, self._member.log
+        assert lead is not None
+        convoy = lead.convoys.holder(prefix)
+        if convoy is not None and convoy.is_slow:
+            raise HeldError(prefix, is_locked=False)
+        if not self._is_shared or prefix in self._held:
+            return
+        self._held.add(prefix)
+        self._last_taken_ms = max(self._last_taken_ms, self._host.env.wall_us() // 1000)
+        if self._holders_index != log.last:
+            self._holders, self._holders_index = self._in_flight.holders(), log.last
+        while prefix in self._holders and self._holders[prefix].index > log.applied:
+            self._pause()
+
+    def _restamp(self, stamp: int) -> int:
+        """Implement `Moment.restamp`."""
+        partitions = self.evaluation.partitions
+        # If it has read a row that is not older, it is evaluated again; others may pass that too.
+        if partitions is None or partitions.newest_of_all < stamp:
+            self._stop_group()
+        return max(stamp, self.stamp)
+
+    def _stop_group(self) -> None:
+        """Let no further entry pass, and take a stamp above those that have."""
+        if not self.stops_group:
+            self.stops_group = True
+            self.stamp = max(self._host.clock.now(), self._member.log.last_stamp + 1)
+            self._host.clock.advance_to(self.stamp)
+
     def _on_result(self, result: Evaluated | Exception) -> None:
-        self.result = result
+        self.result, self.stops_group = result, True
+        # A script may go on with this evaluation's rows, outside of the slices.
+        self.evaluation.take = self.evaluation.restamp = None
         self._member.wake()
 
     @property
     def is_outdated(self) -> bool:
-        """Whether its table was truncated since the evaluation began, or is being truncated.
+        """Whether it must be evaluated again, because of something that it could not hold up.
 
-        Truncations do not go through the group's log, so the leader must check for them.
+        Truncations do not go through the group's log, so the leader must check for them. A value
+        that it took for live may have expired, and been seen so, before it held the partition. And
+        an evaluator may have kept a stamp that other entries have passed.
         """
         host, table = self._host, self._table
-        return table in host.fences.standing or host.truncated_at(table) != self._truncated_at
+        return (
+            table in host.fences.standing
+            or host.truncated_at(table) != self._truncated_at
+            or min(self.evaluation.relied_on, default=NEVER_MS) <= self._last_taken_ms
+            or (
+                isinstance(self.result, Evaluated) and self.stamp <= self._member.log.last_stamp
+            )
+        )
 
     def cancel(self) -> None:
         self._slices.cancel()

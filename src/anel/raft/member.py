@@ -299,6 +299,9 @@ class LeaderPort(Protocol):
     def busy_since(self) -> int:
         """The stamp of the long program under way; greater than any stamp if there is none."""
 
+    def is_held(self, prefix: bytes, draft: object) -> bool:
+        """Return whether a long program, or a convoy with another draft, holds a partition."""
+
     def submit(self, peer: NodeId, request: ClientRequest) -> None:
         """Queue a client request, or refuse it if the queue is full."""
 

@@ -75,9 +75,9 @@ class ReadIndex:
     Attributes:
         queued: Reads for which no heartbeat has been sent yet.
         in_flight: Reads that wait for a majority to acknowledge their heartbeat.
-        changing: The key prefix (`Program.scope`) of a long program that is writing, or None. Reads
-            under that prefix wait: a read might report a key as expired that the program, whose
-            clock is earlier, keeps alive.
+        changing: While a long program is writing, tells whether it holds a partition. Reads of
+            those wait: a read might report a key as expired that the program, whose clock is
+            earlier, keeps alive.
     """
 
     def __init__(
@@ -96,7 +96,7 @@ class ReadIndex:
         self._own_since = own_since
         self._sequence = 0  # Of the heartbeat that `in_flight` waits for.
         self._asked_ms = 0  # When that heartbeat was sent.
-        self.changing: bytes | None = None
+        self.changing: Callable[[bytes], bool] | None = None
         self.queued: list[Read] = []
         self.in_flight: list[Read] = []
         self._barriers: list[tuple[int, Read]] = []  # With the index that must become durable.
@@ -155,7 +155,7 @@ class ReadIndex:
         while (
             waiting and waiting[0].sequence <= sequence and self._may_serve(waiting[0].asked_ms)
         ):
-            waiting.popleft().done(self._point())
+            waiting.popleft().done(self._point() if self.changing is None else None)
         # A follower may already have served a read from an entry that is committed. The
         # partitions of a half-applied entry are left out in `_answer`.
         if (
@@ -238,7 +238,7 @@ class ReadIndex:
         if program.language in CROSS_PARTITION:
             return changing is not None or bool(half_applied)
         prefix = program.prefix
-        return prefix in half_applied or (changing is not None and prefix.startswith(changing))
+        return prefix in half_applied or (changing is not None and changing(prefix))
 
     def _requeue(self, read: Read) -> None:
         assert self._member.lead is not None

@@ -74,11 +74,14 @@ class ScriptClients(LogClients):
 class ScriptStorm(RedisStorm):
     """A run with `ScriptClients`, whose seed chooses where the keys are."""
 
+    layouts = LAYOUTS
+    clients_type = ScriptClients
+
     def __init__(self, script: Script) -> None:
         super().__init__(script)
-        self.layout = LAYOUTS[script.seed % len(LAYOUTS)]
+        self.layout = self.layouts[script.seed % len(self.layouts)]
         database = int(self.layout == "one partition")
-        self.logs = ScriptClients(self.ring, script.options.keys, database)
+        self.logs = self.clients_type(self.ring, script.options.keys, database)
         if self.layout == "one group":
             self.ring.group_layout, self.ring.bundles = "per-set", True
 

@@ -98,6 +98,31 @@ class KeyBatcher(Generic[K, P]):
             request.trace = self.tracer.current
             queue.waiting.append(request)
 
+    def submit_or_pass(
+        self,
+        key: K,
+        request: Request[P],
+        execute: Execute[K, P],
+        own_key: Callable[[P], K],
+        later: Callable[[Callback], object],
+    ) -> None:
+        """Submit a request that shares `key` with those of other senders only for efficiency.
+
+        If the batch on `key` is stuck, each sender that has no request in it goes on under a key of
+        its own until it is idle. The requests of one sender stay in order.
+
+        Args:
+            own_key: Returns the key of a request's sender.
+            later: Calls back after the time that makes a batch stuck.
+        """
+        queue, own = self.queues.get(key), own_key(request.payload)
+        if own in self.queues or (queue is not None and queue.may_pass(own)):
+            self.submit(own, request, execute)
+            return
+        self.submit(key, request, execute)
+        if queue is not None:
+            queue.watch(own_key, later)
+
 
 class _KeyQueue(Generic[K, P]):
     """The requests on one key; exists only while the key is busy."""
@@ -105,10 +130,12 @@ class _KeyQueue(Generic[K, P]):
     __slots__ = (
         "_batcher",
         "_execute",
+        "_is_watched",
         "_key",
         "_reply_bytes",
         "_running",
         "_singly",
+        "_stuck",
         "waiting",
     )
 
@@ -121,6 +148,34 @@ class _KeyQueue(Generic[K, P]):
         self._singly = 0  # This many at the front were refused together, and run one by one.
         # The last batch's mean reply size: replies are logged and sent too.
         self._reply_bytes = 0
+        self._is_watched = False
+        self._stuck: set[K] = set()  # The own keys of the senders in a batch that is stuck.
+
+    def may_pass(self, own: K) -> bool:
+        """Return whether the running batch is stuck, and has no request of this sender."""
+        return bool(self._stuck) and own not in self._stuck
+
+    def watch(self, own_key: Callable[[P], K], later: Callable[[Callback], object]) -> None:
+        """Let the waiting requests of other senders pass, if the batch is still running `later`."""
+        if self._is_watched or self._stuck:
+            return
+        self._is_watched, watched = True, self._running
+
+        def check() -> None:
+            self._is_watched = False
+            if self._running and self._running is watched:
+                self._stuck = {own_key(request.payload) for request in watched}
+                waiting, self.waiting, self._singly = self.waiting, deque(), 0
+                for request in waiting:
+                    own = own_key(request.payload)
+                    key = own if self.may_pass(own) else self._key
+                    self._batcher.tracer.run(
+                        request.trace, self._batcher.submit, key, request, self._execute
+                    )
+            elif self.waiting:
+                self.watch(own_key, later)
+
+        later(check)
 
     def run(self, batch: Sequence[Request[P]]) -> None:
         """Start a batch."""
@@ -134,6 +189,7 @@ class _KeyQueue(Generic[K, P]):
         batch, self._running = self._running, ()
         if not batch:
             return
+        self._stuck.clear()
         if len(batch) > 1 and (isinstance(result, RequestRefused) or not result):
             self.waiting.extendleft(reversed(batch))
             self._singly = len(batch)

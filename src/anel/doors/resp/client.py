@@ -54,6 +54,7 @@ class Lane(NamedTuple):
         rights: The encoded ACL rules of their users.
         tag: The hash tag of their keys, or ACROSS_TAGS.
         first_tag: For ACROSS_TAGS on a ring of several groups, the tag of the first key.
+        connection: The id of the connection that has this lane to itself, or 0.
     """
 
     database: int
@@ -61,6 +62,7 @@ class Lane(NamedTuple):
     rights: bytes
     tag: bytes
     first_tag: bytes
+    connection: int = 0
 
 
 class Guard(Protocol):

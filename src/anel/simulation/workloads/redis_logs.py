@@ -31,6 +31,7 @@ FOLLOW = (
 )
 PROLONG = "redis.call('RPUSH', KEYS[1], 'x') return redis.call('PERSIST', KEYS[1])"
 EXTEND = "-- Read the logs KEYS[1] and KEYS[2], and add ARGV[1] to the second in style ARGV[2]."
+DAWDLE = "-- Read the log KEYS[1], wait ARGV[2] ms, then read KEYS[2] and append ARGV[1] to it."
 ANNOUNCE = (
     "for at = 2, #KEYS do redis.call('INCR', KEYS[at]) end "
     "local now, count = redis.call('TIME'), redis.call('INCR', KEYS[1]); "
@@ -348,6 +349,17 @@ class _Interpreter:
             ms_max = _SHORT_SCRIPT_MS_MAX if is_short else _SCRIPT_MS_MAX
             self._env.set_timer(self._env.random.randint(1, ms_max), then)
 
+        def dawdle() -> None:
+            first, log, number, ms = (each.decode() for each in script.keys + script.arguments)
+            seen = ask(_read(first))
+
+            def finish() -> None:
+                reply = array([seen, ask(_read(log))])
+                ask(_append(log, number))
+                pause(partial(done, reply))
+
+            self._env.set_timer(int(ms), finish)
+
         def begin() -> None:
             first = script.keys[0].decode()
             reply: bytes | AnelError
@@ -378,7 +390,7 @@ class _Interpreter:
                 ask(_append(log, number))
             pause(partial(done, reply))
 
-        pause(begin)
+        pause(dawdle if script.text == DAWDLE.encode() else begin)
 
 
 def _extend(

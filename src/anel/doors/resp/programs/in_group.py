@@ -51,7 +51,8 @@ def evaluate(
     outcome = run(payload, rows, moment)
     if outcome.answer == OTHER_TAGS:
         return Outcome(REFUSED)
-    records = tuple([(prefix_of(suffix) + suffix, value) for suffix, value in outcome.records])
+    paced = rows.paced(outcome.records)
+    records = tuple([(prefix_of(suffix) + suffix, value) for suffix, value in paced])
     # The engine measures by suffixes, as `rows` reads them.
     measured = outcome.records if outcome.measured is None else outcome.measured
     return Outcome(outcome.answer, records, outcome.needs_room, measured)

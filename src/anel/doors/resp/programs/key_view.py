@@ -134,7 +134,7 @@ class KeyView:
         self._keys: dict[bytes, _Key] = {}
         self._lives: dict[tuple[bytes, int], Elements] = {}
         self._size = 0
-        self._static_row = b""
+        self._due: tuple[int | None, ...] = ()  # The new time of the next sweep, if it changes.
         self._expiries: dict[int, bool] = {}  # Whether each one that was checked had passed.
         self._restamped: Mapping[int, int] = _NONE
         self.is_in_script = self.reads_stamps = False
@@ -338,7 +338,7 @@ class KeyView:
     def make_due(self, due_ms: int | None) -> None:
         """Schedule a sweep of this partition's leases for `due_ms`, or cancel it with None."""
         if due_ms is not None or self.is_due:
-            self._static_row = row.encode([due_cell(due_ms, self._moment.timestamp, DOOR_DUE)])
+            self._due = (due_ms,)
 
     def is_rewritten(self, key: bytes) -> bool:
         """Return whether this program has overwritten or deleted a key's whole head row."""
@@ -373,13 +373,17 @@ class KeyView:
         Raises:
             InvalidRequest: It is more than one program may write.
         """
+        moment, keys = self._moment, self._keys.items()
+        if moment.restamp is not None:
+            self._moment = moment._replace(timestamp=moment.restamp(moment.timestamp))
         found = [
             (suffix_of(self._stored(key)), self._written(known))
-            for key, known in self._keys.items()
+            for key, known in (self._rows.paced(keys) if isinstance(self._rows, Rows) else keys)
             if known.change is not _Change.NONE
         ]
-        if self._static_row:
-            found.append((STATIC, self._static_row))
+        for due_ms in self._due:
+            cell = due_cell(due_ms, self._moment.timestamp, DOOR_DUE)
+            found.append((STATIC, row.encode([cell])))
         size = sum(map(len, chain.from_iterable(found)))
         for elements in self._lives.values():
             assert isinstance(self._rows, Rows)

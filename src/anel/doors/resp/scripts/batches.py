@@ -3,6 +3,9 @@
 The scripts of a batch run in order, each on the effects of those before it, and commit together.
 The leader may end a batch early, and the rest then begin the next one. So a script that is slow,
 fails, asks the server something or needs other partitions does so by itself.
+
+Scripts on several tags share one lane whatever their keys, so the other connections leave it while
+a slow script keeps it busy.
 """
 
 from collections.abc import Sequence
@@ -16,7 +19,7 @@ from anel.doors.resp.execution.submitting import run_program
 from anel.doors.resp.plan import ACROSS_TAGS, Part
 from anel.doors.resp.programs.payload import Kind, Payload, encode, one_command
 from anel.doors.resp.scripts.questions import run_scripts
-from anel.limits import KEY_BATCH_BYTES_MAX, RESP_PROGRAM_KEYS_MAX
+from anel.limits import KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS, RESP_PROGRAM_KEYS_MAX
 
 _KEY_BYTES = KEY_BATCH_BYTES_MAX // RESP_PROGRAM_KEYS_MAX  # So a batch's keys fit one program.
 
@@ -45,7 +48,16 @@ def submit_script(client: Client, lane: Lane | None, part: Part, done: Done) -> 
         run_scripts(client, submit, payload, done)
         return
     size_bytes = sum(map(len, part.words)) + _KEY_BYTES * len(part.keys)
-    client.door.script_batcher.submit(lane, Request((client, part), size_bytes, done), _execute)
+    request, batcher = Request((client, part), size_bytes, done), client.door.script_batcher
+    if lane.tag == ACROSS_TAGS:
+        later = partial(client.backend.set_timer, PROGRAM_SHARING_MS)
+        batcher.submit_or_pass(lane, request, _execute, partial(_own_lane, lane), later)
+    else:
+        batcher.submit(lane, request, _execute)
+
+
+def _own_lane(lane: Lane, script: BatchedScript) -> Lane:
+    return lane._replace(connection=script[0].id)
 
 
 def _execute(lane: Lane, scripts: Sequence[BatchedScript], done: BatchDone) -> None:

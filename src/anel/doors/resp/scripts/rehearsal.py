@@ -64,7 +64,7 @@ class Rehearsed(bytes):
         """
         view = self.execution.view
         rereads = self.reads.read_again(rows)
-        restamped = None if rereads is None else _restamped(rereads)
+        restamped = None if rereads is None else _restamped(rereads, rows)
         if restamped is None and self.reads.is_whole:
             payload = read(self)
             for at, words in enumerate(payload.commands):
@@ -78,7 +78,7 @@ class Rehearsed(bytes):
         return self.execution.outcome()
 
 
-def _restamped(rereads: list[Reread]) -> dict[int, int] | None:
+def _restamped(rereads: list[Reread], rows: Rows) -> dict[int, int] | None:
     """Map the old timestamps of rows to their new ones; return None if more than that changed.
 
     The writes of an earlier program in a convoy get a later timestamp when they commit. Commands
@@ -87,7 +87,7 @@ def _restamped(rereads: list[Reread]) -> dict[int, int] | None:
     if all(before == after for _, before, after in rereads):
         return {}
     stamps: dict[int, int] = {}
-    for suffix, before, after in rereads:
+    for suffix, before, after in rows.paced(rereads):
         is_keys = suffix.startswith(ROW)
         if len(before) != len(after) or not (is_keys or before == after):
             return None
