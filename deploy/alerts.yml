@@ -101,7 +101,7 @@ groups:
           summary: "The ring has copied the rows of {{ $value }} of its nodes, and still waits for them"
           description: >-
             Start such a node again, or forget it with `anel remove`. Until then, deleted rows
-            stay on disk, and truncations and upgrades wait.
+            of plain tables stay on disk, and truncations and upgrades wait.
 
       - alert: AnelWritesWaiting
         expr: anel_debt_writes > 0 and on (instance, process) anel_nodes{state="dead"} == 0

@@ -133,10 +133,8 @@ class Ring:
             status = self.status(node)
             nodes = [each for each in status["nodes"] if not each.get("is_out")]
             states = [(each["state"], each["in_sync"]) for each in nodes]
-            if states != [("up", True)] * len(self.members) or status["change"]:
-                return False
-            is_any_out = len(nodes) < len(status["nodes"])
-            return all(is_any_out and "the purge waits" in line for line in status["behind"])
+            are_up = states == [("up", True)] * len(self.members)
+            return are_up and not (status["change"] or status["behind"])
 
         try:
             wait_until(lambda: all(map(is_at_rest, self.members)))

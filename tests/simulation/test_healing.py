@@ -173,7 +173,7 @@ def test_the_purge_waits_for_a_node_that_is_out_until_it_is_removed():
     for machine in town.ring.living():
         machine.node.purging.interval_s, machine.node.purging.calm_us = 1, 0
     purging = town.first.purging
-    assert town.world.run(WAIT_MS, lambda: short(town.ids[4]) in purging.away)
+    assert town.world.run(WAIT_MS, lambda: short(town.ids[4]) in purging.waiting_for)
     assert not purging.rounds
     town.ask(lambda done: town.first.change_requests.remove(town.ids[4], done))
     town.becomes(0, 1, 2, 3)

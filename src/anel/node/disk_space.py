@@ -9,12 +9,16 @@
 The *headroom* is what a node needs for its logs, compactions and deletions. It goes by the size of
 the store, not by that of the disk. `anel.coordinator.room` decides which writes are refused.
 
-Source: CORRECTNESS 31; decision 0095.
+While a member is dead or passed, the garbage that waits for it neither asks for a purge nor counts
+as free.
+
+Source: CORRECTNESS 31 and 33; decision 0095.
 """
 
 import logging
 from collections import deque
-from enum import IntEnum
+from collections.abc import Callable, Sequence
+from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
 from anel.coordinator.room import Room
@@ -32,7 +36,7 @@ from anel.limits import (
 )
 from anel.node.settings import NodeSettings
 from anel.printable import bytes_text
-from anel.repair.garbage import Garbage, GarbageScan
+from anel.repair.garbage import Estimate, Garbage, GarbageScan
 from anel.repair.purging import LAG_US, Purging
 from anel.repair.services import RepairServices
 
@@ -62,15 +66,24 @@ class Level(IntEnum):
 _HEADROOMS = {Level.EXHAUSTED: 0.5, Level.FULL: 1, Level.SHORT: 2}
 
 
+class Purgeable(Enum):
+    """The tables whose garbage does not have to wait for a member (`anel.node.passing`)."""
+
+    ALL = auto()
+    SERIAL = auto()
+    NONE = auto()
+
+
 class Space(NamedTuple):
     """The disk space of a node, as it gossips it.
 
     Attributes:
         free_bytes: What its disk and its quota leave.
         headroom_bytes: It is full while less than this is free.
-        reclaimable_bytes: An estimate of what a purge and compactions would free.
+        reclaimable_bytes: An estimate of what a purge and compactions would free now.
         full_in_s: When it will be full at its present pace, or -1 if it is not filling.
-        purge_wanted: It asks for a purge up to this time, in microseconds; 0 if it never has.
+        purge_wanted: It asks for a purge up to this time, in microseconds; 0 if for none.
+        waiting_bytes: An estimate of the garbage that waits for a member. Release 0.6 omits it.
     """
 
     level: int
@@ -80,6 +93,7 @@ class Space(NamedTuple):
     reclaimable_bytes: int
     full_in_s: int
     purge_wanted: int
+    waiting_bytes: int = 0
 
     @property
     def room_bytes(self) -> int:
@@ -89,6 +103,10 @@ class Space(NamedTuple):
 
 class DiskSpace:
     """One node's disk space. It does nothing if the store has no limit, as in most simulations.
+
+    Args:
+        purges: The purge of all tables, and that of serial ones.
+        purgeable: Returns which garbage they can remove while the members stay as they are.
 
     Attributes:
         own: The latest figures of this node, or None if it has none.
@@ -100,7 +118,8 @@ class DiskSpace:
         services: RepairServices,
         settings: NodeSettings,
         room: Room,
-        purging: Purging,
+        purges: Sequence[Purging],
+        purgeable: Callable[[], Purgeable],
         counters: Counters,
     ) -> None:
         self._services = services
@@ -109,12 +128,14 @@ class DiskSpace:
         self._membership = services.membership
         self._settings = settings
         self._room = room
-        self._purging = purging
+        self._purges = purges
+        self._judge_purgeable = purgeable
+        self._purgeable = Purgeable.ALL
         self._counters = counters
         self._deleted_rows_read = 0  # Up to the last estimate.
         self._flow: Flow | None = None
         self._used_bytes = 0
-        self._garbage = Garbage()
+        self._garbage = Estimate()
         self._trend: deque[tuple[int, int]] = deque()  # Times, with the free bytes then.
         self._level = Level.ROOMY
         self._purge_wanted = 0
@@ -138,12 +159,13 @@ class DiskSpace:
             return self.own
         endpoint = self._membership.endpoint(node)
         parts = str(endpoint.states.get(_STATE, "")).split() if endpoint else []
-        count = len(Space._fields)  # A later release may add more.
-        return Space(*map(int, parts[:count])) if len(parts) >= count else None
+        if len(parts) < len(Space._fields) - len(Space._field_defaults):
+            return None
+        return Space(*map(int, parts[: len(Space._fields)]))  # A later release may add more.
 
     def wanted_purge(self) -> int:
-        """Return the latest time up to which any node asks for a purge."""
-        known = (self.of(each.node) for each in self._membership.endpoints())
+        """Return the latest time up to which any live node asks for a purge."""
+        known = (self.of(each.node) for each in self._membership.endpoints() if each.is_alive)
         wishes = (space.purge_wanted for space in known if space)
         now_us = self._env.wall_us()  # The wish of a wrong clock must not hide the others.
         return max((wish for wish in wishes if wish <= now_us), default=0)
@@ -153,8 +175,24 @@ class DiskSpace:
     def refresh(self) -> None:
         """Measure everything, and gossip it."""
         self._used_bytes = self._store.disk_bytes()
+        if self.own is not None:
+            self._follow_members()
         self.look()
         self._gossip()
+
+    def _follow_members(self) -> None:
+        """Notice that a member holds up some garbage, or has stopped doing so."""
+        former, before = self._purgeable, self._purgeable_garbage()
+        self._purgeable = self._judge_purgeable()
+        if former is Purgeable.ALL and self._purgeable is not former:
+            self._purge_wanted = self._ordered_at  # Plain garbage must not get a node passed.
+        if self._purgeable_garbage() != before:
+            self._trend.clear()  # The step would be taken for a pace.
+
+    def _purgeable_garbage(self) -> Garbage:
+        if self._purgeable is Purgeable.ALL:
+            return self._garbage.total
+        return self._garbage.serial if self._purgeable is Purgeable.SERIAL else Garbage()
 
     def look(self) -> None:
         """Measure the free space. This is cheap, and must be frequent: disks fill quickly."""
@@ -167,14 +205,16 @@ class DiskSpace:
         headroom = self.headroom_bytes(self._used_bytes)
         former, self._level = self._level, self._level_at(free_bytes / headroom)
         unused_bytes = max(self._store.garbage_bytes(), self._store.erased_bytes())
+        purgeable_bytes = self._purgeable_garbage().size_bytes
         self.own = Space(
             self._level,
             self._used_bytes,
             free_bytes,
             headroom,
-            min(self._garbage.size_bytes + unused_bytes, self._used_bytes),
+            min(purgeable_bytes + unused_bytes, self._used_bytes),
             self._forecast(free_bytes - headroom),
             self._purge_wanted,
+            min(self._garbage.total.size_bytes - purgeable_bytes, self._used_bytes),
         )
         if self._level != former:
             self._on_level(former, self.own)
@@ -219,11 +259,9 @@ class DiskSpace:
     def _gossip(self) -> None:
         if self.own is not None:
             # Rounded, since each change costs n * n messages and a shared disk never rests.
-            level, *figures, wanted = self.own
-            rounded = (int(float(f"{figure:.2g}")) for figure in figures)
-            self._membership.update(
-                **{_STATE: " ".join(map(str, (int(level), *rounded, wanted)))}
-            )
+            rounded = Space(*(int(float(f"{figure:.2g}")) for figure in self.own))
+            told = rounded._replace(purge_wanted=self.own.purge_wanted)
+            self._membership.update(**{_STATE: " ".join(map(str, told))})
 
     def on_gossip(self, node: NodeId, names: list[str]) -> None:
         """Follow the levels that nodes gossip, this one's included."""
@@ -250,7 +288,8 @@ class DiskSpace:
     def reclaim(self) -> None:
         """Start a purge, a sweep and a compaction now, without waiting for their turns.
 
-        The purge still needs every node, and the sweep still waits for leases (CORRECTNESS 8, 29).
+        The purge still waits for dead nodes or their marks, and the sweep for leases (CORRECTNESS 8,
+        29 and 33).
         """
         self._ordered_at = self._env.wall_us()
         self._want_purge(self._ordered_at)
@@ -294,7 +333,7 @@ class DiskSpace:
     def _note_trend(self) -> None:
         assert self.own is not None
         now_ns = self._env.now_ns()
-        # Garbage counts as free, or the forecast would swing with each purge.
+        # Garbage that can be purged counts as free, or the forecast would swing with each purge.
         self._trend.append((now_ns, self.own.free_bytes + self.own.reclaimable_bytes))
         while now_ns - self._trend[0][0] > _TREND_S * _S:
             self._trend.popleft()
@@ -305,7 +344,9 @@ class DiskSpace:
         if self._ordered_at > self._env.wall_us():  # The clock was set back.
             self.reclaim()
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)
-        garbage = self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
+        self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
+        self._follow_members()
+        garbage = self._purgeable_garbage()
         rows = sum(self._store.summary(table).rows for table in self._store.tables())
         # Of no more than a fiftieth of the headroom it is not worth the work, even on a full disk.
         worth_bytes = self.headroom_bytes(self._used_bytes) // 50
@@ -316,19 +357,21 @@ class DiskSpace:
             self._deleted_rows_read,
             self._counters.deleted_rows_read,
         )
-        has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
-        if (garbage.size_bytes >= worth_bytes or has_many) and self._purging.interval_s:
+        if self._purgeable is Purgeable.ALL:  # The rows that were read may be plain ones.
+            has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
+        if (garbage.size_bytes >= worth_bytes or has_many) and self._purges[0].interval_s:
             self._want_purge(instant)
-        freed_bytes = (
-            self._purging.removed_bytes - self._removed_bytes + self._store.erased_bytes()
-        )
+        removed_bytes = sum(purge.removed_bytes for purge in self._purges)
+        freed_bytes = removed_bytes - self._removed_bytes + self._store.erased_bytes()
         # An exhausted node takes no large deleted value, so a single one would hold up the purge.
-        is_worth = bool(self._ordered_at) or garbage.size_bytes >= worth_bytes
+        is_worth = bool(self._ordered_at) or self._garbage.total.size_bytes >= worth_bytes
         if self._room.exhausted or (self._room.full and is_worth):
             freed_bytes += await scan.erase()
-        is_order_done = 0 < self._ordered_at <= self._services.bounds.dropped_to
+        bounds, is_whole = self._services.bounds, self._purgeable is Purgeable.ALL
+        dropped_to = bounds.dropped_to if is_whole else bounds.serial_dropped_to
+        is_order_done = 0 < self._ordered_at <= dropped_to
         if freed_bytes >= worth_bytes // 2 or is_order_done:
-            self._removed_bytes = self._purging.removed_bytes
+            self._removed_bytes = sum(purge.removed_bytes for purge in self._purges)
             self._store.compact()
         if is_order_done:
             self._ordered_at = 0

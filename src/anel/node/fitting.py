@@ -46,7 +46,9 @@ def shortage(
     before = _rows_by_node(present, rows_before)
     coming = TokenMap(replace(view, members=change.members, change=None))
     after = _rows_by_node(coming, rows_after)
-    live_bytes = sum(max(0, s.used_bytes - s.reclaimable_bytes) for s in known.values())
+    live_bytes = sum(
+        max(0, s.used_bytes - s.reclaimable_bytes - s.waiting_bytes) for s in known.values()
+    )
     row_bytes = live_bytes / max(1, sum(before[node] for node in known))
     rooms = {node: space.room_bytes for node, space in known.items()} | dict(newcomers)
     for node, room_bytes in rooms.items():

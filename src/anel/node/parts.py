@@ -369,7 +369,12 @@ class NodeParts:
             wanted=lambda: self.disk_space.wanted_purge(),
         )
         self.disk_space = DiskSpace(
-            repair, settings, self.replica.room, self.purging, self.coordinator.counters
+            repair,
+            settings,
+            self.replica.room,
+            (self.purging, self.serial_purging),
+            lambda: self.passing.purgeable(),
+            self.coordinator.counters,
         )
         self.disk_space.when_urgent.append(self.hint_replay.sift)
         self.debt = DebtGauge(

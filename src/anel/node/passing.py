@@ -23,10 +23,11 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId, short
 from anel.errors import RequestFailed, RequestRefused
 from anel.node import healing
-from anel.node.disk_space import DiskSpace
+from anel.node.disk_space import DiskSpace, Purgeable
 from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
-from anel.repair.purging import Purging
+from anel.repair.purging import LAG_US, Purging
+from anel.repair.serial_purging import SerialPurging
 from anel.ring.ring_view import encode
 from anel.ring.sources import majority
 from anel.ring.token_map import TokenMap
@@ -45,6 +46,7 @@ class Host(healing.Host, Protocol):
     replica: Replica
     history: RingHistory
     purging: Purging
+    serial_purging: SerialPurging
     disk_space: DiskSpace
     healing: healing.Healing
 
@@ -95,6 +97,40 @@ class Passing:
                 )
         return ""
 
+    def away(self) -> list[NodeId]:
+        """List the members for which the purge of all tables waits: the dead and the passed ones."""
+        node = self._node
+        if not node.ring.is_formed:
+            return []
+        return sorted(dict.fromkeys((*node.membership.dead, *node.ring.token_map.passed)))
+
+    def purgeable(self) -> Purgeable:
+        """Return which garbage of this node can be purged without an operator."""
+        node, away = self._node, self.away()
+        if not away:
+            return Purgeable.ALL
+        unpassed = (each for each in away if each not in node.ring.token_map.passed)
+        if node.replica.bounds.is_passed or any(map(self.obstacle, unpassed)):
+            return Purgeable.NONE
+        return Purgeable.SERIAL
+
+    def is_purge_wanted(self) -> bool:
+        """Return whether some node waits for an early purge of serial tables."""
+        node = self._node
+        return node.disk_space.wanted_purge() > node.replica.bounds.serial_dropped_to
+
+    def purge_horizon_us(self) -> int:
+        """Return the latest instant up to which any node may have purged serial tables."""
+        node = self._node
+        known = max(node.purging.progress.instant, node.serial_purging.progress.instant)
+        if node.replica.bounds.lacks_serial:  # Purges go on without this node.
+            return max(known, node.env.wall_us() - LAG_US)
+        after_s = node.settings.heal_after_s
+        if node.settings.pass_dead_nodes and after_s and len(node.ring.members) > 2:
+            # After a long pause, this node may be passed and not have heard of it yet.
+            return max(known, node.env.wall_us() - 1_000_000 * after_s)
+        return known
+
     def _keyspaces(self) -> Iterable[tuple[str, Replication]]:
         """Yield each replication that Raft groups serve, with the name of one such keyspace."""
         node = self._node
@@ -114,8 +150,7 @@ class Passing:
         turn_s = healing.TURN_S * sum(peer < own for peer in node.membership.live_peers())
         if dead_s < node.settings.heal_after_s + turn_s or dead in token_map.passed:
             return False
-        bounds = node.replica.bounds
-        if node.disk_space.wanted_purge() > max(bounds.dropped_to, bounds.serial.dropped_to):
+        if self.is_purge_wanted():
             return True
         missed_max = 1 if dead in token_map.idle else MISSED_PURGES_MAX
         return 0 < missed_max * node.purging.interval_s <= dead_s

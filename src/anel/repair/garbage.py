@@ -8,6 +8,7 @@ Source: CORRECTNESS 1, 4 and 31; decision 0095.
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from operator import add
 from typing import NamedTuple
 
 from anel.data.element_lives import ElementLives
@@ -32,6 +33,17 @@ class Garbage(NamedTuple):
 
     rows: int = 0
     size_bytes: int = 0
+
+
+class Estimate(NamedTuple):
+    """A store's garbage by kind of table, since a dead node may hold up only that of plain ones."""
+
+    serial: Garbage = Garbage()
+    plain: Garbage = Garbage()
+
+    @property
+    def total(self) -> Garbage:
+        return Garbage(*map(add, self.serial, self.plain))
 
 
 class _Partitions:
@@ -101,14 +113,25 @@ class GarbageScan:
         self._slice_ns = self._env.now_ns()
         self.busy_ns = 0
 
-    async def estimate(self, instant: int, *, is_thorough: bool) -> Garbage:
+    async def estimate(self, instant: int, *, is_thorough: bool) -> Estimate:
         """Estimate from a sample of leaves what a purge up to `instant` would remove.
 
         Args:
             is_thorough: Read many pages of each leaf. The first says little about a large partition.
         """
+        tables = list(self._services.tables.all())
+        serial = [table for table in tables if table.is_serial]
+        plain = [table for table in tables if not table.is_serial]
+        return Estimate(
+            await self._sample(serial, instant, is_thorough=is_thorough),
+            await self._sample(plain, instant, is_thorough=is_thorough),
+        )
+
+    async def _sample(
+        self, tables: Iterable[RepairTable], instant: int, *, is_thorough: bool
+    ) -> Garbage:
         rows = size_bytes = 0.0
-        for table in self._services.tables.all():
+        for table in tables:
             summary = self._store.summary(table.id)
             leaves = summary.purgeable_leaves()
             sample = leaves[:: len(leaves) // _SAMPLED_LEAVES + 1]
@@ -138,12 +161,12 @@ class GarbageScan:
 
     async def _erase_leaf(self, table: RepairTable, leaf: int) -> int:
         store, bounds = self._store, self._services.bounds
-        summary, fence = store.summary(table.id), bounds.fence
+        summary, fences = store.summary(table.id), (bounds.fence, bounds.serial.fence)
         partitions, saved = _Partitions(store.tombstones), 0
         for records in self._pages(table, leaf):
             # A purge or a truncation may have removed the tombstones of earlier pages.
-            is_outdated = bounds.fence != fence or store.summary(table.id) is not summary
-            if is_outdated or bounds.is_dropping:
+            is_purged = bounds.is_dropping or fences != (bounds.fence, bounds.serial.fence)
+            if is_purged or store.summary(table.id) is not summary:
                 break
             changes = {
                 key: (value, left)

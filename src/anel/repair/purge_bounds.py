@@ -82,6 +82,11 @@ class PurgeBounds(Bounds):
         self.refused = 0
         self.is_dropping = self.is_passed = self.lacks_serial = False
 
+    @property
+    def serial_dropped_to(self) -> int:
+        """The time up to which either purge has removed rows of serial tables here."""
+        return max(self.dropped_to, self.serial.dropped_to)
+
     def lets_pass(self, read_at: int) -> bool:
         """Return whether rows that were read at or after `read_at` may be written here."""
         return self.is_known and read_at >= self.fence and read_at >= self.serial.fence

@@ -140,7 +140,6 @@ class Purging:
 
     Attributes:
         waiting_for: What blocks the current purge, or "" if nothing does.
-        away: The names of the blocking members that are down, or "".
         rounds: How many purges this node has completed since its start.
         removed: How many whole records were removed.
         removed_bytes: How many bytes were removed.
@@ -182,7 +181,6 @@ class Purging:
         self._flow: Flow | None = None
         self.progress = NOTHING
         self.waiting_for = ""
-        self.away = ""
         self.rounds = 0
         self.removed = 0
         self.removed_bytes = 0
@@ -238,7 +236,7 @@ class Purging:
             self._notice_ring()
             self._notice_instant()
             if self.progress.phase == Phase.DROPPED:
-                self.waiting_for = self.away = ""
+                self.waiting_for = ""
                 await pause(self._env, IDLE_MS)
             else:
                 await pause(self._env, BEAT_MS)
@@ -445,9 +443,9 @@ class Purging:
     def _names(self, nodes: Sequence[NodeId]) -> str:
         is_alive = self._services.membership.is_alive
         away = [node for node in nodes if node != self._services.node and not is_alive(node)]
-        self.away = " and ".join(f"node {short(node)}" for node in away)
         if away:
-            return f"{self.away}, down: start it, or remove it from the ring"
+            names = " and ".join(f"node {short(node)}" for node in away)
+            return f"{names}, down: start it, or remove it from the ring"
         return f"node {', '.join(map(short, nodes))}" if nodes else ""
 
     # ------------------------------------------------------------------ the steps

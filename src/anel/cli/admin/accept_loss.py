@@ -1,4 +1,4 @@
-"""`anel accept-loss`: lets a damaged node serve without the rows that only it had."""
+"""`anel accept-loss`: lets a damaged or passed node go on without the rows that only it had."""
 
 from anel.cli.admin.status import gather, named
 from anel.cli.contact import Contact, ask_all
@@ -18,12 +18,21 @@ def accept_loss(
     import click
 
     node = named(gather(contact, folder), name)
-    if not yes:
+    is_passed = node.get("is_passed", False)
+    if is_passed and not yes:
+        click.echo(f"node {name} was passed, and may have the last copy of some rows", err=True)
+        click.confirm("Delete all its rows of serial tables?", abort=True)
+    elif not yes:
         click.echo(f"node {name}: {node['damage'] or 'no damage is known'}", err=True)
         click.confirm("Accept the loss of data that only its damaged store held?", abort=True)
     door = node["doors"].get("http")
     is_reached = door and ask_all([door], "/status").get(door)
     asked = Contact([door], "start the node first") if is_reached else contact
     asked.change("POST", "/accept-loss", {"node": node["id"]})
-    text = f"node {name} continues with the data it has; `anel status` says what is left to do"
+    goes_on = (
+        "drops its serial rows once an undamaged node answers"
+        if is_passed
+        else "continues with the data it has"
+    )
+    text = f"node {name} {goes_on}; `anel status` says what is left to do"
     emit({"node": node["id"]}, as_json=as_json, text=lambda: text)

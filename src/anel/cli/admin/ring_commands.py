@@ -293,13 +293,17 @@ def reclaim(*, data: str, contact: str | None, as_json: bool) -> None:
     """Free the disk space of deleted data now.
 
     It starts a purge, a sweep of unused parts and compactions on all nodes, and does not wait for
-    them. The purge needs every node. The parts of deleted objects stay for a few minutes.
+    them. While a node is dead, it says what waits for that node. If the ring can pass the node, this
+    order makes it do so, and the node copies its serial tables anew when it returns.
     """
+    from anel.cli.admin.purges import reclaim_outcome
+    from anel.cli.admin.status import gather
     from anel.cli.screen import emit
 
-    ring_at(data, contact)[0].change("POST", "/reclaim", {})
-    text = "the nodes are reclaiming space; `anel status` shows how much is left to reclaim"
-    emit({"reclaiming": True}, as_json=as_json, text=lambda: text)
+    asked, folder = ring_at(data, contact)
+    asked.change("POST", "/reclaim", {})
+    outcome = reclaim_outcome(gather(asked, folder))
+    emit(outcome, as_json=as_json, text=lambda: outcome["text"])
 
 
 COMMANDS = (ring, add, leave, decommission, remove, replace, reclaim)

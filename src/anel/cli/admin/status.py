@@ -10,6 +10,7 @@ import msgspec
 
 from anel.cli.admin.healing import healing_text, joined_healing
 from anel.cli.admin.partition import explain_partition
+from anel.cli.admin.purges import joined_purge, purge_text
 from anel.cli.admin.sites import datacenters_text, leaders_text
 from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
 from anel.cli.contact import Contact, ask_all
@@ -110,6 +111,7 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
     report["next_step"] = by_number(troubled["next_step"], report["nodes"])
     report["machines"] = machines_of(report["nodes"])
     report["healing"] = joined_healing(owns.values(), report["nodes"])
+    report["purge"] = joined_purge(owns.values(), report["nodes"])
     report["change"] = latest_change([report, *filter(None, answers.values())])
     explain_partition(report, owns.values())
     report["next_step"] = _next_step(report, folder)
@@ -327,6 +329,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
     if healing := healing_text(report.get("healing"), nodes):
         pairs.append(("healing", healing))
+    if purge := purge_text(report.get("purge")):
+        pairs.append(("purge", purge))
     if report.get("warnings"):
         pairs.append(("warning", "\n".join(report["warnings"])))
     if report.get("survives"):
@@ -369,7 +373,11 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
 def _space(nodes: list[dict[str, Any]]) -> str:
     """Describe the node with the least free space, and the one that will be full first."""
     known = [node for node in nodes if node.get("free_bytes", UNKNOWN) >= 0]
-    known = [node for node in known if not node.get("is_out")]
+    known = [
+        node
+        for node in known
+        if not node.get("is_out") and node["state"] not in (*DOWN, "dead")
+    ]
     if not known:
         return ""
     least = min(known, key=itemgetter("free_bytes"))
@@ -468,6 +476,8 @@ def _state(node: dict[str, Any]) -> str:
         state, remarks = (state, ["seen as up"]) if seen_as == UP else (seen_as, [state])
     if node.get("is_out") and state != "out":
         remarks.append("out")
+    if node.get("is_passed"):
+        remarks.append("passed")
     if node.get("is_cut_off"):
         remarks.append("cut off")
     return f"{state} ({', '.join(remarks)})" if remarks else state

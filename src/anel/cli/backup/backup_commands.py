@@ -432,7 +432,8 @@ def _only(
 def accept_loss(*, node: str, yes: bool, data: str, contact: str | None, as_json: bool) -> None:
     """Let NODE serve again after store damage without the data that only it held.
 
-    For rows of which there was one copy. NODE is a number of `anel up`, or an id's beginning.
+    For rows of which there was one copy. A passed node that keeps its outdated serial rows deletes
+    them. NODE is a number of `anel up`, or an id's beginning.
     """
     from anel.cli.admin.accept_loss import accept_loss as accept
 

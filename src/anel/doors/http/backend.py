@@ -42,7 +42,8 @@ class NodeReport(msgspec.Struct):
         rows, disk_bytes: Its row count and disk usage as it last gossiped them; -1 while
             unknown.
         free_bytes: What its disk and its quota leave; -1 while unknown, like the next.
-        reclaimable_bytes: An estimate of what a purge and compactions would free.
+        reclaimable_bytes: An estimate of what a purge and compactions would free now.
+        waiting_bytes: An estimate of its deleted data that waits for a dead or passed node.
         full_in_seconds: When it will be full at its present pace; -1 if it is not filling.
         hints: How many hints it stores for other nodes; -1 while unknown.
         in_sync: It has compared all its ranges with all replicas since it started.
@@ -55,6 +56,8 @@ class NodeReport(msgspec.Struct):
         returns_in_seconds: When a node that is back asks for its share again; -1 unless it is the
             answering node, and out.
         return_obstacle: Why it cannot take its share although that is due; only it knows this too.
+        is_passed: Serial tables are purged without it.
+        lacks_serial_rows: It is passed, or has returned and not yet copied its serial tables anew.
     """
 
     id: str
@@ -88,6 +91,9 @@ class NodeReport(msgspec.Struct):
     is_out: bool = False
     returns_in_seconds: int = -1
     return_obstacle: str = ""
+    is_passed: bool = False
+    lacks_serial_rows: bool = False
+    waiting_bytes: int = -1
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id[:8]
@@ -230,6 +236,23 @@ class HealingReport(msgspec.Struct):
     notes: list[str] = []
 
 
+class PurgeReport(msgspec.Struct):
+    """Which nodes hold up the purge of deleted data, as the answering node sees it.
+
+    Attributes:
+        waits_for: The ids of the dead or passed nodes. Plain tables wait for all of them.
+        passes_in_seconds: The earliest time from which serial tables are purged without them; null
+            if all are passed already, or there is an obstacle.
+        obstacle: Why one of them cannot be passed; otherwise empty.
+        notes: All of this and how much waits, one sentence each.
+    """
+
+    waits_for: list[str] = []
+    passes_in_seconds: int | None = None
+    obstacle: str = ""
+    notes: list[str] = []
+
+
 class LinkReport(msgspec.Struct):
     """The answering node's latest probes of one peer.
 
@@ -311,6 +334,7 @@ class StatusReport(msgspec.Struct):
     led_groups: int = 0
     health: HealthReport = msgspec.field(default_factory=HealthReport)
     healing: HealingReport = msgspec.field(default_factory=HealingReport)
+    purge: PurgeReport = msgspec.field(default_factory=PurgeReport)
     measurements: MeasurementsReport = msgspec.field(default_factory=MeasurementsReport)
 
 

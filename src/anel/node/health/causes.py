@@ -15,8 +15,8 @@ from anel.internode.releases import is_too_old
 from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 from anel.membership.endpoint import Endpoint, Standing
 from anel.metadata.change_draft import MACHINE
-from anel.node.disk_space import Level
-from anel.node.health.vitals import Disk, Vitals
+from anel.node.disk_space import Level, Purgeable
+from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
 
@@ -38,6 +38,7 @@ class Finding(NamedTuple):
         remedy: What an operator should do about it.
         absent: The nodes that count in no quorum because of it. The verdict works out which keys
             that stops, or leaves without a spare copy.
+        lacking: The nodes that count in no quorum of serial tables, but serve plain ones.
         failure: What else fails because of it, and for which share; then the ring is failing.
         is_problem: Something does not work although the nodes are up, so `anel status` exits with 1.
         stops_service: This node fails `/readyz` until an operator has acted.
@@ -51,6 +52,7 @@ class Finding(NamedTuple):
     is_problem: bool = False
     stops_service: bool = False
     splits_ring: bool = False
+    lacking: Sequence[NodeId] = ()
 
 
 class Evidence(NamedTuple):
@@ -152,9 +154,10 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
         failure = f"writes that add data are refused for {keys_text(refused)}"
     remedy = "delete data, add a node, or give the nodes more disk space"
     if away := node.membership.dead:
+        tables = " of plain tables" if node.passing.purgeable() is Purgeable.SERIAL else ""
         remedy = (
-            f"start {_names(away)} again: deleted rows cannot be purged without it. If it is lost, "
-            "use `anel replace`, or `anel remove` if the others have room for its data. "
+            f"start {_names(away)} again: deleted rows{tables} cannot be purged without it. If it "
+            "is lost, use `anel replace`, or `anel remove` if the others have room for its data. "
             f"Then {remedy}"
         )
     yield Finding(text, remedy, failure=failure, is_problem=True)
@@ -236,7 +239,8 @@ def out_nodes(evidence: Evidence) -> Iterator[Finding]:
             f"{_names(dead)} {is_are} down and out: the other nodes hold all copies, but {holds} "
             "may have writes that reached no other node",
             f"start {_names(dead)} again, and the ring takes {it} back. If lost for good: `anel "
-            f"remove {' '.join(map(short, dead))}`; until then, deleted rows stay on disk",
+            f"remove {' '.join(map(short, dead))}`; until then, deleted rows of plain tables stay "
+            "on disk",
             absent=dead,
         )
     for node in out:
@@ -256,6 +260,35 @@ def refills(evidence: Evidence) -> Iterator[Finding]:
         if node.refill.waiting_for:
             remedy = f"unblock the recovery, which waits for {node.refill.waiting_for}"
         yield Finding(f"{_name(each.node)} is being refilled after damage", remedy, [each.node])
+
+
+def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
+    """A node that was passed serves plain tables at once, and serial ones once it has copied them."""
+    node = evidence.node
+    for each in (it.node for it in evidence.members if it.is_alive):
+        vitals, name = evidence.ailing.get(each, HEALTHY), _name(each)
+        is_passed = each in node.ring.token_map.passed
+        if is_passed and vitals.drop_obstacle:
+            yield Finding(
+                f"{name} was passed, and keeps its outdated serial rows: {vitals.drop_obstacle}",
+                f"start the nodes that are down, and {name} goes on by itself. If their data is "
+                f"lost for good, keep the folder of {name}, and see 'When a passed node keeps its "
+                "rows' in docs/howto/recover-lost-nodes.md",
+                is_problem=True,
+                lacking=[each],
+            )
+        elif is_passed or vitals.lacks_serial:
+            step = (
+                "dropping its outdated serial rows"
+                if is_passed
+                else "copying its serial tables"
+            )
+            yield Finding(
+                f"{name} was passed, and is {step}",
+                f"keep all nodes running until {name} has copied its serial tables anew",
+                is_problem=True,
+                lacking=[each],
+            )
 
 
 def cut_links(evidence: Evidence) -> Iterator[Finding]:
@@ -388,6 +421,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     lack_of_space,
     lack_of_inodes,
     stalled_disks,
+    returned_nodes,
     dead_nodes,
     refills,
     cut_links,

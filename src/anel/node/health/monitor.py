@@ -3,7 +3,15 @@
 from anel.env import NodeId
 from anel.limits import INODES_FREE_MIN
 from anel.node.health.gauges import DiskGauge, FailureGauge, LeaderGauge
-from anel.node.health.vitals import HEALTHY, PEERS_NAMED_MAX, STATE, Disk, Vitals, vitals_of
+from anel.node.health.vitals import (
+    HEALTHY,
+    OBSTACLE_CHARS_MAX,
+    PEERS_NAMED_MAX,
+    STATE,
+    Disk,
+    Vitals,
+    vitals_of,
+)
 from anel.node.parts import NodeParts
 
 _LOSSY_PROBES = 3  # Of the last eight.
@@ -61,7 +69,9 @@ class Monitor:
         lacks_inodes = inodes is not None and inodes < INODES_FREE_MIN
         links = self._link_vitals() if self._links.lossy or self._ailing else ((), (), False)
         leaderless, failures = self._leaders.read(), self.failures.read()
-        vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured)
+        obstacle = self._node.passed_node.obstacle[:OBSTACLE_CHARS_MAX]
+        passed = self._node.replica.bounds.lacks_serial, obstacle
+        vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured, *passed)
         if vitals != self.own:
             self._publish(vitals)
 

@@ -12,6 +12,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from anel.data.replication import Replication
+from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.internode.handshake import ClockConflict, Hello
 from anel.node.health.availability import Availability, Margin
@@ -52,9 +53,13 @@ class Verdict(NamedTuple):
     findings: Sequence[Finding]
 
     @property
-    def absent(self) -> list[NodeId]:
-        """The nodes that count in no quorum."""
-        return _absent(self.findings)
+    def absent(self) -> tuple[NodeId, ...]:
+        """The nodes that count in no quorum, or in none of serial tables."""
+        return _absent(self.findings, is_serial=True)
+
+    def absent_in(self, keyspace: Keyspace) -> tuple[NodeId, ...]:
+        """Return the nodes that count in no quorum of some table of a keyspace."""
+        return _absent(self.findings, is_serial=_has_serial_table(keyspace))
 
 
 class Health:
@@ -113,13 +118,14 @@ class Health:
         return Verdict(state, effect, (now_ns - self._since_ns) / 1e9, findings)
 
     def _weigh(self, findings: Sequence[Finding]) -> tuple[State, str]:
-        node, absent = self._node, _absent(findings)
-        keyspaces: dict[Replication, list[str]] = {}
+        node = self._node
+        keyspaces: dict[tuple[Replication, tuple[NodeId, ...]], list[str]] = {}
         for keyspace in node.schema.keyspaces():
-            keyspaces.setdefault(keyspace.replication, []).append(keyspace.name)
+            absent = _absent(findings, is_serial=_has_serial_table(keyspace))
+            keyspaces.setdefault((keyspace.replication, absent), []).append(keyspace.name)
         margins = [
             (Availability(node.ring.token_map, each, node.settings.node).margin(absent), names)
-            for each, names in keyspaces.items()
+            for (each, absent), names in keyspaces.items()
         ]
         failures = [finding.failure for finding in findings if finding.failure]
         if lost := _worst(margins, lambda margin: margin.lost):
@@ -134,8 +140,15 @@ class Health:
         )
 
 
-def _absent(findings: Sequence[Finding]) -> list[NodeId]:
-    return list(dict.fromkeys(node for finding in findings for node in finding.absent))
+def _absent(findings: Sequence[Finding], *, is_serial: bool) -> tuple[NodeId, ...]:
+    nodes = [node for finding in findings for node in finding.absent]
+    if is_serial:
+        nodes += (node for finding in findings for node in finding.lacking)
+    return tuple(dict.fromkeys(nodes))
+
+
+def _has_serial_table(keyspace: Keyspace) -> bool:
+    return any(table.is_serial for table in keyspace.tables)
 
 
 def _worst(margins: list[tuple[Margin, list[str]]], share_of: Callable[[Margin], float]) -> str:

@@ -11,7 +11,8 @@ import msgspec
 from anel.membership.endpoint import Endpoint
 
 STATE = "vitals"  # Between nodes: never change, like the names of the fields.
-PEERS_NAMED_MAX = 10  # In each list, so that the vitals fit into one state.
+PEERS_NAMED_MAX = 8  # In each list, so that the vitals fit into one state.
+OBSTACLE_CHARS_MAX = 120  # Likewise. The node's log has the whole text.
 
 
 class Disk(IntEnum):
@@ -35,6 +36,8 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
             fault, to one significant digit; 0 unless failures have gone on for some seconds.
         failed_code: The error code that most of those had.
         is_detoured: It sends its clients to other nodes (`anel.node.health.detour`).
+        lacks_serial: It was passed, and does not have its serial rows again (`anel.node.passed_node`).
+        drop_obstacle: Why it keeps its outdated serial rows, or "" if it does not.
     """
 
     disk: Disk = Disk.QUICK
@@ -46,6 +49,8 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     failed_share: float = 0.0
     failed_code: str = ""
     is_detoured: bool = False
+    lacks_serial: bool = False
+    drop_obstacle: str = ""
 
     def encode(self, leader_datacenter: str = "") -> str:
         state = _State(**msgspec.structs.asdict(self), leader_datacenter=leader_datacenter)

@@ -69,6 +69,7 @@ from anel.runtime.admin.health import health_measures, health_report, measuremen
 from anel.runtime.admin.key_lookup import REDIS, partition_key
 from anel.runtime.admin.machines import shared_machine_warnings
 from anel.runtime.admin.measures import node_measures
+from anel.runtime.admin.purges import purge_report
 from anel.runtime.admin.relay import Relay
 from anel.runtime.admin.ring_orders import (
     about_to_be,
@@ -211,6 +212,7 @@ class NodeAdmin:
             problems=[each.text for each in verdict.findings if each.is_problem],
             health=health_report(verdict),
             healing=healing_report(node),
+            purge=purge_report(node),
             measurements=measurements_report(node),
         )
         report.behind = list(self._behind(report))
@@ -320,14 +322,18 @@ class NodeAdmin:
         self._node.chord.trace(report, bits, done, start)
 
     def keyspaces(self) -> list[KeyspaceReport]:
-        absent = self._node.health.verdict().absent
-        levels = cache(partial(self._levels, absent))  # Most keyspaces have one replication.
+        verdict = self._node.health.verdict()
+        levels = cache(self._levels)  # Most keyspaces have one replication.
         return [
             KeyspaceReport(
                 name=keyspace.name,
                 replication=keyspace.replication_factor,
                 first_copy=keyspace.first_copy,
-                levels=levels(keyspace.replication, is_agreed=_is_agreed(keyspace)),
+                levels=levels(
+                    verdict.absent_in(keyspace),
+                    keyspace.replication,
+                    is_agreed=_is_agreed(keyspace),
+                ),
                 tables=[table.name for table in keyspace.tables],
                 is_own=keyspace.name in OWNERS,
             )
@@ -449,6 +455,7 @@ class NodeAdmin:
                 report.machine, report.place = present.machine, present.place
                 report.tokens = 0 if member is None else len(member.tokens)
                 report.is_out = node_id in node.ring.token_map.out
+                report.is_passed = node_id in node.ring.token_map.passed
                 own = by_datacenter({report.datacenter: 1})
                 report.share = node.ring.token_map.share(node_id, own)
         if endpoint is not None:
@@ -456,8 +463,11 @@ class NodeAdmin:
         if (space := node.disk_space.of(node_id)) is not None:
             report.free_bytes, report.full_in_seconds = space.free_bytes, space.full_in_s
             report.reclaimable_bytes = space.reclaimable_bytes
+            report.waiting_bytes = space.waiting_bytes
         if is_self:
             self._describe_self(report)
+        report.lacks_serial_rows |= report.is_passed
+        report.in_sync &= not report.lacks_serial_rows
         if report.state == "up" and node.ring.is_formed:
             report.state = way_of(node.ring.view, node_id)
         return report
@@ -474,6 +484,7 @@ class NodeAdmin:
             report.returns_in_seconds = seconds
             report.return_obstacle = "" if seconds else self._node.healing.obstacle
         report.damage = store.damage
+        report.lacks_serial_rows = self._node.replica.bounds.lacks_serial
         report.doors = {
             name: address for name, address in self._node.settings.doors if name in DOORS
         }
@@ -516,12 +527,12 @@ class NodeAdmin:
                 yield f"node {node.id[:8]} is being refilled after damage: {node.damage}"
                 if node.is_self and self._node.refill.waiting_for:
                     yield f"the refill waits for {self._node.refill.waiting_for}"
+            elif node.lacks_serial_rows:
+                yield f"node {node.id[:8]} has no current copy of its serial tables"
             elif node.state != "dead" and not node.in_sync:
                 yield f"node {node.id[:8]} is still comparing its ranges since its start"
             if endpoint is not None and endpoint.states.get("schema", digest) != digest:
                 yield f"node {node.id[:8]} has a different schema version"
-        if self._node.purging.away:
-            yield f"deleted rows stay on disk: the purge waits for {self._node.purging.away}"
         if self._node.hints.dropped:
             yield (
                 f"node {short(self._node.settings.node)} dropped {self._node.hints.dropped} "
@@ -535,7 +546,7 @@ class NodeAdmin:
         redis = node.schema.keyspace(REDIS) if node.groups.is_on else None
         peers = [each for each in report.nodes if not each.is_out]
         misses_groups = redis is not None and redis.replication_factor < len(peers)
-        for peer in peers:
+        for peer in (each for each in peers if not each.lacks_serial_rows):
             if is_certain.get(peer.id):
                 yield f"node {peer.id[:8]} lacks committed writes of its Raft groups"
             elif peer.id in is_certain or (misses_groups and peer.state == "dead"):
@@ -571,6 +582,7 @@ def _describe(report: NodeReport, endpoint: Endpoint) -> None:
     if endpoint.is_alive and (vitals := vitals_of(endpoint)) is not None:
         report.disk = vitals.disk.name.lower() if vitals.disk else ""
         report.is_detoured = vitals.is_detoured
+        report.lacks_serial_rows = vitals.lacks_serial
 
 
 def _is_agreed(keyspace: Keyspace) -> bool:
@@ -598,6 +610,8 @@ def _call_by_name(report: StatusReport) -> None:
         each.return_obstacle = said(each.return_obstacle)
     report.healing.obstacle = said(report.healing.obstacle)
     report.healing.notes = [said(line) for line in report.healing.notes]
+    report.purge.obstacle = said(report.purge.obstacle)
+    report.purge.notes = [said(line) for line in report.purge.notes]
     report.overloads = [said(line) for line in report.overloads]
     if report.change is not None:
         report.change.what = said(report.change.what)

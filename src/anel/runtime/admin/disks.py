@@ -15,7 +15,7 @@ def disk_warnings(node: Node) -> list[str]:
     return [
         f"node {short(each)} will be full in about {duration_text(space.full_in_s)}, if it goes "
         "on filling as it has lately"
-        for each, space in _spaces(node)
+        for each, space in live_spaces(node)
         if space.level < Level.FULL and 0 <= space.full_in_s < DISK_FULL_SOON_S
     ]
 
@@ -30,6 +30,6 @@ def disk_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     yield "anel_disk_level", "", space.level if space else Level.ROOMY
 
 
-def _spaces(node: Node) -> list[tuple[NodeId, Space]]:
+def live_spaces(node: Node) -> list[tuple[NodeId, Space]]:
     live = (each.node for each in node.membership.endpoints() if each.is_alive)
     return [(each, space) for each in live if (space := node.disk_space.of(each))]

@@ -11,6 +11,7 @@ from anel.membership.endpoint import Standing
 from anel.node.node import Node
 from anel.runtime.admin.disks import disk_measures
 from anel.runtime.admin.healing import healing_measures
+from anel.runtime.admin.purges import purge_measures
 from anel.runtime.net.listener import Listener
 from anel.runtime.net.transport import Transport
 from anel.security.logins import Logins
@@ -56,7 +57,7 @@ def node_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     yield "anel_scrub_corrections_total", "", store.scrub_corrections
     yield from _changes(node)
     yield from healing_measures(node)
-    yield from _purged(node)
+    yield from purge_measures(node)
     yield "anel_rows", "", node.rows()
     yield "anel_disk_bytes", "", store.disk_bytes()
     yield from disk_measures(node)
@@ -75,16 +76,6 @@ def _changes(node: Node) -> Iterator[tuple[str, str, float]]:
     yield "anel_ring_rows_moved_total", "", moved.pulled
     yield "anel_ring_moved_bytes_total", "", moved.moved_bytes
     yield "anel_leftovers_removed_total", "", node.leftovers.removed
-
-
-def _purged(node: Node) -> Iterator[tuple[str, str, float]]:
-    purging = node.purging
-    yield "anel_purge_rounds_total", "", purging.rounds
-    yield "anel_purge_removed_total", "", purging.removed
-    yield "anel_purge_removed_bytes_total", "", purging.removed_bytes
-    yield "anel_purge_refused_total", "", node.replica.bounds.refused
-    yield "anel_purge_waiting", "", bool(purging.waiting_for)
-    yield "anel_purged_to_seconds", "", node.replica.bounds.dropped_to / 1e6
 
 
 def _coordinated(node: Node) -> Iterator[tuple[str, str, float]]:

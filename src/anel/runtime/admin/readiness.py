@@ -4,9 +4,10 @@ A node is ready when it serves requests, every live peer knows of its current ge
 ranges have been compared with the live replicas, and its clients have had time to reconnect. If
 the next node were stopped any earlier, some clients would be left without a node.
 
-Failures of other nodes do not count against it. Once ready, it stays ready until it stops or
-its store is damaged, so that a restarting peer does not take this node out of service too. The
-exception is a problem that needs an operator (`anel.node.health.causes`).
+Failures of other nodes do not count against it. Once ready, it stays ready until it stops, its
+store is damaged or it learns that it was passed, so that a restarting peer does not take this node
+out of service too. The exception is a problem that needs an operator
+(`anel.node.health.causes`).
 """
 
 from collections.abc import Callable
@@ -43,6 +44,10 @@ class Readiness:
             return waiting_for or "the node is starting or stopping"
         if node.store.recovering:
             return "the node's store is being refilled after damage"
+        if node.replica.bounds.lacks_serial:
+            if obstacle := node.passed_node.obstacle:
+                return f"the node was passed, and keeps its outdated serial rows: {obstacle}"
+            return "the node was passed, and is copying its serial tables anew"
         for finding in node.health.findings():
             if finding.stops_service:
                 return f"{finding.text}; {finding.remedy}"

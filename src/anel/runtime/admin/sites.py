@@ -37,7 +37,8 @@ def survivals(node: Node, absent: Collection[NodeId]) -> list[str]:
             if vital:
                 stopped.setdefault(tuple(sorted(vital)), []).extend(what)
         left = sorted({domain for each, domain in domain_of.items() if each not in absent})
-        phrases += _phrases(kind, left, stopped, shown)
+        if left:  # Otherwise there is nothing more to lose.
+            phrases += _phrases(kind, left, stopped, shown)
     return phrases
 
 

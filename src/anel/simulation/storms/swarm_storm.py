@@ -224,7 +224,7 @@ class SwarmPurgeStorm(Purged, SwarmStorm):
         nodes = [machine.node for machine in self.ring.living() if machine.node is not None]
         return super().counts() | {
             "purges": max((node.purging.rounds for node in nodes), default=0),
-            "purged rows": sum(node.purging.removed for node in nodes),
+            "purged rows": sum(n.purging.removed + n.serial_purging.removed for n in nodes),
         }
 
 

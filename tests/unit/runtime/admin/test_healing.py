@@ -1,10 +1,7 @@
 """Under test: what operators and clients are told while a node goes out and returns."""
 
-import msgspec
-import pytest
 from msgspec.structs import replace
 
-from anel.cli.admin import status
 from anel.doors.kafka.cluster import Cluster
 from anel.errors import AnelError
 from anel.runtime.admin.healing import suspend_healing
@@ -15,8 +12,6 @@ from anel.runtime.leaving import departure_of
 from anel.simulation.doors import backend_of
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
-from anel.supervisors.data_folder import DataFolder
-from tests.kit.contact import FixedContact
 from tests.kit.logins import logins
 from tests.kit.ring import WAIT_MS
 from tests.unit.runtime.admin.test_admin import ObservedRing
@@ -59,22 +54,6 @@ class HealingRing(ObservedRing):
 
     def suspend(self, seconds):
         return self.outcome(lambda done: suspend_healing(self.node(0), seconds, done))
-
-
-@pytest.fixture
-def shown(monkeypatch, tmp_path):
-    """Return a function that gives the text of `anel status`."""
-
-    def text(ring):
-        reports = [msgspec.to_builtins(ring.status(each.index)) for each in ring.ring.living()]
-        for report in reports:
-            for node in report["nodes"]:
-                node["doors"] = {"http": node["id"]}
-        monkeypatch.setattr(status, "ask_all", lambda *_: {it["node"]: it for it in reports})
-        report = status.gather(FixedContact({"/status": reports[0]}), DataFolder(str(tmp_path)))
-        return " ".join(status.status_text(report).split())
-
-    return text
 
 
 def test_the_status_follows_a_node_from_its_death_to_its_return(shown):

@@ -85,7 +85,7 @@ function describe(node, place, all = []) {
   return {
     ...node,
     ...(STATES[node.state] ?? STATES.suspect),
-    words: node.is_out && node.state !== "out" ? `${node.state}, out` : node.state,
+    words: [node.state, node.is_out && node.state !== "out" && "out", node.is_passed && "passed"].filter(Boolean).join(", "),
     mark,
     name: `node ${mark}`,
     colour: place != null && machines.length <= COLOURS ? `c${coloured}` : "grey",

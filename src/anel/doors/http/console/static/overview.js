@@ -50,15 +50,17 @@ export function open(page) {
 
 function ringCard() {
   const up = cluster.nodes.filter((node) => node.state === "up");
-  const total = (figure) => cluster.nodes.reduce((sum, node) => sum + Math.max(0, node[figure]), 0);
-  const fullIn = cluster.nodes.map((node) => node.full_in_seconds).filter((seconds) => seconds >= 0);
+  const live = cluster.nodes.filter((node) => node.state !== "dead");
+  const total = (figure, nodes = live) => nodes.reduce((sum, node) => sum + Math.max(0, node[figure]), 0);
+  const fullIn = live.map((node) => node.full_in_seconds).filter((seconds) => seconds >= 0);
   return card(
     ["Ring", h("a", { href: pageLink("ring") }, "Look up a key")],
     ringPicture(describeRing(), band(), links(), nodeDiscs()),
     facts([
       ["Nodes up", `${up.length} of ${cluster.nodes.length}`],
-      ["On disk", bytes(total("disk_bytes"))],
+      ["On disk", bytes(total("disk_bytes", cluster.nodes))],
       ["Reclaimable", bytes(total("reclaimable_bytes"))],
+      ...(total("waiting_bytes") ? [["Waits for a node", bytes(total("waiting_bytes"))]] : []),
       ...(fullIn.length ? [["First disk full in", duration(Math.min(...fullIn))]] : []),
       ["Writes to repair", number(cluster.status.debt.writes)],
     ]),
@@ -147,6 +149,7 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     node.disk && h("p.warn", `Its disk is ${node.disk}.`),
     node.returns_in_seconds > 0 && h("p.note", `It takes its share again in ${duration(node.returns_in_seconds)}.`),
     node.return_obstacle && h("p.warn", `It cannot take its share yet: ${node.return_obstacle}.`),
+    node.lacks_serial_rows && h("p.warn", "It has no current copy of its serial tables."),
     node.is_detoured && h("p.warn", "It sends its clients to other nodes."),
   ];
   const host = (node) => [

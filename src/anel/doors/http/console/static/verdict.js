@@ -25,7 +25,7 @@ export function healthBadges() {
 /** Returns what is wrong, why, and what to do next; in a ring that is well, only notes. */
 export function verdictBanner() {
   if (cluster.error) return null;
-  const { health, healing, next_step: nextStep } = cluster.status;
+  const { health, healing, purge, next_step: nextStep } = cluster.status;
   const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
   if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence)) : null;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
@@ -39,6 +39,7 @@ export function verdictBanner() {
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
       line("Why", health.causes.map((cause) => sentence(cause.text))),
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
+      purge.notes.length > 0 && line("Purge", purge.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
     ),
   );

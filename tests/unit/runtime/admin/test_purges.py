@@ -1,0 +1,153 @@
+"""Under test: what a dead node does to disk space, and what operators are told until it is back."""
+
+import re
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from anel.cli.admin.purges import reclaim_outcome
+from anel.limits import DISK_HEADROOM_BYTES, MIB
+from anel.node import disk_space
+from anel.runtime.admin.readiness import Readiness
+from tests.unit.node.test_disk_space import PLENTY, SHORT, batch_writer
+from tests.unit.runtime.admin.test_healing import AFTER_S, HealingRing
+
+DEAD = 2
+PLAIN = "deleted data of plain tables (CQL, multi-value maps) waits for node 2"
+
+
+class Ring(HealingRing):
+    """Three nodes, whose disks have `free_bytes` left."""
+
+    def __init__(self, **settings):
+        super().__init__(3)
+        self.free_bytes = PLENTY
+        self.cql = batch_writer(self)
+        self.add(3)
+        for node in map(self.node, range(3)):
+            node.settings = replace(node.settings, **settings)
+            node.store.free_bytes = lambda: self.free_bytes
+            node.disk_space.start()
+
+    def waste(self, partition=0):
+        """Leave two megabytes of garbage in a plain table."""
+        insert = f"INSERT INTO storm.t (p, c, a) VALUES ({partition}, %d, '{'x' * 250_000}')"
+        for text in (
+            *(insert % c for c in range(8)),
+            f"DELETE FROM storm.t WHERE p = {partition}",
+        ):
+            self.outcome(partial(self.cql.run, self.ring.machines[0], text))
+
+    def passed(self):
+        return self.node(0).ring.token_map.passed
+
+    def pass_node(self):
+        self.kill(DEAD)
+        self.node(0).disk_space.reclaim()
+        self.until(
+            lambda: self.node(0).serial_purging.rounds and self.node(1).serial_purging.rounds
+        )
+
+
+def test_plain_garbage_waits_and_gets_no_node_passed(shown):
+    ring = Ring()
+    ring.waste()
+    ring.free_bytes = SHORT
+    ring.until(ring.node(0).disk_space.wanted_purge)
+    ring.kill(DEAD)
+    assert not ring.world.run(1_500 * AFTER_S, ring.passed)
+    text = shown(ring)
+    assert "the ring passes node 2 once a purge is needed, and then" in text
+    assert f"{PLAIN}: about 1.9 MiB on node" in text
+    assert "is full in" not in text
+    assert ring.measured("anel_purge_waiting_bytes")[""] == pytest.approx(2e6, rel=0.05)
+    assert ring.measured("anel_disk_reclaimable_bytes")[""] < MIB
+    ring.ring.start(DEAD)
+    ring.node(0).purging.calm_us = 0
+    ring.until(lambda: ring.node(0).purging.removed_bytes > MIB)
+
+
+def test_an_order_ends_with_one_serial_purge_and_a_compaction(shown):
+    ring = Ring()
+    ring.waste()
+    ring.free_bytes = SHORT
+    compactions = []
+    ring.pass_node()
+    ring.node(0).store.compact = lambda: compactions.append(True)
+    ring.world.run(20_000)
+    assert len(compactions) == 1
+    assert (
+        ring.measured("anel_purge_rounds_total")
+        == ring.measured("anel_nodes_passed")
+        == {"": 1}
+    )
+    assert ring.measured("anel_serial_purged_to_seconds")[""] > 0
+    assert ring.measured("anel_purged_to_seconds") == {"": 0}
+    text = shown(ring)
+    assert "dead (passed)" in text
+    assert "node 2 is passed" in text
+    assert "deleted rows of plain tables cannot be purged without it" in text
+
+
+def test_the_forecast_does_not_count_waiting_garbage_as_free(shown, monkeypatch):
+    monkeypatch.setattr(disk_space, "_TREND_S_MIN", 15)
+    ring = Ring()
+    ring.kill(DEAD)
+    ring.free_bytes = SHORT
+    for partition in range(4):
+        ring.waste(partition)
+        ring.free_bytes -= 2_000_000
+        ring.world.run(6_000)
+    seconds = int(
+        re.search(r"At the present pace, node \d is full in (\d+) sec", shown(ring))[1]
+    )
+    assert seconds == pytest.approx((ring.free_bytes - DISK_HEADROOM_BYTES) * 6 / 2e6, rel=0.4)
+
+
+def test_the_status_says_why_a_node_is_not_passed(shown):
+    ring = Ring(pass_dead_nodes=False)
+    ring.kill(DEAD)
+    text = shown(ring)
+    assert "cannot be purged without node 2: the setting `pass_dead_nodes` is off" in text
+    assert "deleted data waits for node 2" in text
+
+
+def test_an_order_names_the_dead_node_and_says_when_it_is_passed(gathered):
+    ring = Ring()
+    assert reclaim_outcome(gathered(ring))["waits_for"] == []
+    ring.kill(DEAD)
+    ring.node(0).disk_space.reclaim()
+    text = reclaim_outcome(gathered(ring))["text"]
+    assert "the purge of all tables waits for node 2" in text
+    assert re.search(r"the ring passes node 2 in \d+ seconds", text)
+
+
+def test_a_returned_node_is_not_ready_until_it_has_its_serial_rows(shown):
+    ring = Ring()
+    ring.pass_node()
+    ring.ring.start(DEAD)
+    node = ring.node(DEAD)
+    readiness = Readiness(node, lambda: True)
+    node.passed_node._obstacle_in = lambda *_: "no live, undamaged node has them"
+    ring.until(lambda: "keeps its" in ring.node(0).health.findings()[0].text)
+    assert "keeps its outdated serial rows: no live, undamaged node" in readiness.lacks()
+    text = shown(ring)
+    assert "node 2 was passed, and keeps its outdated serial rows: no live, undamaged" in text
+    assert "recover-lost-nodes.md" in text
+    works = {each.name: each.levels["ALL"] for each in ring.status(0).keyspaces}
+    assert (works["storm"], works["redis"]) == (1, 0)
+
+    node.groups.is_in_place = lambda: False
+    del node.passed_node._obstacle_in
+    ring.until(lambda: "copying its serial" in ring.node(0).health.findings()[0].text)
+    assert "copying" in readiness.lacks()
+    assert not ring.status(0).nodes[DEAD].in_sync
+    del node.groups.is_in_place
+    ring.until(lambda: not readiness.lacks())
+    assert not node.replica.bounds.lacks_serial
+    ring.until(
+        lambda: not ring.node(0).health.findings() and not ring.node(1).health.findings()
+    )
+    assert "is well" in (text := shown(ring))
+    assert "passed" not in text
