@@ -177,6 +177,9 @@ class Backend(Protocol):
     def wall_us(self) -> int:
         """Return the same clock in microseconds."""
 
+    def purge_horizon_us(self) -> int:
+        """Return the time up to which deletions in serial tables may have left no trace."""
+
     def now_ns(self) -> int:
         """Return the monotonic clock in nanoseconds, for measuring durations."""
 

@@ -271,6 +271,7 @@ class Client:
         null: The null reply in the connection's protocol version.
         transaction: The open transaction, from MULTI until EXEC or DISCARD.
         watched: The versions of the keys that WATCH named.
+        watched_from_us: No write that followed the WATCH of a key without a row was issued earlier.
         principal: The logged-in user; None until a required login.
         guard: Checks each command; None if all commands are allowed.
         end: Closes the connection once the pending commands have been answered.
@@ -317,6 +318,7 @@ class Client:
         "tracking",
         "transaction",
         "watched",
+        "watched_from_us",
     )
 
     def __init__(
@@ -355,6 +357,7 @@ class Client:
         self.database = self.door.databases[0]
         self.transaction: Transaction | None = None
         self.watched: dict[bytes, bytes] = {}
+        self.watched_from_us = 0
         self.is_readonly = False
         self.muted: float = 0
         self.enter(self.door.users.first())

@@ -10,7 +10,8 @@
 The commands of one hash tag are one program, and so are those whose tags share a Raft group
 (`programs.in_group`). Otherwise each tag has a program, and these run as one transaction. If a command
 then needs several tags at once, all commands are evaluated together on this node (`across_tags`). WATCH remembers the versions of keys, and each program
-compares them first.
+compares them first. A key that was set, deleted and purged has the version of one that was never
+there, so EXEC also fails if such a key has been watched since before a purge.
 
 Paxos rounds limit the keys of a program. There, a MULTI without WATCH that exceeds the limit runs as
 several programs, one after another.
@@ -58,6 +59,7 @@ from anel.doors.resp.server.tracking_commands import note_read
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.flow import gather
 from anel.limits import (
+    CLOCK_DRIFT_MS_MAX,
     FANOUT_MAX,
     RESP_PROGRAM_KEYS_MAX,
     RESP_REPLY_BYTES_MAX,
@@ -434,6 +436,8 @@ async def _read_versions(client: Client, keys: list[bytes]) -> bytes:
         run = partial(run_program, client, tag, keys, payload.versions(keys), writes=False)
         return dict(zip(keys, payload.versions_of(await call(run)), strict=True))
 
+    if payload.NO_ROW not in client.watched.values():
+        client.watched_from_us = client.backend.wall_us() - 1000 * CLOCK_DRIFT_MS_MAX
     reads = [partial(read, *item) for item in by_tag.items()]
     for versions in await gather(client.backend, reads, at_most=FANOUT_MAX):
         client.watched |= versions
@@ -457,6 +461,9 @@ def exec_(client: Client, words: list[bytes]) -> bytes | Operation:
         return error("ERR EXEC without MULTI")
     if transaction.is_aborted:
         return ABORTED
+    has_absent_key = payload.NO_ROW in watched.values()
+    if has_absent_key and client.watched_from_us <= client.backend.purge_horizon_us():
+        return NULL_ARRAYS[client.protocol]
     operation = Execution(client, transaction, watched)
     operation.begin()
     return operation.reply or operation

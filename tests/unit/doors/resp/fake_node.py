@@ -232,6 +232,9 @@ class FakeNode:
     def round_trip_ns(self) -> int:
         return 0
 
+    def purge_horizon_us(self) -> int:
+        return 0
+
     def wall_us(self) -> int:
         return self.time_us
 

@@ -33,6 +33,7 @@ from anel.limits import RESP_ANSWER_BYTES_MAX
 
 FORMAT = 1  # Between nodes since format 1: never renumber.
 VERSION_SIZE = 9
+NO_ROW = bytes(VERSION_SIZE)  # The version of a key that was never written, or has been purged.
 ANOTHER_CAME_FIRST = b"\0"
 DONE = b"\1"
 TOO_LARGE = b"\2"
