@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.internode.messages import MessageType
 from tests.kit.passing import HEAL_S, PassingRing
 
 
@@ -68,3 +69,53 @@ def test_a_node_is_not_passed_before_a_purge_is_needed() -> None:
     ring = PassingRing()
     ring.stop(2)
     assert not ring.world.run(4_000 * HEAL_S, lambda: bool(ring.passed(0)))
+
+
+def give_groups(ring: PassingRing, name: str, copies: int) -> None:
+    """Create a keyspace, and the Raft groups that its first conditional write would."""
+    node, outcomes = ring.node(0), []
+    node.schema.create_keyspace(name, copies, done=outcomes.append)
+    ring.until(lambda: outcomes == [None])
+    node.group_keyspaces.begin(node.schema.keyspace(name), outcomes.append)
+    ring.until(lambda: outcomes == [None, None])
+
+
+def test_a_returned_node_opens_the_ranges_that_it_was_given_while_passed() -> None:
+    ring = PassingRing()
+    ring.stop(2)
+    ring.purge_without(2)
+    give_groups(ring, "alone", 1)
+    ring.start(2)
+    has_returned(ring, 2)
+
+
+def test_a_group_of_one_serves_again_after_its_keyspace_was_dropped_to_let_it_be_passed() -> (
+    None
+):
+    ring, outcomes = PassingRing(), []
+    give_groups(ring, "alone", 1)
+    ring.until(ring.groups(2).is_in_place)
+    ring.world.run(1_000)
+    ring.stop(2)
+    ring.until(lambda: bool(ring.node(0).membership.dead))
+    ring.node(0).schema.change("drop", lambda it, _: it.drop_keyspace("alone"), outcomes.append)
+    ring.until(lambda: outcomes == [None])
+    ring.purge_without(2)
+    ring.start(2)
+    has_returned(ring, 2)
+    give_groups(ring, "again", 1)
+    ring.until(lambda: ring.groups(2).number_of("again") and ring.groups(2).is_in_place())
+
+
+def test_a_member_that_waits_for_a_snapshot_claims_no_ranges() -> None:
+    ring = PassingRing()
+    give_groups(ring, "early", 3)
+    ring.until(lambda: ring.groups(2).number_of("early") and ring.groups(2).is_in_place())
+    ring.stop(2)
+    ring.purge_without(2)
+    ring.loses = lambda _, __, message: message[0] == MessageType.GROUP_SNAPSHOT
+    ring.start(2)
+    ring.until(lambda: ring.passed(2) == [2])
+    ring.until(lambda: not ring.passed(2))
+    assert ring.member(2).log.needs_snapshot
+    assert ring.groups(2).claimed_spans() == []

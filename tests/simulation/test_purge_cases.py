@@ -418,7 +418,6 @@ def test_an_old_copy_of_a_disk_is_filled_anew() -> None:
 def test_a_deleted_row_would_come_back_with_it_otherwise(monkeypatch: Patch) -> None:
     monkeypatch.setattr(Purging, "_is_old_copy", lambda _: False)
     monkeypatch.setattr(leaves, "verdict_on_purge", lambda *_: leaves.ComparisonStatus.COMPARED)
-    monkeypatch.setattr(leaves, "verdict_on_purge", lambda *_: leaves.ComparisonStatus.COMPARED)
     assert play_old_copy(Case()) == [b"old"] * 3
 
 

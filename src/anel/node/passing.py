@@ -64,7 +64,7 @@ class Passing:
         node = self._node
         dead, now_ns = node.membership.dead, node.env.now_ns()
         if 2 * len(dead) >= len(node.ring.members):
-            dead = ()  # This node may be the one that is cut off.
+            dead = []  # This node may be the one that is cut off.
         self._dead_since_ns = {each: self._dead_since_ns.get(each, now_ns) for each in dead}
         due = next(filter(self._is_due, dead), None)
         if due is not None and not self._is_proposing and not self.obstacle(due):
