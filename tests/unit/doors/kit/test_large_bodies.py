@@ -18,9 +18,10 @@ class Pieces:
 
     def __init__(self) -> None:
         self.take: TakePiece | None = None
+        self.is_closed = False
 
     def close(self) -> None:
-        pass
+        self.is_closed = True
 
     def read(self, take: TakePiece) -> None:
         assert self.take is None
@@ -161,6 +162,13 @@ def test_an_answer_is_read_no_faster_than_its_client_reads() -> None:
     source.give(None)
     assert client.heard.count(b"Content-Length: 6\r\n") == 2
     assert b"\r\n\r\nabcdefHTTP/1.1 200 OK\r\n" in client.heard
+
+
+def test_the_source_of_a_body_that_is_not_sent_is_closed() -> None:
+    """Or a HEAD would keep the parts of a replaced object from being deleted."""
+    client = Client()
+    client.session.receive(GET.replace(b"GET", b"HEAD"))
+    assert client.shelf.source.is_closed
 
 
 def test_an_answer_that_cannot_be_ended_does_not_pass_for_whole() -> None:
