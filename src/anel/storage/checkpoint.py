@@ -10,8 +10,8 @@ commit logs grow. A copy therefore takes three steps::
 
 The manifest grows with each flush and compaction, and files are removed only then. Earlier logs
 are measured after later ones, so the copy has no gap between logs. Only `pin` runs on the
-node's event loop, for about a millisecond. RocksDB's own `Checkpoint` is not used, because it
-holds the GIL while it flushes.
+node's event loop. It reads the names of all files, and opens only the new ones. RocksDB's own
+`Checkpoint` is not used, because it holds the GIL while it flushes.
 
 A copy has no `synced` file (`anel.storage.ledger`). If it is put in place of a node's store, it
 counts as damaged and the node is refilled. This is intended: an old store lacks later Paxos

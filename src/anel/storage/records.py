@@ -357,8 +357,8 @@ class RecordStore(KeySpaces):
     def _last_page(self, start: bytes, end: bytes, records_max: int) -> Page:
         """Return what `page_back` would, but read backwards only if more records remain.
 
-        Going backwards past `start`, RocksDB steps over all removed keys down to the next live
-        one. Removing a table's leaves in their order would thus take quadratic time.
+        Leaves are removed in their order, so a backward scan would run into the deletion markers
+        of the previous ones, and have to begin again.
         """
         page = self.page(start, end, records_max, _REMOVED_BYTES_MAX)
         if page.more:

@@ -20,7 +20,7 @@ def database_bytes(folder: Path, families: Sequence[Rdict]) -> int:
     A small database is mostly commit logs, whose size only the file system knows. In a large one,
     they count at their limit, and the output of a running compaction does not count yet.
     """
-    with os.scandir(folder) as entries:
+    with os.scandir(folder) as entries:  # determinism: only counted and summed.
         names = [entry.name for entry in islice(entries, _LISTED_MAX + 1)]
     if len(names) <= _LISTED_MAX:
         return sum(size_of(folder / name) for name in names)
