@@ -289,6 +289,9 @@ class NodeParts:
                 incarnation, accepts_loss
             ),
             on_rows_received=lambda: self.leftovers.rows_came(),
+            is_outdated=lambda: (
+                self.purging.has_missed_a_purge or self.serial_purging.has_missed_a_purge
+            ),
         )
         self.groups.has_bundles = settings.bundles
         self._raft_engine = RaftEngine(services, self.groups)

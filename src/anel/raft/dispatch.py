@@ -57,7 +57,8 @@ class Dispatcher:
         roles: The loaded groups, by id.
         join: Returns this node's member of a group, creating it if needed; None for a non-member.
         wake: Loads an idle group that a peer has mentioned.
-        is_on: Returns whether this node takes part in Raft groups.
+        takes_rows: Returns whether this node accepts snapshots. One on top of rows that have missed
+            a purge would let it serve them.
         on_rows_received: Called after each page of a snapshot or handover.
     """
 
@@ -70,7 +71,7 @@ class Dispatcher:
         *,
         join: Callable[[Group], Member | None],
         wake: Callable[[NodeId, int], Roles | None],
-        is_on: Callable[[], bool],
+        takes_rows: Callable[[], bool],
         on_rows_received: Callable[[], None],
     ) -> None:
         self._host = host
@@ -79,7 +80,7 @@ class Dispatcher:
         self._local_reads = local_reads
         self._join = join
         self._wake = wake
-        self._is_on = is_on
+        self._takes_rows = takes_rows
         self._on_rows_received = on_rows_received
 
     def on_heartbeat(self, peer: NodeId, message: bytes) -> None:
@@ -202,7 +203,7 @@ class Dispatcher:
 
     def on_snapshot(self, peer: NodeId, message: bytes) -> None:
         """Receive a page of rows, from this node's leader or from the source of a handover."""
-        if self._is_on() and peer not in self._host.passed:
+        if self._takes_rows() and peer not in self._host.passed:
             roles = self._roles.get(request_of(message))
             term = SNAPSHOT.unpack_from(message)[2]
             follows = (

@@ -88,6 +88,7 @@ class Groups(GroupHost):
         reincarnate: Proposes this node's new incarnation to the ring's log. The second argument
             says whether the loss of the earlier ones is accepted.
         on_rows_received: Called after each page of a snapshot or handover.
+        is_outdated: Returns whether the store is an old copy, which has missed a purge.
 
     Attributes:
         members: The loaded members, by group id.
@@ -105,6 +106,7 @@ class Groups(GroupHost):
         *,
         reincarnate: Callable[[int, bool], None],
         on_rows_received: Callable[[], None],
+        is_outdated: Callable[[], bool],
     ) -> None:
         super().__init__(services, store, keyspaces, evaluators)
         self._ring = ring
@@ -141,7 +143,7 @@ class Groups(GroupHost):
             self.local_reads,
             join=self._join,
             wake=self._wake,
-            is_on=lambda: self._takes_part,
+            takes_rows=lambda: self._takes_part and not is_outdated(),
             on_rows_received=on_rows_received,
         )
 

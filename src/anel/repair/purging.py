@@ -35,6 +35,7 @@ from anel.repair.leaves import LeavesAnswer, ask_fence
 from anel.repair.purge_bounds import Bounds
 from anel.repair.services import RepairServices, RepairTable
 from anel.storage.store import synced
+from anel.storage.summary import after
 
 META = b"purge"
 FORMAT = 1  # On disk since format 1: never renumber.
@@ -307,19 +308,27 @@ class Purging:
         """Whether this store began empty, so that purges of which it has no record missed nothing."""
         return self._is_new or self._is_silent
 
-    async def _begin_anew(self) -> None:
+    @property
+    def has_missed_a_purge(self) -> bool:
+        """Whether this store may hold rows whose tombstones the other nodes have purged."""
         services = self._services
-        token_map = services.ring.token_map
-        is_joining = services.node not in (*token_map.owners, *token_map.out)
-        if (
-            self.is_new
-            or is_joining
-            or not any(services.store.summary(table.id).rows for table in services.tables.all())
-        ):
-            await self._ask_fence()  # The purge ran before this node was a member.
-        else:
-            services.store.distrust("an old copy of it was put back, without later deletions")
+        if self.is_new or services.store.recovering or not self._is_old_copy():
+            return False
+        store, token_map = services.store, services.ring.token_map
+        # The summaries would not do: after a crash they count nothing at first.
+        return services.node in (*token_map.owners, *token_map.out) and any(
+            store.page(table.id, after(table.id), 1, 1).records
+            for table in services.tables.all()
+        )
+
+    async def _begin_anew(self) -> None:
+        if self.has_missed_a_purge:
+            self._services.store.distrust(
+                "an old copy of it was put back, without later deletions"
+            )
             await pause(self._env, IDLE_MS)
+        else:
+            await self._ask_fence()  # The purge ran before this node was a member.
 
     # ------------------------------------------------------------------ what a purge covers
 

@@ -86,7 +86,10 @@ class SerialPurging(Purging):
             self.adopt(*answer.serial_fence)
 
     def _takes_part(self) -> bool:
-        return super()._takes_part() and self._waits_for(self._services.node)
+        # A store that is being refilled may have had its fence from a passed node, which knew of
+        # no purge. It must then ask again, or no peer would compare rows with it.
+        is_able = super()._takes_part() or self._is_old_copy()
+        return is_able and self._waits_for(self._services.node)
 
     def _covers(self, table: RepairTable) -> bool:
         return table.is_serial
