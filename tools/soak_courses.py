@@ -21,6 +21,7 @@ from anel.simulation.storms.swarm_script import draw_swarm_script
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.healing_storm import healing_storm
+from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.world_storm import world_storm
@@ -278,6 +279,7 @@ COURSES = {
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "health": Course(SimOptions, count_health, health_storm),
     "healing": Course(SimOptions, count_healing, healing_storm),
+    "passing": Course(SimOptions, count_healing, passing_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "world": Course(SimOptions, count_plain, world_storm),

@@ -92,19 +92,19 @@ class HealingScript(ServiceScript):
     episodes: tuple[Episode, ...] = ()
 
 
-def _weighted(random: Random, kind: type[E], *weights: int) -> E:
+def weighted(random: Random, kind: type[E], *weights: int) -> E:
     return random.choices(list(kind), weights)[0]
 
 
 def _draw_episode(random: Random, purges: bool) -> Episode:
-    fate = _weighted(random, Fate, 5, 8, 1, 2, 3, 2)
+    fate = weighted(random, Fate, 5, 8, 1, 2, 3, 2)
     # An empty disk most often comes back before the ring has healed.
     soon = 8 if fate in (Fate.EMPTY, Fate.OLD_DISK) else 1
     return Episode(
-        victims=_weighted(random, Victims, 14, 4, 2, 2, 1),
+        victims=weighted(random, Victims, 14, 4, 2, 2, 1),
         is_cut_off=random.random() < 0.6,
-        beside=_weighted(random, Beside, 10, 2, 2, 1, 2),
-        until=_weighted(random, Until, soon, 3, 6, 2 * purges),
+        beside=weighted(random, Beside, 10, 2, 2, 1, 2),
+        until=weighted(random, Until, soon, 3, 6, 2 * purges),
         fate=fate,
         settles=random.random() < 0.4,
     )
@@ -112,7 +112,7 @@ def _draw_episode(random: Random, purges: bool) -> Episode:
 
 def healing_script(seed: int) -> HealingScript:
     random = Random(f"healing {seed}")
-    nodes, shape = random.choice(SIZES), _weighted(random, Shape, 9, 3, 3, 1, 3)
+    nodes, shape = random.choice(SIZES), weighted(random, Shape, 9, 3, 3, 1, 3)
     if shape in (Shape.SITES, Shape.LOCAL_COPIES, Shape.MACHINES):
         nodes = max(nodes, 6)
     drawn = TransferStorm.draw_script(seed, nodes=nodes, faults=(Fault.NETWORK, Fault.CLOCKS))

@@ -61,7 +61,7 @@ PURGE_MS_MAX = 35_000  # One purge ends and the next takes effect, if nobody hol
 VNODES_OF_NEWCOMERS = 2  # Idle groups would otherwise be most of a storm's cost.
 
 
-def _node_of(machine: Machine) -> Node:
+def node_of(machine: Machine) -> Node:
     assert machine.node is not None
     return machine.node
 
@@ -102,6 +102,8 @@ class BackedUpBank(BackedUpTransfers):
 class HealingStorm(ServiceStorm):
     """One run of a `HealingScript`. The arguments are those of `Scripted`."""
 
+    bank_type = BackedUpBank
+
     def __init__(self, script: HealingScript, **setup: Any) -> None:
         self.plan = script
         super().__init__(script, **setup)
@@ -111,7 +113,7 @@ class HealingStorm(ServiceStorm):
         )
         self.rows, self.carts = RowClients(ring), CartClients(ring)
         self.logs = LogClients(ring, 2)
-        self.bank = BackedUpBank(script, ring=ring)
+        self.bank = self.bank_type(script, ring=ring)
         self.bank.rows = self.rows
         for machine in ring.machines:
             machine.settings = replace(machine.settings, place=f"place{machine.index}")
@@ -174,7 +176,7 @@ class HealingStorm(ServiceStorm):
             ring.skew(machine.index, self._random.randint(-skew_us, skew_us))
         ring.start_all()
         self._until(self._knows_all_releases, DDL_MS_MAX)
-        self.rules.follow(_node_of(ring.machines[0]))
+        self.rules.follow(node_of(ring.machines[0]))
         by_site = "'class': 'NetworkTopologyStrategy', "
         replication = {
             Shape.RACKS: by_site + "'datacenter1': 3",
@@ -266,7 +268,7 @@ class HealingStorm(ServiceStorm):
             return chosen
         if victims is Victims.NEIGHBOURS:
             token = random.randrange(-(1 << 62), 1 << 62)
-            replicas = _node_of(first).ring.token_map.replicas(token, 3)[:2]
+            replicas = node_of(first).ring.token_map.replicas(token, 3)[:2]
             chosen = [each for each in holders if each.settings.node in replicas]
         elif victims is Victims.ANY_TWO:
             chosen.append(random.choice(holders))
@@ -359,7 +361,7 @@ class HealingStorm(ServiceStorm):
             each.settings.location == leaver.settings.location for each in others
         ):
             self._tell("is told to leave", [leaver])
-            _node_of(leaver).change_requests.leave(leaver.settings.node, answered)
+            node_of(leaver).change_requests.leave(leaver.settings.node, answered)
 
     # ------------------------------------------------------------------ episodes
 
@@ -450,7 +452,7 @@ class HealingStorm(ServiceStorm):
         now_us = self.ring.now_ms() * 1000
 
         def has_passed() -> bool:
-            nodes = map(_node_of, self._holders())
+            nodes = map(node_of, self._holders())
             return any(getattr(node.replica.bounds, bound) > now_us for node in nodes)
 
         return self._until(has_passed, ms_max, LOOK_MS)
@@ -515,7 +517,7 @@ class HealingStorm(ServiceStorm):
         """List what the ring has yet to do."""
         ring, view = self.ring, self.rules.view
         if view.change is not None:
-            waits = [_node_of(each).ring_changes.waiting_for for each in ring.living()]
+            waits = [node_of(each).ring_changes.waiting_for for each in ring.living()]
             return [f"the ring is changing: {view.change.what}", *filter(None, waits)]
         holders = [member.node for member in view.members if member.tokens]
         found = [
@@ -528,9 +530,9 @@ class HealingStorm(ServiceStorm):
         )
         found = found or strangers(ring)
         found = found or [
-            f"node {each.index} has leftovers and waits for {_node_of(each).leftovers.waiting_for}"
+            f"node {each.index} has leftovers and waits for {node_of(each).leftovers.waiting_for}"
             for each in ring.present
-            if not _node_of(each).leftovers.is_clean
+            if not node_of(each).leftovers.is_clean
         ]
         return found or [f"{ring.hints()} hints are kept"] * (ring.hints() > 0)
 
@@ -594,7 +596,7 @@ class HealingStorm(ServiceStorm):
         flaws += (
             f"node {each.index} dropped malformed messages"
             for each in ring.living()
-            if _node_of(each).malformed
+            if node_of(each).malformed
         )
         if self.plan.purges and len(ring.living()) == len(self.rules.view.members):
             if not self._await_purge("dropped_to", PATIENCE_MS):
@@ -604,9 +606,12 @@ class HealingStorm(ServiceStorm):
             flaws += (f"after the purge, {flaw}" for flaw in self._plain_flaws())
         return flaws
 
+    def _absent(self) -> bytes:
+        """Return what the disks hold that the ring is without."""
+        return bytes_on(each for each in self.ring.machines if each.is_gone)
+
     def _plain_flaws(self) -> list[str]:
-        absent = bytes_on(each for each in self.ring.machines if each.is_gone)
-        reader = self._random.choice(self.ring.living())
+        absent, reader = self._absent(), self._random.choice(self.ring.living())
         return [*self.rows.judge(reader, absent), *self.carts.judge(reader, absent)]
 
     def counts(self) -> dict[str, int]:
