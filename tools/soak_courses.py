@@ -22,6 +22,7 @@ from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.passing_storm import passing_storm
+from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.world_storm import world_storm
@@ -281,6 +282,7 @@ COURSES = {
     "healing": Course(SimOptions, count_healing, healing_storm),
     "passing": Course(SimOptions, count_healing, passing_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
+    "holds": Course(SimOptions, count_service, hold_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "world": Course(SimOptions, count_plain, world_storm),
     "rounds": Course(rounds, count_rounds),

@@ -1,10 +1,12 @@
 """Makes short commands long, so that tests reach the slices with a few elements."""
 
+import pytest
+
 from anel.programs import rows, slices
 from anel.raft import log, messages
 
 
-def slice_finely(monkeypatch, steps=4, pause_ms=1):
+def slice_finely(monkeypatch: pytest.MonkeyPatch, steps: int = 4, pause_ms: int = 1) -> None:
     """Evaluate and apply in slices whatever handles more than `steps` elements."""
     monkeypatch.setattr(rows, "PROGRAM_STEPS_MAX", steps)
     monkeypatch.setattr(rows, "PROGRAM_SLICE_STEPS", steps)

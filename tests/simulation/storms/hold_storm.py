@@ -11,13 +11,15 @@ Source: CORRECTNESS 16, 19 and 23.
 from collections import Counter
 from dataclasses import replace
 from random import Random
+from typing import Any
 
 import pytest
 
 from anel.programs.convoys import Convoys
-from anel.raft.long_program import LongProgram
+from anel.raft.long_program import Evaluated, LongProgram
 from anel.simulation.checkers.bank import Result
 from anel.simulation.script import Script
+from anel.simulation.storm import Verdict
 from anel.simulation.workloads.redis_logs import DAWDLE, Connection
 from tests.kit.slicing import slice_finely
 from tests.simulation.storms.script_storm import ScriptClients, ScriptStorm, script_storm
@@ -50,13 +52,13 @@ class HoldStorm(ScriptStorm):
     """A run with `HoldClients`, whose seed also chooses how finely programs are sliced."""
 
     layouts = ("one group", "one group", "several groups", "one group", "one partition")
-    clients_type = HoldClients
+    clients_type: type[ScriptClients] = HoldClients
 
     def __init__(self, script: Script) -> None:
         super().__init__(script)
         self._reached: Counter[str] = Counter()
 
-    def run(self):
+    def run(self) -> Verdict:
         random = Random(self.script.seed ^ 0x401D)
         with pytest.MonkeyPatch.context() as patch:
             slice_finely(patch, random.choice((3, 6, 10)), random.choice((1, 3, 8)))
@@ -66,12 +68,12 @@ class HoldStorm(ScriptStorm):
     def _count_paths(self, patch: pytest.MonkeyPatch) -> None:
         on_result, on_timer = LongProgram._on_result, Convoys.on_timer
 
-        def count_long(long, result):
+        def count_long(long: LongProgram, result: Evaluated | Exception) -> None:
             self._reached["long programs"] += 1
             self._reached["passed"] += long._member.log.last_stamp > long.first_stamp
             on_result(long, result)
 
-        def count_narrowed(convoys, now_ns):
+        def count_narrowed(convoys: Convoys[Any], now_ns: int) -> list[Any]:
             before = len(convoys.narrowed)
             released = on_timer(convoys, now_ns)
             self._reached["narrowed"] += len(convoys.narrowed) - before

@@ -75,7 +75,7 @@ class ScriptStorm(RedisStorm):
     """A run with `ScriptClients`, whose seed chooses where the keys are."""
 
     layouts = LAYOUTS
-    clients_type = ScriptClients
+    clients_type: type[ScriptClients] = ScriptClients
 
     def __init__(self, script: Script) -> None:
         super().__init__(script)
