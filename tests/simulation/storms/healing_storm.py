@@ -102,8 +102,6 @@ class BackedUpBank(BackedUpTransfers):
 class HealingStorm(ServiceStorm):
     """One run of a `HealingScript`. The arguments are those of `Scripted`."""
 
-    bank_type = BackedUpBank
-
     def __init__(self, script: HealingScript, **setup: Any) -> None:
         self.plan = script
         super().__init__(script, **setup)
@@ -113,7 +111,7 @@ class HealingStorm(ServiceStorm):
         )
         self.rows, self.carts = RowClients(ring), CartClients(ring)
         self.logs = LogClients(ring, 2)
-        self.bank = self.bank_type(script, ring=ring)
+        self.bank = self._make_bank()
         self.bank.rows = self.rows
         for machine in ring.machines:
             machine.settings = replace(machine.settings, place=f"place{machine.index}")
@@ -127,6 +125,9 @@ class HealingStorm(ServiceStorm):
         self._islands: list[list[Machine]] = []
         self._backup_at = script.backup_at
         self._counts: Counter[str] = Counter()
+
+    def _make_bank(self) -> BackedUpBank:
+        return BackedUpBank(self.plan, ring=self.ring)
 
     # ------------------------------------------------------------------ the ring
 
@@ -398,6 +399,10 @@ class HealingStorm(ServiceStorm):
         # Healing that ignores the obstacle would begin within this time.
         return self._until(holds, NOTICED_MS / 2 + self.plan.heal_after_s * 1000)
 
+    def _play_episodes(self) -> None:
+        for episode in self.plan.episodes:
+            self._play_episode(episode)
+
     def _play_episode(self, episode: Episode) -> None:
         self._burst(8, 600)
         self._pause(1_000)
@@ -554,8 +559,7 @@ class HealingStorm(ServiceStorm):
         ring = self.ring
         self._begin()
         try:
-            for episode in self.plan.episodes:
-                self._play_episode(episode)
+            self._play_episodes()
             if self._backup_at:
                 self._back_up()
             self._settle()

@@ -1,6 +1,6 @@
 """Draws the plan of a passing storm from its seed: the ring, and how a node goes and returns."""
 
-from dataclasses import replace
+from dataclasses import dataclass, fields, replace
 from enum import Enum
 from random import Random
 from typing import NamedTuple
@@ -63,6 +63,13 @@ class Absence(NamedTuple):
     is_late: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class PassingScript(HealingScript):
+    """The plan of a passing storm, whose absences take the place of episodes."""
+
+    absences: tuple[Absence, ...] = ()
+
+
 LOSSES = Return.EMPTY, Return.OLD_IMAGE, Return.LATE_IMAGE
 
 
@@ -82,13 +89,13 @@ def _draw_absence(random: Random) -> Absence:
     )
 
 
-def passing_script(seed: int) -> HealingScript:
+def passing_script(seed: int) -> PassingScript:
     """Draw a healing storm's ring, with few nodes and with absences for its episodes."""
     random, script = Random(f"passing {seed}"), healing_script(seed)
     loss = random.choice((0,) * 7 + (0.002, 0.002, 0.01))
     weather = replace(script.options.weather, drop=loss, late=loss / 4)
     return replace(
-        script,
+        PassingScript(**{each.name: getattr(script, each.name) for each in fields(script)}),
         options=replace(
             script.options,
             nodes=random.choice(SIZES),
@@ -100,5 +107,6 @@ def passing_script(seed: int) -> HealingScript:
         forget_after_s=0,
         purges=random.random() < 0.04,
         backup_at=random.randint(2, 3) * (random.random() < 0.25),
-        episodes=tuple(_draw_absence(random) for _ in range(1 + (random.random() < 0.06))),
+        episodes=(),
+        absences=tuple(_draw_absence(random) for _ in range(1 + (random.random() < 0.06))),
     )

@@ -21,12 +21,11 @@ from anel.ring.ring_view import RingView
 from anel.simulation.ring import Machine
 from anel.simulation.storm import LOOK_MS
 from anel.simulation.workloads.cql_clients import KEYSPACE
-from anel.simulation.world import EPOCH_US, MS
+from anel.simulation.world import CALM, EPOCH_US, MS
 from anel.storage.memory import MemoryStore
 from anel.storage.store import Record
 from anel.storage.summary import after
 from tests.simulation.storms.healing_clients import bytes_on
-from tests.simulation.storms.healing_script import HealingScript
 from tests.simulation.storms.healing_storm import (
     PATIENCE_MS,
     BackedUpBank,
@@ -47,6 +46,7 @@ from tests.simulation.storms.passing_script import (
     Absence,
     Leaving,
     Meanwhile,
+    PassingScript,
     Return,
     Stay,
     passing_script,
@@ -84,14 +84,11 @@ class BackedUpItems(BackedUpBank):
 
 
 class PassingStorm(HealingStorm):
-    """One run of a `passing_script`."""
+    """One run of a `PassingScript`."""
 
-    bank_type = BackedUpItems
-
-    def __init__(self, script: HealingScript, **setup: Any) -> None:
+    def __init__(self, script: PassingScript, **setup: Any) -> None:
+        self._absences = script.absences
         super().__init__(script, **setup)
-        self.items = self.bank.items = ItemClients(self.ring, script.options.skew_ms)
-        self.bank.judge_copies = self._judge_backup
         self._wanted_us: float = (
             0  # Nodes ask for a purge up to then; if infinite, for ever more.
         )
@@ -102,6 +99,12 @@ class PassingStorm(HealingStorm):
         self._imaged: Machine | None = None  # It runs on an old image, and has yet to notice.
         self._lost = b""  # What the lost disks held.
 
+    def _make_bank(self) -> BackedUpItems:
+        bank = BackedUpItems(self.plan, ring=self.ring)
+        self.items = bank.items = ItemClients(self.ring, self.options.skew_ms)
+        bank.judge_copies = self._judge_backup
+        return bank
+
     def _prepare(self, node: Node) -> None:
         """Have a node ask for purges as it would with a full disk, and compare without pauses."""
 
@@ -111,16 +114,18 @@ class PassingStorm(HealingStorm):
             )
 
         super()._prepare(node)
-        node.disk_space.wanted_purge = wanted_purge
+        node.disk_space.wanted_purge = wanted_purge  # type: ignore[method-assign]
         repair = node.anti_entropy
-        repair._pause_ms = lambda: TURN_MS if repair._swept is None else SWEEP_TURN_MS
+        repair._pause_ms = lambda: TURN_MS if repair._swept is None else SWEEP_TURN_MS  # type: ignore[method-assign]
 
     def _begin(self) -> None:
         weather = self.options.weather
         super()._begin()
-        self.world.weather = type(weather)()
+        self.world.weather = CALM
         self.items.wait(self.items.create)
-        self._tables.append(node_of(self.ring.machines[0]).schema.table(KEYSPACE, TABLE).id)
+        table = node_of(self.ring.machines[0]).schema.table(KEYSPACE, TABLE)
+        assert table is not None
+        self._tables.append(table.id)
         self._until(self.ring.has_one_schema, PATIENCE_MS)
         self._write_items(FIRST_ITEMS)
         self.world.weather = weather
@@ -268,7 +273,7 @@ class PassingStorm(HealingStorm):
 
     def _freeze(self, machine: Machine) -> None:
         def go_on() -> None:
-            if machine in self._away and machine.env is env:
+            if machine in self._away and env is not None and env.is_alive:
                 env.stall(20 * MS)
                 self.world.schedule(15 * MS, go_on)
 
@@ -277,10 +282,9 @@ class PassingStorm(HealingStorm):
         self._pause(3)
         self._go([machine], is_cut_off=True)
         env = machine.env
-        assert env is not None
         go_on()
 
-    def _restart(self, machine: Machine, down_ms_max: float) -> None:
+    def _bounce(self, machine: Machine, down_ms_max: float) -> None:
         self._crash([machine])
         self._pause(down_ms_max)
         self._bring_back([machine])
@@ -306,7 +310,7 @@ class PassingStorm(HealingStorm):
             case Meanwhile.LEAVE:
                 self._leave()
             case Meanwhile.RESTART:
-                self._restart(other, 1_500)
+                self._bounce(other, 1_500)
             case Meanwhile.DEATH:
                 self._crash([other])
             case Meanwhile.LOST_DISK if self._may_lose_a_disk():
@@ -320,7 +324,11 @@ class PassingStorm(HealingStorm):
 
     # ------------------------------------------------------------------ an absence
 
-    def _play_episode(self, absence: Absence) -> None:  # type: ignore[override]
+    def _play_episodes(self) -> None:
+        for absence in self._absences:
+            self._play_absence(absence)
+
+    def _play_absence(self, absence: Absence) -> None:
         victim = self._random.choice(self._holders())
         image = victim.store.copy()
         self._wanted_us = inf if absence.amid_purge else 0
@@ -433,7 +441,7 @@ class PassingStorm(HealingStorm):
         if returning is Return.CRASHES:
             for _ in range(self._random.randint(1, 3)):
                 self._into_return(victim)
-                self._restart(victim, 500)
+                self._bounce(victim, 500)
                 self._visit_often(victim, 2, 1_500)
         elif returning is Return.RELAPSE:
             self._into_return(victim)
