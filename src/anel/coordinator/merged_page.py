@@ -14,7 +14,14 @@ from typing import NamedTuple
 
 from anel.data import row
 from anel.data.covers import Covers, newest_over
-from anel.data.mutation import FIRST_ROW_KIND, encode, merge_record, prefix_of_key
+from anel.data.mutation import (
+    FIRST_ROW_KIND,
+    decode_deletion,
+    encode,
+    merge_record,
+    prefix_of_key,
+)
+from anel.data.purging import purged
 from anel.env import NodeId
 from anel.limits import MUTATION_RECORDS_MAX
 from anel.storage.gaps import is_deleted_row
@@ -70,8 +77,14 @@ class Merged(NamedTuple):
     differing: list[Record]
 
 
-def merge_replies(replies: Sequence[PageReply], *, backward: bool) -> Merged:
-    """Merge the replies of at least one replica."""
+def merge_replies(
+    replies: Sequence[PageReply], *, backward: bool, purged_to: int = 0
+) -> Merged:
+    """Merge the replies of at least one replica.
+
+    Args:
+        purged_to: Replicas may have purged up to this time, and do not lack what that removed.
+    """
     first = replies[0]
     if all(reply.more == first.more and reply.records == first.records for reply in replies):
         bound = first.records[-1][0] if first.more else None
@@ -93,10 +106,50 @@ def merge_replies(replies: Sequence[PageReply], *, backward: bool) -> Merged:
         for reply, records in zip(replies, held, strict=True)
     ]
     tombstones = _tombstones_in(merged)
+    if purged_to and differing:
+        purge = _Purge(purged_to, tombstones)
+        lacking = [
+            (peer, purge.still_lacked(lacked, records))
+            for (peer, lacked), records in zip(lacking, held, strict=True)
+        ]
     lacking = [
         (peer, _with_covers(records, tombstones)) for peer, records in lacking if records
     ]
     return Merged(list(merged.items()), bound, lacking, _with_covers(differing, tombstones))
+
+
+class _Purge:
+    """What a purge leaves of the records of one page.
+
+    Replicas purge one after the other. If reads repaired those that were first, a partition that is
+    read often would never lose its tombstones.
+    """
+
+    def __init__(self, instant: int, tombstones: dict[bytes, list[Record]]) -> None:
+        self._instant = instant
+        self._covers = {
+            prefix: Covers([each for each in found if self._is_due(each[1])])
+            for prefix, found in tombstones.items()
+        }
+
+    def still_lacked(self, lacked: list[Record], held: dict[bytes, bytes]) -> list[Record]:
+        """Leave out the records that a replica has purged, if it has purged its whole page."""
+        rest = [each for each in lacked if self._left_of(*each) != held.get(each[0], b"")]
+        if len(rest) < len(lacked) and all(
+            self._left_of(*each) == each[1] for each in held.items()
+        ):
+            return rest
+        return lacked
+
+    def _is_due(self, tombstone: bytes) -> bool:
+        return decode_deletion(tombstone).issued <= self._instant
+
+    def _left_of(self, key: bytes, value: bytes) -> bytes:
+        prefix = prefix_of_key(key)
+        if key[len(prefix)] < FIRST_ROW_KIND:
+            return b"" if self._is_due(value) else value
+        covers = self._covers.get(prefix)
+        return purged(value, self._instant, covers.over(key[len(prefix) :]) if covers else None)
 
 
 def _tombstones_in(merged: dict[bytes, bytes]) -> dict[bytes, list[Record]]:

@@ -265,7 +265,9 @@ class PageOperation(ReadExecutor):
         self._replies = []
 
     def _resolve(self) -> None:
-        merged = self._merged = merge_replies(self._replies, backward=self._extent.backward)
+        merged = self._merged = merge_replies(
+            self._replies, backward=self._extent.backward, purged_to=self._purged_to()
+        )
         if not merged.lacking:
             self._close()
             self._end_repaired()

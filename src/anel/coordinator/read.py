@@ -18,6 +18,7 @@ from anel.coordinator.read_executor import ReadExecutor
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import merge_record, one_row, prefix_of_key, token_of_key
+from anel.data.purging import purged
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import RequestFailed
@@ -160,8 +161,14 @@ class ReadOperation(ReadExecutor):
             merged = merge_record(suffix, merged, value)
         self._merged = merged
         mutation = [one_row(self._issued, prefix, suffix, merged)]
-        lacking = [(peer, mutation) for peer, value in values if value != merged]
-        self._start_repair(len(values) - len(lacking), lacking, mutation)
+        purged_to = self._purged_to()
+        current = merged, purged(merged, purged_to) if purged_to else merged
+        lacking = [(peer, mutation) for peer, value in values if value not in current]
+        if lacking:
+            self._start_repair(len(values) - len(lacking), lacking, mutation)
+        else:  # Some have purged the row before the others.
+            self._close()
+            self._done(merged)
 
     def _end_repaired(self) -> None:
         self._done(self._merged)

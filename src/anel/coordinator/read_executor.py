@@ -356,6 +356,15 @@ class ReadExecutor(ABC):
 
     # ------------------------------------------------------------------ the end
 
+    def _purged_to(self) -> int:
+        """Return the time up to which replicas may have purged the table (CORRECTNESS 8, 10).
+
+        None purges before this node is ready for it, and by then all have had every earlier write.
+        """
+        bounds = self._services.replica.bounds
+        serial = bounds.serial if self._table.is_serial else bounds
+        return max(bounds.ready_for, bounds.dropped_to, serial.ready_for, serial.dropped_to)
+
     def _start_repair(
         self, holders: int, lacking: Sequence[tuple[NodeId, list[bytes]]], whole: list[bytes]
     ) -> None:
