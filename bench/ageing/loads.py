@@ -34,11 +34,13 @@ class Load(ABC):
     Attributes:
         name: Names its request in the figures.
         is_plain: Its rows are in a plain table, whose purge waits for a dead node.
+        is_polled: Its request is also sent every second while a purge runs.
         live: How many things it keeps alive.
     """
 
     name: ClassVar[str]
     is_plain: ClassVar[bool] = False
+    is_polled: ClassVar[bool] = False
     live: ClassVar[int]
 
     def __init__(self, clients: Clients, random: Random) -> None:
@@ -183,6 +185,7 @@ class Orders(Load):
     """A DynamoDB partition of open orders, of which the oldest are queried and closed."""
 
     name = "DynamoDB Query"
+    is_polled = True
     live = 48
 
     def prepare(self) -> None:
@@ -213,6 +216,7 @@ class Window(Load):
     """A CQL partition that gets rows at one end, and loses them by range deletions at the other."""
 
     name = "CQL sliding window"
+    is_polled = True
     is_plain = True
     live = 40
     _table = "ageing.plain_window"
@@ -237,7 +241,7 @@ class Window(Load):
 
 class SerialWindow(Window):
     name = "CQL sliding window, serial"
-    is_plain = False
+    is_plain = is_polled = False
     _table = "ageing.serial_window"
 
 
@@ -271,7 +275,7 @@ class Objects(Load):
 
     name = "S3 listing"
     live = 16
-    _LARGE_BYTES = 256 * 1024
+    _LARGE_BYTES = 1 << 20
 
     def prepare(self) -> None:
         self._clients.s3("PUT", "/objects")

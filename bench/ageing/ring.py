@@ -25,8 +25,9 @@ from anel.storage.store import Page, Record
 from anel.storage.syncer import Done, ImmediateSyncer
 
 NODES = 3
-CACHE_BYTES = 2 * MIB  # Small, so that the caches are full before the first quarter ends.
-HEAL_AFTER_S = 5  # Nodes count these seconds one by one, so a jump does not pass them.
+# The stores hold a few MiB. At their defaults, these two would take years to reach their bounds.
+CACHE_BYTES = 2 * MIB
+HINTS_BYTES_MAX = 16 * MIB
 SYNC_MS_MAX = 0.2
 QUIET_MS = 1.1  # Longer than a message takes.
 HOLD_MS = 100  # Longer than a request takes.
@@ -161,7 +162,7 @@ class AgeingRing(SimulatedRing):
             bundles=True,
         )
         self.sync_ms_max = SYNC_MS_MAX
-        self.own_settings = lambda _: {"heal_after_s": HEAL_AFTER_S}
+        self.hints_bytes_max = HINTS_BYTES_MAX
         self.start_all()
         for machine in self.machines:
             _open_doors(machine)

@@ -19,12 +19,12 @@ from typing import NamedTuple
 from anel.simulation.world import uncollected
 from bench.ageing.clients import Clients
 from bench.ageing.figures import Sample, measure, rows_of
-from bench.ageing.loads import LOADS, TURNS_PER_LIFE
+from bench.ageing.loads import LOADS, TURNS_PER_LIFE, Load
 from bench.ageing.ring import AgeingRing
 
 DEAD_NODE = 0  # It leads the first Raft group, and starts the purges and the sweeps.
 _DEAD_WEEKS = 5
-_WEEK_S = 7 * 86_400
+_DAY_S = 86_400
 _PAUSE_S = 5 * 60  # Longer than the lease on an object's parts, and than their mark's age.
 _PAUSE_MS = 3_000  # For an election, and the work that is due.
 _PURGE_S_MAX = 60  # A purge takes some 20 s.
@@ -80,23 +80,25 @@ def play(year: Year, folder: Path, seed: int) -> Iterator[Sample]:
             if week + 1 == year.dead_month.start:
                 ring.crash(DEAD_NODE)
                 ring.world.run(_CHANGE_MS)
+                ring.world.jump(_DAY_S)  # By then the ring gives up waiting for it.
+                ring.world.run(_CHANGE_MS)
             elif week + 1 == year.dead_month.stop:
                 ring.revive(DEAD_NODE)
                 ring.world.run(_CHANGE_MS)
             if week + 1 < year.weeks:
-                _rest(ring)
+                _rest(ring, [load for load in loads if load.is_polled])
 
 
-def _rest(ring: AgeingRing) -> None:
+def _rest(ring: AgeingRing, polled: list[Load]) -> None:
     world = ring.world
     for _ in range(2):
         world.jump(_PAUSE_S)
         world.run(_PAUSE_MS)
-    world.jump(_WEEK_S)
-    _await_purge(ring)
+    world.jump(7 * _DAY_S)
+    _await_purge(ring, polled)
 
 
-def _await_purge(ring: AgeingRing) -> None:
+def _await_purge(ring: AgeingRing, polled: list[Load]) -> None:
     """Run until every live node has lost rows. If none comes, the figures will show it."""
     living = ring.living()
     kinds = 2 if len(living) == len(ring.machines) else 1  # Plain rows wait for a dead node.
@@ -109,4 +111,6 @@ def _await_purge(ring: AgeingRing) -> None:
         ring.world.run(1_000)
         if all(map(operator.lt, rows(), before)):
             break
+        for load in polled:
+            load.request()
     ring.world.run(100)  # The compactions follow.
