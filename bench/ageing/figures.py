@@ -54,14 +54,17 @@ OBJECTS = Figure(Kind.MEMORY, "Python objects")
 RESIDENT = Figure(Kind.MEMORY, "resident")
 
 
-def measure(ring: AgeingRing, loads: list[Load]) -> Sample:
+def measure(ring: AgeingRing, loads: list[Load], *, with_resident: bool) -> Sample:
     """Return all figures; those of a node are of the live node that has the most."""
     stored = [_stored(machine) for machine in ring.living()]
     sample = {figure: max(each[figure] for each in stored) for figure in stored[0]}
     sample[OBJECTS] = sum(map(sys.getsizeof, reachable(ring))) / MIB
-    sample[RESIDENT] = resident_mb(os.getpid()) * 1e6 / MIB
+    if with_resident:
+        sample[RESIDENT] = resident_mb(os.getpid()) * 1e6 / MIB
     for load in loads:
-        rows, lines = _cost(ring, load)
+        # The cheaper of two: applications repeat their requests, and the first fills caches.
+        # The ring's log, too, reads its slots only at every eighth change of the schema.
+        rows, lines = map(min, _cost(ring, load), _cost(ring, load))
         sample[Figure(Kind.ROWS, load.name, load.is_plain)] = rows
         sample[Figure(Kind.LINES, load.name, load.is_plain)] = lines
     return sample
@@ -97,10 +100,7 @@ def _stored(machine: Machine) -> Sample:
 
 
 def _cost(ring: AgeingRing, load: Load) -> tuple[int, int]:
-    """Return the rows that all nodes read for one request, and the lines that they execute.
-
-    Applications repeat their requests, so the second of two is counted: the first fills caches.
-    """
+    """Return the rows that all nodes read for one request, and the lines that they execute."""
     costs = []
 
     def count() -> None:
@@ -110,7 +110,6 @@ def _cost(ring: AgeingRing, load: Load) -> tuple[int, int]:
         rows = sum(machine.store.rows_read for machine in ring.machines) - before
         costs.append((rows, lines.total))
 
-    load.request()
     for _ in range(_TRIES_MAX):
         if ring.world.run_alone(count):  # Else the count includes background work.
             return costs[-1]

@@ -56,6 +56,6 @@ def _draw_panel(
     if kind in _OF_REQUESTS:
         panel.set_yscale("log", nonpositive="mask")
     else:
-        panel.set_ylim(0, 1.45 * panel.get_ylim()[1])  # With room for the legend.
+        panel.set_ylim(0, 1.6 * panel.get_ylim()[1])  # With room for the legend.
         panel.legend(loc="upper left", frameon=False, fontsize=9)
     panel.yaxis.set_major_formatter(StrMethodFormatter("{x:,g}"))

@@ -36,10 +36,13 @@ class Year(NamedTuple):
 
     Attributes:
         lives: How often the live data is replaced in a week.
+        with_resident: Resident memory is a figure too. It swings by a sixth from run to run, so
+            only the peaks of many weeks can be compared.
     """
 
     weeks: int
     lives: int
+    with_resident: bool
 
     @property
     def first_quarter(self) -> range:
@@ -55,8 +58,8 @@ class Year(NamedTuple):
         return range(self.weeks - self.weeks // 4, self.weeks)
 
 
-WHOLE = Year(weeks=52, lives=3)
-SHORT = Year(weeks=12, lives=1)
+WHOLE = Year(weeks=52, lives=3, with_resident=True)
+SHORT = Year(weeks=12, lives=1, with_resident=False)
 
 
 def play(year: Year, folder: Path, seed: int) -> Iterator[Sample]:
@@ -76,7 +79,7 @@ def play(year: Year, folder: Path, seed: int) -> Iterator[Sample]:
                     load.turn()
             clients.through = living[-1].index
             gc.collect()
-            yield measure(ring, loads)
+            yield measure(ring, loads, with_resident=year.with_resident)
             if week + 1 == year.dead_month.start:
                 ring.crash(DEAD_NODE)
                 ring.world.run(_CHANGE_MS)

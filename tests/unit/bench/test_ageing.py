@@ -1,10 +1,51 @@
-"""Under test: bench.ageing and its verdict."""
+"""Under test: bench.ageing, and by its short form the ring, whose costs must not grow."""
+
+import subprocess
+import sys
 
 import pytest
 
 from bench.ageing.figures import PLAIN_ROWS, SERIAL_ROWS, Figure
 from bench.ageing.verdict import peaks_of, table
 from bench.ageing.year import SHORT, WHOLE, Year
+from bench.report import ROOT
+from tests.process.kit.evidence import IS_LONG
+from tests.promises.old_release import RELEASE_0_6, is_in_history
+
+# The options with which the short form must fail, and a figure that must grow then.
+FAILING = {
+    "--leak=rows": "Kafka jobs",
+    "--leak=disk": "RocksDB's files",
+    "--leak=memory": "Python objects",
+    **(
+        {f"--commit={RELEASE_0_6}": "rows of serial tables"}
+        if is_in_history(RELEASE_0_6)
+        else {}
+    ),
+}
+
+
+def short_form(*options: str) -> subprocess.CompletedProcess[str]:
+    """Run it in a new process, whose caches nothing else has filled."""
+    command = [sys.executable, "-m", "bench.ageing", "--short", *options]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.sim
+def test_nothing_grows_in_the_short_form() -> None:
+    done = short_form()
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+if IS_LONG:
+
+    @pytest.mark.sim
+    @pytest.mark.parametrize(("option", "figure"), FAILING.items())
+    def test_the_short_form_finds_what_grows(option: str, figure: str) -> None:
+        done = short_form(option)
+        grown = [line for line in done.stdout.splitlines() if "GREW" in line]
+        assert done.returncode == 1
+        assert any(figure in line for line in grown), done.stdout + done.stderr
 
 
 @pytest.mark.parametrize(
