@@ -24,8 +24,8 @@ from anel.storage.checkpoint import link
 from anel.storage.folder import StoreFolder, size_of
 from anel.storage.key_spaces import RECOVERING
 from anel.storage.ledger import Ledger, Mark, manifest_in_use, manifest_path, read_mark
-from anel.storage.log_format import broken_header
-from anel.storage.manifest import cut_torn_change
+from anel.storage.rocks_files.log_format import broken_header
+from anel.storage.rocks_files.manifest import cut_torn_change
 from anel.storage.rocks_options import STATES_FAMILY, open_database
 from anel.system.files import sync_folder
 

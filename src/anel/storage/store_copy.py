@@ -19,8 +19,8 @@ from anel.data import row
 from anel.errors import CorruptData, DiskFailed
 from anel.storage.key_spaces import META, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
-from anel.storage.log_format import broken_header
 from anel.storage.opening import damage_in, missing_values, release
+from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_options import STATES_FAMILY, STRICT, write_options
 from anel.storage.store import Record
 from anel.storage.summary import after

@@ -1,10 +1,10 @@
-"""What is cut off a manifest, and what is not (anel.storage.manifest)."""
+"""What is cut off a manifest, and what is not (anel.storage.rocks_files.manifest)."""
 
 from pathlib import Path
 
 import pytest
 
-from anel.storage.manifest import cut_torn_change
+from anel.storage.rocks_files.manifest import cut_torn_change
 from tests.unit.storage.rows import open_store
 
 

@@ -12,7 +12,7 @@ Source: RocksDB 9.8 (VersionSet::ProcessManifestWrites); CORRECTNESS 6.
 import os
 from pathlib import Path
 
-from anel.storage.log_format import BLOCK_BYTES, HEADER, LAST, WHOLE, record_end
+from anel.storage.rocks_files.log_format import BLOCK_BYTES, HEADER, LAST, WHOLE, record_end
 
 
 def cut_torn_change(path: Path, synced: int) -> int:

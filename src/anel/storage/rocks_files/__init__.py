@@ -1,0 +1,1 @@
+"""Parsers of the files that RocksDB writes, with which a store is checked before it opens."""
