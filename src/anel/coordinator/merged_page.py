@@ -191,7 +191,7 @@ def past_gaps(replies: Sequence[PageReply], bound: bytes, *, backward: bool) -> 
 
     Merging what lies between would yield no live row, so the next page may resume there.
     """
-    stops = []
+    stops: list[bytes] = []
     for _, more, records, past_gap in replies:
         stops += (
             record[0] + b"\0" * backward
