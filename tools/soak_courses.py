@@ -21,8 +21,8 @@ from anel.simulation.storms.swarm_script import draw_swarm_script
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.healing_storm import healing_storm
-from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.hold_storm import hold_storm
+from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.world_storm import world_storm
