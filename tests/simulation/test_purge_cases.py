@@ -13,8 +13,10 @@ from anel.data import mutation, row
 from anel.data.schema.schema import REDIS
 from anel.doors.resp.layout import expiring_row
 from anel.env import NodeId
+from anel.errors import Overloaded
 from anel.internode.messages import Origin, Status, pack_move
 from anel.node.purge_barrier import PurgeBarrier
+from anel.raft.write_batch import WriteBatch
 from anel.repair import leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
@@ -446,3 +448,43 @@ def test_deletions_of_after_the_instant_stay() -> None:
     assert [case.send(index, deletion, Origin.CLIENT) for index in range(3)] == [Status.OK] * 3
     assert case.world.run(ROUND_MS, lambda: case.instant() > case.written)
     assert all(machine.store.get(_key(case)) for machine in case.machines)
+
+
+def play_held_up_batch(case: Case, patch: Patch) -> bytes | None:
+    """A Raft batch has merged a new cell with a covered one, and the store makes it wait."""
+    node = case.machines[0].node
+    stamp, prefix = case.stamp(), case.ring.prefix(table_of(node), KEY)
+    deletion = mutation.encode_deletion(mutation.Deletion(stamp, stamp))
+    for machine in case.machines:
+        machine.store.apply(
+            mutation.encode(stamp, prefix, [(mutation.PARTITION_DELETION, deletion)])
+        )
+    case.begin_purge()
+    assert case.world.run(
+        ROUND_MS,
+        lambda: (
+            node.purging.progress.instant > stamp and node.purging.progress.phase == Phase.READY
+        ),
+    )
+
+    def overloaded(*_: object) -> None:
+        raise Overloaded("a write stall")
+
+    with patch.context() as stall:
+        stall.setattr(node.store, "write_rows", overloaded)
+        other = row.encode([row.cell(b"other", b"new", case.stamp())])
+        node.groups.batch.merge(prefix, [(suffix_of(KEY), other)])
+        node.groups.batch.write()
+        case.world.run(5_000)
+    assert case.world.run(ROUND_MS, lambda: node.replica.bounds.dropped_to > stamp)
+    case.world.run(100)
+    return case.seen()[0]
+
+
+def test_a_purge_waits_for_rows_that_a_stalled_store_holds_up(monkeypatch: Patch) -> None:
+    assert play_held_up_batch(Case(), monkeypatch) is None
+
+
+def test_they_would_bring_a_covered_cell_back_otherwise(monkeypatch: Patch) -> None:
+    monkeypatch.setattr(WriteBatch, "may_hold_covered_rows", False)
+    assert play_held_up_batch(Case(), monkeypatch) == b"old"

@@ -329,6 +329,7 @@ class NodeParts:
             schema=lambda: self.schema.schema,
             membership=self.membership,
             is_fenced=self.replica.fences.is_fenced,
+            holds_rows_back=lambda: self.groups.batch.may_hold_covered_rows,
             place=self.schema.placement_of,
             bounds=self.replica.bounds,
             admitted=self.replica.room.admitted,

@@ -27,7 +27,7 @@ compared in runs of consecutive rows, and only the runs that differ are sent.
 Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Container, Generator, Iterator, Sequence
 from functools import reduce
 from operator import xor
@@ -328,7 +328,9 @@ class _Transfer(NamedTuple):
     number: int  # The pages up to this one have been taken in.
     spans: tuple[Span, ...]
     heard_ns: int
-    purged: int  # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
+    purged: Counter[
+        bytes
+    ]  # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
     leaf: int = 0  # The highest leaf at which a page has started.
     is_partial: bool = False  # Rows were left out for lack of disk space.
 
@@ -434,14 +436,13 @@ class SnapshotReceiver:
         is_ahead, kind = kind & AHEAD, kind & ~AHEAD
         if number == 1 and transfer is None:
             self._expire_transfers(now_ns)
-            transfer = _Transfer(0, (), now_ns, host.store.tombstones.purged)
+            transfer = _Transfer(0, (), now_ns, host.store.tombstones.purged.copy())
         elif is_ahead and transfer is not None and number > transfer.number + 1:
             return  # The sender will go back to the page that is missing.
         elif (
             transfer is None
             or number > transfer.number + 1
-            or (kind == ROWS and body and self._is_outdated(body))
-            or (kind == ROWS and transfer.purged != host.store.tombstones.purged)
+            or (kind == ROWS and body and self._is_outdated(body, transfer))
             or (transfer.is_partial and not host.room.is_exhausted)
         ):
             # This node has restarted or expired the transfer, the rows are out of date, or
@@ -498,11 +499,15 @@ class SnapshotReceiver:
             del self._transfers[key]
             _install(member, peer, term, msgspec.msgpack.decode(body, type=SnapshotMeta))
 
-    def _is_outdated(self, page: bytes) -> bool:
-        """Return whether a page's rows were read before a purge or their table's truncation."""
+    def _is_outdated(self, page: bytes, transfer: _Transfer) -> bool:
+        """Return whether a purge or their table's truncation has overtaken a page's rows."""
         host, read_at = self._host, _U64.unpack_from(page)[0]
         table = page[_FIRST_KEY_AT : _FIRST_KEY_AT + TABLE_SIZE]
-        return not host.bounds.lets_pass(read_at) or read_at <= host.truncated_at(table)
+        return (
+            not host.bounds.lets_pass(read_at)
+            or read_at <= host.truncated_at(table)
+            or transfer.purged[table] != host.store.tombstones.purged[table]
+        )
 
     def _merge(self, records: list[Record]) -> bool:
         """Write a page's rows; return False if that must wait, so that the page is resent."""

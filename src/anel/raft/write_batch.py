@@ -126,6 +126,11 @@ class WriteBatch:
         states = sum(_STATE_BYTES + len(value or b"") for value in self._states.values())
         return rows + states
 
+    @property
+    def may_hold_covered_rows(self) -> bool:
+        """Whether rows wait here that a stored tombstone may cover, which a purge must then keep."""
+        return self.is_held_up and any(map(self._store.has_tombstones, self._truncations))
+
     def _hold(self, table: bytes) -> None:
         """Record a table's truncation stamp, to notice a truncation while its rows are held up."""
         self._drop_truncated()

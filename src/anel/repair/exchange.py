@@ -129,7 +129,7 @@ class Exchange:
         self.read_bytes = Counter[Span]()
         self._has_left_out = self._is_peer_full = False
         self._obstacle = ""
-        self._purged = services.store.tombstones.purged
+        self._purged = services.store.tombstones.purged[table.id]
 
     @property
     def failure(self) -> str:
@@ -284,7 +284,7 @@ class Exchange:
             return False
         bounds = self._services.bounds
         # An earlier page may have compared a tombstone that is gone now, and this one has its rows.
-        has_purged = self._services.store.tombstones.purged != self._purged
+        has_purged = self._services.store.tombstones.purged[self._table.id] != self._purged
         if bounds.is_dropping or has_purged or not bounds.lets_pass(read_at):
             self._fail("deleted rows are being purged")
             return False

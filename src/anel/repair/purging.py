@@ -512,7 +512,8 @@ class Purging:
             more = True
             while more:
                 try:
-                    more = purge.go_on(self._env.now_ns() + SLICE_NS_MAX)
+                    if not services.holds_rows_back():
+                        more = purge.go_on(self._env.now_ns() + SLICE_NS_MAX)
                 except Overloaded:
                     await pause(self._env, BEAT_MS)
                 await pause(self._env, PAUSE_MS)

@@ -151,6 +151,7 @@ class RepairServices:
 
     Attributes:
         is_fenced: Returns whether a truncation is blocking a table on this node now.
+        holds_rows_back: Returns whether rows that a tombstone may cover wait outside the store.
         admitted: Returns those of some records for which this node has room.
         place: Returns the placement of a keyspace's replicas.
         bytes_per_s: The bandwidth limit for all of repair, which `pace` enforces.
@@ -165,6 +166,7 @@ class RepairServices:
     schema: SchemaSource
     membership: Membership
     is_fenced: Callable[[bytes], bool] = _never
+    holds_rows_back: Callable[[], bool] = bool
     admitted: Callable[[list[Record]], list[Record]] = list
     place: Callable[[Keyspace], Placement] = _as_defined
     bounds: PurgeBounds = field(default_factory=_no_bounds)

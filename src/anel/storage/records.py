@@ -75,6 +75,7 @@ class RecordStore(KeySpaces):
     Attributes:
         commit: The callbacks that wait for syncs.
         waits: Whether acknowledgements wait for a sync, as under `group`.
+        always_waits: Whether they do so even while syncs are not held.
         recovering: Whether the store is being refilled, and so may lack acknowledged rows.
         damage: A description of the damage that was found; empty if there is none.
         SCRUB_RECORDS_PER_S: How fast the scrub goes through the records.
@@ -91,7 +92,7 @@ class RecordStore(KeySpaces):
     def __init__(self, now_ns: Callable[[], int], commit: GroupCommit) -> None:
         self._now_ns = now_ns
         self.commit = commit
-        self.waits = commit.tracks
+        self.waits = self.always_waits = commit.tracks
         self.damage = ""
         self.recovering = False
         self.found_corrupt = False
@@ -289,7 +290,7 @@ class RecordStore(KeySpaces):
     def release_syncs(self) -> None:
         """End `hold_syncs`."""
         self.commit.release()
-        self.waits = self.commit.tracks
+        self.waits = self.always_waits
 
     def is_durable(self, key: bytes) -> bool:
         """Return whether a key's last change is on disk."""

@@ -8,6 +8,7 @@ it until the callback of a later `when_durable` has run.
     meta        small named states of the node itself: clock ceiling, schema, ring, hints
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeAlias
 
@@ -123,8 +124,8 @@ class Tombstones(Protocol):
     """
 
     @property
-    def purged(self) -> int:
-        """How many of them purges have removed since the store was opened."""
+    def purged(self) -> Counter[bytes]:
+        """How many of them purges have removed since the store was opened, by table."""
 
     def over(self, prefix: bytes, suffixes: Iterable[bytes]) -> list[Tombstone]:
         """List in key order the newest tombstone over each of these rows."""
@@ -181,6 +182,10 @@ class Store(Protocol):
         While False, `when_durable` runs its callback at once and `is_durable` is always True,
         so the hot path can skip both.
         """
+
+    @property
+    def always_waits(self) -> bool:
+        """Whether the durability is `group`. `waits` is also true while syncs are held."""
 
     @property
     def damage(self) -> str:

@@ -9,7 +9,7 @@ part around the rows in use stays.
 Source: CORRECTNESS 1 and 8.
 """
 
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import TypeAlias
@@ -20,6 +20,7 @@ from anel.data.mutation import (
     RANGE_DELETION,
     ROW,
     STATIC,
+    TABLE_SIZE,
     decode_deletion,
     prefix_of_key,
     range_of_deletion,
@@ -83,14 +84,15 @@ class TombstoneCache:
 
     Attributes:
         size_bytes: An estimate of the memory in use, at most CACHE_BYTES_MAX.
-        purged: How many tombstones purges have removed since the start.
+        purged: How many tombstones purges have removed since the start, by table.
     """
 
     def __init__(self, scan: Callable[[bytes, bytes, int, int], Page]) -> None:
         self._scan = scan
         self._partitions: OrderedDict[bytes, _Partition] = OrderedDict()
         self._purges: dict[bytes, Observer] = {}
-        self.size_bytes = self.purged = 0
+        self.size_bytes = 0
+        self.purged = Counter[bytes]()
 
     def over(self, prefix: bytes, suffixes: Iterable[bytes]) -> list[Tombstone]:
         found: list[Tombstone | None] = []
@@ -119,7 +121,7 @@ class TombstoneCache:
             suffix = key[len(prefix) :]
             if (purge := self._purges.get(prefix)) is not None:
                 purge.on_change(suffix, old, new)
-                self.purged += not new and suffix[0] < FIRST_ROW_KIND
+                self.purged[key[:TABLE_SIZE]] += not new and suffix[0] < FIRST_ROW_KIND
             if suffix[0] < FIRST_ROW_KIND and prefix in self._partitions:
                 self._change(prefix, suffix, new)
             elif new and suffix[:1] == RANGE_DELETION:

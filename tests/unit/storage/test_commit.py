@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from anel.storage.commit import PERIOD_NS, Durability, GroupCommit
+from anel.storage.memory import MemoryStore
 from anel.storage.syncer import Done, ImmediateSyncer
 
 
@@ -126,3 +127,11 @@ def test_after_close_no_callback_runs() -> None:
     bench.commit.close()
     bench.end()
     assert not bench.ran
+
+
+@pytest.mark.parametrize("durability", ["group", "periodic", "none"])
+def test_a_hold_does_not_make_a_store_count_as_one_that_always_syncs(durability):
+    store = MemoryStore(lambda: 0, durability=durability)
+    store.hold_syncs()
+    assert store.waits
+    assert store.always_waits == (durability == "group")

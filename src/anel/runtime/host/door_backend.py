@@ -85,7 +85,7 @@ class DoorBackend:
 
     @property
     def waits_for_fsync(self) -> bool:
-        return self._node.store.waits
+        return self._node.store.always_waits
 
     @property
     def is_upgraded(self) -> bool:
