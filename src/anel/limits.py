@@ -462,7 +462,7 @@ SQS_VISIBILITY_S_MAX = 43_200
 SQS_WAIT_S_MAX = 20
 SQS_LISTED_MAX = 1_000
 SQS_RECEIVED_BYTES_MAX = 2 * MIB  # A receive takes no further message once it has this much.
-SQS_SKIPPED_ROWS_MAX = 2_048  # Deleted messages that one search for the oldest passes over.
+SQS_SKIPPED_ROWS_MAX = 512  # Deleted messages in one search for the oldest; see `Rows.scan`.
 SQS_OLDEST_SEARCHES_MAX = 256  # For one queue in one measurement; the next one goes on.
 SQS_SLICE_MESSAGES = 64  # That one program works through before others run.
 
@@ -528,7 +528,7 @@ KAFKA_PARTITIONS_AT_ONCE = 32  # Logs that one request reads concurrently.
 KAFKA_SLICE_BYTES = MIB  # Of the batches that one program reads or removes.
 KAFKA_SLICE_BATCHES = 256  # The same in rows: about 1 ms.
 KAFKA_READ_BATCHES_MAX = 512  # Of one read, for which a batch costs less: about 2 ms.
-KAFKA_SKIPPED_ROWS_MAX = 2_048  # Batches removed by compaction that one program passes over.
+KAFKA_SKIPPED_ROWS_MAX = 512  # Batches removed by compaction, in one program; see `Rows.scan`.
 KAFKA_UNPACKED_BYTES_MAX = 32 * MIB  # Of one batch, once it is decompressed.
 KAFKA_UNPACKED_RECORDS_MAX = 100_000  # Of a batch that is compacted or searched: about 0.2 s.
 KAFKA_CHECKED_ITEMS_MAX = 250_000  # Records and headers of a batch, or of a request: under 1 s.

@@ -33,6 +33,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "programs.rows:_RECORDS_FIRST": (1,),
     "programs.rows:_RECORDS_MAX": (4, 8),
     "programs.rows:_PAGE_BYTES": (100,),
+    "programs.rows:_DELETED_PER_STEP": (1, 2),
     "programs.rows:_READ_AT_ONCE": (1, 2),
     "programs.single_copy:_WRITTEN_AT_ONCE": (50,),
     "programs.transactions.coordinator:_WAVE": (1, 3),
@@ -60,6 +61,8 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:SLICE_NS_MAX": (200_000,),
     # Storage, and indexes.
     "storage.store:LARGE_VALUE_BYTES": (100,),
+    "storage.gaps:GAP_ROWS_MIN": (1, 2),
+    "storage.gaps:GAPS_BYTES_MAX": (2_000,),
     "storage.large_rows:SHAPE_BYTES_MIN": (30, 100),
     "storage.large_rows:SMALL": (1, 2),
     "storage.large_rows:WAITING_MAX": (2, 8),

@@ -33,12 +33,12 @@ from anel.coordinator.read_executor import ReadExecutor
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TOKEN, TOKEN_BIAS
-from anel.data.row import is_deleted
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import NodeId
 from anel.errors import RequestFailed
 from anel.internode.messages import PageRequest, Status, pack_read_page, unpack_read_page_reply
 from anel.limits import RANGE_BYTES_MAX
+from anel.storage.gaps import is_deleted_row
 from anel.storage.store import Record
 
 PageDone: TypeAlias = Callable[[MergedPage | Failure], None]
@@ -62,8 +62,8 @@ class Extent(NamedTuple):
 
 def _counted(services: Services, page: MergedPage) -> MergedPage:
     """Count a page's deleted rows if it ends among them; a node that reads many asks for a purge."""
-    if page.resume is not None and page.rows and is_deleted(page.rows[-1][1]):
-        services.counters.deleted_rows_read += sum(is_deleted(raw) for _, raw in page.rows)
+    if page.resume is not None and page.rows and is_deleted_row(page.rows[-1]):
+        services.counters.deleted_rows_read += sum(map(is_deleted_row, page.rows))
     return page
 
 

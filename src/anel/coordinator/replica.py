@@ -32,7 +32,6 @@ from anel.data.mutation import (
     issued_of,
     prefix_of_key,
 )
-from anel.data.row import is_deleted
 from anel.data.schema.schema import KAFKA
 from anel.data.timestamp import HybridClock
 from anel.derived.index_search import IndexSearch, Lookup, find
@@ -62,6 +61,7 @@ from anel.limits import (
     TOMBSTONES_SCANNED_MAX,
 )
 from anel.repair.purge_bounds import PurgeBounds
+from anel.storage.gaps import is_deleted_row
 from anel.storage.store import LARGE_VALUE_BYTES, Record, Search, Store
 from anel.storage.summary import after
 
@@ -602,7 +602,7 @@ class Replica:
         """Learn a page's gaps. If one goes on beyond it, return a shorter page and the gap's end."""
         if not (page.skips_gaps and records) or self.half_applied:
             return records, None
-        if not (is_deleted(records[0][1]) or is_deleted(records[-1][1])):
+        if not (is_deleted_row(records[0]) or is_deleted_row(records[-1])):
             return records, None  # A gap that lies within one page saves nothing.
         backward = page.backward
         last = self.store.gaps.learn((records, more), page.start, page.end, backward=backward)[

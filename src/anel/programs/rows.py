@@ -222,12 +222,19 @@ class GapSkipper(NamedTuple):
     rows: Rows
 
     def thin_out(
-        self, page: Page, start: bytes, end: bytes, backward: bool
+        self, page: Page, start: bytes, end: bytes, backward: bool, is_continued: bool
     ) -> tuple[list[Record], bytes | None]:
         """Return what stays of a page that was just read, and the far end of a gap that it ends in."""
         if not any(map(row.is_deleted, map(itemgetter(1), page.records))):
             return page.records, None
-        runs = self.gaps.learn(page, start, end, backward=backward, is_one_partition=True)
+        runs = self.gaps.learn(
+            page,
+            start,
+            end,
+            backward=backward,
+            is_one_partition=True,
+            is_continued=is_continued,
+        )
         kept = []
         for records, newest, _ in runs:
             if newest is None:
@@ -255,13 +262,15 @@ def pages(
             pages of the usual size.
         skipper: Without one, all deleted rows are yielded too.
     """
-    count = _RECORDS_FIRST
+    count, is_continued = _RECORDS_FIRST, False
     while start < end:
         found = page(
             start, end, count, min(bytes_max, _PAGE_BYTES) if bytes_max > 0 else _PAGE_BYTES
         )
         records, past_gap = (
-            skipper.thin_out(found, start, end, backward) if skipper else (found.records, None)
+            skipper.thin_out(found, start, end, backward, is_continued)
+            if skipper
+            else (found.records, None)
         )
         yield from records
         if not found.more:
@@ -273,6 +282,7 @@ def pages(
         else:
             start = past_gap or found.records[-1][0] + b"\0"
         count = _RECORDS_FIRST if past_gap else min(4 * count, _RECORDS_MAX)
+        is_continued = True
 
 
 def overlaid(

@@ -15,10 +15,10 @@ Source: CORRECTNESS 11; decision 0129.
 
 from bisect import bisect_left, bisect_right
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from anel.data.mutation import (
     FIRST_ROW_KIND,
@@ -27,15 +27,17 @@ from anel.data.mutation import (
     prefix_of_key,
     suffix_in,
 )
-from anel.data.row import STAMP, is_deleted, stamp_of
+from anel.data.row import HEADER_SIZE, SHAPE_SIZE, STAMP, Kind, is_deleted, stamp_of
 from anel.limits import MIB
 
 GAP_ROWS_MIN = 16  # Reading fewer rows takes less time than a seek.
 GAPS_BYTES_MAX = 4 * MIB  # Some 10,000 gaps; beyond that the least recently used one goes.
 _GAP_BYTES = 300  # What Python keeps for a gap besides its two keys.
 _DELETION_SIZE = len(encode_deletion(Deletion(0, 0)))
+_TOMBSTONE_HEADS = frozenset(bytes((flags | Kind.TOMBSTONE,)) for flags in range(0, 256, 16))
 
-_Record = tuple[bytes, bytes]
+_Record: TypeAlias = tuple[bytes, bytes]
+_Range: TypeAlias = tuple[bytes, bytes]
 
 
 class Gap(NamedTuple):
@@ -75,10 +77,23 @@ class Run(NamedTuple):
 
 
 def is_deleted_row(record: _Record) -> bool:
-    """Return whether a stored record is a deleted row. A range tombstone can look like one."""
-    return is_deleted(record[1]) and (
-        len(record[1]) != _DELETION_SIZE or suffix_in(record[0])[0] >= FIRST_ROW_KIND
+    """Return whether a record is a row under a row deletion, or one with nothing but tombstones."""
+    key, value = record
+    if len(value) == _DELETION_SIZE and suffix_in(key)[0] < FIRST_ROW_KIND:
+        return False  # A range tombstone can look like either.
+    # A liveness marker would be the first entry, and a cell would have a value after the shape.
+    return is_deleted(value) or (
+        value[HEADER_SIZE : HEADER_SIZE + 1] in _TOMBSTONE_HEADS
+        and len(value) == HEADER_SIZE + int.from_bytes(value[SHAPE_SIZE])
     )
+
+
+def _which_are_deleted(records: list[_Record]) -> Iterable[bool]:
+    """Apply `is_deleted_row`; a page that is all row deletions takes one call less for each."""
+    values = list(map(itemgetter(1), records))
+    if all(map(is_deleted, values)) and _DELETION_SIZE not in map(len, values):
+        return [True] * len(values)
+    return map(is_deleted_row, records)
 
 
 class Gaps:
@@ -105,6 +120,7 @@ class Gaps:
         *,
         backward: bool,
         is_one_partition: bool = False,
+        is_continued: bool = False,
     ) -> list[Run]:
         """Divide a page into runs, and remember the long runs of deleted rows.
 
@@ -113,6 +129,8 @@ class Gaps:
         Args:
             page: The store's `Page` for the range from `start` up to `end`.
             is_one_partition: The caller must not get the stamps of other partitions.
+            is_continued: The page adjoins the scan's previous one. A gap then reaches back to that
+                page, so that the next scan can add the few deleted rows with which it ended.
         """
         records, has_more = page
         if backward:
@@ -120,12 +138,15 @@ class Gaps:
         elif has_more:
             end = records[-1][0] + b"\0"
         runs, count = [], 0
-        for are_deleted, group in groupby(records, is_deleted_row):
-            some = list(group)
-            count += len(some)
+        for are_deleted, group in groupby(_which_are_deleted(records)):
+            first, count = count, count + len(list(group))
+            some = records[first:count]
             if are_deleted:
-                next_key = records[count][0] if count < len(records) else end
-                runs.append(self._learn_run(some, start, next_key, is_one_partition))
+                clear = start, records[count][0] if count < len(records) else end
+                bounds = some[0][0], some[-1][0] + b"\0"
+                if is_continued and (count == len(records) if backward else not first):
+                    bounds = (bounds[0], end) if backward else (start, bounds[1])
+                runs.append(self._learn_run(some, bounds, clear, is_one_partition))
             else:
                 runs.append(Run(some))
                 start = some[-1][0] + b"\0"
@@ -134,13 +155,19 @@ class Gaps:
         return runs[::-1] if backward else runs
 
     def _learn_run(
-        self, rows: list[_Record], start: bytes, end: bytes, is_one_partition: bool
+        self, rows: list[_Record], bounds: _Range, clear: _Range, is_one_partition: bool
     ) -> Run:
-        """Join deleted rows, which are all there is from `start` to `end`, with the gaps there."""
-        first, last = rows[0][0], rows[-1][0] + b"\0"
-        known = self._touching(start, end)
+        """Make a gap of deleted rows if they are many, or join them with the gaps next to them.
+
+        Args:
+            bounds: Those of their gap.
+            clear: The whole range in which the page has shown nothing else. A gap does not take
+                all of it, or each row appended to a queue would split one.
+        """
+        first, last = bounds
+        known = self._touching(*clear)
         if is_one_partition and any(gap.is_shared for gap in known):
-            self.forget(start, end)
+            self.forget(*clear)
             known = []
         if len(known) == 1 and known[0].start <= first and last <= known[0].end:
             self._by_start.move_to_end(known[0].start)

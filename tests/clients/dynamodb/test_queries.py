@@ -6,6 +6,7 @@ from decimal import Decimal
 import pytest
 
 from anel.doors.aws.dynamodb.operations import queries
+from anel.storage import gaps
 from tests.kit import aws
 from tests.kit.aws import all_items, fill, pages, refused
 
@@ -137,3 +138,35 @@ def test_a_page_ends_among_many_deleted_items_and_the_next_goes_on(db, monkeypat
     found = pages(db.scan, TableName=table)
     assert [page.get("LastEvaluatedKey") for page in found] == [keys[2], keys[5], None]
     assert [page["Items"] for page in found] == [[], [], keys[7:]]
+
+
+@pytest.mark.parametrize("forward", [True, False])
+def test_a_query_seeks_past_deleted_items_that_an_earlier_one_has_read(
+    db, monkeypatch, forward
+):
+    monkeypatch.setattr(gaps, "GAP_ROWS_MIN", 2)
+    table = aws.create_table(db, types={"p": "N", "s": "N"})
+    keys = [{"p": {"N": "0"}, "s": {"N": str(number)}} for number in range(27)]
+    fill(db, table, keys)
+    db.batch_write_item(
+        RequestItems={table: [{"DeleteRequest": {"Key": k}} for k in keys[1:-1]]}
+    )
+    db.delete_item(TableName=table, Key=keys[0 if forward else -1])
+    read, read_item = [], queries.read_item
+    monkeypatch.setattr(queries, "read_item", lambda raw: read.append(raw) or read_item(raw))
+
+    def rows_read():
+        read.clear()
+        found = db.query(
+            TableName=table,
+            KeyConditionExpression="p = :p",
+            ExpressionAttributeValues={":p": {"N": "0"}},
+            ScanIndexForward=forward,
+            Limit=2,
+        )
+        assert found["Items"] == [keys[-1 if forward else 0]]
+        return len(read)
+
+    assert rows_read() == len(keys)
+    # A replica that stands in for a slow one must first learn the gap too.
+    assert any(rows_read() == 2 for _ in range(20))

@@ -74,6 +74,13 @@ def test_a_gap_that_one_scan_has_found_serves_both_directions(store, backward):
         assert again.read < 2 * gaps.GAP_ROWS_MIN
 
 
+@pytest.mark.parametrize("backward", [False, True])
+def test_a_gap_grows_to_its_first_row(store, backward):
+    for _ in range(3):
+        (scan := Scan(store, backward=backward)).numbers()
+    assert scan.read == 5  # One page up to the gap, and one row beyond it.
+
+
 def test_a_live_row_splits_its_gap_and_its_deletion_joins_the_halves(store):
     Scan(store).numbers()
     write(store, [500], live(3))
@@ -128,6 +135,17 @@ def test_a_range_tombstone_is_in_no_gap_although_it_looks_like_a_deleted_row():
     tombstone = mutation.encode_deletion(mutation.Deletion(1, 6 << 16))
     assert row.is_deleted(tombstone)
     assert not gaps.is_deleted_row((PREFIXES[0] + mutation.PARTITION_DELETION, tombstone))
+
+
+def test_a_row_of_tombstones_is_deleted_unless_it_has_a_cell_or_a_liveness_marker():
+    def is_deleted(*others):
+        value = row.encode([row.tombstone(b"a", 5, 5), *others])
+        return gaps.is_deleted_row((PREFIXES[0] + suffix(0), value))
+
+    assert is_deleted()
+    assert is_deleted(row.tombstone(b"b", 9, 7))
+    assert not is_deleted(row.cell(b"b", b"", 1))
+    assert not is_deleted(row.liveness(1))
 
 
 def test_the_least_recently_used_gap_makes_room(store, monkeypatch):
