@@ -2,7 +2,8 @@
 
 import pytest
 
-from anel.internode.messages import MessageType
+from anel.internode.messages import MessageType, Status
+from anel.simulation.ring import table_of
 from tests.kit.passing import HEAL_S, PassingRing
 
 
@@ -119,3 +120,20 @@ def test_a_member_that_waits_for_a_snapshot_claims_no_ranges() -> None:
     ring.until(lambda: not ring.passed(2))
     assert ring.member(2).log.needs_snapshot
     assert ring.groups(2).claimed_spans() == []
+
+
+def test_an_old_copy_of_the_disk_is_not_read_at_the_epoch_after_the_return() -> None:
+    ring = PassingRing()
+    machine = ring.ring.machines[ring.indexes[2]]
+    image = machine.store.copy()
+    ring.stop(2)
+    ring.purge_without(2)
+    ring.start(2)
+    has_returned(ring, 2)
+    ring.stop(2)
+    machine.store = image
+    ring.start(2)
+    node, epoch = ring.node(2), ring.node(0).ring.epoch
+    node.ring.adopt(ring.node(0).ring.view)
+    assert node.replica.readiness(epoch, table_of(node).id) is Status.RECOVERING
+    assert node.store.found_corrupt

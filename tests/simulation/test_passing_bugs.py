@@ -385,6 +385,7 @@ def a_restarted_range_is_a_witness(patch: Patch):
 
 def only_the_plain_purge_notices_old_images(patch: Patch):
     patch.setattr(SerialPurging, "_is_old_copy", lambda _: False)
+    patch.setattr(PassedNode, "_is_old_copy", lambda *_: False)
 
 
 def the_release_is_not_checked(patch: Patch):

@@ -60,16 +60,29 @@ class PassedNode:
         self._node = node
         self._bounds = node.replica.bounds
         self._flow: Flow | None = None
+        self._view: RingView | None = None
         self._has_accepted_loss = False
         self.obstacle = ""
 
     def ring_changed(self, view: RingView) -> None:
         """Follow this node's mark. Call it before a message of the view's epoch is handled."""
-        bounds = self._bounds
-        bounds.is_passed = self._marked_at(view) is not None
+        bounds, store = self._bounds, self._node.store
+        if self._is_old_copy(view):
+            store.distrust("an old copy of it was put back, without later deletions")
+        self._view = view
+        is_marked = self._marked_at(view) is not None
+        bounds.is_passed = is_marked or (view.passed is not None and store.found_corrupt)
         bounds.lacks_serial = bounds.is_passed or (
-            view.passed is not None and self._node.store.get_meta(META) is not None
+            view.passed is not None and store.get_meta(META) is not None
         )
+
+    def _is_old_copy(self, view: RingView) -> bool:
+        """Return whether this node's mark has ended without this store having dropped its rows."""
+        before, store = self._view, self._node.store
+        returned_at = dict(view.returned).get(self._node.settings.node, 0)
+        if before is None or before.epoch >= returned_at or store.recovering:
+            return False
+        return self._marked_at(before) is None or store.get_meta(META) is None
 
     def beat(self) -> None:
         """Begin the return if it is due. Call this once a second."""
@@ -89,7 +102,7 @@ class PassedNode:
 
     async def _run(self) -> None:
         node, dropped_for = self._node, None
-        while self._bounds.lacks_serial:
+        while self._bounds.lacks_serial and not node.store.found_corrupt:
             mark = self._marked_at(node.ring.view)
             if mark is None:
                 if node.groups.is_in_place() and node.serial_purging.has_caught_up:

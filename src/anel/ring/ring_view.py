@@ -137,6 +137,8 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         heals_from_ms: The wall time until which healing is suspended.
         passed: The nodes without which serial tables are purged (`anel.node.passing`), each with
             the epoch at which it was marked. None in a ring that has never marked one.
+        returned: The epoch at which each node's latest mark ended, by which it tells an old copy of
+            its disk.
     """
 
     ring_id: bytes
@@ -153,6 +155,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     out: tuple[NodeId, ...] = ()
     heals_from_ms: int = 0
     passed: tuple[tuple[NodeId, int], ...] | None = None
+    returned: tuple[tuple[NodeId, int], ...] = ()
 
     @property
     def uses_raft(self) -> bool:
@@ -322,7 +325,10 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     def unpassing(self, node: NodeId) -> "RingView":
         """Return the next epoch's view, in which a node's mark has ended."""
         passed = tuple(mark for mark in self.passed or () if mark[0] != node)
-        return msgspec.structs.replace(self, epoch=self.epoch + 1, passed=passed)
+        returned = tuple(sorted({**dict(self.returned), node: self.epoch + 1}.items()))
+        return msgspec.structs.replace(
+            self, epoch=self.epoch + 1, passed=passed, returned=returned
+        )
 
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""
