@@ -150,7 +150,7 @@ class ObjectStorm(ServiceStorm):
         return outcome
 
     async def put(self, store: ObjectStore, key: str, condition: Condition) -> None:
-        data = self._random.randbytes(8)
+        data = self._random.randbytes(8) * 32  # Large enough to be reclaimed at once.
         await self._name(store, key, await store.write(data), data, condition)
 
     async def copy(self, store: ObjectStore, source: str, key: str, pause_ms: int = 0) -> None:

@@ -53,6 +53,8 @@ from anel.programs.program import Moment, Outcome, Veto
 from anel.programs.rows import ManyDeletedError, Rows
 
 _GROWING = commands.Put, commands.BeginUpload, commands.PutPart
+# A smaller object would free no more than its tombstones take, so it is left to the sweeper.
+_RECLAIMED_BYTES_MIN = 256
 _EXPIRY = Cause(principal="s3.amazonaws.com")
 _FIRST_TO_EXPIRE = row_of(UPLOAD, "")  # Objects follow the uploads.
 
@@ -96,7 +98,7 @@ class Shard(ObjectRows):
 
     def _give_up(self, former: Object | UploadedPart | None) -> None:
         """Note the versions of an object or a part that this program removes."""
-        if former is not None:
+        if former is not None and former.size >= _RECLAIMED_BYTES_MIN:
             self._given_up |= dict.fromkeys(extent.version for extent in former.extents)
 
     def _retain(self, extents: Iterable[Extent]) -> None:
