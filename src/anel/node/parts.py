@@ -290,7 +290,9 @@ class NodeParts:
             ),
             on_rows_received=lambda: self.leftovers.rows_came(),
             is_outdated=lambda: (
-                self.purging.has_missed_a_purge or self.serial_purging.has_missed_a_purge
+                self.replica.bounds.is_passed
+                or self.purging.has_missed_a_purge
+                or self.serial_purging.has_missed_a_purge
             ),
         )
         self.groups.has_bundles = settings.bundles

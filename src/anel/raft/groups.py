@@ -143,9 +143,7 @@ class Groups(GroupHost):
             self.local_reads,
             join=self._join,
             wake=self._wake,
-            takes_rows=lambda: (
-                self._takes_part and not (self.bounds.is_passed or is_outdated())
-            ),
+            takes_rows=lambda: self._takes_part and not is_outdated(),
             on_rows_received=on_rows_received,
         )
 
