@@ -26,7 +26,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-WHOLE_S = 84 * 60  # Build machines end a run after 90 minutes, and would not say what was slow.
+WHOLE_S = 87 * 60  # Build machines end a run after 90 minutes, and would not say what was slow.
 SILENT_S = 15 * 60  # Five times what the longest test takes, or types without a cache.
 KILL_AFTER_S = 10
 LOOK_S = 0.2

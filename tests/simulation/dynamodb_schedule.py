@@ -13,6 +13,7 @@ from anel.programs.program import Language
 from anel.programs.transactions import steps
 from anel.simulation.checkers.bank import Account, Expect, Result
 from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.doors import backend_of
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.dynamodb_storm import DynamoDbPurgeStorm
@@ -105,7 +106,7 @@ class Schedule(DynamoDbPurgeStorm):
         prefix = None
         if account is not None:
             address = read_parameters("GetItem", [account])
-            table = Catalog(Ring(self.node(through))).find(address["TableName"])
+            table = Catalog(Ring(backend_of(self.node(through)))).find(address["TableName"])
             prefix = table.prefix(address["Key"])
         return Gate(self, through, kind, prefix)
 
