@@ -41,6 +41,14 @@ def test_the_sample_of_0_6_has_a_place_and_a_node_that_is_out(tmp_path: Path) ->
     assert any(member.place for member in view.members)
 
 
+def test_a_view_of_format_6_has_its_marks_and_its_returns() -> None:
+    stored = bytes.fromhex((HERE / "view-6.hex").read_text())
+    view = ring_view.decode(stored)
+    returned, passed = (member.node for member in view.members)
+    assert (view.returned, view.passed) == (((returned, 3),), ((passed, 4),))
+    assert (stored[0], ring_view.encode(view)) == (ring_view.PASSING_FORMAT, stored)
+
+
 def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:
     files = [file for file in HERE.glob("*-*/**/*") if file.is_file()]
     assert sum(file.stat().st_size for file in files) < 256 * 1024
