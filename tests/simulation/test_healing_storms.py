@@ -78,8 +78,12 @@ def test_a_purge_that_does_not_wait_for_a_node_that_is_out_is_caught(monkeypatch
         view = purging._services.ring.view
         return [each for each in members(purging) if each[0] not in view.out]
 
+    def pass_nobody(node):  # A mark would hold this purge up as well.
+        node.settings = replace(node.settings, pass_dead_nodes=False)
+
     def play(seed):
-        return aimed(seed, Episode(is_cut_off=True, until=Until.PURGE), purges=True)
+        episode = Episode(is_cut_off=True, until=Until.PURGE)
+        return aimed(seed, episode, parts=Parts(prepare=pass_nobody), purges=True)
 
     monkeypatch.setattr(Purging, "_members", members_that_are_in)
     assert is_caught(play, "a purge has not waited")
