@@ -96,11 +96,11 @@ def test_buckets_come_back_after_their_parts_were_swept(tmp_path):
 def test_a_restored_copy_keeps_its_bytes_when_the_original_is_deleted(tmp_path):
     async def store_object(store):
         await store.create_bucket("photos")
-        await store.put("photos", "key", await store.write(b"restored"), "tag")
+        await store.put("photos", "key", await store.write(LARGE), "tag")
 
     async def delete_original(store):
         await store.delete("photos", "key")
-        await store.put("photos", "later", await store.write(b"reclaimed"), "tag")
+        await store.put("photos", "later", await store.write(LARGE), "tag")
         await store.delete("photos", "later")
         while not reclaimer_of(store.parts).deleted:
             await store.ring.sleep(10)
@@ -110,7 +110,7 @@ def test_a_restored_copy_keeps_its_bytes_when_the_original_is_deleted(tmp_path):
         site = Site(stack, "rocksdb")
         run(site, store_object)
         site.restore(site.back_up(tmp_path / "backup"), only=Wanted("bucket", "photos", "copy"))
-        assert run(site, delete_original) == b"restored"
+        assert run(site, delete_original) == LARGE
 
 
 def test_a_restore_says_what_it_makes_public_and_a_copy_is_private(tmp_path, capsys):
