@@ -19,7 +19,10 @@ def run_pytest(project, scratch, *arguments):
     subprocess.run(
         [*command, *arguments],
         cwd=project,
-        env=os.environ | ISOLATED,
+        # Options of the outer run would appear in the reports' commands.
+        env=os.environ
+        | ISOLATED
+        | {"PYTEST_ADDOPTS": "", "PYTEST_DEBUG_TEMPROOT": str(scratch)},
         timeout=HANG_SECONDS,
         check=False,
     )
