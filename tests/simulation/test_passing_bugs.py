@@ -179,9 +179,23 @@ def a_backup_has_the_copy_of_a_passed_node():
     ring = Story()
     ring.stop(0)
     ring.purge_without(0)
-    stores = (MemoryCopy(ring.machine(index).store) for index in range(3))
+    return _has_gone(ring, [MemoryCopy(ring.machine(index).store) for index in range(3)])
+
+
+def a_backup_has_an_old_image():
+    ring = Story()
+    ring.stop(0)
+    image = MemoryCopy(ring.machine(0).store)
+    ring.purge_without(0)
+    ring.bring_back(0)
+    ring.until(lambda: ring.is_back(0) and not ring.passed(1))
+    return _has_gone(ring, [image, *(MemoryCopy(ring.machine(at).store) for at in (1, 2))])
+
+
+def _has_gone(ring, stores):
     backup = copies.Copies(list(map(copies.NodeCopy.of, ring.ids, stores)))
     table = next(table for table in backup.tables() if table.id == REDIS_TABLE_ID)
+    assert not backup.gap(table)
     return any(b"gone" in key for key, _ in backup.records(table))
 
 
@@ -351,6 +365,11 @@ def its_raft_messages_count(patch: Patch):
 
 def a_backup_merges_its_copy(patch: Patch):
     patch.setattr(copies, "_unpassed", lambda every, _: every)
+    a_backup_merges_old_images(patch)
+
+
+def a_backup_merges_old_images(patch: Patch):
+    patch.setattr(copies, "_present_at", lambda _, every: every)
 
 
 def it_votes_for_a_shorter_log(patch: Patch):
@@ -399,6 +418,7 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
     (a_deposed_leader_sends_a_page, False, its_raft_messages_count, True),
     (only_raft_reaches_a_passed_node, None, its_raft_messages_count, "1"),
     (a_backup_has_the_copy_of_a_passed_node, False, a_backup_merges_its_copy, True),
+    (a_backup_has_an_old_image, False, a_backup_merges_old_images, True),
     (only_a_shorter_log_is_left, [], it_votes_for_a_shorter_log, [1]),
     (a_node_is_elected_right_after_its_return, "1", it_leads_without_its_rows, None),
     (a_plain_row_is_deleted_meanwhile, 0, the_plain_purge_passes_it_too, 1),

@@ -218,6 +218,11 @@ class Participant:
         if any(other.report.state is State.PAUSED for other in self._own.values()):
             own.report = Report(State.FAILED, "it is paused for another backup")
             return
+        if self._store.found_corrupt:
+            own.report = Report(
+                State.FAILED, f"its store is being set aside: {self._store.damage}"
+            )
+            return
         own.paused_ns = self._env.now_ns()
         try:
             files.take(id_)

@@ -93,6 +93,11 @@ class Kept(NamedTuple):
     fence: int
     purged: int
 
+    @property
+    def is_untold(self) -> bool:
+        """Whether the store began empty, and has not yet learnt what the others have purged."""
+        return self.fence == _UNTOLD
+
 
 def unpack_kept(kept: bytes) -> Kept:
     """Decode the metadata entry META.

@@ -249,8 +249,7 @@ class PassingStorm(HealingStorm):
         )
         tables = [table for table in backup.tables() if table.id in self._tables]
         there = marks_in(record for table in tables for record in backup.records(table))
-        if self._imaged is None:
-            self._complain_of(there & self._vanished, "a backup")
+        self._complain_of(there & self._vanished, "a backup")
         missing = [item for item in self.items.items if item.number not in there]
         found = flaws(missing, (), self.bank.backup_span)
         self.ring.complaints += (f"in a backup, {flaw}" for flaw in found)

@@ -184,3 +184,11 @@ def test_checkpoints_that_nobody_drops_are_bounded_and_ids_name_no_other_folder(
     ids = [ring.take().id for _ in range(CHECKPOINTS_MAX + 1)]
     assert ring.obey(0, CheckpointStep.PREPARE, "../store").state is State.FAILED
     assert ring.files(0).ids == ids[1:]
+
+
+def test_a_store_that_is_being_set_aside_gives_no_checkpoint():
+    ring = Ring()
+    ring.node(0).store.distrust("an old copy of it was put back")
+    report = ring.pause(0)
+    assert report.state is State.FAILED
+    assert "an old copy of it was put back" in report.error

@@ -20,7 +20,6 @@ class BackupSet(Copies):
         id: Tells this backup from all others, wherever it is read.
         name: Its name in a target; empty for a backup of release 0.3 or older.
         taken_at: When the earliest copy was started.
-        is_instant: Whether all copies are of one instant, so that no transaction is torn.
         stored_bytes: About how much disk all the nodes of its ring took.
         member_count: How many nodes that ring had, without those that were out.
 
@@ -40,9 +39,9 @@ class BackupSet(Copies):
         manifests = [_manifest(path) for path in found]
         self._stores = [StoreCopy(path.parent / "db", fetch) for path in found]
         nodes = [NodeId(bytes.fromhex(manifest["node_id"])) for manifest in manifests]
-        super().__init__(list(map(NodeCopy.of, nodes, self._stores)))
+        copies = list(map(NodeCopy.of, nodes, self._stores))
+        super().__init__(copies, is_instant=is_instant(manifests))
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
-        self.is_instant = is_instant(manifests)
         self.name: str = manifests[0].get("instant", {}).get("id", "")
         latest = max((copy.view for copy in self.copies), key=lambda view: view.epoch)
         self.member_count = len(latest.members) - len(latest.out)

@@ -11,9 +11,10 @@ Paxos rounds, an accepted value that no later commit has superseded is included,
 proposer would do. For Raft groups, see `anel.backup.reading.groups`. Transactions that were decided
 are finished (`anel.backup.reading.transactions`).
 
-The serial rows and Raft logs of a passed node are left out, unless there are no others.
+The serial rows and Raft logs of a passed node are left out, unless there are no others. So is an
+old image of a disk, which the ring would set aside because it has missed a purge.
 
-Source: CORRECTNESS 1, 12, 16, 28 and 33.
+Source: CORRECTNESS 1, 8, 12, 16, 28 and 33.
 """
 
 from bisect import bisect_left
@@ -42,6 +43,7 @@ from anel.paxos.acceptor_state import unpack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot
 from anel.paxos.state_store import STATE
 from anel.paxos.value import records_of, unpack_value
+from anel.repair import purging, serial_purging
 from anel.repair.batch_log import PREFIX as BATCHES
 from anel.repair.batch_log import unpack_batch
 from anel.repair.hint_store import PREFIX as HINTS
@@ -51,6 +53,8 @@ from anel.ring.ring_view import decode as decode_view
 from anel.ring.token_map import TokenMap
 from anel.storage.store import Record
 from anel.storage.summary import after
+
+_NO_PURGE = purging.Kept(purging.NOTHING, 0, 0)
 
 
 def opened_schema(store: CopiedStore) -> Schema:
@@ -104,10 +108,12 @@ class Copies:
         schema: The merged schema of all copies, with the keyspaces' latest replication.
         claimed: The tables that a restore had claimed, which `schema` omits.
         is_database_0_single: Whether the ring kept Redis's database 0 in one partition.
+        is_instant: Whether all copies are of one instant, so that no transaction is torn.
     """
 
-    def __init__(self, copies: Sequence[NodeCopy]) -> None:
+    def __init__(self, copies: Sequence[NodeCopy], *, is_instant: bool = True) -> None:
         self.copies = copies
+        self.is_instant = is_instant
         self._defined = Schema()
         for copy in copies:
             self._defined = self._defined.merge(copy.schema)
@@ -117,8 +123,12 @@ class Copies:
         self.claimed = claimed_tables(self.schema)
         for table in self.claimed:
             self.schema = without(self.schema, table)
-        self._unpassed = _unpassed(copies, latest) or copies
-        self._late = late_rows([copy.store for copy in self._unpassed])
+        self._plain, self._serial = copies, _unpassed(copies, latest) or copies
+        if is_instant:  # Otherwise a purge may have begun between two copies.
+            self._plain = _present_at(purging.META, copies)
+            serial = _present_at(serial_purging.META, self._serial)
+            self._serial = [copy for copy in serial if copy in self._plain]
+        self._late = late_rows([copy.store for copy in self._serial])
         self._tables = {table.id: table for table in self.tables()}
         # By table id: chosen values that are not yet applied to any copy's rows.
         self._chosen: dict[bytes, list[Record]] = {}
@@ -187,7 +197,7 @@ class Copies:
     def _holders(self, table: Table) -> list[NodeCopy]:
         """Return the copies that no truncation or purge of the table has left behind."""
         holders = []
-        for copy in self._unpassed if table.is_serial else self.copies:
+        for copy in self._serial if table.is_serial else self._plain:
             keyspace = copy.schema.keyspace(table.keyspace)
             known = None if keyspace is None else keyspace.table(table.name)
             if known is not None and (known.id, known.truncated_at) == (
@@ -230,7 +240,7 @@ class Copies:
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]:
         """Yield the writes that were pending in hints and logged batches, in no order."""
         plain = {table.id: table for table in self.tables() if not table.is_serial}
-        for copy in self.copies:
+        for copy in self._plain:
             hints = ([value[1:]] for _, value in copy.store.metas(HINTS))
             batches = (unpack_batch(value) for _, value in copy.store.metas(BATCHES))
             for mutation in chain.from_iterable(chain(hints, batches)):
@@ -278,6 +288,24 @@ def _unpassed(copies: Sequence[NodeCopy], latest: RingView) -> list[NodeCopy]:
         copy
         for copy in copies
         if not any(copy.node in dict(view.passed or ()) for view in (latest, copy.view))
+    ]
+
+
+def _present_at(purge: bytes, copies: Sequence[NodeCopy]) -> list[NodeCopy]:
+    """Return the copies that have missed no purge of one kind, which its metadata key names.
+
+    A store that began empty since then has missed nothing, although it may have no record yet.
+    """
+    stored = (copy.store.get_meta(purge) for copy in copies)
+    records = [purging.unpack_kept(each) if each else _NO_PURGE for each in stored]
+    purged = max((kept.purged for kept in records), default=0)
+    return [
+        copy
+        for copy, kept in zip(copies, records, strict=True)
+        if kept.progress.instant >= purged
+        or copy.store.is_recovering
+        or kept.is_untold
+        or (purge == serial_purging.META and copy.store.get_meta(LACKS_SERIAL))
     ]
 
 
