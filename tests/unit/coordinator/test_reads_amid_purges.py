@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.coordinator.read_executor import ReadExecutor
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PARTITION_DELETION, one_row
@@ -53,3 +54,25 @@ def test_a_replica_gets_a_purged_tombstone_if_it_has_a_row_under_it() -> None:
     cluster.nodes[2].plant(b"v", DELETED_US - 1, key=b"covered")
     assert live_keys(walk(cluster)) == []
     assert rows_of_node_2(cluster) == 3
+
+
+@pytest.mark.parametrize("is_planted", [False, True])
+@pytest.mark.parametrize("reads_pages", [False, True])
+def test_a_row_that_was_read_as_deleted_stays_so(monkeypatch, is_planted, reads_pages) -> None:
+    """The planted bug takes a deletion for purged before all replicas have confirmed it."""
+    if is_planted:
+        monkeypatch.setattr(ReadExecutor, "_purged_to", lambda _: START_US)
+    cluster = Cluster()
+    deletion = row.encode([row.row_deletion(DELETED_US, DELETED_US)])
+    cluster.nodes[0].store.apply(one_row(DELETED_US, cluster.prefix(b"cart"), SUFFIX, deletion))
+    cluster.nodes[2].plant(b"v", DELETED_US - 1)
+    for node in cluster.nodes:
+        node.replica.bounds.ready_for = DELETED_US - 2
+        node.store.summary(TABLE.id).has_tombstones = reads_pages
+    seen = []
+    for absent in (2, 0):
+        cluster.dead = [absent]
+        outcome = cluster.nodes[1].get()
+        cluster.run()
+        seen += outcome
+    assert seen == [None, b"v" if is_planted else None]
