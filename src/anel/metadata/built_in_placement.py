@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import Replication
 from anel.data.schema.built_in import RANK_CHOSEN, RANK_GUESSED
-from anel.data.schema.schema import OWNERS, REDIS, Schema, Stamp
+from anel.data.schema.schema import OWNERS, REDIS, Keyspace, Schema, Stamp
 from anel.ring.placement import REDIS_COPIES, like_redis
 from anel.ring.ring_view import Placed, RingView, machines_of
 
@@ -62,6 +62,11 @@ def with_built_in_recorded(schema: Schema, view: RingView, following: RingView) 
     change = replace(following.change, placed=tuple(target[name] for name in sorted(target)))
     placed = tuple(present[name] for name in sorted(present))
     return replace(following, placed=placed, change=change)
+
+
+def may_hold_rows(keyspace: Keyspace) -> bool:
+    """Return whether a keyspace has tables, or may have got some that the ring's log lacks."""
+    return bool(keyspace.tables) or keyspace.name in BUILT_IN
 
 
 def grows(schema: Schema, name: str) -> bool:

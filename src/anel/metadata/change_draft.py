@@ -14,6 +14,7 @@ from anel.data.schema.schema import Keyspace
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, NotReady
 from anel.membership.membership import Membership
+from anel.metadata.built_in_placement import may_hold_rows
 from anel.ring.layout import next_chain, shared_machine, with_vnodes
 from anel.ring.next_members import (
     Members,
@@ -56,7 +57,7 @@ class Draft:
         self._placed = self._placed_now(present.placed)
         self._is_chain = present.is_chain
         self._out = list(present.out)
-        self._is_layout_asked = False
+        self._is_layout_asked = self._is_healing = False
         self.what: list[str] = []
         self.rooms: dict[NodeId, int] = {}
 
@@ -100,14 +101,14 @@ class Draft:
 
     def take_out(self, node: NodeId) -> None:
         """Take a dead node's tokens away. It stays a member, because it may return."""
-        if self._membership.is_alive(node):
-            raise NotReady(f"node {short(node)} is alive again")
+        self._is_healing = True
         self._members = left(self._members, node, is_chain=self._is_chain)
         self._out.append(node)
         self.what.append(f"node {short(node)} goes out")
 
     def bring_back(self, newcomer: Newcomer) -> None:
         """Assign tokens to a node that is out."""
+        self._is_healing = True
         self._members = returned(self._members, newcomer, is_chain=self._is_chain)
         self._out.remove(newcomer.node)
         self.what.append(f"node {short(newcomer.node)} comes back in")
@@ -195,12 +196,15 @@ class Draft:
     def newly_exposed(self, change: Change) -> tuple[str, str] | None:
         """Return a keyspace and a machine that would newly hold two copies of one of its rows.
 
-        Keyspaces that had this flaw before `change` are ignored. None means that there is no such
-        pair.
+        Keyspaces that had this flaw before `change` are ignored, and healing also ignores those
+        without tables. None means that there is no such pair.
         """
         members = self._with_machines(self._view.members)
         before = {each.name: each.replication for each, _, _ in self._keyspaces()}
         after = self._replications(change.placed)
+        for keyspace, _, _ in self._keyspaces():
+            if self._is_healing and not may_hold_rows(keyspace):
+                del after[keyspace.name]
         machines = {
             each: shared_machine(change.members, each) for each in dict.fromkeys(after.values())
         }

@@ -29,6 +29,7 @@ from anel.metadata.log import RingLog
 from anel.ring.change_messages import Join, Joined, Verdict
 from anel.ring.layout import shared_machine_reason
 from anel.ring.next_members import Newcomer
+from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import Change, Location, Placed, RingView, encode
 
@@ -115,21 +116,33 @@ class RingChangeRequests:
         Raises:
             RequestRefused, NotReady: One of them cannot be met.
         """
+        view, objection = self.drafted(requests)
+        if objection and not is_removal:
+            raise InvalidRequest(str(objection))
+        return view
+
+    def drafted(self, requests: Iterable[Apply]) -> tuple[RingView, Obstacle | None]:
+        """Return the view that some requests would lead to, and what speaks against it.
+
+        Raises:
+            RequestRefused, NotReady: One of them cannot be met.
+        """
         view, draft = self._ring.view, self._draft()
         for apply in requests:
             apply(draft)
         if not draft.what:
-            return view
+            return view, None
         change = draft.change()
-        if not is_removal and (objection := self._objection(draft, change)):
-            raise InvalidRequest(objection)
-        return self._record_built_in(view.begun(change))
+        return self._record_built_in(view.begun(change)), self._objection(draft, change)
 
-    def _objection(self, draft: Draft, change: Change) -> str:
-        """Return why a change would harm the ring, or ""."""
+    def _objection(self, draft: Draft, change: Change) -> Obstacle | None:
+        """Return why a change would harm the ring, if it would."""
         if exposed := draft.newly_exposed(change):
-            return shared_machine_reason(*exposed, is_chain=change.is_chain)
-        return self._shortage(self._ring.view, change, draft.rooms)
+            text = shared_machine_reason(*exposed, is_chain=change.is_chain)
+            return Obstacle(Cause.SHARED_MACHINE, text, keyspace=exposed[0])
+        if text := self._shortage(self._ring.view, change, draft.rooms):
+            return Obstacle(Cause.NO_ROOM, text)
+        return None
 
     def _draft(self) -> Draft:
         return Draft(self._ring.view, self._membership, self._keyspaces)
@@ -209,7 +222,7 @@ class RingChangeRequests:
         removals = {name: each for name, each in requests.items() if name.startswith(_REMOVAL)}
         if len(removals) == len(requests) or not (objection := self._objection(draft, change)):
             return change
-        refused = InvalidRequest(objection)
+        refused = InvalidRequest(str(objection))
         for name in requests:
             if name not in removals:
                 outcomes.setdefault(name, refused)

@@ -32,7 +32,7 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
-from anel.metadata.built_in_placement import BUILT_IN
+from anel.metadata.built_in_placement import BUILT_IN, may_hold_rows
 from anel.metadata.change_draft import Placements
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
@@ -262,7 +262,17 @@ class RingChanges:
                 await self._end(view, f"given up: {names}", following)
             elif not self.waiting_for:
                 what = view.change.what if view.change else ""
-                await self._end(view, f"done: {what}", RingView.ended)
+                await self._end(view, f"done: {what}", self._ended)
+
+    def _ended(self, view: RingView) -> RingView:
+        """Return the view after its change, which is judged again by the log's latest schema.
+
+        Raises:
+            NotReady: A keyspace has got its first table since the last poll.
+        """
+        if missing := self._missing(view.epoch):
+            raise NotReady(f"the change waits for {missing}")
+        return view.ended()
 
     def _is_first(self, view: RingView) -> bool:
         living = (
@@ -304,7 +314,8 @@ class RingChanges:
         lost = [node for node in change.lost if node not in self.progress] if change else []
         acked = [node for node, told in self.progress.items() if told.epoch >= epoch] + lost
         built_in = BUILT_IN if self._ring.view.uses_raft else ()
-        kinds = ((each.replication, each.name in built_in) for each, _, _ in self._keyspaces())
+        keyspaces = (each for each, _, _ in self._keyspaces() if may_hold_rows(each))
+        kinds = ((each.replication, each.name in built_in) for each in keyspaces)
         for replication, is_built_in in dict.fromkeys(kinds):
             moving = dict.fromkeys(part.sides for part in token_map.ranges(replication))
             for sides in moving:

@@ -34,7 +34,7 @@ def healing_report(node: Node) -> HealingReport:
     dead, in_s, obstacle = node.healing.outlook()
     if not dead:
         return report
-    report.nodes, report.obstacle = [each.hex() for each in dead], obstacle
+    report.nodes, report.obstacle = [each.hex() for each in dead], str(obstacle or "")
     rows = "the rows of " + " and ".join(f"node {short(each)}" for each in dead)
     if obstacle:
         report.notes.append(f"the ring does not copy {rows} to other nodes: {obstacle}")
