@@ -7,7 +7,8 @@ that contains the pending change, which `anel.metadata.ring_changes` then drives
 
 A request that arrives during a change is added to it, so a node that dies while others join can
 be replaced at once. Rows that have already moved do not move again. The exception is a change
-that restores a dead node's replicas: joins and leaves wait, because they would delay it.
+that restores a dead node's replicas: joins and leaves wait, because they would delay it. A join
+does not wait while some node is full.
 
 Source: CORRECTNESS 20; decisions 0019 and 0073.
 """
@@ -27,6 +28,7 @@ from anel.membership.membership import Membership
 from anel.metadata.change_draft import Draft, Placements
 from anel.metadata.log import RingLog
 from anel.ring.change_messages import Join, Joined, Verdict
+from anel.ring.healed import is_only_healing
 from anel.ring.layout import shared_machine_reason
 from anel.ring.next_members import Newcomer
 from anel.ring.obstacle import Cause, Obstacle
@@ -58,6 +60,7 @@ class RingChangeRequests:
 
     Args:
         shortage: Describes a node that has no room for a change (`anel.node.fitting`), if any.
+        is_any_full: Returns whether some live node has no room for new data.
         record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
     """
 
@@ -70,6 +73,7 @@ class RingChangeRequests:
         *,
         keyspaces: Placements,
         shortage: Callable[[RingView, Change, Mapping[NodeId, int]], str],
+        is_any_full: Callable[[], bool],
         record_built_in: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
@@ -78,6 +82,7 @@ class RingChangeRequests:
         self._log = log
         self._keyspaces = keyspaces
         self._shortage = shortage
+        self._is_any_full = is_any_full
         self._record_built_in = record_built_in
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
@@ -135,6 +140,14 @@ class RingChangeRequests:
         change = draft.change()
         return self._record_built_in(view.begun(change)), self._objection(draft, change)
 
+    def without_healing(self) -> RingView:
+        """Return the next view, in which healing's part of the change is rolled back."""
+        view, draft = self._ring.view, self._draft()
+        if is_only_healing(view):
+            return self._record_built_in(view.given_up())
+        draft.withdraw_healing()
+        return self._record_built_in(view.begun(draft.change()))
+
     def _objection(self, draft: Draft, change: Change) -> Obstacle | None:
         """Return why a change would harm the ring, if it would."""
         if exposed := draft.newly_exposed(change):
@@ -145,7 +158,8 @@ class RingChangeRequests:
         return None
 
     def _draft(self) -> Draft:
-        return Draft(self._ring.view, self._membership, self._keyspaces)
+        view = self._ring.view
+        return Draft(view, self._membership, self._keyspaces, is_any_full=self._is_any_full())
 
     def _enqueue(self, name: str, apply: Apply, done: Done) -> None:
         if not self._ring.is_formed:

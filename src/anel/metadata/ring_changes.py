@@ -9,6 +9,7 @@
                 a joining node stays dead                    continue without it
                 another receiving node stays dead            wait if healing will take it out
                                                              (`anel.node.healing`); else roll back
+                a healing must not end, or cannot            `anel.node.healing_watch` rolls back
     end       former replicas hand over what is left and delete it (`anel.repair.leftovers`)
 
 There is one change at a time, and later requests are added to it. The driver keeps no state of its
@@ -39,6 +40,7 @@ from anel.metadata.log import RingLog
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.change_messages import AskProgress, Progress
 from anel.ring.next_members import given_up_for
+from anel.ring.obstacle import Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView, decode, encode
 from anel.ring.sources import is_covered, is_fenced, move_of, sources_of
@@ -74,6 +76,7 @@ class RingChanges:
     Args:
         transfer: Fetches the rows of the ranges that this node gains.
         will_go_out: Returns whether healing will add to the change that a dead node goes out.
+        objection: Returns why the change must not end, if so (`anel.node.healing_watch`).
         record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
 
     Attributes:
@@ -95,6 +98,7 @@ class RingChanges:
         keyspaces: Placements,
         groups: GroupsPort,
         will_go_out: Callable[[NodeId], bool],
+        objection: Callable[[], Obstacle | None],
         record_built_in: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
@@ -107,6 +111,7 @@ class RingChanges:
         self._keyspaces = keyspaces
         self._groups = groups
         self._will_go_out = will_go_out
+        self._objection = objection
         self._record_built_in = record_built_in
         self._flow: Flow | None = None
         self._before: RingView | None = None
@@ -216,12 +221,14 @@ class RingChanges:
 
     def _own_progress(self) -> Progress:
         transfer, epoch = self._transfer, self._ring.epoch
+        is_done = transfer.is_done(epoch) and self._groups.is_in_place()
+        objection = self._objection() if is_done else None
         return Progress(
             epoch,
-            transfer.is_done(epoch) and self._groups.is_in_place(),
+            is_done and objection is None,
             list(transfer.skipped),
             self.percent,
-            transfer.waiting_for,
+            f"a rollback, because {objection.text}" if objection else transfer.waiting_for,
             [*self._groups.missed()],
         )
 

@@ -11,7 +11,7 @@ and the purge of plain tables wait for it, and it hands over what it alone has
 
 Every node counts the seconds by itself, and any node may propose the change. The count restarts
 during an outage, so a node that was cut off blames nobody. No change starts that could do harm
-(`anel.node.healing_judge`).
+(`anel.node.healing_judge`), and none goes on that does (`anel.node.healing_watch`).
 
 Source: CORRECTNESS 32; decision 0117.
 """
@@ -52,6 +52,11 @@ class Host(Judged, Protocol):
 
     store: Store
     log: RingLog
+
+
+def turn_s(node: Host) -> int:
+    """Return how much longer than the first live member a node waits before it proposes."""
+    return TURN_S * sum(peer < node.settings.node for peer in node.membership.live_peers())
 
 
 class Outlook(NamedTuple):
@@ -185,9 +190,7 @@ class Healing:
 
     def _overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
         """List the nodes that have been dead for `after_s`, and until this node's turn."""
-        own = self._node.settings.node
-        turn_s = TURN_S * sum(peer < own for peer in self._node.membership.live_peers())
-        due_s = after_s + turn_s
+        due_s = after_s + turn_s(self._node)
         return tuple(node for node in nodes if after_s and self._dead_s.get(node, 0) >= due_s)
 
     def is_suspended(self) -> bool:

@@ -1,4 +1,4 @@
-"""Judges whether a change of healing may begin, after a real loss or after a supposed one.
+"""Judges whether a change of healing may begin, after a real or a supposed loss, and may go on.
 
 Source: CORRECTNESS 32; decision 0117.
 """
@@ -16,10 +16,11 @@ from anel.metadata.change_draft import Draft
 from anel.metadata.change_requests import Apply, RingChangeRequests
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import replication_in
+from anel.node.fitting import Fitting
 from anel.node.own_states import Feature
 from anel.node.settings import NodeSettings
 from anel.raft.groups import Groups
-from anel.ring.harm import Moved, harm, outage
+from anel.ring.harm import Moved, harm, lost_redundancy, outage
 from anel.ring.next_members import Newcomer
 from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring import Ring
@@ -37,6 +38,7 @@ class Judged(Protocol):
     schema: SchemaBook
     groups: Groups
     change_requests: RingChangeRequests
+    fitting: Fitting
 
 
 class Plan(NamedTuple):
@@ -58,10 +60,11 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
         view, objection = node.change_requests.drafted(_requests(node, plan))
     except (RequestRefused, NotReady) as refusal:
         return Obstacle(Cause.REFUSED, refusal.text)
-    recovering = [*filter(node.membership.is_recovering, node.ring.members)]
-    recovering += node.ring.token_map.passed
-    harm_to = partial(harm, view, dead=dead, recovering=recovering)
-    if obstacle := harm_to(_keyspaces(node, view, is_empty=False)) or objection:
+    harm_to = partial(harm, view, dead=dead, recovering=_recovering(node))
+    if obstacle := harm_to(_keyspaces(node, view, is_empty=False)):
+        return obstacle
+    assert view.change is not None
+    if obstacle := node.fitting.crowding(node.ring.view, view.change) or objection:
         return obstacle
     # A driver of release 0.6 waits for the replicas of a keyspace without tables too.
     older = _older_members(node, dead)
@@ -75,6 +78,22 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
             older,
         )
     return view
+
+
+def damage(node: Judged) -> Obstacle | None:
+    """Return how the change in progress would leave a keyspace fewer copies or failure domains."""
+    view, token_map = node.ring.view, node.ring.token_map
+    names = {moved.replication: name for name, moved in _keyspaces(node, view, is_empty=False)}
+    return next(
+        filter(None, (lost_redundancy(view, token_map, *it) for it in names.items())), None
+    )
+
+
+def blockage(node: Judged) -> Obstacle | None:
+    """Return why the change in progress could not begin now, with the nodes that are down."""
+    view, dead = node.ring.view, node.membership.dead
+    keyspaces = _keyspaces(node, view, is_empty=False)
+    return harm(view, keyspaces, dead=dead, recovering=_recovering(node)) or outage(view, dead)
 
 
 def is_suspended(node: Judged) -> bool:
@@ -92,6 +111,14 @@ def _reason_to_wait(node: Judged) -> Obstacle | None:
         remedy = "run `anel ring --use-groups`"
         return Obstacle(Cause.PAXOS_ROUNDS, "the ring agrees by Paxos rounds", remedy)
     return None
+
+
+def _recovering(node: Judged) -> list[NodeId]:
+    """List the members whose rows do not count, although they may be up."""
+    return [
+        *filter(node.membership.is_recovering, node.ring.members),
+        *node.ring.token_map.passed,
+    ]
 
 
 def _requests(node: Judged, plan: Plan) -> Iterator[Apply]:

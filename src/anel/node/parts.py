@@ -42,8 +42,9 @@ from anel.metadata.schema import SchemaBook
 from anel.node.checkpoints import Checkpoints
 from anel.node.disk_space import RECLAIM, DiskSpace
 from anel.node.door_calls import DoorCalls, SharedTraces
-from anel.node.fitting import shortage
+from anel.node.fitting import Fitting
 from anel.node.healing import Healing
+from anel.node.healing_watch import HealingWatch
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, level_of
 from anel.node.passed_node import PassedNode
@@ -148,6 +149,8 @@ class NodeParts:
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
         healing: Takes dead nodes out, and brings this node back in.
+        healing_watch: Rolls back a healing that must not end, or cannot.
+        fitting: Estimates whether the nodes have room for a ring change.
         passing, passed_node: Mark dead nodes as passed, and bring this node back from its mark.
         place: Keeps this node's place in the ring view.
         transfer: Fetches the rows of ranges that this node gains.
@@ -455,14 +458,18 @@ class NodeParts:
         )
         states = AcceptorMove(self._repair, self.acceptor, self.clock)
         self.transfer = RangeTransfer(self._repair, states, self.groups.brings_rows)
-        self.leftovers = Leftovers(self._repair, states, self.groups.claims)
+        self.leftovers = Leftovers(
+            self._repair, states, self.groups.claims, self.disk_space.is_short
+        )
+        self.fitting = Fitting(self._repair, self.disk_space)
         self.change_requests = RingChangeRequests(
             env,
             self.ring,
             self.membership,
             self.log,
             keyspaces=self.schema.placed,
-            shortage=partial(shortage, self._repair, self.disk_space),
+            shortage=self.fitting.shortage,
+            is_any_full=lambda: bool(self.replica.room.full),
             record_built_in=self.schema.record_built_in,
         )
         self.ring_changes = RingChanges(
@@ -476,9 +483,11 @@ class NodeParts:
             keyspaces=self.schema.placed,
             groups=self.groups,
             will_go_out=lambda node: self.healing.will_take_out(node),
+            objection=lambda: self.healing_watch.objection(),
             record_built_in=self.schema.record_built_in,
         )
         self.healing = Healing(self)
+        self.healing_watch = HealingWatch(self)
         self.passing = Passing(self)
         self.passed_node = PassedNode(self)
         self.place = Place(settings.place, self.ring, self.log)

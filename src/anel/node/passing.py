@@ -146,8 +146,7 @@ class Passing:
 
     def _is_due(self, dead: NodeId) -> bool:
         node, token_map = self._node, self._node.ring.token_map
-        own, dead_s = node.settings.node, self._dead_s(dead)
-        turn_s = healing.TURN_S * sum(peer < own for peer in node.membership.live_peers())
+        dead_s, turn_s = self._dead_s(dead), healing.turn_s(node)
         if dead_s < node.settings.heal_after_s + turn_s or dead in token_map.passed:
             return False
         if self.is_purge_wanted():
