@@ -83,6 +83,11 @@ class Rows(dict[bytes, bytes]):
             self._steps_left = PROGRAM_SLICE_STEPS
             self.pause()
 
+    def pause_with(self, pause: Callback) -> None:
+        """Begin a new slice, and pause in another way from now on."""
+        self.pause = pause
+        self._steps_left = PROGRAM_STEPS_MAX if pause is too_long else PROGRAM_SLICE_STEPS
+
     def paced(self, items: Iterable[_T]) -> Iterable[_T]:
         """Return `items`, each of which is a `step` if the evaluation runs in slices.
 

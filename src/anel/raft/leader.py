@@ -30,12 +30,13 @@ from functools import partial
 from anel.coordinator.fault import fault
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
-from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, StorageError
+from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, Overloaded, StorageError
 from anel.limits import (
     FRAME_BYTES_MAX,
     GROUP_ENTRY_BYTES_MAX,
     GROUP_ENTRY_PROGRAMS_MAX,
     GROUP_QUEUE_MAX,
+    GROUP_WAITERS_MAX,
 )
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
@@ -53,6 +54,7 @@ from anel.raft.leading.succession import Succession
 from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
 from anel.raft.messages import (
+    ADVANCING,
     APPEND_REPLY,
     ENTRY,
     ClientRequest,
@@ -553,7 +555,15 @@ class Leader:
             waiting.append((self._long.peer, self._long.request))
         if self._long is not None:
             waiting += self._long.waiting
-        self._send_busy(waiting)
+        self._send_busy(
+            waiting, is_advancing=self._long is not None and self._long.is_advancing
+        )
+
+    def _shed_waiters(self, waiting: list[tuple[NodeId, ClientRequest]]) -> None:
+        """Refuse the latest of too many requests that wait for one script or long program."""
+        while len(waiting) > GROUP_WAITERS_MAX:
+            error = Overloaded("too many requests wait for a slow one: nothing was done")
+            self._host.fail(*waiting.pop(), error)
 
     def _attend_to_slow(self, now_ns: int) -> None:
         """Narrow slow convoys, and note that slow programs and their waiters are not in the log."""
@@ -571,13 +581,15 @@ class Leader:
             each.request.id for entry in self.in_flight.entries for each in entry.responses
         }
         for _, request in waiting:
-            id_ = request.id
+            self._slow.keep(id_ := request.id, now_ns)
             if id_[0] > results.forgotten and results.get(id_) is None and id_ not in logged:
                 self._slow.of(id_, now_ns).is_unlogged = True
 
-    def _send_busy(self, waiting: Iterable[tuple[NodeId, ClientRequest]]) -> None:
+    def _send_busy(
+        self, waiting: Iterable[tuple[NodeId, ClientRequest]], *, is_advancing: bool = False
+    ) -> None:
         for peer, request in waiting:
-            self._host.respond(peer, request, Reply.BUSY, b"")
+            self._host.respond(peer, request, Reply.BUSY, ADVANCING if is_advancing else b"")
 
     # ------------------------------------------------------------------ range ownership
 
@@ -674,9 +686,13 @@ class Leader:
             return
         self.replicator.on_timer(now_ns)
         self.reads.poll_durable()
+        if self._long is not None:
+            self._shed_waiters(self._long.waiting)
         if self._long is not None or self.member.log.is_half_applied:
             self._report_busy()
-        self._send_busy(self.convoys.requests)
+        for convoy in list(self.convoys):
+            self._shed_waiters(convoy.waiting)
+            self._send_busy(list(convoy), is_advancing=convoy.is_slow)
         self._attend_to_slow(now_ns)
         if now_ns < self.succession.paused_until_ns:
             self._send_busy(list(self._queue))

@@ -50,6 +50,7 @@ class LongProgram:
         stops_group: The leader must append nothing else.
         waiting: The requests that need one of its partitions, or are long too.
         result: The evaluated program or its exception; None until the evaluation has ended.
+        is_advancing: It is being evaluated, and waits for no entry.
         is_appended: The program's entry has been appended to the log.
     """
 
@@ -85,6 +86,7 @@ class LongProgram:
         self.stops_group = not self._is_shared
         self.waiting: list[tuple[NodeId, ClientRequest]] = []
         self.result: Evaluated | Exception | None = None
+        self.is_advancing = True
         self.is_appended = False
         host.clock.advance_to(stamp)  # The node's later timestamps must exceed its entry's.
         self._slices = Slices(host.env, self._evaluate, self._on_result)
@@ -137,7 +139,9 @@ class LongProgram:
         if self._holders_index != log.last:
             self._holders, self._holders_index = self._in_flight.holders(), log.last
         while prefix in self._holders and self._holders[prefix].index > log.applied:
+            self.is_advancing = False
             self._pause()
+        self.is_advancing = True
 
     def _restamp(self, stamp: int) -> int:
         """Implement `Moment.restamp`."""
@@ -155,7 +159,7 @@ class LongProgram:
             self._host.clock.advance_to(self.stamp)
 
     def _on_result(self, result: Evaluated | Exception) -> None:
-        self.result, self.stops_group = result, True
+        self.result, self.stops_group, self.is_advancing = result, True, False
         # A script may go on with this evaluation's rows, outside of the slices.
         self.evaluation.take = self.evaluation.restamp = None
         self._member.wake()

@@ -96,6 +96,10 @@ class Reply(IntEnum):
     BUSY = 6  # The request waits for a long program, or is one. Another response will follow.
 
 
+# The body of BUSY while the work ahead advances. Counts bound that work, so no deadline need do so.
+ADVANCING = b"\1"
+
+
 class ReadPoint(NamedTuple):
     """A read index, with what a replica needs in order to answer reads as the leader would.
 

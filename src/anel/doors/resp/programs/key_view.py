@@ -45,6 +45,7 @@ from anel.doors.resp.programs.fetching import FetchedRows
 from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
+from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest, NotSupported
 from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
 from anel.programs.program import Moment
@@ -158,6 +159,16 @@ class KeyView:
         """Count work that reads no row, so that a long program can pause (`Rows.step`)."""
         if isinstance(self._rows, Rows):
             self._rows.step(count)
+
+    def pause_with(self, pause: Callback) -> None:
+        """See `Rows.pause_with`."""
+        assert isinstance(self._rows, Rows)
+        self._rows.pause_with(pause)
+
+    @property
+    def key_count(self) -> int:
+        """How many keys the program has used, whether they exist or not."""
+        return len(self._keys)
 
     def find(self, key: bytes) -> Head | None:
         """Return a key's head, or None if the key does not exist.
