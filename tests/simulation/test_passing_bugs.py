@@ -23,6 +23,7 @@ from anel.raft.groups import Groups
 from anel.raft.log import GroupLog
 from anel.raft.messages import ROW, SNAPSHOT
 from anel.repair.serial_purging import SerialPurging
+from anel.ring.ring import Ring
 from anel.simulation import ring as simulated_ring
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.store import Record
@@ -199,6 +200,24 @@ def _has_gone(ring, stores):
     return any(b"gone" in key for key, _ in backup.records(table))
 
 
+def it_hears_of_a_purge_before_its_second_mark():
+    ring = Story()
+    ring.stop(0)
+    assert ring.is_marked(0)
+    ring.bring_back(0)
+    ring.until(lambda: all(map(ring.is_back, range(3))) and not ring.machine(0).store.undo)
+    ring.stop(0)
+    ring.purge_without(0)
+    store = ring.machine(0).store
+    with Patch.context() as patch:
+        patch.setattr(
+            Ring, "adopt", lambda *_: False
+        )  # The others have the latest view already.
+        ring.ring.start(ring.indexes[0])
+        ring.world.run(AMPLE_MS, lambda: store.found_corrupt)
+    return store.found_corrupt
+
+
 def only_a_shorter_log_is_left():
     """Nodes 0 and 2 commit a write. Node 2 forgets it, and then node 0 dies."""
     ring = Story()
@@ -372,6 +391,10 @@ def a_backup_merges_old_images(patch: Patch):
     patch.setattr(copies, "_present_at", lambda _, every: every)
 
 
+def it_takes_itself_for_an_old_copy(patch: Patch):
+    patch.setattr(SerialPurging, "_may_be_passed", lambda _: False)
+
+
 def it_votes_for_a_shorter_log(patch: Patch):
     patch.setattr(GroupLog, "acknowledged", GroupLog.end)
 
@@ -419,6 +442,7 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
     (only_raft_reaches_a_passed_node, None, its_raft_messages_count, "1"),
     (a_backup_has_the_copy_of_a_passed_node, False, a_backup_merges_its_copy, True),
     (a_backup_has_an_old_image, False, a_backup_merges_old_images, True),
+    (it_hears_of_a_purge_before_its_second_mark, False, it_takes_itself_for_an_old_copy, True),
     (only_a_shorter_log_is_left, [], it_votes_for_a_shorter_log, [1]),
     (a_node_is_elected_right_after_its_return, "1", it_leads_without_its_rows, None),
     (a_plain_row_is_deleted_meanwhile, 0, the_plain_purge_passes_it_too, 1),

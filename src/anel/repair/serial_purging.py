@@ -89,7 +89,16 @@ class SerialPurging(Purging):
         # A store that is being refilled may have had its fence from a passed node, which knew of
         # no purge. It must then ask again, or no peer would compare rows with it.
         is_able = super()._takes_part() or self._is_old_copy()
-        return is_able and self._waits_for(self._services.node)
+        return is_able and self._waits_for(self._services.node) and not self._may_be_passed()
+
+    def _may_be_passed(self) -> bool:
+        """Return whether this node has missed a purge under a view that it has not yet heard of.
+
+        Only that view tells a passed node from an old copy of a disk, which is set aside whole.
+        """
+        epoch = self._services.ring.epoch
+        is_behind = any(each and each.epoch > epoch for _, each in self._members())
+        return is_behind and self.has_missed_a_purge
 
     def _covers(self, table: RepairTable) -> bool:
         return table.is_serial

@@ -95,7 +95,8 @@ class PassingStorm(HealingStorm):
         self._tables = [REDIS_TABLE_ID]
         self._marked_at = 0  # The epoch of the latest mark.
         self._purged_ns = 0  # Some node has purged what ended before this time.
-        self._vanished: set[int] = set()  # Purged items, which only passed nodes still had.
+        self._vanished: dict[int, int] = {}  # Since when only passed nodes have had each item.
+        self._swapped: list[Machine] = []  # They have had an empty disk, or an old image.
         self._imaged: Machine | None = None  # It runs on an old image, and has yet to notice.
         self._lost = b""  # What the lost disks held.
 
@@ -234,9 +235,16 @@ class PassingStorm(HealingStorm):
         for machine, records in self._records():
             marks = marks_in(records)
             stored |= marks
-            self._complain_of(marks & self._vanished, f"the store of node {machine.index}")
+            self._complain_of(
+                marks & self._vanished.keys(), f"the store of node {machine.index}"
+            )
         ended = {item.number for item in self.items.items if item.ended_ns < self._purged_ns}
-        self._vanished = (self._vanished | ended) - stored
+        now_ns, before = self.world.now_ns, self._vanished
+        self._vanished = {it: before.get(it, now_ns) for it in (ended | before.keys()) - stored}
+        for machine in self.ring.machines:
+            if machine.store.recovering and machine not in self._swapped:
+                self._swapped.append(machine)
+                self.ring.complaints.append(f"node {machine.index} has set a sound store aside")
 
     def _complain_of(self, returned: set[int], where: str) -> None:
         items = (self.items.items[number] for number in sorted(returned))
@@ -249,7 +257,9 @@ class PassingStorm(HealingStorm):
         )
         tables = [table for table in backup.tables() if table.id in self._tables]
         there = marks_in(record for table in tables for record in backup.records(table))
-        self._complain_of(there & self._vanished, "a backup")
+        began_ns = self.bank.backup_began_ns
+        vanished = {item for item, since_ns in self._vanished.items() if since_ns < began_ns}
+        self._complain_of(there & vanished, "a backup")
         missing = [item for item in self.items.items if item.number not in there]
         found = flaws(missing, (), self.bank.backup_span)
         self.ring.complaints += (f"in a backup, {flaw}" for flaw in found)
@@ -293,6 +303,7 @@ class PassingStorm(HealingStorm):
         self._crash([machine])
         self._tell("has an empty disk" if image is None else "has an old image", [machine])
         self._lost += bytes_on([machine])
+        self._swapped.append(machine)
         if image is None:
             machine.is_gone = False
             self.ring.lose_disk(machine.index)
