@@ -63,7 +63,7 @@ SLICE_NS_MAX = 1_000_000  # Background work yields to clients after 1 ms (CORREC
 # Conditional writes.
 PROGRAM_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest size, with room.
 PAXOS_VALUE_BYTES_MAX = 18 * MIB  # Two of them and the rows read fit one frame.
-PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program; see above.
+PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program in a Paxos round; see above.
 PROGRAM_ROWS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
 PROGRAM_STEPS_MAX = (
     12_000  # Elements handled in one go, about 70 ms; a longer program is sliced.
@@ -102,6 +102,8 @@ GROUP_RUNNING_MAX = 256  # Programs asked of one node and under way; more wait f
 GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
 GROUP_WAITERS_MAX = 2_048  # For one script or long program, each of which is told so often.
 GROUP_BUSY_MS_MAX = 30_000  # A request waits so long for a busy leader that evaluates nothing.
+GROUP_READ_BYTES_MAX = 48 * MIB  # Of rows that one program reads; its answer fits a frame.
+GROUP_CHANGE_BYTES_MAX = 48 * MIB  # Of rows that one Redis program writes; its entry fits one.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
 GROUP_RUN_BYTES = 512 * KIB  # That a snapshot compares by one hash; reading them takes as long.
 TALLY_TIMES_MAX = 1_000_000  # Distinct expiry times in a node's counts of keys: about 100 MB.

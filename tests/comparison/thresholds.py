@@ -44,6 +44,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:GROUP_LOG_BYTES_MAX": (20_000,),
     "limits:GROUP_PAGE_BYTES": (500,),
     "limits:GROUP_RUN_BYTES": (2_000,),
+    "raft.cross_partition:GROUP_CHANGE_BYTES_MAX": (300, 3_000),
     "raft.cross_partition:PROGRAM_CHANGE_BYTES_MAX": (300, 3_000),
     "raft.evaluation:FEW_ROWS": (2,),
     "raft.log:PROGRAM_ROWS_MAX": (2, 8),
@@ -109,7 +110,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:RESP_SCRIPT_COMPILED_BYTES_MAX": (2_000,),
     "doors.resp.layout:SHORT_KEY_BYTES": (0, 3),
     "doors.resp.plan:ROW_BYTES_MAX": (200, 2_000),
-    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
+    "doors.resp.programs.key_view:GROUP_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
     "doors.resp.execution.shared_pipelines:_TAG_BYTES": (300_000,),
     "doors.resp.scripts.runs:_UNHASHED_BYTES_MAX": (20,),
     "runtime.lua.child:_DEFERRED_MAX": (0, 2),
@@ -220,7 +221,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
 }
 # Each key is shrunk only together with its value, which cuts requests into parts that fit.
 _NEEDS = {
-    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": "doors.resp.plan:ROW_BYTES_MAX"
+    "doors.resp.programs.key_view:GROUP_CHANGE_BYTES_MAX": "doors.resp.plan:ROW_BYTES_MAX"
 }
 _SHARES = (0.0, 0.2, 0.5, 0.8, 1.0)  # One small threshold can hide the path behind another.
 

@@ -41,7 +41,13 @@ from anel.limits import (
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
 from anel.programs.partitions import HeldError
-from anel.programs.program import CROSS_PARTITION, Program, UnreadyError, UnsureError
+from anel.programs.program import (
+    CROSS_PARTITION,
+    RESTAMPING,
+    Program,
+    UnreadyError,
+    UnsureError,
+)
 from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
 from anel.raft.cross_partition import GroupDraft, GroupEvaluation
@@ -143,8 +149,11 @@ class Leader:
         if not self.is_ready:
             return
         log, entries = self.member.log, self.in_flight.entries
-        while entries and entries[0].index <= log.applied:
-            entry = entries.popleft()
+        # A long entry that others pass is answered after them, once all of it is applied.
+        is_passed = self._long is not None and log.is_being_passed
+        settled, first = (log.visible, 1) if is_passed else (log.applied, 0)
+        while len(entries) > first and (entry := entries[first]).index <= settled:
+            del entries[first]
             self._queue.extendleft(reversed(entry.waiting))
             for response in entry.responses:
                 self._host.complete(*response)
@@ -154,11 +163,11 @@ class Leader:
             self._advance_long(self._long)
         now_ns = self._host.env.now_ns()
         if now_ns >= self.succession.paused_until_ns and not (
-            self._long is not None and self._long.stops_group
+            self._long is not None and self._long.stops_group and not is_passed
         ):
             if self._steps and log.applied == log.last and self._long is None:
                 self._append_step()
-            if self._queue and (log.applied == log.last or self._may_follow(now_ns)):
+            if self._queue and (settled == log.last or self._may_follow(now_ns)):
                 if self._host.batch.is_backlogged:
                     self.member.wake_later()
                 else:
@@ -234,7 +243,7 @@ class Leader:
 
     def _append_programs(self, now_ns: int) -> None:
         """Evaluate the queued writes in order, and append all their changes as one entry."""
-        host, member = self._host, self.member
+        host, member, long = self._host, self.member, self._long
         results, fenced_tables = member.log.results, host.fences.standing
         queue, convoys, in_flight = self._queue, self.convoys.by_scope, self.in_flight
         evaluation = GroupEvaluation(member, self.own_since)
@@ -269,7 +278,10 @@ class Leader:
                 responses.append(in_this_entry[id_]._replace(peer=peer, request=request))
                 continue
             if id_[0] <= results.forgotten and not self._slow.is_unlogged(id_):
-                host.respond(peer, request, Reply.TOO_OLD, b"")
+                if long is not None and long.request.id == id_:  # Its entry is being applied.
+                    long.waiting.append((peer, request))
+                else:
+                    host.respond(peer, request, Reply.TOO_OLD, b"")
                 continue
             if prefix[:TABLE_SIZE] in fenced_tables:
                 fenced.append((peer, request))
@@ -282,6 +294,9 @@ class Leader:
             if quorum_read is not None and host.plain.is_stale(program):
                 host.route(peer, request)
                 continue
+            if long is not None and not long.admits(max(stamp, id_[0]) + 1):
+                queue.appendleft((peer, request))
+                break
             stamp = max(stamp, id_[0]) + 1
             write_back = None
             try:
@@ -526,12 +541,14 @@ class Leader:
             self.replicator.append(entry, evaluated.items)
             index, now_ns = self.member.log.last, self._host.env.now_ns()
             responses = [Response(peer, request, Reply.LOGGED, result, None)]
-            self.in_flight.entries.append(
-                Entry(index, now_ns, len(entry), evaluated.items, responses)
-            )
+            # It has no items there, since `long` goes on holding their partitions.
+            self.in_flight.entries.append(Entry(index, now_ns, len(entry), (), responses))
+            if request.program.language in RESTAMPING:
+                self.member.log.passable = index
 
     def _end_long(self, long: LongProgram) -> None:
         self._long = self.reads.changing = None
+        self.member.log.passable = 0
         self._queue.extendleft(reversed(long.waiting))
         program = long.request.program
         self._host.long_programs.pop(program.prefix, None)
@@ -555,9 +572,9 @@ class Leader:
             waiting.append((self._long.peer, self._long.request))
         if self._long is not None:
             waiting += self._long.waiting
-        self._send_busy(
-            waiting, is_advancing=self._long is not None and self._long.is_advancing
-        )
+        is_applying = self.member.log.is_half_applied and not self._host.batch.is_held_up
+        is_evaluating = self._long is not None and self._long.is_advancing
+        self._send_busy(waiting, is_advancing=is_applying or is_evaluating)
 
     def _shed_waiters(self, waiting: list[tuple[NodeId, ClientRequest]]) -> None:
         """Refuse the latest of too many requests that wait for one script or long program."""

@@ -229,7 +229,7 @@ class _PackedRows(Sequence[Record]):
 
 
 def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
-    """Parse an entry into its items, calling `pause` now and then if one is long.
+    """Parse an entry into its items, calling `pause` now and then if it is long.
 
     Raises:
         CorruptData: The sizes in the entry do not match its length.
@@ -255,6 +255,8 @@ def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
             at = value_at + size
             records.append((suffix, entry[value_at:at]))
         items.append(((stamp, client_id), result, prefix, records))
+        if not len(items) % _ROWS_AT_ONCE:
+            pause()
     if at != end:
         raise CorruptData("malformed Raft log entry: wrong length")
     return items

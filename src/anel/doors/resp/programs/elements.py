@@ -8,6 +8,7 @@ from math import inf
 from anel.data.clustering import decode_bytes
 from anel.data.row import stamp_of
 from anel.doors.resp.element_rows import (
+    MEMBER,
     ROW_BYTES_MIN,
     Element,
     element_of,
@@ -58,6 +59,11 @@ class Elements:
         """Announce how many elements a command is about to read; see `Rows.expect`."""
         self._rows.expect(count - len(self._changes), ROW_BYTES_MIN)
 
+    @property
+    def row_bytes_min(self) -> int:
+        """The size of a row with its suffix, if the element's name and value are empty."""
+        return len(self._suffix(MEMBER, b"")) + ROW_BYTES_MIN
+
     def is_written_at(self, kind: bytes, name: bytes, timestamp: int) -> bool:
         """Return whether an element was written at `timestamp` or by this program."""
         suffix = self._suffix(kind, name)
@@ -96,12 +102,13 @@ class Elements:
         *,
         backward: bool = False,
         deleted_max: float = inf,
+        is_search: bool = False,
     ) -> Iterator[tuple[bytes, Element]]:
         """Yield the elements of one kind with `first` <= name < `last`, in order.
 
         Args:
             last: None for no upper bound.
-            deleted_max: See `Rows.scan`.
+            deleted_max, is_search: See `Rows.scan`.
         """
         prefix = self._start + kind
         start = prefix + escaped(first)
@@ -111,7 +118,12 @@ class Elements:
             end = self._start + (bytes((kind[0] + 1,)) if kind else _PAST_KINDS)
         changed = self._changed(start, end) if self._changes else []
         found = self._rows.scan(
-            start, end, backward=backward, deleted_max=deleted_max, counts_steps=True
+            start,
+            end,
+            backward=backward,
+            deleted_max=deleted_max,
+            counts_steps=True,
+            is_search=is_search,
         )
         if changed:
             if backward:

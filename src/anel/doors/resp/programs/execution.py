@@ -47,7 +47,8 @@ class Execution:
     def advance(self) -> bool:
         """Execute commands up to the next script; return whether there is one."""
         view, tells = self.view, self.payload.flags & Flag.TELLS
-        for words in self.payload.commands[len(self.replies) :]:
+        commands = self.payload.commands
+        for words in commands[len(self.replies) :]:
             if self.reply_bytes > RESP_ANSWER_BYTES_MAX:
                 break
             if words[0] in (SCRIPT, RAN):
@@ -55,6 +56,7 @@ class Execution:
             view.chance += 1
             if self.replies:
                 view.step()
+            view.is_last_command = len(self.replies) + 1 == len(commands)
             reply = run_step(view, words)
             if tells:
                 if not reply.startswith(b"-"):
