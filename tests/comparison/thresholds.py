@@ -184,6 +184,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "doors.kit.http_session:_PIECE_BYTES": (100,),
     "doors.kit.parts.reclaimer:_ASKED_MAX": (2,),
     "doors.kit.parts.reclaimer:_DELETED_AT_ONCE": (1,),
+    "doors.kit.objects.store:_MANY_EXTENTS": (1, 2),
     "doors.kit.parts.store:_LIST_ROWS_AT_ONCE": (1, 2),
     "doors.kit.parts.store:_WRITES_AT_ONCE": (1,),
     "limits:SQS_RECEIVED_BYTES_MAX": (100,),
@@ -191,6 +192,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:SQS_SLICE_MESSAGES": (3, 8),
     "doors.aws.sqs.moves:MOVED_AT_ONCE": (1, 2),
     "doors.aws.sqs.queue:_LARGE_CHARS": (30,),
+    "doors.aws.sqs.queue:_DISCARDED_BYTES_MAX": (100,),
     # Kafka.
     "limits:KAFKA_BYTES_IN_FLIGHT_MAX": (500,),
     "limits:KAFKA_COMPACTED_KEYS_MAX": (3, 10),
