@@ -156,7 +156,6 @@ class GroupEvaluation(Evaluation):
                 if skew_ms and not self._needs_skew(partitions):
                     skew_ms = 0
                     continue
-                partitions.pause = self._host.keep_alive  # A script cannot be suspended.
                 raise
             newest = partitions.newest_of_all
             if program.writes and not skew_ms and self._needs_skew(partitions):

@@ -34,7 +34,6 @@ from anel.programs.program import (
     Moment,
     Outcome,
     Program,
-    UnreadyError,
     WithShortPath,
 )
 from anel.programs.rows import GapSkipper, Rows, no_pause, overlaid, pages, too_long
@@ -315,11 +314,7 @@ class Evaluation:
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
             moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
-            try:
-                outcome = judged(evaluator, payload, rows, moment)
-            except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
-                rows.pause = host.keep_alive
-                raise
+            outcome = judged(evaluator, payload, rows, moment)
             # It may have read further rows, such as the keys that a script computes.
             if (
                 writes

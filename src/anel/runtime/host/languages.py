@@ -71,7 +71,7 @@ def teach_scripts(
     clock = ScriptClock(node.env.wall_us, node.clock.now)
     runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
     PeerCalls(RUNNERS, node.door_calls).functions |= {"kill": runner.kill, "drop": runner.drop}
-    sender = MessageSender(node.door_calls)
+    sender = MessageSender(node.door_calls, node.groups.keep_alive)
     run = full_disks.with_exemptions(partial(run_commands, runner), settings)
     for language, evaluate in (
         (Language.RESP, resp.evaluate),

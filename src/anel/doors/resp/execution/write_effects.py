@@ -1,12 +1,19 @@
 """The effects of a write: keyspace events, cache invalidations and waking blocked clients."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from anel.coordinator.fanout import Done
+from anel.coordinator.fault import fault
 from anel.doors.resp.client import Client
 from anel.doors.resp.programs.changes import MESSAGES, Change
 from anel.doors.resp.programs.payload import untold
+from anel.env import Callback
 from anel.errors import AnelError, WriteTimeout
+from anel.limits import PROGRAM_SLICE_STEPS
+from anel.programs.slices import Slices
+
+_SLICED_BYTES = 1 << 18  # A result of this size may have 10,000 events, which take 50 ms.
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """The replies of a command that found none of its keys."""
@@ -53,6 +60,9 @@ class WriteEffects:
         client = self._client
         door = client.door
         if self.reports_changes and isinstance(result, bytes):
+            if len(result) > _SLICED_BYTES:
+                Slices(client.backend, partial(self._publish_in_slices, result), self._finish)
+                return
             result, changes = untold(result)
             self._publish(changes)
         elif door.events.are_wanted and isinstance(result, (bytes, WriteTimeout)):
@@ -61,6 +71,17 @@ class WriteEffects:
         if door.watches.subscribers and not self._did_nothing(result):
             door.watches.notify(client.names_of(self._keys))
         self._done(result)
+
+    def _publish_in_slices(self, result: bytes, pause: Callback) -> bytes:
+        answer, changes = untold(result, pause)
+        for first in range(0, len(changes), PROGRAM_SLICE_STEPS):
+            self._publish(changes[first : first + PROGRAM_SLICE_STEPS])
+            pause()
+        return answer
+
+    def _finish(self, answer: bytes | Exception) -> None:
+        self._client.door.watches.notify(self._client.names_of(self._keys))
+        self._done(answer if isinstance(answer, bytes) else fault(answer))
 
     def _publish(self, changes: Sequence[Change]) -> None:
         """Publish a write's keyspace events, and any messages that its leader has left in them.

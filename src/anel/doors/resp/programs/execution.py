@@ -79,6 +79,6 @@ class Execution:
             return Outcome(TOO_LARGE)
         answer = self.replies[0] if payload.kind is Kind.COMMAND else framed(self.replies)
         if payload.flags & Flag.TELLS:
-            answer = told(answer, self._changes)
+            answer = told(answer, self.view.paced(self._changes))
         is_discarded = isinstance(rows, FetchedRows) and not rows.is_complete
         return Outcome(answer, () if payload.is_read or is_discarded else self.view.records())

@@ -30,7 +30,7 @@ from typing import NamedTuple, TypeAlias
 from anel.doors.resp.programs.changes import Change
 from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest
-from anel.limits import PROGRAM_STEPS_MAX, RESP_ANSWER_BYTES_MAX
+from anel.limits import PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX, RESP_ANSWER_BYTES_MAX
 from anel.programs.rows import Rows, no_pause
 from anel.programs.slices import paced
 
@@ -263,7 +263,7 @@ def told(answer: bytes, changes: Iterable[Change]) -> bytes:
     return b"".join(parts)
 
 
-def untold(answer: bytes) -> tuple[bytes, list[Change]]:
+def untold(answer: bytes, pause: Callback = no_pause) -> tuple[bytes, list[Change]]:
     """Split an answer from its keyspace events; an answer without events is unchanged.
 
     Raises:
@@ -278,6 +278,8 @@ def untold(answer: bytes) -> tuple[bytes, list[Change]]:
         while reader.at < len(answer):
             event, key, ends_ms = reader.words()
             changes.append(Change(event, key, int(ends_ms)))
+            if not len(changes) % PROGRAM_SLICE_STEPS:
+                pause()
     except (StructError, ValueError) as error:
         raise CorruptData(
             "malformed keyspace events in the result of a Redis program"

@@ -146,7 +146,7 @@ def _on_script(run: RunScript, reads: ReadSet | None, execution: Execution) -> N
         return
     if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
         raise Overloaded(
-            f"other clients changed the script's keys in each of {_RUNS_MAX} runs: retry"
+            f"other clients changed the script's keys, or they expired, in each of {_RUNS_MAX} runs: retry"
         )
     raise UnreadyError(_Rehearsal(run, execution, reads).run_script)
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.doors.resp.execution import write_effects
 from anel.doors.resp.programs import execution
 from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.scripts import runner
@@ -172,6 +173,45 @@ def test_overdue_scripts_of_a_closed_connection_are_dropped_with_all_that_follow
     client.node.is_slow = False
     assert other.is_closed == (count == b"1")
     assert client.send(b"GET n") == b":1\r\n$1\r\n%b\r\n" % count
+
+
+def test_the_events_of_a_large_script_are_published_in_slices(client, monkeypatch):
+    monkeypatch.setattr(write_effects, "_SLICED_BYTES", 0)
+    monkeypatch.setattr(write_effects, "PROGRAM_SLICE_STEPS", 2)
+    listener = neighbour(client)
+    listener.send(b"CONFIG SET notify-keyspace-events E$", b"SUBSCRIBE __keyevent@1__:set")
+    client.node.is_slow = True
+    client.send(script(b"for at = 1, 5 do redis.call('SET', at, 1) end"))
+    counts = []
+    while not client.written:
+        (client.node.under_way or client.node.posted).pop(0)()
+        counts.append(listener.take().count(b"message"))
+    client.node.settle()
+    assert max(counts) == 1  # Each SET also has the event `new`.
+    assert sum(counts) + listener.take().count(b"message") == 5
+
+
+@pytest.mark.parametrize("at", [0, -1])
+def test_a_script_that_takes_one_member_after_another_passes_none_again(
+    client, monkeypatch, at
+):
+    # The head's bounds cannot tell these members apart.
+    members = [b"%050d" % number for number in range(200)]
+    client.send([b"ZADD", b"z", *(word for member in members for word in (b"1", member))])
+    text = f"""
+        local taken = {{}}
+        for turn = 1, 201 do
+          taken[turn] = redis.call('ZRANGE', 'z', {at}, {at})[1]
+          redis.call('ZREM', 'z', taken[turn])
+          if turn == 100 then redis.call('ZADD', 'z', 1, taken[50]) end
+        end
+        return table.concat(taken)
+    """
+    read = []
+    monkeypatch.setattr("anel.programs.rows.Rows._count", lambda *_: read.append(1))
+    members = members[::-1] if at else members
+    assert b"".join([*members[:100], members[49], *members[100:]]) in run(client, text)
+    assert len(read) < 20 * len(members)
 
 
 def test_on_full_disks_a_script_that_deletes_makes_no_room_for_its_neighbour(client):
