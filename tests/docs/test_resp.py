@@ -44,6 +44,9 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"has not read | {limits.RESP_UNREAD_BYTES_MAX // limits.MIB} MiB",
         f"subscriptions of one node | {limits.RESP_SUBSCRIPTION_BYTES_MAX // limits.MIB} MiB",
         f"under way | {limits.RESP_IN_FLIGHT_MAX} |",
+        f"| a script | {limits.RESP_SCRIPT_CALLS_MAX:,} calls, with {limits.RESP_SCRIPT_WORDS_MAX:,} words",
+        f"and {limits.RESP_SCRIPT_USED_KEYS_MAX:,} keys in all",
+        f"script or large command | {limits.GROUP_WAITERS_MAX:,}",
         f"also `SCAN` and `RANDOMKEY` | {limits.RESP_SCRIPT_KEYS_MAX:,}",
     ):
         assert bound in page, bound
