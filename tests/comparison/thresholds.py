@@ -112,6 +112,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "doors.resp.plan:ROW_BYTES_MAX": (200, 2_000),
     "doors.resp.programs.key_view:GROUP_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
     "doors.resp.execution.shared_pipelines:_TAG_BYTES": (300_000,),
+    "doors.resp.execution.write_effects:_SLICED_BYTES": (100,),
     "doors.resp.scripts.runs:_UNHASHED_BYTES_MAX": (20,),
     "runtime.lua.child:_DEFERRED_MAX": (0, 2),
     "runtime.lua.child:_LEFT_BYTES_MAX": (100_000,),

@@ -80,8 +80,10 @@ class WriteEffects:
         return answer
 
     def _finish(self, answer: bytes | Exception) -> None:
-        self._client.door.watches.notify(self._client.names_of(self._keys))
-        self._done(answer if isinstance(answer, bytes) else fault(answer))
+        result = answer if isinstance(answer, bytes) else fault(answer)
+        if not self._did_nothing(result):
+            self._client.door.watches.notify(self._client.names_of(self._keys))
+        self._done(result)
 
     def _publish(self, changes: Sequence[Change]) -> None:
         """Publish a write's keyspace events, and any messages that its leader has left in them.
