@@ -61,7 +61,7 @@ class RingChangeRequests:
     Args:
         shortage: Describes a node that has no room for a change (`anel.node.fitting`), if any.
         is_any_full: Returns whether some live node has no room for new data.
-        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
+        complete: Prepares a view for the ring's log (`anel.node.parts`).
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class RingChangeRequests:
         keyspaces: Placements,
         shortage: Callable[[RingView, Change, Mapping[NodeId, int]], str],
         is_any_full: Callable[[], bool],
-        record_built_in: Callable[[RingView], RingView],
+        complete: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._ring = ring
@@ -83,7 +83,7 @@ class RingChangeRequests:
         self._keyspaces = keyspaces
         self._shortage = shortage
         self._is_any_full = is_any_full
-        self._record_built_in = record_built_in
+        self._complete = complete
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
 
@@ -138,15 +138,15 @@ class RingChangeRequests:
         if not draft.what:
             return view, None
         change = draft.change()
-        return self._record_built_in(view.begun(change)), self._objection(draft, change)
+        return self._complete(view.begun(change)), self._objection(draft, change)
 
     def without_healing(self) -> RingView:
         """Return the next view, in which healing's part of the change is rolled back."""
         view, draft = self._ring.view, self._draft()
         if is_only_healing(view):
-            return self._record_built_in(view.given_up())
+            return self._complete(view.given_up())
         draft.withdraw_healing()
-        return self._record_built_in(view.begun(draft.change()))
+        return self._complete(view.begun(draft.change()))
 
     def _objection(self, draft: Draft, change: Change) -> Obstacle | None:
         """Return why a change would harm the ring, if it would."""
@@ -202,7 +202,7 @@ class RingChangeRequests:
             made = self._change(view, taken, outcomes)
             if made is None:
                 return None
-            return made.what, encode(self._record_built_in(view.begun(made)))
+            return made.what, encode(self._complete(view.begun(made)))
 
         def done(outcome: RequestRefused | RequestFailed | None) -> None:
             self._is_gathering = False

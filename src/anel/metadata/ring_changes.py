@@ -77,7 +77,7 @@ class RingChanges:
         transfer: Fetches the rows of the ranges that this node gains.
         will_go_out: Returns whether healing will add to the change that a dead node goes out.
         objection: Returns why the change must not end, if so (`anel.node.healing_watch`).
-        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
+        complete: Prepares a view for the ring's log (`anel.node.parts`).
 
     Attributes:
         begun, ended, given_up: How many changes this node has seen start, complete and roll back.
@@ -99,7 +99,7 @@ class RingChanges:
         groups: GroupsPort,
         will_go_out: Callable[[NodeId], bool],
         objection: Callable[[], Obstacle | None],
-        record_built_in: Callable[[RingView], RingView],
+        complete: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._store = store
@@ -112,7 +112,7 @@ class RingChanges:
         self._groups = groups
         self._will_go_out = will_go_out
         self._objection = objection
-        self._record_built_in = record_built_in
+        self._complete = complete
         self._flow: Flow | None = None
         self._before: RingView | None = None
         self._dead_since: dict[NodeId, int] = {}
@@ -406,7 +406,7 @@ class RingChanges:
         def make(_: Stamp) -> tuple[str, bytes] | None:
             if self._ring.view != view or self._ring.has_left:
                 return None
-            return what, encode(self._record_built_in(following(view)))
+            return what, encode(self._complete(following(view)))
 
         self._log.propose(EntryKind.RING, make, done)
 

@@ -86,6 +86,7 @@ from anel.ring.admission import Joining
 from anel.ring.first_disks import FirstDisks
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
+from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 from anel.storage.syncer import Syncer
 
@@ -470,7 +471,7 @@ class NodeParts:
             keyspaces=self.schema.placed,
             shortage=self.fitting.shortage,
             is_any_full=lambda: bool(self.replica.room.full),
-            record_built_in=self.schema.record_built_in,
+            complete=self._complete_view,
         )
         self.ring_changes = RingChanges(
             env=env,
@@ -484,7 +485,7 @@ class NodeParts:
             groups=self.groups,
             will_go_out=lambda node: self.healing.will_take_out(node),
             objection=lambda: self.healing_watch.objection(),
-            record_built_in=self.schema.record_built_in,
+            complete=self._complete_view,
         )
         self.healing = Healing(self)
         self.healing_watch = HealingWatch(self)
@@ -579,6 +580,12 @@ class NodeParts:
         """Ask the engine about a single copy; Paxos has a say only while it has tables' states."""
         engine = self.groups if self.loaded_rounds is None else self.proposers
         return engine.is_settled(prefix)
+
+    def _complete_view(self, following: RingView) -> RingView:
+        """Record the built-in keyspaces in the next view, and nothing that a member cannot read."""
+        view = self.schema.record_built_in(following)
+        is_readable = self.history.all_support(Feature.RELEASE_0_7)
+        return view if is_readable else view.for_previous_release()
 
     def _is_moving(self, *, only_serial: bool = False) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""

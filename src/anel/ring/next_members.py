@@ -124,15 +124,19 @@ def left(members: Members, node: bytes, *, is_chain: bool = False) -> Members:
 def returned(members: Members, newcomer: Newcomer, *, is_chain: bool = False) -> Members:
     """Return the members after one that has no tokens has got a share again.
 
-    It takes its configured tokens back from their heirs, unless one would be left with none.
+    It takes its configured tokens back from their heirs, unless one would be left with none, or has
+    pinned one of them meanwhile.
 
     Raises:
-        InvalidRequest: It is not a member, or its capacity is out of bounds.
+        InvalidRequest: It is not a member, or its tokens or its capacity are invalid.
     """
+    _check_leaf_ends(newcomer.tokens)
     former = find(members, newcomer.node)
     rest = tuple(member for member in members if member is not former)
-    if any(each.tokens and {*each.tokens} <= {*newcomer.tokens} for each in rest):
-        newcomer = newcomer._replace(tokens=())
+    for each in rest:
+        lost = sum(token in newcomer.tokens for token in each.tokens)
+        if lost and (each.is_pinned or lost == len(each.tokens)):
+            newcomer = newcomer._replace(tokens=())
     rest = tuple(
         msgspec.structs.replace(
             each, tokens=tuple(token for token in each.tokens if token not in newcomer.tokens)
@@ -224,6 +228,11 @@ def _check(members: Members, newcomer: Newcomer) -> None:
                 f"token {token} belongs to node {short(holders[token])}: change `tokens`, or "
                 "omit it to let the ring choose"
             )
+    _check_leaf_ends(newcomer.tokens)
+
+
+def _check_leaf_ends(tokens: Sequence[int]) -> None:
+    for token in tokens:
         if not is_leaf_end(token):
             raise InvalidRequest(
                 f"token {token} is not the end of a leaf: omit `tokens` to let the ring choose"
