@@ -83,8 +83,8 @@ class Passing:
             return "healing is turned off or suspended"
         if not view.uses_raft or view.is_switching:
             return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
-        if not node.history.all_support(Feature.RELEASE_0_7):
-            return "some nodes run an earlier release"
+        if older := node.history.obstacle_to(Feature.RELEASE_0_7):
+            return older
         if view.change is not None:
             return "the ring is changing"
         token_map, membership = node.ring.token_map, node.membership

@@ -311,8 +311,12 @@ class Endpoints:
 
     def _change(self, body: bytes, by: Actor, respond: Respond) -> None:
         change = msgspec.json.decode(body, type=KeyspaceChange)
-        done = _answer_with(respond, {"keyspace": change.name, "done": change.do})
         backend, name = self._backend, change.name
+        answer: dict[str, str | int] = {"keyspace": name, "done": change.do}
+        copies = 0 if change.do == "drop" else change.replication or 0
+        if copies > 0 and (warning := backend.healing_warning(name, copies)):
+            answer["warning"] = warning
+        done = _answer_with(respond, answer)
         if change.do == "drop":
             backend.drop_keyspace(name, by, done)
         elif change.replication is not None and change.replication < 1:

@@ -81,6 +81,7 @@ _TABLE: Final = {
     "anel_nodes_passed": "Members without which serial tables are purged.",
     "anel_serial_rows_lacking": "1 while this node is passed, or has not yet copied its serial tables anew.",
     "anel_healing_blocked": "1 while dead nodes' rows cannot be copied to the others although that is due, or while this node is out and cannot return.",
+    "anel_would_not_heal{cause}": "1 if the ring would not heal after the loss of this node; the label says why.",
     "anel_healing_suspended_seconds": "Seconds until a suspension of healing ends; 0 if there is none.",
     "anel_suspicions_total": "Times this node's failure detector suspected another node.",
     "anel_requests_total{kind}": "Reads and writes coordinated by this node for clients of any protocol, by kind.",
