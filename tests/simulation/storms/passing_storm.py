@@ -240,7 +240,8 @@ class PassingStorm(HealingStorm):
             )
         ended = {item.number for item in self.items.items if item.ended_ns < self._purged_ns}
         now_ns, before = self.world.now_ns, self._vanished
-        self._vanished = {it: before.get(it, now_ns) for it in (ended | before.keys()) - stored}
+        vanished = sorted((ended | before.keys()) - stored)
+        self._vanished = {item: before.get(item, now_ns) for item in vanished}
         for machine in self.ring.machines:
             if machine.store.recovering and machine not in self._swapped:
                 self._swapped.append(machine)
