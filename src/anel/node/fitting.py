@@ -52,6 +52,8 @@ class Fitting:
         self._services = services
         self._disks = disks
         self._view: RingView | None = None
+        self._basis: object = None
+        self._receivers: dict[NodeId, _Gain] = {}
         self._before_healing: dict[NodeId, Space] = {}
         self._needed_bytes: dict[NodeId, int] = {}  # By the nodes that a healing has filled,
         self._needed_until_ns = 0  # and for how long that counts.
@@ -98,7 +100,12 @@ class Fitting:
         """Name the nodes that receive rows in the view's change, and have run out of room."""
         spaces = self._spaces(view)
         full = {node: space for node, space in spaces.items() if space.level >= Level.FULL}
-        gains = self._gains(view, view.change) if full else {}
+        if not full:
+            return None
+        # Each poll of the driver asks this, and a large ring takes milliseconds to place.
+        if (basis := (view.epoch, self._services.tables.digest())) != self._basis:
+            self._basis, self._receivers = basis, self._gains(view, view.change)
+        gains = self._receivers
         nodes = tuple(it for it in gains if it in full and _overflows(gains[it], full[it]))
         if not nodes:
             return None

@@ -57,7 +57,9 @@ def ending_script(seed: int) -> EndingScript:
     random = Random(f"ending {seed}")
     layout = random.choice(RINGS)
     drawn = TransferStorm.draw_script(seed, nodes=sum(layout), faults=(Fault.CLOCKS,))
-    drawn = replace(drawn, options=replace(drawn.options, replication=3), sites=1, steps=())
+    # Anti-entropy is a fifth of an idle ring's cost, and no change waits for it.
+    options = replace(drawn.options, replication=3, anti_entropy=seed % 4 == 0)
+    drawn = replace(drawn, options=options, sites=1, steps=())
     troubles = (
         (weighted(random, Moment, 4, 8, 1, 3), weighted(random, Trouble, 4, 4, 5, 2, 2, 1, 2))
         for _ in range(random.choice((1, 1, 2, 2, 3)))
