@@ -60,8 +60,11 @@ class WriteEffects:
         client = self._client
         door = client.door
         if self.reports_changes and isinstance(result, bytes):
+            if door.events.backlog is not None:  # The events of a key must keep their order.
+                door.events.backlog.append(partial(self.on_result, result))
+                return
             if len(result) > _SLICED_BYTES:
-                Slices(client.backend, partial(self._publish_in_slices, result), self._finish)
+                self._start_slices(result)
                 return
             result, changes = untold(result)
             self._publish(changes)
@@ -71,6 +74,21 @@ class WriteEffects:
         if door.watches.subscribers and not self._did_nothing(result):
             door.watches.notify(client.names_of(self._keys))
         self._done(result)
+
+    def _start_slices(self, result: bytes) -> None:
+        events = self._client.door.events
+        later: list[Callable[[], None]] = []
+
+        def finish(answer: bytes | Exception) -> None:
+            if events.backlog is later:
+                events.backlog = None
+            for go_on in later:
+                go_on()
+            self._finish(answer)
+
+        if events.are_wanted:
+            events.backlog = later
+        Slices(self._client.backend, partial(self._publish_in_slices, result), finish)
 
     def _publish_in_slices(self, result: bytes, pause: Callback) -> bytes:
         answer, changes = untold(result, pause)

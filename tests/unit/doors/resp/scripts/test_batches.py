@@ -191,6 +191,25 @@ def test_the_events_of_a_large_script_are_published_in_slices(client, monkeypatc
     assert sum(counts) + listener.take().count(b"message") == 5
 
 
+def test_a_later_event_does_not_pass_those_of_a_large_script(client, monkeypatch):
+    monkeypatch.setattr(write_effects, "_SLICED_BYTES", 60)
+    monkeypatch.setattr(write_effects, "PROGRAM_SLICE_STEPS", 1)
+    listener, other = neighbour(client), neighbour(client)
+    listener.send(b"CONFIG SET notify-keyspace-events K$g", b"SUBSCRIBE __keyspace@1__:20")
+    client.node.is_slow = True
+    client.send(script(b"for at = 1, 20 do redis.call('SET', at, 1) end"))
+    while client.door.events.backlog is None:
+        (client.node.under_way or client.node.posted).pop(0)()
+    other.send(b"DEL 20")
+    while not other.written:
+        (client.node.under_way or client.node.posted).pop(0)()
+    client.node.settle()
+    assert [word for word in listener.take().split() if word in (b"set", b"del")] == [
+        b"set",
+        b"del",
+    ]
+
+
 @pytest.mark.parametrize("at", [0, -1])
 def test_a_script_that_takes_one_member_after_another_passes_none_again(
     client, monkeypatch, at
