@@ -128,12 +128,16 @@ class Forecast:
         return ""
 
     def _one_of_each_rack(self, holders: Iterable[NodeId]) -> list[NodeId]:
-        """Choose a few nodes to stand for all, since a replication treats a rack's nodes alike."""
+        """Choose a few nodes to stand for all, since a replication treats a rack's nodes alike.
+
+        In a large ring, whose judgements are dear, one stands for each datacenter.
+        """
         wanted = dict.fromkeys(holders)
         members = (each for each in self._node.ring.view.members if each.node in wanted)
         by_rack = {each.location: each.node for each in members}
         by_datacenter = {location.datacenter: node for location, node in by_rack.items()}
-        return [*dict.fromkeys([*by_datacenter.values(), *by_rack.values()])][:SMALL_RING]
+        racks = by_rack.values() if len(wanted) <= SMALL_RING else ()
+        return [*dict.fromkeys([*by_datacenter.values(), *racks])][:SMALL_RING]
 
 
 def _supposed(obstacle: Obstacle) -> Obstacle:
