@@ -25,6 +25,7 @@ from anel.ring.next_members import (
     joined,
     left,
     removed,
+    restored,
     returned,
 )
 from anel.ring.placement import grown, spread_anew
@@ -131,10 +132,8 @@ class Draft:
     def withdraw_healing(self) -> None:
         """Undo what healing has added to the change in progress, and keep the rest."""
         for node in going_out(self._view):
-            former = find(self._view.members, node)
-            newcomer = Newcomer(node, former.address, tokens=former.tokens)
-            *rest, back = returned(self._members, newcomer, is_chain=self._is_chain)
-            self._members = (*rest, msgspec.structs.replace(back, is_pinned=former.is_pinned))
+            present = self._view.members
+            self._members = restored(self._members, present, node, is_chain=self._is_chain)
             self._out.remove(node)
         for node in coming_in(self._view):
             self._members = left(self._members, node, is_chain=self._is_chain)

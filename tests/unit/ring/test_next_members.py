@@ -3,10 +3,10 @@
 import msgspec
 import pytest
 
-from anel.data.replication import by_datacenter
+from anel.data.replication import by_datacenter, simple
 from anel.env import NodeId
 from anel.errors import InvalidRequest
-from anel.ring.next_members import Members, find, joined, left, removed, returned
+from anel.ring.next_members import Members, find, joined, left, removed, restored, returned
 from anel.ring.ring_view import Change, Location, ring_view
 from anel.ring.token_map import TokenMap
 from tests.kit.nodes import newcomer, node_id, view_of
@@ -28,6 +28,21 @@ def test_five_join_and_leave_and_shares_stay_even() -> None:
             members = tuple(member for member in members if member.tokens)
         assert max(shares(members)) < 1.1 / 3
     assert max(len(member.tokens) for member in members) < 120
+
+
+@pytest.mark.parametrize("vnodes", [1, 16])
+@pytest.mark.parametrize("gone", [(0,), (3,), (1, 2), (4, 0)])
+def test_a_node_that_stays_after_all_receives_no_range(vnodes, gone) -> None:
+    view = view_of(5, vnodes)
+    members = view.members
+    for number in gone:
+        members = left(members, node_id(number))
+    members = joined(members, newcomer(5)._replace(vnodes=vnodes))
+    for number in gone:
+        members = restored(members, view.members, node_id(number), is_chain=False)
+    before, after = TokenMap(view), TokenMap(ring_view(bytes(16), 2, members))
+    for part in after.ranges(simple(3)):
+        assert set(part.replicas) <= {*before.replicas(part.end, simple(3)), node_id(5)}
 
 
 def test_who_leaves_is_followed_by_capacity() -> None:
