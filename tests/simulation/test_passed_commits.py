@@ -7,6 +7,7 @@ import pytest
 from anel.limits import GROUP_LOG_MS
 from anel.programs import slices
 from anel.raft import client, log, long_program
+from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.long_program import LongProgram
 from tests.process.kit.evidence import by_length
 from tests.simulation.storms.hold_storm import hold_storm
@@ -68,6 +69,18 @@ def test_no_clock_ends_a_command_while_it_is_applied(ring, monkeypatch):
     ring.ask(0, ["RPUSH", "long", *ELEMENTS * 15])
     monkeypatch.setattr(slices, "_PAUSE_MS", 1)
     assert until_applying(ring).reply() == ["OK"]
+
+
+def test_a_leader_waits_longer_for_followers_that_take_in_a_large_entry(ring):
+    ring.ask(0, ["RPUSH", "long", *["x" * 100_000] * 60])
+    lead = ring.member(0).lead
+    pending = ring.begin(0, "RENAME long renamed", settle_ms=0)
+    assert ring.world.run(30_000, lambda: bool(lead._long and lead._long.is_appended))
+    ring.delays = lambda _, peer, __: peer == 0
+    ring.world.run(ELECTION_TIMEOUT_MS_MAX + 300)
+    assert ring.member(0).lead is lead
+    ring.deliver()
+    assert pending.reply() == "OK"
 
 
 def test_writes_that_passed_outlive_the_leader(ring):

@@ -535,7 +535,8 @@ class Leader:
             self._host.fail(peer, request, _too_large())
         else:
             long.is_appended = True
-            self._release_locks(evaluated.items)
+            if self.lock_queue.waiting:
+                self._release_locks(evaluated.items)
             self._host.counters.logged += 1
             entry = ENTRY.pack(self._term, long.stamp) + evaluated.packed
             self.replicator.append(entry, evaluated.items)
@@ -698,7 +699,10 @@ class Leader:
 
     def heartbeat(self, now_ns: int) -> None:
         self.heartbeats.begin_round()
-        if not self.heartbeats.has_quorum(now_ns) or self._can_go_idle():
+        if (
+            not self.heartbeats.has_quorum(now_ns, self.in_flight.size_bytes)
+            or self._can_go_idle()
+        ):
             self.member.step_down()
             return
         self.replicator.on_timer(now_ns)

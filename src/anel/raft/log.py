@@ -22,7 +22,7 @@ sections 5.3 and 7; CORRECTNESS 1 and 5.
 """
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from struct import Struct
 
 import msgspec
@@ -89,9 +89,8 @@ class GroupLog:
         self._items: dict[int, Sequence[Item]] = {}  # Parsed forms of unapplied entries.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # For each entry: index, when it was appended, size, term, stamp.
-        self._slices: deque[tuple[Item, int]] = (
-            deque()
-        )  # Left of a long entry: their first rows.
+        self._slices: deque[Item] = deque()  # The items that are left of a long entry.
+        self._first_row = 0  # That is left of the first of them.
         self._sliced: list[bytes] = []  # The partitions of that entry.
         self._sliced_tables: dict[bytes, None] = {}
         self.passable = 0
@@ -334,7 +333,7 @@ class GroupLog:
         """Apply the next rows of a long entry; return whether they were the last."""
         if not self._slices:
             self._items[index] = items
-            self._slices.extend(_slices_of(items))
+            self._slices.extend(items)
             self._sliced = [prefix for _, _, prefix, _ in items]
             half_applied = self._batch.half_applied
             for prefix in self._sliced:
@@ -342,8 +341,12 @@ class GroupLog:
             self._batch.put(self._name + b"l", _U64.pack(index))
         room = 0 if self._batch.is_held_up else PROGRAM_SLICE_STEPS
         while self._slices and room > 0:
-            (_, _, prefix, rows), first = self._slices.popleft()
-            records = rows[first : first + PROGRAM_SLICE_STEPS]
+            _, _, prefix, rows = self._slices[0]
+            records = rows[self._first_row : self._first_row + PROGRAM_SLICE_STEPS]
+            self._first_row += len(records)
+            if self._first_row == len(rows):
+                self._slices.popleft()
+                self._first_row = 0
             room -= len(records)
             if prefix[:TABLE_SIZE] not in void:
                 self._batch.merge(prefix, records)
@@ -358,6 +361,7 @@ class GroupLog:
 
     def _end_slices(self) -> None:
         self._slices.clear()
+        self._first_row = 0
         half_applied = self._batch.half_applied
         while self._sliced:
             prefix = self._sliced.pop()
@@ -489,13 +493,9 @@ def _is_long(items: Sequence[Item]) -> bool:
     rows = Counter[ProgramId]()
     for id_, _, _, records in items:
         rows[id_] += len(records)
-    return any(count > PROGRAM_ROWS_MAX for count in rows.values())
-
-
-def _slices_of(items: Sequence[Item]) -> Iterator[tuple[Item, int]]:
-    for item in items:
-        for first in range(0, len(item[3]), PROGRAM_SLICE_STEPS):
-            yield item, first
+        if rows[id_] > PROGRAM_ROWS_MAX:
+            return True
+    return False
 
 
 def state_in(stored: bytes | None) -> tuple[int, int, int, int]:

@@ -121,7 +121,7 @@ def run_commands(
         kept = payload.outcome_on(rows, moment)
         if kept is not None:
             return kept
-    decoded = read(payload)
+    decoded = read(payload, rows)
     if moment.is_full and decoded.kind is Kind.BATCH:
         return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
     reads = None
