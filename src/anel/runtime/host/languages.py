@@ -69,7 +69,9 @@ def teach_scripts(
 ) -> None:
     """Install the Redis door's Lua script runner on a node; call this after `teach`."""
     clock = ScriptClock(node.env.wall_us, node.clock.now)
-    runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
+    runner = ScriptRunner(
+        interpreters, BY_NAME, node.env.now_ns, clock, loaded, node.groups.expect_long_work
+    )
     PeerCalls(RUNNERS, node.door_calls).functions |= {"kill": runner.kill, "drop": runner.drop}
     sender = MessageSender(node.door_calls, node.groups.keep_alive)
     run = full_disks.with_exemptions(partial(run_commands, runner), settings)

@@ -16,7 +16,7 @@ from anel.doors.resp.programs.payload import (
     told,
 )
 from anel.doors.resp.programs.steps import run_step
-from anel.limits import RESP_ANSWER_BYTES_MAX
+from anel.limits import PROGRAM_STEPS_MAX, RESP_ANSWER_BYTES_MAX
 from anel.programs.program import Moment, Outcome
 
 
@@ -79,6 +79,10 @@ class Execution:
             return Outcome(TOO_LARGE)
         answer = self.replies[0] if payload.kind is Kind.COMMAND else framed(self.replies)
         if payload.flags & Flag.TELLS:
+            if (
+                len(self._changes) > PROGRAM_STEPS_MAX
+            ):  # A script may have had them on few rows.
+                self.view.step(len(self._changes))
             answer = told(answer, self.view.paced(self._changes))
         is_discarded = isinstance(rows, FetchedRows) and not rows.is_complete
         return Outcome(answer, () if payload.is_read or is_discarded else self.view.records())

@@ -35,7 +35,7 @@ from anel.doors.resp.scripts.runs import (
     Script,
 )
 from anel.doors.resp.scripts.texts import ScriptTexts
-from anel.env import NodeId
+from anel.env import Callback, NodeId
 from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.limits import (
     RESP_REQUEST_BYTES_MAX,
@@ -43,7 +43,7 @@ from anel.limits import (
     RESP_SCRIPT_USED_KEYS_MAX,
     RESP_SCRIPT_WORDS_MAX,
 )
-from anel.programs.rows import too_long
+from anel.programs.rows import no_pause, too_long
 
 _UNKNOWN = error("ERR Unknown Redis command called from script")
 _WRONG_ARITY = error("ERR Wrong number of args calling Redis command from script")
@@ -68,6 +68,8 @@ _PUBLISH_STATEMENT = re.compile(
 _OVER = error("ERR the script is over: it will run again, or has failed")
 DROPPED = failure(ABANDONED)
 _KILLED = error("ERR Script killed by user with SCRIPT KILL...")
+_LONG_CALLS = 1_000  # From then on a script warns the followers of its node,
+_WARNING_CALLS = 32  # once in so many calls.
 _TICKETS_MAX = 8_192  # Several seconds of scripts.
 
 
@@ -105,6 +107,8 @@ class ScriptRunner:
         now_ns: The monotonic clock.
         clock: Answers TIME.
         loaded: The scripts that EVALSHA finds on this node.
+        expect_long_work: Makes the followers patient. A long script fills the heap, and the
+            collector may then stall the node.
     """
 
     def __init__(
@@ -114,7 +118,9 @@ class ScriptRunner:
         now_ns: Callable[[], int],
         clock: ScriptClock,
         loaded: ScriptTexts,
+        expect_long_work: Callback = no_pause,
     ) -> None:
+        self.expect_long_work = expect_long_work
         self._interpreters = interpreters
         self._now_ns = now_ns
         self.commands, self.clock = commands, clock
@@ -210,6 +216,8 @@ class _Running:
             raise _too_large(
                 f"call commands of {RESP_SCRIPT_WORDS_MAX} words and {RESP_REQUEST_BYTES_MAX} bytes in all"
             )
+        if self._calls >= _LONG_CALLS and not self._calls % _WARNING_CALLS:
+            self._runner.expect_long_work()
         reply = _OVER if self._is_over else self._reply(words)
         if self._view.key_count > self._keys_max:
             raise _too_large(f"use at most {RESP_SCRIPT_USED_KEYS_MAX} keys")
