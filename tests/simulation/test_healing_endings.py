@@ -25,13 +25,16 @@ from tests.simulation.storms.ending_script import Moment, Trouble, ending_script
 from tests.simulation.storms.ending_storm import EndingStorm, ending_storm
 from tests.simulation.test_healing import HEAL_MS, HealingRing
 
+FOUND_BUGS = (
+    182,  # An exhausted node kept a table's leftovers, while another table's waited for room.
+)
 TRIES = 8  # Most seeds catch each planted bug, and a test ends with the first that does.
 ONE_TOKEN = {"vnodes": 1}  # Idle groups would be most of the cost.
 ROOMY = Space(Level.ROOMY, 10 * MIB, 900 * MIB, 64 * MIB, 0, -1, 0)
 FULL = Space(Level.FULL, 100 * MIB, 60 * MIB, 64 * MIB, 0, -1, 0)
 
 
-@pytest.mark.parametrize("seed", seeds(by_length(1, 200)))
+@pytest.mark.parametrize("seed", [*seeds(by_length(1, 200)), *FOUND_BUGS])
 def test_a_troubled_healing_ends_or_is_rolled_back(seed):
     assert ending_storm(seed).run().complaints == []
 

@@ -119,7 +119,7 @@ class Leftovers:
 
     async def _look(self, tables: list[RepairTable]) -> str:
         services = self._services
-        epoch = services.ring.epoch
+        epoch, missing = services.ring.epoch, ""
         for table in tables:
             if not services.store.summary(table.id).is_complete:
                 return "this node's store to be read to its end"
@@ -127,9 +127,11 @@ class Leftovers:
             parts = [part for part in ranges if services.node not in part.replicas]
             clearings = [partial(self._clear, table, part, epoch) for part in parts]
             obstacles = await gather(self._env, clearings, at_most=RANGES_AT_ONCE)
-            if missing := next(filter(None, obstacles), ""):
-                return missing
-        return ""
+            missing = missing or next(filter(None, obstacles), "")
+            # One table may be waiting for the very space that a later one would free.
+            if missing and not self._is_short():
+                break
+        return missing
 
     async def _clear(self, table: RepairTable, part: TokenRange, epoch: int) -> str:
         """Hand over and remove one range of a table; return what blocks that, or "".
