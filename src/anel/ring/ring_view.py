@@ -29,7 +29,7 @@ CHANGING_FORMAT = 2  # Of views that an earlier release would not understand.
 GROUPS_FORMAT = 3  # Of rings that agree by groups: a release without groups must not start.
 LAYOUT_FORMAT = 4  # Of rings with a group for each set of replicas, a chain or named machines.
 HEALING_FORMAT = 5  # Of rings with nodes that are out, named places or suspended healing.
-PASSING_FORMAT = 6  # Of rings that have passed or replaced a dead node, or moved a majority.
+PASSING_FORMAT = 6  # Of rings that have healed, passed or replaced a node, or moved a majority.
 _FORMATS = range(FORMAT, PASSING_FORMAT + 1)
 # How many fields a view, a member and a change have in the earlier formats.
 _FIELDS = {
@@ -145,6 +145,8 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             its disk.
         taken: The latest epoch at which a newcomer took each place from its member, the oldest
             first. The empty name stands for the places that no longer fit into the list.
+        vacated: The members that are out, and certainly in no Raft group that owns a range. One
+            whose return has begun is not among them, even if that was rolled back.
     """
 
     ring_id: bytes
@@ -163,6 +165,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     passed: tuple[tuple[NodeId, int], ...] | None = None
     returned: tuple[tuple[NodeId, int], ...] = ()
     taken: tuple[tuple[str, int], ...] = ()
+    vacated: tuple[NodeId, ...] = ()
 
     @property
     def uses_raft(self) -> bool:
@@ -214,8 +217,13 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         It may replace another change. That is safe because the members stay the same, and every
         acknowledged write is on a quorum of them.
         """
-        taken = self._taken_after(change)
-        return msgspec.structs.replace(self, epoch=self.epoch + 1, change=change, taken=taken)
+        return msgspec.structs.replace(
+            self,
+            epoch=self.epoch + 1,
+            change=change,
+            taken=self._taken_after(change),
+            vacated=tuple(node for node in self.vacated if node in change.out),
+        )
 
     def ended(self) -> "RingView":
         """Return the next epoch's view, in which the change is done.
@@ -239,6 +247,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             incarnations=incarnations,
             change=None,
             taken=self._taken_after(self.change),
+            vacated=out,
         )
 
     def _taken_after(self, change: Change) -> tuple[tuple[str, int], ...]:
@@ -361,7 +370,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             return tuple(replace(each, home="") for each in side.placed)
 
         change = self.change and replace(self.change, placed=homeless(self.change))
-        return replace(self, placed=homeless(self), change=change, taken=())
+        return replace(self, placed=homeless(self), change=change, taken=(), vacated=())
 
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""
@@ -446,7 +455,7 @@ def encode(view: RingView) -> bytes:
 def _format_of(view: RingView) -> int:
     sides = view, view.change or view
     has_home = any(each.home for side in sides for each in side.placed)
-    if view.passed is not None or view.taken or has_home:
+    if view.passed is not None or view.taken or view.vacated or has_home:
         return PASSING_FORMAT
     members = [member for side in sides for member in side.members]
     if view.heals_from_ms or any(side.out for side in sides) or any(m.place for m in members):
