@@ -23,7 +23,7 @@ SECRET = "s3cr3t"
 
 OPERATIONS = (
     *("restore", "merge", "purge"),
-    *("kill", "lost_disk", "join", "leave", "replace", "heal", "pass"),
+    *("kill", "lost_disk", "join", "leave", "replace", "heal"),
     *("rights", "requests", "failures", "status"),
     "upgrade",
 )

@@ -485,7 +485,8 @@ class Replica:
 
         Such a page could mix rows from before and after the entry (CORRECTNESS 11).
         """
-        return any(prefix_of_key(key) in self.half_applied for key, _ in records)
+        prefixes = tuple(self.half_applied)
+        return any(key.startswith(prefixes) for key, _ in records)
 
     def _read_index(self, page: PageRequest, done: PageRead, lookup: Lookup) -> None:
         store = self.store

@@ -4,7 +4,8 @@ from struct import Struct
 
 import msgspec
 
-STUCK_S = 20  # So long beyond its CPU time, a process that calls nothing has hung.
+from anel.limits import RESP_SCRIPT_S_MAX
+
 SIZE = Struct(">I")
 CALL, LOG, DONE, TEXT, DEFERRED = range(5)
 SETRESP = b"anel.setresp"  # The command of `redis.setresp`; see `doors.resp.programs.scripts`.
@@ -18,10 +19,11 @@ class Job(msgspec.Struct, array_like=True):
         keys, arguments: The script's KEYS and ARGV.
         null: The encoding of null in the client's protocol version.
         version: The Redis version that the script sees.
-        seconds: The limit on CPU time from one call to the next.
+        seconds: The limit on CPU time.
         memory: The memory limit in bytes.
         only_compiles: Check the script's syntax without running it.
         function: If set, the script is a library and this is the function to call.
+        seconds_in_all: The limit on elapsed time, including the commands that the script calls.
     """
 
     digest: bytes
@@ -33,6 +35,7 @@ class Job(msgspec.Struct, array_like=True):
     memory: int
     only_compiles: bool = False
     function: bytes | None = None
+    seconds_in_all: float = RESP_SCRIPT_S_MAX
 
 
 def framed(message: bytes) -> bytes:
