@@ -11,8 +11,8 @@ Paxos rounds, an accepted value that no later commit has superseded is included,
 proposer would do. For Raft groups, see `anel.backup.reading.groups`. Transactions that were decided
 are finished (`anel.backup.reading.transactions`).
 
-The serial rows and Raft logs of a passed node are left out, unless there are no others. So is an
-old image of a disk, which the ring would set aside because it has missed a purge.
+The serial rows and Raft logs of a passed node are left out, unless there are no others. An old
+image of a disk, which has missed a purge, is always left out of a backup of one instant.
 
 Source: CORRECTNESS 1, 8, 12, 16, 28 and 33.
 """
