@@ -93,6 +93,25 @@ groups:
           summary: "The rows of a dead node lack a copy, and the ring cannot make it by itself"
           description: "`anel status` says why. Start the node again, or replace it."
 
+      # A ring of three never heals, and whoever turns healing off knows that.
+      - alert: AnelWouldNotHeal
+        expr: |
+          max by (cause) (anel_would_not_heal{cause!~"turned_off|suspended"}) == 1
+            and on () max(anel_nodes{state="alive"}) > 3
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The ring would not heal by itself after the loss of a node: {{ $labels.cause }}"
+          description: "The line `healing` of `anel status` says why, and what to do."
+
+      - alert: AnelNodePassed
+        expr: max(anel_nodes_passed) > 0 unless max(anel_nodes{state="dead"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node that was passed is up again, but has not dropped its outdated serial rows"
+          description: "It serves no serial table until then. `anel status` says what it waits for."
+
       - alert: AnelNodeOut
         expr: max(anel_nodes_out) > 0
         for: 1h
@@ -150,6 +169,16 @@ groups:
         annotations:
           summary: "Deleted rows have stayed on disk for a day"
           description: "`anel status` names the node that the purge waits for: start it, or remove it."
+
+      - alert: AnelGarbageWaits
+        expr: anel_purge_waiting_bytes > 0.25 * anel_disk_free_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize1024 }}B of deleted data on {{ $labels.instance }} wait for an absent node"
+          description: >-
+            That is more than a quarter of the free space. Start the node that `anel status` names,
+            or replace or remove it (docs/howto/grow-a-ring.md).
 
       - alert: AnelRingChangeStuck
         expr: anel_ring_changing == 1 and delta(anel_ring_change_percent[1h]) == 0

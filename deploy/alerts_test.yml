@@ -54,6 +54,34 @@ tests:
           - {labels: '{alertname="AnelCannotHeal"}', value: 1}
           - {labels: '{alertname="AnelNodeOut"}', value: 1}
 
+  # The ring grows from three nodes to four after 90 minutes. A passed node is up, and garbage waits.
+  - interval: 1m
+    input_series:
+      - series: 'anel_would_not_heal{instance="a:1",cause="quorum_writes"}'
+        values: '1x180'
+      - series: 'anel_would_not_heal{instance="b:1",cause="turned_off"}'
+        values: '1x180'
+      - series: 'anel_nodes{instance="a:1",state="alive"}'
+        values: '3x90 4x90'
+      - series: 'anel_nodes{instance="a:1",state="dead"}'
+        values: '0x180'
+      - series: 'anel_nodes_passed{instance="a:1"}'
+        values: '0x90 1x90'
+      - series: 'anel_purge_waiting_bytes{instance="a:1"}'
+        values: '10x90 30x90'
+      - series: 'anel_disk_free_bytes{instance="a:1"}'
+        values: '100x180'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 170m
+        exp_samples:
+          - {labels: '{alertname="AnelWouldNotHeal"}', value: 1}
+          - {labels: '{alertname="AnelNodePassed"}', value: 1}
+          - {labels: '{alertname="AnelGarbageWaits"}', value: 1}
+
   # Node b takes over the backlog from node a after ten minutes, and no alert starts anew.
   - interval: 1m
     input_series:

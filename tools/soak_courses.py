@@ -20,6 +20,7 @@ from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import draw_swarm_script
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
+from tests.simulation.storms.ending_storm import ending_storm
 from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.passing_storm import passing_storm
@@ -280,6 +281,7 @@ COURSES = {
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "health": Course(SimOptions, count_health, health_storm),
     "healing": Course(SimOptions, count_healing, healing_storm),
+    "endings": Course(SimOptions, count_healing, ending_storm),
     "passing": Course(SimOptions, count_healing, passing_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "holds": Course(SimOptions, count_service, hold_storm),

@@ -140,6 +140,17 @@ def drained(steps: Generator[None, None, T]) -> T:
             return found
 
 
+async def in_turns(env: Scheduler, steps: Generator[None, None, T]) -> T:
+    """Run such a generator by one slice in each turn of the loop; return its result."""
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            found: T = end.value
+            return found
+        await next_turn(env)
+
+
 async def gather(
     env: Scheduler, flows: Sequence[Callable[[], Awaitable[T]]], *, at_most: int | None = None
 ) -> list[T]:

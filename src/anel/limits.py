@@ -63,7 +63,7 @@ SLICE_NS_MAX = 1_000_000  # Background work yields to clients after 1 ms (CORREC
 # Conditional writes.
 PROGRAM_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest size, with room.
 PAXOS_VALUE_BYTES_MAX = 18 * MIB  # Two of them and the rows read fit one frame.
-PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program; see above.
+PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program in a Paxos round; see above.
 PROGRAM_ROWS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
 PROGRAM_STEPS_MAX = (
     12_000  # Elements handled in one go, about 70 ms; a longer program is sliced.
@@ -100,7 +100,10 @@ GROUP_ENTRY_BYTES_MAX = 1 * MIB  # Past it an entry takes no further program.
 GROUP_ENTRY_PROGRAMS_MAX = 256  # Of one entry: about 3 ms of the leader's loop.
 GROUP_RUNNING_MAX = 256  # Programs asked of one node and under way; more wait for a place.
 GROUP_QUEUE_MAX = 8_192  # Programs waiting for one group; past it Overloaded.
-GROUP_BUSY_MS_MAX = 30_000  # A request may wait so long for a leader that runs long programs.
+GROUP_WAITERS_MAX = 2_048  # For one script or long program, each of which is told so often.
+GROUP_BUSY_MS_MAX = 30_000  # A request waits so long for a busy leader that evaluates nothing.
+GROUP_READ_BYTES_MAX = 48 * MIB  # Of rows that one program reads; its answer fits a frame.
+GROUP_CHANGE_BYTES_MAX = 48 * MIB  # Of rows that one Redis program writes; its entry fits one.
 GROUP_PAGE_BYTES = 64 * KIB  # Of a snapshot: about 1 ms at each side.
 GROUP_RUN_BYTES = 512 * KIB  # That a snapshot compares by one hash; reading them takes as long.
 TALLY_TIMES_MAX = 1_000_000  # Distinct expiry times in a node's counts of keys: about 100 MB.
@@ -304,7 +307,12 @@ RESP_EXPIRY_EVENTS_MAX = 250_000  # Keys that await `expired`: 50 MB. A scan fin
 RESP_SCRIPT_BYTES_MAX = 64 * MIB  # Of memory of one script.
 RESP_SCRIPT_COMPILED_BYTES_MAX = MIB  # Of source, in one interpreter: 30 of BullMQ's scripts.
 RESP_SCRIPT_QUESTION_ROUNDS_MAX = 16  # Runs of a script that each ask the server something new.
-RESP_SCRIPT_S_MAX = 20  # With its commands; below GROUP_BUSY_MS_MAX, for which others wait.
+RESP_SCRIPT_CALLS_MAX = 250_000  # Of one run: about a minute, for which its keys are held.
+RESP_SCRIPT_WORDS_MAX = 4_000_000  # Of those calls. Each takes 50 bytes, however short it is.
+RESP_SCRIPT_USED_KEYS_MAX = (
+    500_000  # Each takes up to 2 KB at the leader, even if it is absent.
+)
+RESP_SCRIPT_SLOW_MS = 500  # SCRIPT KILL spares a script that has run for less.
 RESP_SCRIPTS_WAITING_MAX = 4_096  # Of one node, for one of its interpreters.
 RESP_SCRIPTS_BYTES_MAX = 64 * MIB  # Texts that EVALSHA finds; past it the oldest are forgotten.
 RESP_LIBRARIES_BYTES_MAX = 8 * MIB  # Of all libraries of functions, which share one row.

@@ -44,6 +44,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:GROUP_LOG_BYTES_MAX": (20_000,),
     "limits:GROUP_PAGE_BYTES": (500,),
     "limits:GROUP_RUN_BYTES": (2_000,),
+    "raft.cross_partition:GROUP_CHANGE_BYTES_MAX": (300, 3_000),
     "raft.cross_partition:PROGRAM_CHANGE_BYTES_MAX": (300, 3_000),
     "raft.evaluation:FEW_ROWS": (2,),
     "raft.log:PROGRAM_ROWS_MAX": (2, 8),
@@ -109,8 +110,9 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:RESP_SCRIPT_COMPILED_BYTES_MAX": (2_000,),
     "doors.resp.layout:SHORT_KEY_BYTES": (0, 3),
     "doors.resp.plan:ROW_BYTES_MAX": (200, 2_000),
-    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
+    "doors.resp.programs.key_view:GROUP_CHANGE_BYTES_MAX": (120_000,),  # Only MSET has more.
     "doors.resp.execution.shared_pipelines:_TAG_BYTES": (300_000,),
+    "doors.resp.execution.write_effects:_SLICED_BYTES": (100,),
     "doors.resp.scripts.runs:_UNHASHED_BYTES_MAX": (20,),
     "runtime.lua.child:_DEFERRED_MAX": (0, 2),
     "runtime.lua.child:_LEFT_BYTES_MAX": (100_000,),
@@ -183,6 +185,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "doors.kit.http_session:_PIECE_BYTES": (100,),
     "doors.kit.parts.reclaimer:_ASKED_MAX": (2,),
     "doors.kit.parts.reclaimer:_DELETED_AT_ONCE": (1,),
+    "doors.kit.objects.store:_MANY_EXTENTS": (1, 2),
     "doors.kit.parts.store:_LIST_ROWS_AT_ONCE": (1, 2),
     "doors.kit.parts.store:_WRITES_AT_ONCE": (1,),
     "limits:SQS_RECEIVED_BYTES_MAX": (100,),
@@ -190,6 +193,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:SQS_SLICE_MESSAGES": (3, 8),
     "doors.aws.sqs.moves:MOVED_AT_ONCE": (1, 2),
     "doors.aws.sqs.queue:_LARGE_CHARS": (30,),
+    "doors.aws.sqs.queue:_DISCARDED_BYTES_MAX": (100,),
     # Kafka.
     "limits:KAFKA_BYTES_IN_FLIGHT_MAX": (500,),
     "limits:KAFKA_COMPACTED_KEYS_MAX": (3, 10),
@@ -220,7 +224,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
 }
 # Each key is shrunk only together with its value, which cuts requests into parts that fit.
 _NEEDS = {
-    "doors.resp.programs.key_view:PROGRAM_CHANGE_BYTES_MAX": "doors.resp.plan:ROW_BYTES_MAX"
+    "doors.resp.programs.key_view:GROUP_CHANGE_BYTES_MAX": "doors.resp.plan:ROW_BYTES_MAX"
 }
 _SHARES = (0.0, 0.2, 0.5, 0.8, 1.0)  # One small threshold can hide the path behind another.
 

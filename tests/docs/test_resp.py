@@ -37,12 +37,16 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"{limits.RESP_SCAN_DELETED_MAX:,} deleted keys",
         f"such as `MSETNX` | {limits.RESP_PROGRAM_KEYS_MAX:,}",
         f"more than {limits.RESP_PROGRAM_KEYS_MAX:,} keys or {limits.ROW_BYTES_MAX // limits.MIB} MiB",
-        f"or count them | {limits.PROGRAM_ROWS_BYTES_MAX // limits.MIB} MiB together",
+        f"or count them | {limits.GROUP_READ_BYTES_MAX // limits.MIB} MiB together",
+        f"transaction or script writes | {limits.GROUP_CHANGE_BYTES_MAX // limits.MIB} MiB",
         f"commands of one transaction; their keys; their words | {limits.RESP_TRANSACTION_COMMANDS_MAX:,}",
         f"in rounds | {limits.PROGRAM_RUNNING_MAX}; {limits.ADMISSION_WAIT_MS // 1000} s",
         f"has not read | {limits.RESP_UNREAD_BYTES_MAX // limits.MIB} MiB",
         f"subscriptions of one node | {limits.RESP_SUBSCRIPTION_BYTES_MAX // limits.MIB} MiB",
         f"under way | {limits.RESP_IN_FLIGHT_MAX} |",
+        f"| a script | {limits.RESP_SCRIPT_CALLS_MAX:,} calls, with {limits.RESP_SCRIPT_WORDS_MAX:,} words",
+        f"and {limits.RESP_SCRIPT_USED_KEYS_MAX:,} keys in all",
+        f"script or large command | {limits.GROUP_WAITERS_MAX:,}",
         f"also `SCAN` and `RANDOMKEY` | {limits.RESP_SCRIPT_KEYS_MAX:,}",
     ):
         assert bound in page, bound

@@ -43,7 +43,8 @@ def part_of_a_transaction_is_lost(patch):
         return outcome._replace(records=outcome.records[-1:])
 
     def all_but_one(real, *args):
-        return dict(list(real(*args).items())[1:])
+        by_partition, size = real(*args)
+        return dict(list(by_partition.items())[1:]), size
 
     _sometimes(patch, steps, "_finish", only_unlock)
     _sometimes(patch, cross_partition, "_by_partition", all_but_one)

@@ -23,7 +23,7 @@ SECRET = "s3cr3t"
 
 OPERATIONS = (
     *("restore", "merge", "purge"),
-    *("kill", "lost_disk", "join", "leave", "replace", "heal"),
+    *("kill", "lost_disk", "join", "leave", "replace", "heal", "pass"),
     *("rights", "requests", "failures", "status"),
     "upgrade",
 )

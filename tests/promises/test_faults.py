@@ -4,8 +4,11 @@ import shutil
 
 import pytest
 
+from tests.process.kit.waiting import wait_until
 from tests.promises.ring import FUNCTIONS, Ring, Survival
 from tests.promises.sample import samples
+
+RETURN_METRICS = "anel_nodes_passed", "anel_serial_rows_lacking"
 
 
 @pytest.fixture(scope="module")
@@ -74,6 +77,23 @@ def refilled(ring):
 
 
 @pytest.fixture(scope="module")
+def passed(ring):
+    """The samples change while a node is passed, so it drops its serial rows when it returns."""
+    node = ring.members.pop()
+    ring.kill(node)
+    ring.anel("ring", "--resume-healing")
+    ring.anel("reclaim")
+    wait_until(lambda: ring.metric(ring.members[0], "anel_nodes_passed"))
+    ring.anel("ring", "--suspend-healing", "1d")
+
+    def get_back(ring):
+        ring.get_back(node)
+        wait_until(lambda: not any(ring.metric(node, name) for name in RETURN_METRICS))
+
+    return survival(ring, "pass", get_back)
+
+
+@pytest.fixture(scope="module")
 def joined(ring):
     return survival(ring, "join", join)
 
@@ -106,6 +126,11 @@ def test_it_survives_kill_9_of_all_nodes(killed, sample):
 @pytest.mark.promise("lost_disk")
 def test_it_survives_the_loss_of_each_disk_in_turn(refilled, sample):
     refilled.check(sample)
+
+
+@pytest.mark.promise("pass")
+def test_it_survives_when_a_passed_node_returns(passed, sample):
+    passed.check(sample)
 
 
 @pytest.mark.promise("join")

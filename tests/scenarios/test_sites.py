@@ -7,8 +7,9 @@ import pytest
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema import KAFKA, REDIS, S3
 from anel.metadata import change_draft
+from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.placement import grown
-from anel.ring.ring_view import Location, Member, ring_view
+from anel.ring.ring_view import HEALING_FORMAT, Location, Member, encode, ring_view
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from tests.kit.ring import WAIT_MS, WholeRing
 
@@ -90,6 +91,30 @@ def test_two_sites_have_all_majorities_in_the_same_one(order, main):
         f"not the loss of datacenter {main}, which would stop {KAFKA}, {S3}, redis, shop and "
         "the ring's log",
     ]
+
+
+def healed_without_a_main_node(**settings):
+    ring = Sites("aabb", heal_after_s=5, **settings)
+    ring.ring.crash(1)
+    assert ring.world.run(WAIT_MS, lambda: bool(ring.node(0).ring.view.out))
+    assert ring.placements() == {by_datacenter({"a": 1, "b": 2})}
+    return ring
+
+
+def test_the_main_site_gets_its_majorities_back_with_its_node():
+    ring = healed_without_a_main_node()
+    ring.node(0).schema.found_tables(KAFKA, {})
+    assert datacenter_warnings(ring.node(0)) == []
+    ring.ring.start(1)
+    assert ring.world.run(WAIT_MS, lambda: not ring.node(0).ring.view.out)
+    assert ring.placements() == {by_datacenter({"a": 2, "b": 1})}
+    assert ring.world.run(WAIT_MS, lambda: ring.voters() == {"a": 2, "b": 1})
+    assert "the loss of datacenter b" in survivals(ring.node(0), ())
+
+
+def test_a_ring_with_the_previous_release_heals_into_a_view_that_it_can_read():
+    ring = healed_without_a_main_node(feature_level=PREVIOUS_LEVEL)
+    assert encode(ring.node(0).ring.view)[0] == HEALING_FORMAT
 
 
 def test_a_node_that_is_down_leaves_fewer_losses_to_survive():

@@ -13,6 +13,7 @@ from anel.limits import MIB
 from anel.node.disk_space import DiskSpace, Space
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
 from anel.repair.leftovers import Leftovers
+from anel.ring.obstacle import Cause
 from anel.ring.ring_view import Location
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.ring import Parts, view_of
@@ -22,6 +23,7 @@ from anel.simulation.workloads.conditional_clients import (
     Workload,
     partition_of,
 )
+from anel.simulation.workloads.cql_clients import CqlClients
 from anel.simulation.world import World
 from anel.storage.sorted_map import SortedMap
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
@@ -89,12 +91,19 @@ class HealingRing(WholeRing):
             assert [each.serves for each in replicas] == [True] * 3
         assert self.world.run(WAIT_MS, lambda: not self.ring.hints())
 
+    def cql(self, statement):
+        answers = []
+        clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)
+        clients.run(self.ring.living()[0], statement, answers.append)
+        assert self.world.run(WAIT_MS, lambda: answers)
+        assert not isinstance(answers[0], Exception), answers
+
     def stays(self, reason):
         """Check that nothing moves, for this reason."""
         epoch = self.first.ring.epoch
         self.world.run(3 * HEAL_MS)
         assert self.first.ring.epoch == epoch
-        assert reason in self.first.healing.outlook().obstacle
+        assert reason in str(self.first.healing.outlook().obstacle)
 
 
 def in_sites(names):
@@ -122,7 +131,7 @@ def test_nothing_moves_before_the_time_is_up():
     town.ring.crash(4)
     town.world.run(HEAL_MS)
     outlook = town.first.healing.outlook()
-    assert (outlook.nodes, outlook.obstacle) == ((town.ids[4],), "")
+    assert (outlook.nodes, outlook.obstacle) == ((town.ids[4],), None)
     assert 0 < outlook.in_s < HEAL_S
     town.ring.start(4)
     town.world.run(2 * HEAL_MS)
@@ -291,9 +300,40 @@ def test_a_return_makes_room_for_a_dead_node_that_could_not_go():
 )
 def test_nothing_moves_where_it_would_do_harm(nodes, more, dead, reason):
     town = HealingRing(nodes, **more)
+    forecast = town.first.healing.forecast(town.ids[dead[0]])
     for index in dead:
         town.ring.crash(index)
     town.stays(reason)
+    if len(dead) == 1:
+        assert town.first.healing.outlook().obstacle == forecast
+
+
+def test_a_keyspace_holds_up_healing_only_once_it_has_a_table():
+    town = HealingRing(5)
+    schema = town.first.schema
+    town.ask(lambda done: schema.create_keyspace("scratch", 1, done=done))
+    town.ask(lambda done: schema.create_keyspace("wide", 5, done=done))
+    assert [town.first.healing.forecast(each) for each in town.ids] == [None] * 5
+    town.ring.crash(4)
+    town.has_out(4)
+    town.is_whole()
+    town.cql("CREATE TABLE scratch.t (k int PRIMARY KEY)")
+    for key in range(20):  # No range of the new table is left to the node that is out.
+        town.cql(f"INSERT INTO scratch.t (k) VALUES ({key})")
+    obstacle = town.first.healing.forecast(town.ids[3])
+    assert (obstacle.cause, obstacle.keyspace) == (Cause.QUORUM_WRITES, "scratch")
+
+
+def test_an_empty_keyspace_holds_up_healing_while_an_older_release_might_drive():
+    town = HealingRing(4, settings={"feature_level": PREVIOUS_LEVEL})
+    town.ask(lambda done: town.first.schema.create_keyspace("scratch", 1, done=done))
+    assert town.first.healing.forecast(town.ids[3]).cause is Cause.OLDER_RELEASE
+    town.settings["feature_level"] = max(Feature)
+    town.ring.crash_all()
+    for index in range(3):  # The dead node keeps the older release, and drives nothing.
+        town.ring.start(index)
+    assert town.world.run(WAIT_MS, lambda: all(each.serves for each in town.ring.machines[:3]))
+    town.has_out(3)
 
 
 def test_one_copy_in_each_site_heals_only_without_local_writes():

@@ -12,7 +12,8 @@ from anel.data import row
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_LOG_MS
+from anel.limits import GROUP_BUSY_MS_MAX, GROUP_LOG_MS
+from anel.raft import leader
 from anel.raft.leading import slow_programs
 from anel.raft.leading.in_flight import InFlight
 from anel.raft.long_program import LongProgram
@@ -91,6 +92,43 @@ def test_a_long_write_is_stamped_after_the_writes_that_passed_it(ring):
     assert not long.is_answered
     long.reply()
     assert ring.stamp_of(b"a") > ring.stamp_of(b"b")
+
+
+def test_no_deadline_ends_a_slow_script_or_the_writes_that_wait_for_it(ring, runs):
+    wait_ms = GROUP_BUSY_MS_MAX + 5_000
+    slow = ring.dawdle(1, "a", "log", wait_ms)
+    ring.world.run(300)
+    waiting = ring.begin(2, "APPEND a short,")
+    for _ in range(wait_ms // 5_000):  # The log is compacted past the script's id.
+        assert ring.ask(0, "SET other 1") == "OK"
+        ring.world.run(5_000)
+    assert waiting.reply() == "6"
+    assert slow.is_answered
+    assert (ring.ask(0, "LLEN log"), len(runs)) == ("1", 1)
+
+
+def test_a_script_commits_without_its_client_and_abandoned_repeats_are_dropped(ring, runs):
+    calls = []
+    for through in (1, 1, 2, 0, 1, 2):
+        calls.append(ring.dawdle(through, "a", "log", 6_000))
+        ring.world.run(700)
+        calls[-1].client.has_left = len(calls) < 5
+    for each in calls[4:]:
+        ring.world.run(6_000)
+        each.reply()
+    assert (ring.ask(0, "LLEN log"), len(runs)) == ("3", 3)
+    assert [each.client.is_closed for each in calls] == [False, True, True, True, False, False]
+
+
+@pytest.mark.parametrize("is_script", [False, True])
+def test_only_so_many_requests_wait_for_one_that_is_slow(ring, monkeypatch, is_script):
+    monkeypatch.setattr(leader, "GROUP_WAITERS_MAX", 2)
+    slow = ring.dawdle(1, "a", "log", 1_000) if is_script else ring.begin_long("DEL a", WALK)
+    waiting = [ring.begin(2, f"SET {{a}}{number} 1", settle_ms=5) for number in range(3)]
+    assert "too many requests wait" in str(waiting[2].reply())
+    assert not slow.is_answered
+    assert [each.reply() for each in waiting[:2]] == ["OK", "OK"]
+    assert ring.ask(0, "EXISTS {a}2") == "0"
 
 
 def appends_to_a_key_that_a_long_command_has_read(ring):

@@ -4,6 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from anel.node.own_states import PREVIOUS_LEVEL
+from anel.ring.ring_view import HEALING_FORMAT, encode
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
@@ -61,12 +63,11 @@ def out_ring(*, is_chain=False):
 
 
 def turn_up(ring, index):
-    """Start a node that is no longer a member; return the machine that it takes for its heir."""
+    """Start a node that is no longer a member; return whether it finds its place taken."""
     ring.ring.start(index)
     node = ring.node(index)
     until(ring, lambda: node.ring.has_left)
-    successor = node.place.successor
-    return successor and ring.ids.index(successor.node)
+    return node.place.is_taken
 
 
 @pytest.mark.parametrize("is_chain", [False, True])
@@ -180,7 +181,7 @@ def test_an_empty_disk_replaces_a_node_that_is_out(is_chain):
     assert not view.out
     assert view.member(ring.ids[heir]).tokens
     assert ring.has_all()
-    assert turn_up(ring, 3) == heir
+    assert turn_up(ring, 3)
 
 
 @pytest.mark.parametrize("is_chain", [False, True])
@@ -213,11 +214,32 @@ def test_only_a_replaced_node_finds_a_successor():
     ring.ring.crash(4)
     heir = empty_disk(ring, 4)
     ring.becomes(0, 1, 2, 3, heir)
-    assert turn_up(ring, 4) == heir
+    assert turn_up(ring, 4)
     leaver = ring.node(3)
     ring.leave(3)
     until(ring, lambda: leaver.ring.has_left)
-    assert leaver.place.successor is None
+    assert not leaver.place.is_taken
+
+
+def test_a_replaced_node_knows_it_after_its_heir_has_gone():
+    ring = named_ring(5)
+    ring.ring.crash(4)
+    heir = empty_disk(ring, 4)
+    ring.becomes(0, 1, 2, 3, heir)
+    ring.leave(heir)
+    ring.becomes(0, 1, 2, 3)
+    ring.ring.start(4)
+    node = ring.node(4)
+    assert node.ring.adopt(ring.node(0).ring.view) is False  # It learns nothing from the log.
+    assert node.place.is_taken
+
+
+def test_a_replacement_beside_the_previous_release_leaves_a_view_that_it_can_read():
+    ring = named_ring(feature_level=PREVIOUS_LEVEL)
+    ring.ring.crash(2)
+    ring.becomes(0, 1, empty_disk(ring, 2))
+    assert encode(ring.node(0).ring.view)[0] == HEALING_FORMAT
+    assert turn_up(ring, 2)
 
 
 def test_a_newcomer_whose_replacement_was_cancelled_has_no_successor(monkeypatch):
@@ -230,7 +252,7 @@ def test_a_newcomer_whose_replacement_was_cancelled_has_no_successor(monkeypatch
     assert places(ring) == {0: "p0", 1: "p1", 2: "p2", 3: ""}
     monkeypatch.undo()
     until(ring, lambda: heir.ring.has_left)
-    assert heir.place.successor is None
+    assert not heir.place.is_taken
 
 
 def test_a_successor_that_dies_while_a_node_leaves_removes_nobody(monkeypatch):

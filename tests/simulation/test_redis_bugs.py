@@ -203,8 +203,8 @@ def keys_that_are_only_read_at_first_are_not_locked(patch):
 
 @caught(watched_key_changes_before_the_commit)
 def watched_keys_are_left_out(patch):
-    def by_tag(real, self):
-        return [share for share in real(self) if share.places]
+    def by_tag(real, self, pause):
+        return [share for share in real(self, pause) if share.places]
 
     wrap(patch, transaction.Execution, "_by_tag", by_tag)
     wrap(patch, transaction.Execution, "_run_each", lambda real, self, *_: self._run_whole())
@@ -212,7 +212,7 @@ def watched_keys_are_left_out(patch):
         patch,
         transaction.Execution,
         "_program",
-        lambda real, self, share: real(self, share._replace(watched=[])),
+        lambda real, self, share, pause: real(self, share._replace(watched=[]), pause),
     )
 
 

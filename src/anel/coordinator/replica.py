@@ -485,8 +485,7 @@ class Replica:
 
         Such a page could mix rows from before and after the entry (CORRECTNESS 11).
         """
-        prefixes = tuple(self.half_applied)
-        return any(key.startswith(prefixes) for key, _ in records)
+        return any(prefix_of_key(key) in self.half_applied for key, _ in records)
 
     def _read_index(self, page: PageRequest, done: PageRead, lookup: Lookup) -> None:
         store = self.store

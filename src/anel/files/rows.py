@@ -118,11 +118,14 @@ def cut(extents: Iterable[Extent], start: int, stop: int) -> list[Extent]:
     """Slice concatenated extents: return those that cover the bytes [start, stop)."""
     found = []
     at = 0
-    for version, offset, size, only in extents:
-        first, end = max(start - at, 0), min(stop - at, size)
-        if first < end:
-            found.append(Extent(version, offset + first, end - first, only))
-        at += size
+    for each in extents:
+        if at >= stop:
+            break
+        if at + each.size > start:
+            first, end = max(start - at, 0), min(stop - at, each.size)
+            if first < end:
+                found.append(Extent(each.version, each.start + first, end - first, each.only))
+        at += each.size
     return found
 
 

@@ -77,9 +77,16 @@ class Poll(Generic[T]):
             try:
                 self._replies[peer] = self._read(message)
             except (CorruptData, UnknownFormat, msgspec.DecodeError) as error:
-                _log.warning("the response of node %s cannot be read: %s", short(peer), error)
+                self._count_unreadable(peer, error)
             if not self._missing or self._is_enough(self._replies):
                 self._end()
+
+    def _count_unreadable(self, peer: NodeId, error: Exception) -> None:
+        """Log a warning each time the count has doubled, since callers ask again and again."""
+        count = self._requests.unreadable = self._requests.unreadable + 1
+        if count & (count - 1) == 0:
+            text = "the response of node %s cannot be read (%d so far): %s"
+            _log.warning(text, short(peer), count, error)
 
     def on_link_down(self, peer: NodeId) -> None:
         """Stop waiting for a node whose link broke."""

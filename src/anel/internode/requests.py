@@ -36,11 +36,13 @@ class Requests:
 
     Attributes:
         round_trips: How long the peers take to reply at best.
+        unreadable: How many replies to polls could not be read.
     """
 
     def __init__(self, env: Env) -> None:
         self._env = env
         self.round_trips = RoundTrips()
+        self.unreadable = 0
         # A reply to this node's previous run may still be under way: were ids counted from 1
         # again, it would be taken for the ack of another request.
         self._next_id = 1 + env.random.getrandbits(62)

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import Replication
 from anel.data.schema.built_in import RANK_CHOSEN, RANK_GUESSED
-from anel.data.schema.schema import OWNERS, REDIS, Schema, Stamp
-from anel.ring.placement import REDIS_COPIES, like_redis
+from anel.data.schema.schema import OWNERS, REDIS, Keyspace, Schema, Stamp
+from anel.ring.placement import REDIS_COPIES, like_redis, redis_home
 from anel.ring.ring_view import Placed, RingView, machines_of
 
 BUILT_IN = (*OWNERS, DYNAMODB)  # The keyspaces of the doors.
@@ -64,6 +64,11 @@ def with_built_in_recorded(schema: Schema, view: RingView, following: RingView) 
     return replace(following, placed=placed, change=change)
 
 
+def may_hold_rows(keyspace: Keyspace) -> bool:
+    """Return whether a keyspace has tables, or may have got some that the ring's log lacks."""
+    return bool(keyspace.tables) or keyspace.name in BUILT_IN
+
+
 def grows(schema: Schema, name: str) -> bool:
     """Return whether an existing keyspace was created to gain copies as the ring grows."""
     ranked = schema.states[name].replication
@@ -74,7 +79,8 @@ def _default(schema: Schema, view: RingView, name: str) -> Placed:
     """Return where an unused keyspace is to lie once the view's change, if any, has ended."""
     chosen = _chosen_copies(schema)
     copies = chosen or min(REDIS_COPIES, len(machines_of(view.next_members)))
-    return Placed(name, _drops(schema, name), like_redis(copies, view), grows=chosen is None)
+    home = redis_home((view.change or view).placed)
+    return Placed(name, _drops(schema, name), like_redis(copies, view), chosen is None, home)
 
 
 def _chosen_copies(schema: Schema) -> int | None:

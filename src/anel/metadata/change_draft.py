@@ -14,6 +14,8 @@ from anel.data.schema.schema import Keyspace
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, NotReady
 from anel.membership.membership import Membership
+from anel.metadata.built_in_placement import may_hold_rows
+from anel.ring.healed import coming_in, going_out
 from anel.ring.layout import next_chain, shared_machine, with_vnodes
 from anel.ring.next_members import (
     Members,
@@ -23,6 +25,7 @@ from anel.ring.next_members import (
     joined,
     left,
     removed,
+    restored,
     returned,
 )
 from anel.ring.placement import grown, spread_anew
@@ -30,6 +33,7 @@ from anel.ring.ring_view import Change, Member, Placed, RingView, in_order
 
 MACHINE = "machine"  # Gossiped states. Between nodes: never change.
 HAS_OWN_TOKENS = "own_tokens"
+_GOES_OUT, _COMES_IN = "node {} goes out", "node {} comes back in"
 
 Placements: TypeAlias = Callable[[], Iterator[tuple[Keyspace, int, bool]]]
 """Yields each keyspace with its current replication, the number of times its name was dropped,
@@ -42,13 +46,24 @@ class Draft:
 
     It starts from the change in progress if there is one, and otherwise from the current ring.
 
+    Args:
+        is_any_full: Some live node has no room for new data.
+
     Attributes:
         what: A description of each request that has altered the draft.
         rooms: How many bytes each node that asks to join can hold, if it has said so.
     """
 
-    def __init__(self, view: RingView, membership: Membership, keyspaces: Placements) -> None:
+    def __init__(
+        self,
+        view: RingView,
+        membership: Membership,
+        keyspaces: Placements,
+        *,
+        is_any_full: bool,
+    ) -> None:
         self._view = view
+        self._is_any_full = is_any_full
         self._membership = membership
         self._keyspaces = keyspaces
         present = view if view.change is None else view.change
@@ -56,7 +71,8 @@ class Draft:
         self._placed = self._placed_now(present.placed)
         self._is_chain = present.is_chain
         self._out = list(present.out)
-        self._is_layout_asked = False
+        self._is_layout_asked = self._is_healing = False
+        self._former_what = view.change.what.split("; ") if view.change else []
         self.what: list[str] = []
         self.rooms: dict[NodeId, int] = {}
 
@@ -80,7 +96,8 @@ class Draft:
                 raise NotReady(f"node {short(dead.node)}, which it replaces, is alive")
             self.what.append(f"node {name} takes the place of node {short(dead.node)}")
         else:
-            self._let_copies_be_made()
+            if not self._is_any_full:  # Otherwise the copies may be waiting for this very disk.
+                self._let_copies_be_made()
             self.what.append(f"node {name} joins")
         present = {member.node: member for member in self._members}
         self._members = tuple(present.get(member.node, member) for member in members)
@@ -100,17 +117,30 @@ class Draft:
 
     def take_out(self, node: NodeId) -> None:
         """Take a dead node's tokens away. It stays a member, because it may return."""
-        if self._membership.is_alive(node):
-            raise NotReady(f"node {short(node)} is alive again")
+        self._is_healing = True
         self._members = left(self._members, node, is_chain=self._is_chain)
         self._out.append(node)
-        self.what.append(f"node {short(node)} goes out")
+        self.what.append(_GOES_OUT.format(short(node)))
 
     def bring_back(self, newcomer: Newcomer) -> None:
         """Assign tokens to a node that is out."""
+        self._is_healing = True
         self._members = returned(self._members, newcomer, is_chain=self._is_chain)
         self._out.remove(newcomer.node)
-        self.what.append(f"node {short(newcomer.node)} comes back in")
+        self.what.append(_COMES_IN.format(short(newcomer.node)))
+
+    def withdraw_healing(self) -> None:
+        """Undo what healing has added to the change in progress, and keep the rest."""
+        for node in going_out(self._view):
+            present = self._view.members
+            self._members = restored(self._members, present, node, is_chain=self._is_chain)
+            self._out.remove(node)
+        for node in coming_in(self._view):
+            self._members = left(self._members, node, is_chain=self._is_chain)
+            self._out.append(node)
+        names = [short(member.node) for member in self._members]
+        undone = [text.format(name) for text in (_GOES_OUT, _COMES_IN) for name in names]
+        self._former_what = [each for each in self._former_what if each not in undone]
 
     def remove(self, node: bytes) -> None:
         """Remove a dead node from the ring."""
@@ -179,10 +209,8 @@ class Draft:
 
     def change(self) -> Change:
         """Return the change that the requests add up to."""
-        view, what, members = self._view, self.what, self._members
-        lost: tuple[NodeId, ...] = ()
-        if view.change is not None:
-            what, lost = [*view.change.what.split("; "), *what], view.change.lost
+        view, what, members = self._view, [*self._former_what, *self.what], self._members
+        lost = view.change.lost if view.change else ()
         placed = grown(self._placed, members, self._former)
         if self._is_chain:
             replications = self._replications(placed).values()
@@ -195,12 +223,15 @@ class Draft:
     def newly_exposed(self, change: Change) -> tuple[str, str] | None:
         """Return a keyspace and a machine that would newly hold two copies of one of its rows.
 
-        Keyspaces that had this flaw before `change` are ignored. None means that there is no such
-        pair.
+        Keyspaces that had this flaw before `change` are ignored, and healing also ignores those
+        without tables. None means that there is no such pair.
         """
         members = self._with_machines(self._view.members)
         before = {each.name: each.replication for each, _, _ in self._keyspaces()}
         after = self._replications(change.placed)
+        for keyspace, _, _ in self._keyspaces():
+            if self._is_healing and not may_hold_rows(keyspace):
+                del after[keyspace.name]
         machines = {
             each: shared_machine(change.members, each) for each in dict.fromkeys(after.values())
         }

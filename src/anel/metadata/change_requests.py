@@ -7,7 +7,8 @@ that contains the pending change, which `anel.metadata.ring_changes` then drives
 
 A request that arrives during a change is added to it, so a node that dies while others join can
 be replaced at once. Rows that have already moved do not move again. The exception is a change
-that restores a dead node's replicas: joins and leaves wait, because they would delay it.
+that restores a dead node's replicas: joins and leaves wait, because they would delay it. A join
+does not wait while some node is full.
 
 Source: CORRECTNESS 20; decisions 0019 and 0073.
 """
@@ -27,8 +28,10 @@ from anel.membership.membership import Membership
 from anel.metadata.change_draft import Draft, Placements
 from anel.metadata.log import RingLog
 from anel.ring.change_messages import Join, Joined, Verdict
+from anel.ring.healed import is_only_healing
 from anel.ring.layout import shared_machine_reason
 from anel.ring.next_members import Newcomer
+from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import Change, Location, Placed, RingView, encode
 
@@ -57,7 +60,8 @@ class RingChangeRequests:
 
     Args:
         shortage: Describes a node that has no room for a change (`anel.node.fitting`), if any.
-        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
+        is_any_full: Returns whether some live node has no room for new data.
+        complete: Prepares a view for the ring's log (`anel.node.parts`).
     """
 
     def __init__(
@@ -69,7 +73,8 @@ class RingChangeRequests:
         *,
         keyspaces: Placements,
         shortage: Callable[[RingView, Change, Mapping[NodeId, int]], str],
-        record_built_in: Callable[[RingView], RingView],
+        is_any_full: Callable[[], bool],
+        complete: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._ring = ring
@@ -77,7 +82,8 @@ class RingChangeRequests:
         self._log = log
         self._keyspaces = keyspaces
         self._shortage = shortage
-        self._record_built_in = record_built_in
+        self._is_any_full = is_any_full
+        self._complete = complete
         self._requests: dict[str, _Request] = {}
         self._is_gathering = False
 
@@ -115,24 +121,45 @@ class RingChangeRequests:
         Raises:
             RequestRefused, NotReady: One of them cannot be met.
         """
+        view, objection = self.drafted(requests)
+        if objection and not is_removal:
+            raise InvalidRequest(str(objection))
+        return view
+
+    def drafted(self, requests: Iterable[Apply]) -> tuple[RingView, Obstacle | None]:
+        """Return the view that some requests would lead to, and what speaks against it.
+
+        Raises:
+            RequestRefused, NotReady: One of them cannot be met.
+        """
         view, draft = self._ring.view, self._draft()
         for apply in requests:
             apply(draft)
         if not draft.what:
-            return view
+            return view, None
         change = draft.change()
-        if not is_removal and (objection := self._objection(draft, change)):
-            raise InvalidRequest(objection)
-        return self._record_built_in(view.begun(change))
+        return self._complete(view.begun(change)), self._objection(draft, change)
 
-    def _objection(self, draft: Draft, change: Change) -> str:
-        """Return why a change would harm the ring, or ""."""
+    def without_healing(self) -> RingView:
+        """Return the next view, in which healing's part of the change is rolled back."""
+        view, draft = self._ring.view, self._draft()
+        if is_only_healing(view):
+            return self._complete(view.given_up())
+        draft.withdraw_healing()
+        return self._complete(view.begun(draft.change()))
+
+    def _objection(self, draft: Draft, change: Change) -> Obstacle | None:
+        """Return why a change would harm the ring, if it would."""
         if exposed := draft.newly_exposed(change):
-            return shared_machine_reason(*exposed, is_chain=change.is_chain)
-        return self._shortage(self._ring.view, change, draft.rooms)
+            text = shared_machine_reason(*exposed, is_chain=change.is_chain)
+            return Obstacle(Cause.SHARED_MACHINE, text, keyspace=exposed[0])
+        if text := self._shortage(self._ring.view, change, draft.rooms):
+            return Obstacle(Cause.NO_ROOM, text)
+        return None
 
     def _draft(self) -> Draft:
-        return Draft(self._ring.view, self._membership, self._keyspaces)
+        view = self._ring.view
+        return Draft(view, self._membership, self._keyspaces, is_any_full=self._is_any_full())
 
     def _enqueue(self, name: str, apply: Apply, done: Done) -> None:
         if not self._ring.is_formed:
@@ -175,7 +202,7 @@ class RingChangeRequests:
             made = self._change(view, taken, outcomes)
             if made is None:
                 return None
-            return made.what, encode(self._record_built_in(view.begun(made)))
+            return made.what, encode(self._complete(view.begun(made)))
 
         def done(outcome: RequestRefused | RequestFailed | None) -> None:
             self._is_gathering = False
@@ -209,7 +236,7 @@ class RingChangeRequests:
         removals = {name: each for name, each in requests.items() if name.startswith(_REMOVAL)}
         if len(removals) == len(requests) or not (objection := self._objection(draft, change)):
             return change
-        refused = InvalidRequest(objection)
+        refused = InvalidRequest(str(objection))
         for name in requests:
             if name not in removals:
                 outcomes.setdefault(name, refused)

@@ -9,6 +9,7 @@
                 a joining node stays dead                    continue without it
                 another receiving node stays dead            wait if healing will take it out
                                                              (`anel.node.healing`); else roll back
+                a healing must not end, or cannot            `anel.node.healing_watch` rolls back
     end       former replicas hand over what is left and delete it (`anel.repair.leftovers`)
 
 There is one change at a time, and later requests are added to it. The driver keeps no state of its
@@ -32,13 +33,14 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies, body
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
-from anel.metadata.built_in_placement import BUILT_IN
+from anel.metadata.built_in_placement import BUILT_IN, may_hold_rows
 from anel.metadata.change_draft import Placements
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.change_messages import AskProgress, Progress
 from anel.ring.next_members import given_up_for
+from anel.ring.obstacle import Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView, decode, encode
 from anel.ring.sources import is_covered, is_fenced, move_of, sources_of
@@ -74,7 +76,8 @@ class RingChanges:
     Args:
         transfer: Fetches the rows of the ranges that this node gains.
         will_go_out: Returns whether healing will add to the change that a dead node goes out.
-        record_built_in: Adds the built-in keyspaces to a view (`anel.metadata.built_in_placement`).
+        objection: Returns why the change must not end, if so (`anel.node.healing_watch`).
+        complete: Prepares a view for the ring's log (`anel.node.parts`).
 
     Attributes:
         begun, ended, given_up: How many changes this node has seen start, complete and roll back.
@@ -95,7 +98,8 @@ class RingChanges:
         keyspaces: Placements,
         groups: GroupsPort,
         will_go_out: Callable[[NodeId], bool],
-        record_built_in: Callable[[RingView], RingView],
+        objection: Callable[[], Obstacle | None],
+        complete: Callable[[RingView], RingView],
     ) -> None:
         self._env = env
         self._store = store
@@ -107,7 +111,8 @@ class RingChanges:
         self._keyspaces = keyspaces
         self._groups = groups
         self._will_go_out = will_go_out
-        self._record_built_in = record_built_in
+        self._objection = objection
+        self._complete = complete
         self._flow: Flow | None = None
         self._before: RingView | None = None
         self._dead_since: dict[NodeId, int] = {}
@@ -216,12 +221,14 @@ class RingChanges:
 
     def _own_progress(self) -> Progress:
         transfer, epoch = self._transfer, self._ring.epoch
+        is_done = transfer.is_done(epoch) and self._groups.is_in_place()
+        objection = self._objection() if is_done else None
         return Progress(
             epoch,
-            transfer.is_done(epoch) and self._groups.is_in_place(),
+            is_done and objection is None,
             list(transfer.skipped),
             self.percent,
-            transfer.waiting_for,
+            f"a rollback, because {objection.text}" if objection else transfer.waiting_for,
             [*self._groups.missed()],
         )
 
@@ -262,7 +269,17 @@ class RingChanges:
                 await self._end(view, f"given up: {names}", following)
             elif not self.waiting_for:
                 what = view.change.what if view.change else ""
-                await self._end(view, f"done: {what}", RingView.ended)
+                await self._end(view, f"done: {what}", self._ended)
+
+    def _ended(self, view: RingView) -> RingView:
+        """Return the view after its change, which is judged again by the log's latest schema.
+
+        Raises:
+            NotReady: A keyspace has got its first table since the last poll.
+        """
+        if missing := self._missing(view.epoch):
+            raise NotReady(f"the change waits for {missing}")
+        return view.ended()
 
     def _is_first(self, view: RingView) -> bool:
         living = (
@@ -304,7 +321,8 @@ class RingChanges:
         lost = [node for node in change.lost if node not in self.progress] if change else []
         acked = [node for node, told in self.progress.items() if told.epoch >= epoch] + lost
         built_in = BUILT_IN if self._ring.view.uses_raft else ()
-        kinds = ((each.replication, each.name in built_in) for each, _, _ in self._keyspaces())
+        keyspaces = (each for each, _, _ in self._keyspaces() if may_hold_rows(each))
+        kinds = ((each.replication, each.name in built_in) for each in keyspaces)
         for replication, is_built_in in dict.fromkeys(kinds):
             moving = dict.fromkeys(part.sides for part in token_map.ranges(replication))
             for sides in moving:
@@ -388,7 +406,7 @@ class RingChanges:
         def make(_: Stamp) -> tuple[str, bytes] | None:
             if self._ring.view != view or self._ring.has_left:
                 return None
-            return what, encode(self._record_built_in(following(view)))
+            return what, encode(self._complete(following(view)))
 
         self._log.propose(EntryKind.RING, make, done)
 

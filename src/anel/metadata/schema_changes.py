@@ -74,7 +74,7 @@ class SchemaChanges(SchemaIndex, ABC):
         door warns the client. A built-in keyspace begins where any node would have put it, and
         is then altered.
         """
-        placement = self._placement(replication)
+        placement = self.placement_for(replication)
         definition = KeyspaceDefinition(placement, first_copy, durable_writes)
         refusal = self._too_many_copies(replication)
         if refusal is not None:
@@ -133,7 +133,7 @@ class SchemaChanges(SchemaIndex, ABC):
         present = self.keyspace(name)
         if present is None:
             return None
-        placement = self._placement(replication, present)
+        placement = self.placement_for(replication, present)
         # A keyspace that grows with the ring stops doing so, even if its replication stays.
         stays = placement == target_of(present.replication) and not self._grows(name)
         return None if stays else placement
@@ -227,7 +227,7 @@ class SchemaChanges(SchemaIndex, ABC):
         """Add the built-in keyspaces to a view that is about to be proposed as the next one."""
         return with_built_in_recorded(self.schema, self._ring.view, following)
 
-    def _placement(
+    def placement_for(
         self, replication: Replication | int, present: Keyspace | None = None
     ) -> Replication:
         """Turn a plain replication factor into a `Replication` that suits the ring's topology."""

@@ -100,6 +100,16 @@ class Space(NamedTuple):
         """How much more it can hold before it is exhausted."""
         return max(0, self.free_bytes - self.headroom_bytes // 2)
 
+    @property
+    def writable_bytes(self) -> int:
+        """How much more it can hold before it is full. Its headroom grows with what it takes."""
+        return int(max(0, self.free_bytes - self.headroom_bytes) / (1 + DISK_HEADROOM_SHARE))
+
+    @property
+    def live_bytes(self) -> int:
+        """What it holds, without the garbage."""
+        return max(0, self.used_bytes - self.reclaimable_bytes - self.waiting_bytes)
+
 
 class DiskSpace:
     """One node's disk space. It does nothing if the store has no limit, as in most simulations.
@@ -218,6 +228,10 @@ class DiskSpace:
         )
         if self._level != former:
             self._on_level(former, self.own)
+
+    def is_short(self) -> bool:
+        """Return whether this node is short of space, or worse."""
+        return self._level >= Level.SHORT
 
     def room_bytes(self) -> int:
         """Return how much more this node can hold, or -1 if it has no limit."""

@@ -11,36 +11,27 @@ and the purge of plain tables wait for it, and it hands over what it alone has
 
 Every node counts the seconds by itself, and any node may propose the change. The count restarts
 during an outage, so a node that was cut off blames nobody. No change starts that could do harm
-(`anel.ring.harm`).
+(`anel.node.healing_judge`), and none goes on that does (`anel.node.healing_watch`).
 
 Source: CORRECTNESS 32; decision 0117.
 """
 
 import logging
 from collections.abc import Sequence
-from functools import partial
 from struct import Struct
 from typing import NamedTuple, Protocol
 
 from anel.data.log_entry import EntryKind
-from anel.data.replication import MovingReplication
 from anel.data.schema.schema_state import Stamp
-from anel.env import Env, NodeId, short
+from anel.env import NodeId, short
 from anel.errors import NotReady, RequestFailed, RequestRefused
 from anel.limits import HEAL_AFTER_S
-from anel.membership.membership import Membership
-from anel.metadata.built_in_placement import BUILT_IN
-from anel.metadata.change_draft import Draft
-from anel.metadata.change_requests import Apply, Done, RingChangeRequests
+from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
-from anel.metadata.schema import SchemaBook
-from anel.metadata.schema_changes import replication_in
-from anel.node.settings import NodeSettings
-from anel.raft.groups import Groups
-from anel.ring.harm import Moved, harm, outage
-from anel.ring.next_members import Newcomer
-from anel.ring.ring import Ring
-from anel.ring.ring_view import RingView, encode
+from anel.node.healing_judge import Judged, Plan, is_suspended, judge
+from anel.ring.harm import outage
+from anel.ring.obstacle import Obstacle
+from anel.ring.ring_view import encode
 from anel.storage.store import Store
 
 TURN_S = 2  # Each live member waits so much longer than the one before it, so that few compete.
@@ -56,19 +47,16 @@ _RETURNS = Struct(">BQ")  # How often this node has returned lately, and the las
 _log = logging.getLogger("anel.ring")
 
 
-class Host(Protocol):
+class Host(Judged, Protocol):
     """The parts of a node that healing needs (`anel.node.parts`)."""
 
-    env: Env
     store: Store
-    settings: NodeSettings
-    newcomer: Newcomer
-    ring: Ring
-    membership: Membership
-    schema: SchemaBook
-    groups: Groups
     log: RingLog
-    change_requests: RingChangeRequests
+
+
+def turn_s(node: Host) -> int:
+    """Return how much longer than the first live member a node waits before it proposes."""
+    return TURN_S * sum(peer < node.settings.node for peer in node.membership.live_peers())
 
 
 class Outlook(NamedTuple):
@@ -76,19 +64,12 @@ class Outlook(NamedTuple):
 
     Attributes:
         in_s: The seconds until they go out; 0 if that is overdue.
-        obstacle: Why they will not, or "".
+        obstacle: Why they will not, if so.
     """
 
     nodes: Sequence[NodeId]
     in_s: int
-    obstacle: str
-
-
-class _Plan(NamedTuple):
-    """The nodes that go out, and whether this node comes back in."""
-
-    going: tuple[NodeId, ...]
-    is_returning: bool = False
+    obstacle: Obstacle | None
 
 
 class Healing:
@@ -104,7 +85,7 @@ class Healing:
         self._up_s = 0  # For how long this node has been out, and in touch with its ring.
         self._is_proposing = False
         self._basis: object = None
-        self._judged: dict[_Plan, str] = {}
+        self._judged: dict[Plan, Obstacle | None] = {}
         self.obstacle = ""
 
     # ------------------------------------------------------------------ for operators
@@ -126,10 +107,18 @@ class Healing:
         """Say what will happen to the members that are dead now, if they stay so."""
         nodes = self._dead_holders()
         if not nodes:
-            return Outlook((), 0, "")
+            return Outlook((), 0, None)
         waited_s = min(self._dead_s.get(node, 0) for node in nodes)
         in_s = max(0, self._node.settings.heal_after_s - waited_s)
-        return Outlook(nodes, in_s, self._judge(_Plan(nodes)))
+        return Outlook(nodes, in_s, self._judge(Plan(nodes)))
+
+    def forecast(self, lost: NodeId) -> Obstacle | None:
+        """Return why the ring would not heal if a member died now, or None if it would."""
+        member = self._node.ring.view.member(lost)
+        is_staying = any(m.node == lost and m.tokens for m in self._node.ring.view.next_members)
+        if member is None or not member.tokens or not is_staying:
+            return None  # Healing has nothing to do for it.
+        return self._judge(Plan(tuple(dict.fromkeys([*self._dead_holders(), lost]))))
 
     def will_take_out(self, node: NodeId) -> bool:
         """Return whether a dead node will go out, so that a ring change may wait for that."""
@@ -157,19 +146,19 @@ class Healing:
             self.obstacle = ""
         elif reason := outage(node.ring.view, dead):
             self._dead_s, self._up_s = {}, 0
-            self._note(reason if self._is_any_long_dead() else "")
+            self._note(str(reason) if self._is_any_long_dead() else "")
         elif not self._is_proposing and not node.ring.has_left:
             self._heal()
             self._forget()
 
     def _heal(self) -> None:
         going = self._overdue(self._dead_holders(), self._node.settings.heal_after_s)
-        plans = [_Plan(going)] if going else []
+        plans = [Plan(going)] if going else []
         if self._may_return():
             # The return of this node may be what makes room for the dead ones to go.
-            plans = [_Plan(going, is_returning=True), *plans, _Plan((), is_returning=True)]
+            plans = [Plan(going, is_returning=True), *plans, Plan((), is_returning=True)]
         plan = next((each for each in plans if not self._judge(each)), None)
-        self._note(self._judge(plans[0]) if plans and plan is None else "")
+        self._note(str(self._judge(plans[0])) if plans and plan is None else "")
         if plan is not None:
             self._propose(plan)
 
@@ -201,14 +190,12 @@ class Healing:
 
     def _overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
         """List the nodes that have been dead for `after_s`, and until this node's turn."""
-        own = self._node.settings.node
-        turn_s = TURN_S * sum(peer < own for peer in self._node.membership.live_peers())
-        due_s = after_s + turn_s
+        due_s = after_s + turn_s(self._node)
         return tuple(node for node in nodes if after_s and self._dead_s.get(node, 0) >= due_s)
 
     def is_suspended(self) -> bool:
         """Return whether an operator has suspended healing."""
-        return self._node.env.wall_us() // 1000 < self._node.ring.view.heals_from_ms
+        return is_suspended(self._node)
 
     # ------------------------------------------------------------------ this node's return
 
@@ -241,73 +228,29 @@ class Healing:
 
     # ------------------------------------------------------------------ judging and proposing
 
-    def _judge(self, plan: _Plan) -> str:
-        """Return why a plan must not start, or ""; the answer is kept while little changes."""
+    def _judge(self, plan: Plan) -> Obstacle | None:
+        """Return why a plan must not start, if so; the answer is kept while little changes."""
         node = self._node
         period = node.env.now_ns() // JUDGE_AGAIN_NS
         basis = node.ring.epoch, node.membership.dead, node.schema.digest, period
         if basis != self._basis:
             self._basis, self._judged = basis, {}
         if plan not in self._judged:
-            try:
-                self._begun(plan)
-            except (RequestRefused, NotReady) as refusal:
-                self._judged[plan] = refusal.text
-            else:
-                self._judged[plan] = ""
+            verdict = judge(node, plan)
+            self._judged[plan] = verdict if isinstance(verdict, Obstacle) else None
         return self._judged[plan]
 
-    def _begun(self, plan: _Plan) -> RingView:
-        """Return the view in which a plan's change has begun.
-
-        Raises:
-            RequestRefused, NotReady: It must not begin.
-        """
-        node = self._node
-        view, dead = node.ring.view, node.membership.dead
-        if reason := (plan.going and self._reason_to_wait()) or outage(view, dead):
-            raise NotReady(reason)
-        requests: list[Apply] = [partial(Draft.take_out, node=each) for each in plan.going]
-        if plan.is_returning:
-            # `anel up` repeats the tokens of the initial ring in the settings; nobody chose those.
-            tokens = node.settings.tokens if node.settings.initial_ring is None else ()
-            newcomer = node.newcomer._replace(tokens=tokens)
-            requests.insert(0, partial(Draft.bring_back, newcomer=newcomer))
-        view = node.change_requests.preview(requests)
-        recovering = [*filter(node.membership.is_recovering, node.ring.members)]
-        recovering += node.ring.token_map.passed
-        if reason := harm(view, self._keyspaces(view), dead=dead, recovering=recovering):
-            raise NotReady(reason)
-        return view
-
-    def _reason_to_wait(self) -> str:
-        node, view = self._node, self._node.ring.view
-        if not node.settings.heal_after_s:
-            return "healing is turned off"
-        if self.is_suspended():
-            return "healing is suspended"
-        if not view.uses_raft or view.is_switching:
-            return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
-        return ""
-
-    def _keyspaces(self, view: RingView) -> list[tuple[str, Moved]]:
-        node, placed = self._node, (view.change or view).placed
-        found = []
-        for keyspace, drops, _ in node.schema.placed():
-            present, name = keyspace.replication, keyspace.name
-            target = replication_in(placed, keyspace, drops)
-            replication = MovingReplication(present.factors, present.strategy, target)
-            has_groups = node.groups.number_of(name) is not None
-            found.append((name, Moved(replication, has_groups, name not in BUILT_IN)))
-        return found
-
-    def _propose(self, plan: _Plan) -> None:
+    def _propose(self, plan: Plan) -> None:
         node, epoch = self._node, self._node.ring.epoch
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             if node.ring.epoch != epoch:
                 return None  # The next beat plans for the new view.
-            view = self._begun(plan)
+            for alive in filter(node.membership.is_alive, plan.going):
+                raise NotReady(f"node {short(alive)} is alive again")
+            view = judge(node, plan)
+            if isinstance(view, Obstacle):
+                raise NotReady(str(view))
             assert view.change is not None
             return view.change.what, encode(view)
 

@@ -321,6 +321,7 @@ class Node(NodeParts):
             self.serial_purging.start()
         self.transfer.ring_changed(view)
         self.ring_changes.ring_changed(view)
+        self.fitting.ring_changed(view)
         self.store.when_durable(self._serve_when_formed, forced=True)
 
     def _tell_schema(self) -> None:
@@ -359,6 +360,7 @@ class Node(NodeParts):
         if self.loaded_rounds is not None:
             self.loaded_rounds.switch.beat()
         self.healing.beat()
+        self.healing_watch.beat()
         self.passing.beat()
         self.passed_node.beat()
         self.place.record()

@@ -42,8 +42,9 @@ from anel.metadata.schema import SchemaBook
 from anel.node.checkpoints import Checkpoints
 from anel.node.disk_space import RECLAIM, DiskSpace
 from anel.node.door_calls import DoorCalls, SharedTraces
-from anel.node.fitting import shortage
+from anel.node.fitting import Fitting
 from anel.node.healing import Healing
+from anel.node.healing_watch import HealingWatch
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import Feature, level_of
 from anel.node.passed_node import PassedNode
@@ -85,6 +86,7 @@ from anel.ring.admission import Joining
 from anel.ring.first_disks import FirstDisks
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
+from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 from anel.storage.syncer import Syncer
 
@@ -148,6 +150,8 @@ class NodeParts:
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
         healing: Takes dead nodes out, and brings this node back in.
+        healing_watch: Rolls back a healing that must not end, or cannot.
+        fitting: Estimates whether the nodes have room for a ring change.
         passing, passed_node: Mark dead nodes as passed, and bring this node back from its mark.
         place: Keeps this node's place in the ring view.
         transfer: Fetches the rows of ranges that this node gains.
@@ -455,15 +459,19 @@ class NodeParts:
         )
         states = AcceptorMove(self._repair, self.acceptor, self.clock)
         self.transfer = RangeTransfer(self._repair, states, self.groups.brings_rows)
-        self.leftovers = Leftovers(self._repair, states, self.groups.claims)
+        self.leftovers = Leftovers(
+            self._repair, states, self.groups.claims, self.disk_space.is_short
+        )
+        self.fitting = Fitting(self._repair, self.disk_space)
         self.change_requests = RingChangeRequests(
             env,
             self.ring,
             self.membership,
             self.log,
             keyspaces=self.schema.placed,
-            shortage=partial(shortage, self._repair, self.disk_space),
-            record_built_in=self.schema.record_built_in,
+            shortage=self.fitting.shortage,
+            is_any_full=lambda: bool(self.replica.room.full),
+            complete=self._complete_view,
         )
         self.ring_changes = RingChanges(
             env=env,
@@ -476,9 +484,11 @@ class NodeParts:
             keyspaces=self.schema.placed,
             groups=self.groups,
             will_go_out=lambda node: self.healing.will_take_out(node),
-            record_built_in=self.schema.record_built_in,
+            objection=lambda: self.healing_watch.objection(),
+            complete=self._complete_view,
         )
         self.healing = Healing(self)
+        self.healing_watch = HealingWatch(self)
         self.passing = Passing(self)
         self.passed_node = PassedNode(self)
         self.place = Place(settings.place, self.ring, self.log)
@@ -570,6 +580,12 @@ class NodeParts:
         """Ask the engine about a single copy; Paxos has a say only while it has tables' states."""
         engine = self.groups if self.loaded_rounds is None else self.proposers
         return engine.is_settled(prefix)
+
+    def _complete_view(self, following: RingView) -> RingView:
+        """Record the built-in keyspaces in the next view, and nothing that a member cannot read."""
+        view = self.schema.record_built_in(following)
+        is_readable = self.history.all_support(Feature.RELEASE_0_7)
+        return view if is_readable else view.for_previous_release()
 
     def _is_moving(self, *, only_serial: bool = False) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""

@@ -83,8 +83,8 @@ class Passing:
             return "healing is turned off or suspended"
         if not view.uses_raft or view.is_switching:
             return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
-        if not node.history.all_support(Feature.RELEASE_0_7):
-            return "some nodes run an earlier release"
+        if older := node.history.obstacle_to(Feature.RELEASE_0_7):
+            return older
         if view.change is not None:
             return "the ring is changing"
         token_map, membership = node.ring.token_map, node.membership
@@ -146,8 +146,7 @@ class Passing:
 
     def _is_due(self, dead: NodeId) -> bool:
         node, token_map = self._node, self._node.ring.token_map
-        own, dead_s = node.settings.node, self._dead_s(dead)
-        turn_s = healing.TURN_S * sum(peer < own for peer in node.membership.live_peers())
+        dead_s, turn_s = self._dead_s(dead), healing.turn_s(node)
         if dead_s < node.settings.heal_after_s + turn_s or dead in token_map.passed:
             return False
         if self.is_purge_wanted():

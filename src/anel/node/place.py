@@ -1,4 +1,4 @@
-"""Keeps this node's setting `place` in the ring view, and finds the node that has taken it over.
+"""Keeps this node's setting `place` in the ring view, and finds out whether it was taken over.
 
 A node with an empty disk replaces the dead member that has its place (`Draft.join`). All other
 nodes may have restarted since that member died, so places are in the view and not in gossip. A
@@ -18,7 +18,7 @@ from anel.env import short
 from anel.metadata.log import RingLog
 from anel.ring.next_members import in_place
 from anel.ring.ring import Ring
-from anel.ring.ring_view import Member, encode
+from anel.ring.ring_view import encode
 
 _log = logging.getLogger("anel.ring")
 
@@ -37,14 +37,18 @@ class Place:
         self._is_proposing = self._has_warned = False
 
     @property
-    def successor(self) -> Member | None:
-        """The node that took this place after the last view in which this node was a member."""
-        ring = self._ring
-        if ring.view_without_self is None:
-            return None
+    def is_taken(self) -> bool:
+        """Whether another node took this place after the last view that had this node."""
+        ring, later = self._ring, self._ring.view_without_self
+        if later is None:
+            return False
         own = ring.view.member(ring.self_id)
-        heir = in_place(ring.view_without_self.everyone, (own and own.place) or self._name)
-        return None if heir is None or ring.view.member(heir.node) else heir
+        place = (own and own.place) or self._name
+        # The view records no replacement that was made while release 0.6 was in the ring.
+        heir = in_place(later.everyone, place)
+        if heir is not None and ring.view.member(heir.node) is None:
+            return True
+        return bool(place) and later.was_taken(place, after_epoch=ring.epoch)
 
     def record(self) -> None:
         """Propose the place, if the view has another one for this node and the ring is stable."""

@@ -9,11 +9,11 @@ A ring that release 0.1 or 0.2 has served also keeps some of that release's defa
 gossip that, so nodes that join later keep them too.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from anel.env import NodeId
+from anel.env import NodeId, short
 from anel.membership.membership import Membership
 from anel.node.own_states import Feature
 from anel.ring.ring import Ring
@@ -75,6 +75,38 @@ class RingHistory:
             self.update()
         return self._history.level >= feature
 
+    def obstacle_to(self, feature: Feature) -> str:
+        """Name a member that keeps a feature's gate closed, and the remedy; "" if it is open.
+
+        A dead member comes first, since upgrading the live ones does not help while it stays so.
+        """
+        if self.all_support(feature):
+            return ""
+        membership = self._membership
+        older = [
+            node
+            for node in self._counted()
+            if int((self._states_of(node) or {}).get("level", 0)) < feature
+        ]
+        if dead := [node for node in older if not membership.is_alive(node)]:
+            name = short(dead[0])
+            return (
+                f"node {name} is down, and is not known to have been upgraded: start it with this "
+                f"release, or if it is lost for good, `anel remove {name}`"
+            )
+        # Without such a peer, this node's own setting `feature_level` closes the gate.
+        name = short(older[0] if older else membership.own.node)
+        return f"node {name} runs an earlier release: upgrade it"
+
+    def _counted(self) -> Iterator[NodeId]:
+        """Yield the other members, but not those that died while they were leaving."""
+        membership, view = self._membership, self._ring.view
+        for member in view.everyone:
+            is_leaving = not member.tokens and member.node not in view.out
+            is_gone = is_leaving and not membership.is_alive(member.node)
+            if member.node != membership.own.node and not is_gone:
+                yield member.node
+
     def _states_of(self, node: NodeId) -> Mapping[str, str | int] | None:
         """Return what a node has gossiped, or None if that does not include its release yet."""
         endpoint = self._membership.endpoint(node)
@@ -84,16 +116,11 @@ class RingHistory:
 
     def update(self) -> None:
         """Update the history from the members' gossip."""
-        membership, history = self._membership, self._history
+        history = self._history
         level, is_upgraded = self._own_level, history.is_upgraded
         if not self._ring.is_formed:
             return
-        for member in self._ring.view.everyone:
-            is_leaving = not member.tokens and member.node not in self._ring.view.out
-            is_gone = is_leaving and not membership.is_alive(member.node)
-            if member.node == membership.own.node or is_gone:
-                continue
-            states = self._states_of(member.node)
+        for states in map(self._states_of, self._counted()):
             if states is None:
                 level = min(level, history.level)
             else:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from anel.data.row import is_deleted, stamp_of
+from anel.env import Callback
 from anel.limits import PROGRAM_ROWS_BYTES_MAX
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -51,6 +52,9 @@ class ReadSet(Rows):
         self._scanned_bytes = 0
         # One call less for each row.
         self.step, self._read = source.step, source._read  # type: ignore[method-assign]
+
+    def pause_with(self, pause: Callback) -> None:
+        self._source.pause_with(pause)
 
     def expect(self, count: int, row_bytes_min: int) -> None:
         self._source.expect(count, row_bytes_min)

@@ -9,8 +9,8 @@ from typing import NamedTuple, TypeVar
 from anel.data import row
 from anel.derived.tally import Keys
 from anel.env import Callback
-from anel.limits import PROGRAM_ROWS_BYTES_MAX, PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX
-from anel.programs.partition_rows import too_large
+from anel.errors import InvalidRequest
+from anel.limits import GROUP_READ_BYTES_MAX, PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX
 from anel.storage.gaps import Gaps
 from anel.storage.store import Page, Record
 
@@ -19,6 +19,7 @@ _RECORDS_FIRST = 4  # In the first page: most ranges are short or are abandoned 
 _RECORDS_MAX = 1_024
 _PAGE_BYTES = 1 << 20
 _DELETED_PER_STEP = 8  # Dropping so many from a page takes as long as handling one row.
+_PASSED_BYTES_PER_STEP = 4_096  # Reading so many takes as long as handling a short row.
 _READ_AT_ONCE = 16  # Small, because rows are loaded before their size is checked.
 
 
@@ -32,6 +33,16 @@ class ManyDeletedError(Exception):
 
 class TooLongError(Exception):
     """A program would hold the event loop for too long; it must be evaluated again, in slices."""
+
+
+class ChangeTooLargeError(InvalidRequest):
+    """A program would write more than it may, and would be refused with locks too."""
+
+
+def _read_too_much() -> InvalidRequest:
+    return InvalidRequest(
+        f"one request may read at most {GROUP_READ_BYTES_MAX} bytes: select fewer rows at once"
+    )
 
 
 def too_long() -> None:
@@ -83,6 +94,11 @@ class Rows(dict[bytes, bytes]):
             self._steps_left = PROGRAM_SLICE_STEPS
             self.pause()
 
+    def pause_with(self, pause: Callback) -> None:
+        """Begin a new slice, and pause in another way from now on."""
+        self.pause = pause
+        self._steps_left = PROGRAM_STEPS_MAX if pause is too_long else PROGRAM_SLICE_STEPS
+
     def paced(self, items: Iterable[_T]) -> Iterable[_T]:
         """Return `items`, each of which is a `step` if the evaluation runs in slices.
 
@@ -104,11 +120,11 @@ class Rows(dict[bytes, bytes]):
         """Fail or pause early if `count` rows, which will certainly be read, are too many.
 
         Raises:
-            InvalidRequest: The rows would exceed PROGRAM_ROWS_BYTES_MAX.
+            InvalidRequest: The rows would exceed GROUP_READ_BYTES_MAX.
             TooLongError: The rows need more steps than are left, and this attempt cannot pause.
         """
-        if count * row_bytes_min > PROGRAM_ROWS_BYTES_MAX:
-            raise too_large()
+        if count * row_bytes_min > GROUP_READ_BYTES_MAX:
+            raise _read_too_much()
         if count > self._steps_left:
             self.step(count)
 
@@ -116,7 +132,7 @@ class Rows(dict[bytes, bytes]):
         """Return a raw row, or b"" if it does not exist.
 
         Raises:
-            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
+            InvalidRequest: The program has exceeded GROUP_READ_BYTES_MAX.
         """
         raw = self.get(suffix)
         if raw is None:
@@ -129,7 +145,7 @@ class Rows(dict[bytes, bytes]):
         """Load rows in batches, which is faster than reading them one by one.
 
         Raises:
-            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
+            InvalidRequest: The program has exceeded GROUP_READ_BYTES_MAX.
         """
         unread = list(filterfalse(self.__contains__, suffixes))
         for first in range(0, len(unread), _READ_AT_ONCE):
@@ -156,22 +172,28 @@ class Rows(dict[bytes, bytes]):
         deleted_max: float = inf,
         bytes_max: int = 0,
         counts_steps: bool = False,
+        is_search: bool = False,
     ) -> Iterator[Record]:
         """Yield the rows with start <= suffix < end in order, skipping deleted ones.
 
         A caller that stops after about `bytes_max` should say so: no more is then read ahead.
         With `counts_steps` each row is a `step`, even a deleted one. Consecutive deleted rows
         count by the time that they take, here and for `deleted_max`; see `GapSkipper`.
+        With `is_search` the caller keeps no row, so it may pass any number of bytes.
 
         Raises:
-            InvalidRequest: The program has exceeded PROGRAM_ROWS_BYTES_MAX.
+            InvalidRequest: The program has exceeded GROUP_READ_BYTES_MAX.
             ManyDeletedError: More than `deleted_max` deleted rows were skipped.
         """
         for suffix, raw in self._scan(start, end, backward, bytes_max):
             if counts_steps:
                 self.step()
             if raw and not row.is_deleted(raw):
-                self._count(raw)
+                if is_search:
+                    self.newest = max(self.newest, row.stamp_of(raw))
+                    self.step(len(raw) // _PASSED_BYTES_PER_STEP)
+                else:
+                    self._count(raw)
                 yield suffix, raw
                 continue
             if raw and (stamp := row.stamp_of(raw)) > self.newest:
@@ -188,8 +210,8 @@ class Rows(dict[bytes, bytes]):
         if stamp > self.newest:
             self.newest = stamp
         self._size += len(raw)
-        if self._size > PROGRAM_ROWS_BYTES_MAX:
-            raise too_large()
+        if self._size > GROUP_READ_BYTES_MAX:
+            raise _read_too_much()
 
     def _read(self, suffix: bytes) -> bytes:
         """Fetch a row that is not loaded yet."""

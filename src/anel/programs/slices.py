@@ -7,13 +7,27 @@ There is no thread: a slice runs within one callback, so the simulation stays de
 Source: CORRECTNESS 23; decision 0066.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Generic, Protocol, TypeVar
 
 from anel.env import Callback, Timer
+from anel.limits import PROGRAM_SLICE_STEPS
+from anel.programs.rows import no_pause
 
 _T = TypeVar("_T")
 _PAUSE_MS = 1
+
+
+def paced(items: Iterable[_T], pause: Callback) -> Iterable[_T]:
+    """Return `items`, with a call of `pause` after each slice of them."""
+    return items if pause is no_pause else _pausing(items, pause)
+
+
+def _pausing(items: Iterable[_T], pause: Callback) -> Iterator[_T]:
+    for number, item in enumerate(items, 1):
+        yield item
+        if not number % PROGRAM_SLICE_STEPS:
+            pause()
 
 
 class _Timers(Protocol):

@@ -6,7 +6,8 @@
                         since ranges can be elsewhere during a ring change
     no reply in time    resend under the same id. The write may have been applied, so from now on
                         only a logged result is trusted
-    BUSY                the leader is running a long program: start both timeouts anew
+    BUSY                the leader is running a long program: start both timeouts anew, for as
+                        long as it advances and for GROUP_BUSY_MS_MAX beyond that
     deadline            report an unknown outcome if the write may have been applied, and
                         otherwise that nothing was done
 
@@ -36,7 +37,14 @@ from anel.programs.port import ProgramRequest
 from anel.raft.election import ELECTION_TIMEOUT_MS
 from anel.raft.local_reads import LocalReads
 from anel.raft.member import GroupHost, Member
-from anel.raft.messages import RESPONSE, ClientRequest, ProgramId, Reply, pack_request
+from anel.raft.messages import (
+    ADVANCING,
+    RESPONSE,
+    ClientRequest,
+    ProgramId,
+    Reply,
+    pack_request,
+)
 from anel.raft.single_member import SingleMemberPath
 from anel.ring.ring import Ring
 
@@ -64,6 +72,7 @@ class _Pending:
         suspect: A node that did not reply. It is avoided until `suspect_until_ns`, even if others
             name it as the leader.
         timeouts: How many attempts have timed out.
+        advanced_ns: When the long work that it waits for was last known to advance.
         earlier: The first few attempts that failed: their nodes, and when they began and ended.
     """
 
@@ -77,6 +86,7 @@ class _Pending:
     suspect: NodeId | None = None
     suspect_until_ns = 0
     timeouts = 0
+    advanced_ns = 0
     earlier: tuple[tuple[NodeId, int, int], ...] = ()
 
     def __init__(
@@ -329,7 +339,7 @@ class RaftClient:
                 self._leaders[pending.nodes] = peer
             self._finish(pending, body)
         elif reply == Reply.BUSY:
-            self._keep_waiting(pending, peer)
+            self._keep_waiting(pending, peer, is_advancing=body == ADVANCING)
         elif attempt != pending.attempt & 0xFF or pending.node != peer:
             return  # A refusal of an earlier attempt says nothing about the present one.
         elif reply == Reply.NOT_LEADER:
@@ -366,11 +376,13 @@ class RaftClient:
         else:  # UNKNOWN, or an unlogged reply to a retry: another attempt may still be applied.
             self._resend(pending)
 
-    def _keep_waiting(self, pending: _Pending, leader: NodeId) -> None:
+    def _keep_waiting(self, pending: _Pending, leader: NodeId, *, is_advancing: bool) -> None:
         services, now_ns = self._services, self._host.env.now_ns()
         writes = pending.request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
-        latest_ns = pending.slot.since_ns + GROUP_BUSY_MS_MAX * _NS
+        if is_advancing:
+            pending.advanced_ns = now_ns
+        latest_ns = max(pending.slot.since_ns, pending.advanced_ns) + GROUP_BUSY_MS_MAX * _NS
         pending.deadline_ns = max(
             pending.deadline_ns, min(now_ns + timeout_ms * _NS, latest_ns)
         )

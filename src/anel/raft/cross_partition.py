@@ -20,7 +20,12 @@ from typing import NamedTuple
 from anel.data.mutation import TABLE_SIZE, prefix_of_key
 from anel.env import Callback, NodeId
 from anel.errors import InvalidRequest
-from anel.limits import CLOCK_DRIFT_MS_MAX, LOCK_WAIT_MS, PROGRAM_CHANGE_BYTES_MAX
+from anel.limits import (
+    CLOCK_DRIFT_MS_MAX,
+    GROUP_CHANGE_BYTES_MAX,
+    LOCK_WAIT_MS,
+    PROGRAM_CHANGE_BYTES_MAX,
+)
 from anel.programs.growth import judged
 from anel.programs.partitions import REFUSED, ElsewhereError, HeldError, Partitions
 from anel.programs.program import (
@@ -32,7 +37,7 @@ from anel.programs.program import (
     UnreadyError,
     UnsureError,
 )
-from anel.programs.rows import Rows, TooLongError, too_long
+from anel.programs.rows import ChangeTooLargeError, Rows, TooLongError, too_long
 from anel.programs.transactions.locks import LockedError, takes_lock
 from anel.raft.evaluation import AppliedRows, Evaluation, check_sizes
 from anel.raft.leading.slow_programs import SlowProgram, SlowPrograms
@@ -93,6 +98,7 @@ class GroupEvaluation(Evaluation):
 
         Raises:
             HeldError: It must wait for one of its partitions.
+            ChangeTooLargeError: Locks would not help.
             UnsureError, UnreadyError, TooLongError: As in `run`.
         """
         program = request.program
@@ -100,8 +106,12 @@ class GroupEvaluation(Evaluation):
             program.scope, partial(self._open, program.language), self._pause
         )
         try:
-            outcome, stamp = self._settle(program, partitions, stamp)
-            by_partition = _by_partition(outcome, partitions)
+            is_full = self._lacks_room(program)
+            while True:
+                outcome, stamp = self._settle(program, partitions, stamp, is_full)
+                by_partition, size_bytes = _by_partition(program.language, outcome, partitions)
+                if is_full or not (is_full := self._outgrows_room(size_bytes)):
+                    break
         except HeldError as held:
             # Others could keep its partitions locked forever, so it finally takes locks itself.
             wait_us = LOCK_WAIT_MS * self._host.stretch * 1_000
@@ -110,6 +120,8 @@ class GroupEvaluation(Evaluation):
         except TooLongError:
             if program.language is not Language.BUNDLE:  # A long bundle falls back to locks.
                 raise
+        except ChangeTooLargeError:
+            raise
         except (ElsewhereError, LockedError, InvalidRequest):
             pass  # With locks it waits, has other limits, or gets the same error.
         else:
@@ -126,7 +138,7 @@ class GroupEvaluation(Evaluation):
         return self.run_across(request, self._read_us).result
 
     def _settle(
-        self, program: Program, partitions: Partitions, stamp: int
+        self, program: Program, partitions: Partitions, stamp: int, is_full: bool
     ) -> tuple[Outcome, int]:
         """Evaluate a program, and return its outcome and the stamp that it used.
 
@@ -134,7 +146,6 @@ class GroupEvaluation(Evaluation):
         need a different allowance for clock skew than was assumed.
         """
         evaluator = self._host.evaluators[program.language]
-        is_full = self._lacks_room(program)
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
@@ -145,7 +156,6 @@ class GroupEvaluation(Evaluation):
                 if skew_ms and not self._needs_skew(partitions):
                     skew_ms = 0
                     continue
-                partitions.pause = self._host.keep_alive  # A script cannot be suspended.
                 raise
             newest = partitions.newest_of_all
             if program.writes and not skew_ms and self._needs_skew(partitions):
@@ -271,8 +281,10 @@ class GroupDraft:
         return {program.prefix: evaluation.run(program, stamp)[0].records}
 
 
-def _by_partition(outcome: Outcome, partitions: Partitions) -> dict[bytes, list[Record]]:
-    """Group the outcome's records by partition, and check their sizes.
+def _by_partition(
+    language: Language, outcome: Outcome, partitions: Partitions
+) -> tuple[dict[bytes, list[Record]], int]:
+    """Group the outcome's records by partition, and check and return their size.
 
     The program must have opened each of these partitions, which proves that the group owns it.
 
@@ -280,13 +292,14 @@ def _by_partition(outcome: Outcome, partitions: Partitions) -> dict[bytes, list[
         InvalidRequest: A row or the whole change is too large.
     """
     by_partition: dict[bytes, list[Record]] = {}
-    size = 0
     for key, value in partitions.paced(outcome.records):
         prefix = prefix_of_key(key)
         by_partition.setdefault(prefix, []).append((key[len(prefix) :], value))
-        size += len(key) + len(value)
-    if size > PROGRAM_CHANGE_BYTES_MAX:
+    size = sum(
+        len(prefix) + check_sizes(language, records, partitions.opened[prefix])
+        for prefix, records in partitions.paced(by_partition.items())
+    )
+    is_bundle = language is Language.BUNDLE
+    if size > (PROGRAM_CHANGE_BYTES_MAX if is_bundle else GROUP_CHANGE_BYTES_MAX):
         raise InvalidRequest("the changes do not fit into one entry")
-    for prefix, records in partitions.paced(by_partition.items()):
-        check_sizes(records, partitions.opened[prefix])
-    return by_partition
+    return by_partition, size

@@ -3,6 +3,7 @@
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
+from operator import itemgetter
 from typing import Any
 
 from anel.data import row
@@ -21,17 +22,18 @@ from anel.env import Callback
 from anel.errors import InvalidRequest
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
+    GROUP_CHANGE_BYTES_MAX,
     GROUP_ENTRY_BYTES_MAX,
     PROGRAM_CHANGE_BYTES_MAX,
     ROW_BYTES_MAX,
 )
 from anel.programs.growth import judged
 from anel.programs.program import (
+    RESTAMPING,
     Language,
     Moment,
     Outcome,
     Program,
-    UnreadyError,
     WithShortPath,
 )
 from anel.programs.rows import GapSkipper, Rows, no_pause, overlaid, pages, too_long
@@ -312,11 +314,7 @@ class Evaluation:
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
             moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
-            try:
-                outcome = judged(evaluator, payload, rows, moment)
-            except UnreadyError:  # A script goes on with these rows, and cannot be suspended.
-                rows.pause = host.keep_alive
-                raise
+            outcome = judged(evaluator, payload, rows, moment)
             # It may have read further rows, such as the keys that a script computes.
             if (
                 writes
@@ -325,12 +323,14 @@ class Evaluation:
                 and self._has_unsure_expiry(islice(rows.values(), named_count, None), own_since)
             ):
                 skew_ms = CLOCK_DRIFT_MS_MAX
-            elif rows.newest < stamp or not outcome.records:
-                break
-        if outcome.records:
-            check_sizes(outcome.records, rows)
-            if is_step and takes_lock(outcome.records):
-                host.locked[prefix] = stamp
+            elif not outcome.records:
+                return outcome, rows
+            elif rows.newest < stamp:
+                size_bytes = check_sizes(language, outcome.records, rows)
+                if is_full or not (is_full := self._outgrows_room(size_bytes)):
+                    break
+        if is_step and takes_lock(outcome.records):
+            host.locked[prefix] = stamp
         return outcome, rows
 
     def _has_unsure_expiry(self, rows: Iterable[bytes], own_since: int) -> bool:
@@ -363,11 +363,18 @@ class Evaluation:
         return self.run(program, self._read_us)
 
     def _lacks_room(self, program: Program) -> bool:
-        """Return whether a program must add no data. A large one may exceed the disk's headroom."""
-        size_bytes = len(program.payload)
-        return self._host.room.refuses_programs(program.prefix) or (
-            # Its entry, once committed, would hold up all others until its rows fit as well.
-            size_bytes > GROUP_ENTRY_BYTES_MAX and not self._host.store.has_room(2 * size_bytes)
+        """Return whether a program must add no data."""
+        is_refused = self._host.room.refuses_programs(program.prefix)
+        return is_refused or self._outgrows_room(len(program.payload))
+
+    def _outgrows_room(self, size_bytes: int) -> bool:
+        """Return whether a payload or a change of this size may exceed the disk's headroom.
+
+        Its entry, once committed, would hold up all others until its rows fit as well. A short
+        payload can change much, and is then evaluated again as on a full disk.
+        """
+        return size_bytes > GROUP_ENTRY_BYTES_MAX and not self._host.store.has_room(
+            2 * size_bytes
         )
 
     def _run_on_one_row(self, program: Program, stamp: int) -> tuple[Outcome, OneRow] | None:
@@ -388,7 +395,7 @@ class Evaluation:
         rows = OneRow(host.store, key, suffixes[0], raw)
         outcome = evaluator(payload, rows, Moment(max(stamp, rows.newest + 1), self._now_ms, 0))
         if outcome.records:
-            check_sizes(outcome.records, rows)
+            check_sizes(language, outcome.records, rows)
         return outcome, rows
 
     def keep(self, prefix: bytes, records: Iterable[Record]) -> None:
@@ -403,10 +410,15 @@ class Evaluation:
                 self._host.store.expect_tombstones(prefix[:TABLE_SIZE])
 
 
-def check_sizes(records: Sequence[Record], rows: Mapping[bytes, bytes]) -> None:
-    """Raise InvalidRequest if a row or the whole change exceeds its size limit."""
+def check_sizes(
+    language: Language, records: Sequence[Record], rows: Mapping[bytes, bytes]
+) -> int:
+    """Return the size of a change; raise InvalidRequest if it or a row exceeds its limit."""
     size = sum(map(len, chain.from_iterable(records)))
-    if size + max(map(len, rows.values()), default=0) > ROW_BYTES_MAX:
+    stored_max = max(map(len, rows.values()), default=0)
+    if size + stored_max > ROW_BYTES_MAX and (
+        max(map(len, map(itemgetter(1), records))) + stored_max > ROW_BYTES_MAX
+    ):
         for suffix, value in records:
             merged = merge_record(suffix, rows.get(suffix, b""), value)
             if len(merged) > ROW_BYTES_MAX:
@@ -414,8 +426,10 @@ def check_sizes(records: Sequence[Record], rows: Mapping[bytes, bytes]) -> None:
                     f"the row would have {len(merged)} bytes, at most {ROW_BYTES_MAX} are "
                     "allowed"
                 )
-    if size > PROGRAM_CHANGE_BYTES_MAX:
+    # Redis's evaluator builds a large change in slices, while other writes pass.
+    size_max = GROUP_CHANGE_BYTES_MAX if language in RESTAMPING else PROGRAM_CHANGE_BYTES_MAX
+    if size > size_max:
         raise InvalidRequest(
-            f"a conditional request may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes, not "
-            f"{size}"
+            f"a conditional request may change at most {size_max} bytes, not {size}"
         )
+    return size

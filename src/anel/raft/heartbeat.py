@@ -16,12 +16,14 @@ from typing import NamedTuple
 from anel.env import NodeId
 from anel.internode.messages import MessageType
 from anel.internode.round_trips import FAR_MS
+from anel.limits import MIB
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX, HEARTBEAT_MS, QUIET_TIMEOUT_MS
 from anel.raft.member import Member
 from anel.raft.messages import HEARTBEAT, HEARTBEAT_PART
 from anel.raft.progress import ProgressTracker
 
 _NS = 1_000_000
+_INTAKE_MS_PER_MIB = 200  # Five times what a slow machine takes for one of many small rows.
 _ROUNDS_KEPT = 40  # Two seconds, which is longer than a round trip between continents.
 _ACKED_SEQUENCE = attrgetter("acked_sequence")
 _LAST_ACK_NS = attrgetter("last_ack_ns")
@@ -125,9 +127,13 @@ class Heartbeats:
         """Return the latest heartbeat that a majority has acknowledged."""
         return self._tracker.quorum(_ACKED_SEQUENCE)
 
-    def has_quorum(self, now_ns: int) -> bool:
-        """Return whether a majority has replied within the longest election timeout."""
+    def has_quorum(self, now_ns: int, in_flight_bytes: int = 0) -> bool:
+        """Return whether a majority has replied within the longest election timeout.
+
+        Followers get more time for large entries, since they take in each without a pause.
+        """
         self._tracker.own.last_ack_ns = now_ns
         timeout_ms = QUIET_TIMEOUT_MS if self._member.is_quiet else ELECTION_TIMEOUT_MS_MAX
+        timeout_ms += in_flight_bytes // MIB * _INTAKE_MS_PER_MIB
         timeout_ns = timeout_ms * self._member.host.stretch * _NS
         return now_ns - self._tracker.quorum(_LAST_ACK_NS) <= timeout_ns

@@ -30,17 +30,24 @@ from functools import partial
 from anel.coordinator.fault import fault
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
-from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, StorageError
+from anel.errors import AnelError, CorruptData, InvalidRequest, Locked, Overloaded, StorageError
 from anel.limits import (
     FRAME_BYTES_MAX,
     GROUP_ENTRY_BYTES_MAX,
     GROUP_ENTRY_PROGRAMS_MAX,
     GROUP_QUEUE_MAX,
+    GROUP_WAITERS_MAX,
 )
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
 from anel.programs.partitions import HeldError
-from anel.programs.program import CROSS_PARTITION, Program, UnreadyError, UnsureError
+from anel.programs.program import (
+    CROSS_PARTITION,
+    RESTAMPING,
+    Program,
+    UnreadyError,
+    UnsureError,
+)
 from anel.programs.rows import TooLongError
 from anel.programs.transactions.locks import LockedError, LockQueue, releases_lock
 from anel.raft.cross_partition import GroupDraft, GroupEvaluation
@@ -53,6 +60,7 @@ from anel.raft.leading.succession import Succession
 from anel.raft.long_program import LongProgram
 from anel.raft.member import Member
 from anel.raft.messages import (
+    ADVANCING,
     APPEND_REPLY,
     ENTRY,
     ClientRequest,
@@ -141,8 +149,11 @@ class Leader:
         if not self.is_ready:
             return
         log, entries = self.member.log, self.in_flight.entries
-        while entries and entries[0].index <= log.applied:
-            entry = entries.popleft()
+        # A long entry that others pass is answered after them, once all of it is applied.
+        is_passed = self._long is not None and log.is_being_passed
+        settled, first = (log.visible, 1) if is_passed else (log.applied, 0)
+        while len(entries) > first and (entry := entries[first]).index <= settled:
+            del entries[first]
             self._queue.extendleft(reversed(entry.waiting))
             for response in entry.responses:
                 self._host.complete(*response)
@@ -152,11 +163,11 @@ class Leader:
             self._advance_long(self._long)
         now_ns = self._host.env.now_ns()
         if now_ns >= self.succession.paused_until_ns and not (
-            self._long is not None and self._long.stops_group
+            self._long is not None and self._long.stops_group and not is_passed
         ):
             if self._steps and log.applied == log.last and self._long is None:
                 self._append_step()
-            if self._queue and (log.applied == log.last or self._may_follow(now_ns)):
+            if self._queue and (settled == log.last or self._may_follow(now_ns)):
                 if self._host.batch.is_backlogged:
                     self.member.wake_later()
                 else:
@@ -232,7 +243,7 @@ class Leader:
 
     def _append_programs(self, now_ns: int) -> None:
         """Evaluate the queued writes in order, and append all their changes as one entry."""
-        host, member = self._host, self.member
+        host, member, long = self._host, self.member, self._long
         results, fenced_tables = member.log.results, host.fences.standing
         queue, convoys, in_flight = self._queue, self.convoys.by_scope, self.in_flight
         evaluation = GroupEvaluation(member, self.own_since)
@@ -267,7 +278,10 @@ class Leader:
                 responses.append(in_this_entry[id_]._replace(peer=peer, request=request))
                 continue
             if id_[0] <= results.forgotten and not self._slow.is_unlogged(id_):
-                host.respond(peer, request, Reply.TOO_OLD, b"")
+                if long is not None and long.request.id == id_:  # Its entry is being applied.
+                    long.waiting.append((peer, request))
+                else:
+                    host.respond(peer, request, Reply.TOO_OLD, b"")
                 continue
             if prefix[:TABLE_SIZE] in fenced_tables:
                 fenced.append((peer, request))
@@ -280,6 +294,9 @@ class Leader:
             if quorum_read is not None and host.plain.is_stale(program):
                 host.route(peer, request)
                 continue
+            if long is not None and not long.admits(max(stamp, id_[0]) + 1):
+                queue.appendleft((peer, request))
+                break
             stamp = max(stamp, id_[0]) + 1
             write_back = None
             try:
@@ -518,18 +535,21 @@ class Leader:
             self._host.fail(peer, request, _too_large())
         else:
             long.is_appended = True
-            self._release_locks(evaluated.items)
+            if self.lock_queue.waiting:
+                self._release_locks(evaluated.items)
             self._host.counters.logged += 1
             entry = ENTRY.pack(self._term, long.stamp) + evaluated.packed
             self.replicator.append(entry, evaluated.items)
             index, now_ns = self.member.log.last, self._host.env.now_ns()
             responses = [Response(peer, request, Reply.LOGGED, result, None)]
-            self.in_flight.entries.append(
-                Entry(index, now_ns, len(entry), evaluated.items, responses)
-            )
+            # It has no items there, since `long` goes on holding their partitions.
+            self.in_flight.entries.append(Entry(index, now_ns, len(entry), (), responses))
+            if request.program.language in RESTAMPING:
+                self.member.log.passable = index
 
     def _end_long(self, long: LongProgram) -> None:
         self._long = self.reads.changing = None
+        self.member.log.passable = 0
         self._queue.extendleft(reversed(long.waiting))
         program = long.request.program
         self._host.long_programs.pop(program.prefix, None)
@@ -553,7 +573,15 @@ class Leader:
             waiting.append((self._long.peer, self._long.request))
         if self._long is not None:
             waiting += self._long.waiting
-        self._send_busy(waiting)
+        is_applying = self.member.log.is_half_applied and not self._host.batch.is_held_up
+        is_evaluating = self._long is not None and self._long.is_advancing
+        self._send_busy(waiting, is_advancing=is_applying or is_evaluating)
+
+    def _shed_waiters(self, waiting: list[tuple[NodeId, ClientRequest]]) -> None:
+        """Refuse the latest of too many requests that wait for one script or long program."""
+        while len(waiting) > GROUP_WAITERS_MAX:
+            error = Overloaded("too many requests wait for a slow one: nothing was done")
+            self._host.fail(*waiting.pop(), error)
 
     def _attend_to_slow(self, now_ns: int) -> None:
         """Narrow slow convoys, and note that slow programs and their waiters are not in the log."""
@@ -571,13 +599,15 @@ class Leader:
             each.request.id for entry in self.in_flight.entries for each in entry.responses
         }
         for _, request in waiting:
-            id_ = request.id
+            self._slow.keep(id_ := request.id, now_ns)
             if id_[0] > results.forgotten and results.get(id_) is None and id_ not in logged:
                 self._slow.of(id_, now_ns).is_unlogged = True
 
-    def _send_busy(self, waiting: Iterable[tuple[NodeId, ClientRequest]]) -> None:
+    def _send_busy(
+        self, waiting: Iterable[tuple[NodeId, ClientRequest]], *, is_advancing: bool = False
+    ) -> None:
         for peer, request in waiting:
-            self._host.respond(peer, request, Reply.BUSY, b"")
+            self._host.respond(peer, request, Reply.BUSY, ADVANCING if is_advancing else b"")
 
     # ------------------------------------------------------------------ range ownership
 
@@ -669,14 +699,21 @@ class Leader:
 
     def heartbeat(self, now_ns: int) -> None:
         self.heartbeats.begin_round()
-        if not self.heartbeats.has_quorum(now_ns) or self._can_go_idle():
+        if (
+            not self.heartbeats.has_quorum(now_ns, self.in_flight.size_bytes)
+            or self._can_go_idle()
+        ):
             self.member.step_down()
             return
         self.replicator.on_timer(now_ns)
         self.reads.poll_durable()
+        if self._long is not None:
+            self._shed_waiters(self._long.waiting)
         if self._long is not None or self.member.log.is_half_applied:
             self._report_busy()
-        self._send_busy(self.convoys.requests)
+        for convoy in list(self.convoys):
+            self._shed_waiters(convoy.waiting)
+            self._send_busy(list(convoy), is_advancing=convoy.is_slow)
         self._attend_to_slow(now_ns)
         if now_ns < self.succession.paused_until_ns:
             self._send_busy(list(self._queue))

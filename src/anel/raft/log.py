@@ -14,13 +14,15 @@ needs no separate snapshot and simply deletes applied entries. Stamps increase a
 each row carries the stamp of the program that wrote it, so merging rows in any order, or twice,
 gives the same result as applying the log. For the same reason a long entry can be applied in
 slices: `applied` moves with the last one, and after a crash the whole entry is applied again.
+Meanwhile a leader applies the committed entries behind it ahead of their turn, and `applied` passes
+them when it gets there.
 
 Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014),
 sections 5.3 and 7; CORRECTNESS 1 and 5.
 """
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from struct import Struct
 
 import msgspec
@@ -47,6 +49,7 @@ _FORGOTTEN = Struct(">QQ?")
 _U64 = Struct(">Q")
 _NOBODY = NodeId(bytes(16))
 _NS = 1_000_000
+_LARGE_BYTES = 4 * MIB  # The last entry above this size does not count towards the log's bound.
 _SHORT_BYTES = (
     16 * PROGRAM_ROWS_MAX
 )  # A shorter entry cannot be long: its rows need no counting.
@@ -62,6 +65,7 @@ class GroupLog:
         vote: The candidate that this node voted for in `term`; all zeros for none.
         last, last_term, last_stamp: The index, term and stamp of the last entry.
         applied: The last entry whose changes are in the rows.
+        passable: The index of a long entry that later ones may pass while it is being applied.
         applied_writes, applied_bytes: Totals of the entries applied since this process started.
         compacted, compacted_term, compacted_stamp: The index, term and stamp of the last entry that
             compaction deleted.
@@ -85,11 +89,14 @@ class GroupLog:
         self._items: dict[int, Sequence[Item]] = {}  # Parsed forms of unapplied entries.
         self._ages: deque[tuple[int, int, int, int, int]] = deque()
         # For each entry: index, when it was appended, size, term, stamp.
-        self._slices: deque[tuple[Item, int]] = (
-            deque()
-        )  # Left of a long entry: their first rows.
+        self._slices: deque[Item] = deque()  # The items that are left of a long entry.
+        self._first_row = 0  # That is left of the first of them.
         self._sliced: list[bytes] = []  # The partitions of that entry.
+        self._sliced_tables: dict[bytes, None] = {}
+        self.passable = 0
+        self._ahead = 0  # The last entry that has been applied ahead of its turn.
         self._bytes = 0
+        self._last_large = 0, 0  # Its index and size.
         self.applied_writes = self.applied_bytes = 0
         self._pinned = 1 << 63
         self._steps: dict[int, RangeStep] = {}  # The ownership steps among unapplied entries.
@@ -142,6 +149,8 @@ class GroupLog:
         self.last_term, self.last_stamp = ENTRY.unpack_from(entry)
         self._ages.append((index, self._now_ns(), len(entry), self.last_term, self.last_stamp))
         self._bytes += len(entry)
+        if len(entry) > _LARGE_BYTES:
+            self._last_large = index, len(entry)
 
     # ------------------------------------------------------------------ terms and votes
 
@@ -256,21 +265,12 @@ class GroupLog:
                     break
                 self._batch.merge_stored(chosen)
                 self._apply_step(self._steps.pop(index), stamp)
-            else:
-                items = self._items.get(index) or items_in(entry)
-                tables = dict.fromkeys([prefix[:TABLE_SIZE] for _, _, prefix, _ in items])
-                if any(is_early(table, stamp) for table in tables):
-                    break
-                void = [table for table in tables if stamp <= truncated_at(table)]
-                if len(entry) < _SHORT_BYTES or not _is_long(items):
-                    for _, _, prefix, records in items:
-                        if prefix[:TABLE_SIZE] not in void:
-                            self._batch.merge(prefix, records)
-                elif not self._apply_slice(index, items, void):
-                    break
-                self.results.add(index, items)
-                self.applied_writes += len(items)
-                self.applied_bytes += len(entry)
+            elif (index > self._ahead or self._slices) and not self._apply_items(
+                index, entry, stamp, truncated_at, is_early
+            ):
+                if self.is_being_passed:
+                    self._apply_ahead(committed, truncated_at, is_early)
+                break
             self._unapplied.pop(index, None)
             self._items.pop(index, None)
             self.applied = index
@@ -278,11 +278,62 @@ class GroupLog:
             self._drop_old_entries()
         self._save_state()
 
+    def _apply_items(
+        self,
+        index: int,
+        entry: bytes,
+        stamp: int,
+        truncated_at: Callable[[bytes], int],
+        is_early: Callable[[bytes, int], bool],
+    ) -> bool:
+        """Apply an entry of programs, or the next slice of it; return whether all is applied."""
+        items = self._items.get(index) or items_in(entry)
+        is_next = index == self.applied + 1
+        is_begun = is_next and bool(self._slices)
+        tables = (
+            self._sliced_tables
+            if is_begun
+            else dict.fromkeys([prefix[:TABLE_SIZE] for _, _, prefix, _ in items])
+        )
+        if any(is_early(table, stamp) for table in tables):
+            return False
+        void = [table for table in tables if stamp <= truncated_at(table)]
+        if is_begun or (is_next and len(entry) >= _SHORT_BYTES and _is_long(items)):
+            self._sliced_tables = tables
+            if not self._apply_slice(index, items, void):
+                return False
+            self._renew(index)
+        else:
+            for _, _, prefix, records in items:
+                if prefix[:TABLE_SIZE] not in void:
+                    self._batch.merge(prefix, records)
+        self.results.add(index, items)
+        self.applied_writes += len(items)
+        self.applied_bytes += len(entry)
+        return True
+
+    def _apply_ahead(
+        self,
+        committed: int,
+        truncated_at: Callable[[bytes], int],
+        is_early: Callable[[bytes, int], bool],
+    ) -> None:
+        """Apply the entries behind the half-applied one, which change other partitions.
+
+        Each is applied whole, since no second long program runs meanwhile.
+        """
+        for index in range(self.visible + 1, committed + 1):
+            assert index not in self._steps, "a step waits for the long program"
+            entry, stamp = self.entry(index), self.stamp_at(index)
+            if not self._apply_items(index, entry, stamp, truncated_at, is_early):
+                break
+            self._ahead = index
+
     def _apply_slice(self, index: int, items: Sequence[Item], void: list[bytes]) -> bool:
         """Apply the next rows of a long entry; return whether they were the last."""
         if not self._slices:
             self._items[index] = items
-            self._slices.extend(_slices_of(items))
+            self._slices.extend(items)
             self._sliced = [prefix for _, _, prefix, _ in items]
             half_applied = self._batch.half_applied
             for prefix in self._sliced:
@@ -290,8 +341,12 @@ class GroupLog:
             self._batch.put(self._name + b"l", _U64.pack(index))
         room = 0 if self._batch.is_held_up else PROGRAM_SLICE_STEPS
         while self._slices and room > 0:
-            (_, _, prefix, rows), first = self._slices.popleft()
-            records = rows[first : first + PROGRAM_SLICE_STEPS]
+            _, _, prefix, rows = self._slices[0]
+            records = rows[self._first_row : self._first_row + PROGRAM_SLICE_STEPS]
+            self._first_row += len(records)
+            if self._first_row == len(rows):
+                self._slices.popleft()
+                self._first_row = 0
             room -= len(records)
             if prefix[:TABLE_SIZE] not in void:
                 self._batch.merge(prefix, records)
@@ -299,8 +354,14 @@ class GroupLog:
             self._end_slices()
         return not self._slices
 
+    def _renew(self, index: int) -> None:
+        """Count an entry's age from now, since applying it may have taken all of GROUP_LOG_MS."""
+        at = index - self.last - 1
+        self._ages[at] = (index, self._now_ns(), *self._ages[at][2:])
+
     def _end_slices(self) -> None:
         self._slices.clear()
+        self._first_row = 0
         half_applied = self._batch.half_applied
         while self._sliced:
             prefix = self._sliced.pop()
@@ -312,6 +373,16 @@ class GroupLog:
     def is_half_applied(self) -> bool:
         """Whether some slices of the entry after `applied` have been applied, but not all."""
         return bool(self._slices)
+
+    @property
+    def is_being_passed(self) -> bool:
+        """Whether later entries may be evaluated and applied beside the half-applied one."""
+        return self.passable == self.applied + 1 and bool(self._slices)
+
+    @property
+    def visible(self) -> int:
+        """The last entry that the rows show, apart from those of half-applied partitions."""
+        return max(self.applied + 1, self._ahead) if self._slices else self.applied
 
     def has_begun(self, index: int) -> bool:
         """Return whether `index` is the last long entry that this node began to apply in slices.
@@ -352,11 +423,15 @@ class GroupLog:
     def _drop_old_entries(self) -> bool:
         """Compact without saving the new state; return whether any entry was deleted."""
         ages, before_ns = self._ages, self._now_ns() - GROUP_LOG_MS * _NS
+        # Otherwise a large entry would leave as soon as it is applied. A retry would not find its
+        # result, and the slower follower would need a snapshot.
+        large_index, large_bytes = self._last_large
         has_dropped = False
         end = min(self.applied, self._pinned)
         while ages and ages[0][0] <= end:
             index, since_ns, size, term, stamp = ages[0]
-            if since_ns > before_ns and self._bytes <= GROUP_LOG_BYTES_MAX:
+            spared_bytes = large_bytes if index <= large_index <= self.last else 0
+            if since_ns > before_ns and self._bytes - spared_bytes <= GROUP_LOG_BYTES_MAX:
                 break
             ages.popleft()
             self._bytes -= size
@@ -387,6 +462,7 @@ class GroupLog:
         self._items.clear()
         self._steps.clear()
         self._end_slices()
+        self.passable = self._ahead = 0
         self._ages.clear()
         self._bytes = 0
         self.results.compact(self.last, max(stamp, self.last_stamp))
@@ -417,13 +493,9 @@ def _is_long(items: Sequence[Item]) -> bool:
     rows = Counter[ProgramId]()
     for id_, _, _, records in items:
         rows[id_] += len(records)
-    return any(count > PROGRAM_ROWS_MAX for count in rows.values())
-
-
-def _slices_of(items: Sequence[Item]) -> Iterator[tuple[Item, int]]:
-    for item in items:
-        for first in range(0, len(item[3]), PROGRAM_SLICE_STEPS):
-            yield item, first
+        if rows[id_] > PROGRAM_ROWS_MAX:
+            return True
+    return False
 
 
 def state_in(stored: bytes | None) -> tuple[int, int, int, int]:

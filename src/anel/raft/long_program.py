@@ -4,12 +4,14 @@
 
     a first attempt raises `TooLongError`      at a replica, on a fast path, or at the leader
     the leader evaluates it again, in slices   it holds each partition that it opens; others go on
-    it takes a new stamp and builds its rows   from here on the leader appends nothing else
-    its changes become an entry of their own   which every member applies in slices (`GroupLog`)
+    it takes a new stamp and builds its rows   only entries with earlier stamps may still pass
+    its changes become an entry of their own   the leader appends nothing until that is committed
+    every member applies it in slices          others go on again, and are applied ahead of it
 
 This is two-phase locking. A partition is read only once no entry in flight changes it, and nothing
 changes it afterwards, so the program sees the rows of the moment at which it opened its last one.
-No entry comes between its new stamp and its own entry, so its rows are newer than all earlier ones.
+Its rows must be newer than all earlier entries. Building many takes seconds, so in a group that others
+use, it reserves a stamp so far in the future, and its entry waits for that time.
 
 A write whose language cannot take a new stamp stops the group from its start, as does a program
 whose earlier attempts were spoiled (`anel.raft.leading.slow_programs`).
@@ -21,7 +23,7 @@ from typing import NamedTuple
 
 from anel.data.mutation import TABLE_SIZE
 from anel.env import Callback, NodeId
-from anel.limits import PROGRAM_SLICE_STEPS
+from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_SLICE_STEPS
 from anel.programs.partitions import HeldError
 from anel.programs.program import CROSS_PARTITION, RESTAMPING
 from anel.programs.slices import Slices
@@ -30,6 +32,11 @@ from anel.raft.leading.in_flight import NEVER_MS, Entry, InFlight
 from anel.raft.leading.slow_programs import SlowProgram
 from anel.raft.member import Member
 from anel.raft.messages import ClientRequest, Item, ProgramId, pack_item
+
+_RESERVING_FROM_MS = 200  # A shorter program builds its rows too quickly for anybody to notice.
+_BUILDING_SHARE = (
+    0.75  # Of the time that its commands took; building the rows usually takes less.
+)
 
 
 class Evaluated(NamedTuple):
@@ -47,9 +54,11 @@ class LongProgram:
     Attributes:
         first_stamp: The stamp with which it began.
         stamp: The stamp of its entry.
-        stops_group: The leader must append nothing else.
+        is_reserved: That stamp was taken in the future, and only earlier ones may pass.
+        stops_group: The leader must append nothing else until its entry is committed.
         waiting: The requests that need one of its partitions, or are long too.
         result: The evaluated program or its exception; None until the evaluation has ended.
+        is_advancing: It is being evaluated, and waits for no entry.
         is_appended: The program's entry has been appended to the log.
     """
 
@@ -82,9 +91,12 @@ class LongProgram:
         self.peer = peer
         self.request = request
         self.first_stamp = self.stamp = stamp
+        self._began_ns = self._reserved_ns = host.env.now_ns()
+        self.is_reserved = False
         self.stops_group = not self._is_shared
         self.waiting: list[tuple[NodeId, ClientRequest]] = []
         self.result: Evaluated | Exception | None = None
+        self.is_advancing = True
         self.is_appended = False
         host.clock.advance_to(stamp)  # The node's later timestamps must exceed its entry's.
         self._slices = Slices(host.env, self._evaluate, self._on_result)
@@ -94,6 +106,13 @@ class LongProgram:
         if self._is_shared:
             return prefix in self._held
         return prefix.startswith(self.request.program.scope)
+
+    def admits(self, stamp: int) -> bool:
+        """Return whether an entry with this stamp may pass. If not, the group stops."""
+        if self.is_reserved and not self.is_appended and stamp >= self.stamp:
+            self.stops_group = True
+            return False
+        return True
 
     def _evaluate(self, pause: Callback) -> Evaluated:
         request, program = self.request, self.request.program
@@ -115,7 +134,14 @@ class LongProgram:
             if not number % PROGRAM_SLICE_STEPS:
                 pause()
             parts.append(pack_item(item, pause))
-        return Evaluated(items, b"".join(parts))
+        packed = b"".join(parts)
+        while (
+            not self.stops_group
+            and self.is_reserved
+            and self._host.env.now_ns() < self._reserved_ns
+        ):
+            pause()
+        return Evaluated(items, packed)
 
     def _take(self, prefix: bytes) -> None:
         """Hold a partition, and pause until the entries in flight that change it are applied.
@@ -137,15 +163,36 @@ class LongProgram:
         if self._holders_index != log.last:
             self._holders, self._holders_index = self._in_flight.holders(), log.last
         while prefix in self._holders and self._holders[prefix].index > log.applied:
+            self.is_advancing = False
             self._pause()
+        self.is_advancing = True
 
     def _restamp(self, stamp: int) -> int:
         """Implement `Moment.restamp`."""
         partitions = self.evaluation.partitions
         # If it has read a row that is not older, it is evaluated again; others may pass that too.
         if partitions is None or partitions.newest_of_all < stamp:
-            self._stop_group()
+            self._take_stamp()
         return max(stamp, self.stamp)
+
+    def _take_stamp(self) -> None:
+        """Reserve a stamp if others have passed so far, and otherwise stop the group."""
+        if self.stops_group or self.is_reserved:
+            return
+        host, last_stamp = self._host, self._member.log.last_stamp
+        now_ns, stamp = host.env.now_ns(), max(host.clock.now(), last_stamp + 1)
+        took_us = (now_ns - self._began_ns) // 1000
+        if (
+            last_stamp > self.first_stamp
+            and took_us >= _RESERVING_FROM_MS * 1000
+            # A clock that is further ahead stands still, and would not reach the stamp by itself.
+            and stamp - host.env.wall_us() < CLOCK_DRIFT_MS_MAX * 1000
+        ):
+            lead_us = int(took_us * _BUILDING_SHARE)
+            self.is_reserved, self.stamp = True, stamp + lead_us
+            self._reserved_ns = now_ns + lead_us * 1000
+        else:
+            self._stop_group()
 
     def _stop_group(self) -> None:
         """Let no further entry pass, and take a stamp above those that have."""
@@ -155,7 +202,11 @@ class LongProgram:
             self._host.clock.advance_to(self.stamp)
 
     def _on_result(self, result: Evaluated | Exception) -> None:
-        self.result, self.stops_group = result, True
+        if self.is_reserved:
+            if isinstance(result, Exception):
+                self._stop_group()  # Its stamp may still lie in the future.
+            self._host.clock.advance_to(self.stamp)
+        self.result, self.stops_group, self.is_advancing = result, True, False
         # A script may go on with this evaluation's rows, outside of the slices.
         self.evaluation.take = self.evaluation.restamp = None
         self._member.wake()

@@ -96,6 +96,10 @@ class Reply(IntEnum):
     BUSY = 6  # The request waits for a long program, or is one. Another response will follow.
 
 
+# The body of BUSY while the work ahead advances. Counts bound that work, so no deadline need do so.
+ADVANCING = b"\1"
+
+
 class ReadPoint(NamedTuple):
     """A read index, with what a replica needs in order to answer reads as the leader would.
 
@@ -225,7 +229,7 @@ class _PackedRows(Sequence[Record]):
 
 
 def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
-    """Parse an entry into its items, calling `pause` now and then if one is long.
+    """Parse an entry into its items, calling `pause` now and then if it is long.
 
     Raises:
         CorruptData: The sizes in the entry do not match its length.
@@ -251,6 +255,8 @@ def items_in(entry: bytes, pause: Callback = no_pause) -> list[Item]:
             at = value_at + size
             records.append((suffix, entry[value_at:at]))
         items.append(((stamp, client_id), result, prefix, records))
+        if not len(items) % _ROWS_AT_ONCE:
+            pause()
     if at != end:
         raise CorruptData("malformed Raft log entry: wrong length")
     return items

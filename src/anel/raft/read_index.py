@@ -161,7 +161,7 @@ class ReadIndex:
         if (
             self.in_flight
             and sequence >= self._sequence
-            and member.log.applied + member.log.is_half_applied >= member.committed
+            and member.log.visible >= member.committed
             and self._may_serve(self._asked_ms)
         ):
             confirmed, self.in_flight = self.in_flight, []
@@ -189,9 +189,7 @@ class ReadIndex:
                 continue
             if program.language is Language.NOTHING:
                 if len(self._barriers) < GROUP_QUEUE_MAX:
-                    self._barriers.append(
-                        (member.log.applied + member.log.is_half_applied, read)
-                    )
+                    self._barriers.append((member.log.visible, read))
                 else:  # The disks are stalled. The client retries until its deadline.
                     host.respond(peer, request, Reply.NOT_LEADER, b"")
                 continue

@@ -72,14 +72,14 @@ class Replicator:
         head = APPEND.pack(
             kind, member.group.id, self._term, prev_index, prev_term, member.committed
         )
-        message = head + entry
         is_large = ahead_bytes + len(entry) > FRAME_TARGET_BYTES
+        message = Bulk(head + entry) if is_large else head + entry
         for node, progress in self._followers.items():
             if progress.next_index == index:
                 progress.next_index = index + 1
                 if is_large or progress.bulk_index > progress.match_index:
                     progress.bulk_index = index
-                    host.env.send(node, Bulk(message))
+                    host.env.send(node, message if is_large else Bulk(message))
                 else:
                     host.env.send(node, message)
         host.keep_alive()

@@ -162,7 +162,7 @@ class AntiEntropy:
                 services.ring.pull(peer)
         elif services.store.recovering:
             verdict = ComparisonStatus.RECOVERING
-        elif self._partner == peer and services.node < peer:
+        elif self._partner == peer and services.node < peer and not self._may_be_moving(peer):
             verdict = ComparisonStatus.BUSY
         elif question.table:
             verdict = self._verdict_on(question)
@@ -170,6 +170,14 @@ class AntiEntropy:
             return verdict, 0, []
         compared, runs = compare(services.store.summary(question.table), question.spans)
         return verdict, compared, runs
+
+    def _may_be_moving(self, peer: NodeId) -> bool:
+        """Return whether a distant peer may be asking for a ring change.
+
+        This node's turns with such a peer leave hardly a gap, so the change would wait for them all.
+        """
+        services = self._services
+        return services.ring.token_map.is_moving and peer in services.requests.round_trips.far
 
     def _verdict_on(self, question: Leaves) -> ComparisonStatus:
         table = self._services.tables.get(question.table)

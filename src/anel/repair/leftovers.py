@@ -8,13 +8,14 @@ of them have, and a write at ONE may exist only here, where it is no longer read
         the rows and the states of conditional writes are removed here
 
 The removal waits for replicas that are down, except that a passed node neither gets nor gives rows
-of serial tables.
+of serial tables. A node that is short of space waits only for the live ones, if they are a majority:
+it may hold what a change brought it before that was rolled back.
 
-Source: CORRECTNESS 21 and 33; Cassandra's `nodetool cleanup`, which needs an operator and hands
+Source: CORRECTNESS 21, 31 and 33; Cassandra's `nodetool cleanup`, which needs an operator and hands
 nothing over.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
@@ -24,6 +25,7 @@ from anel.repair.exchange import Exchange, Totals, Way
 from anel.repair.leaves import Comparison, ComparisonStatus, Span, compare_with, runs_of
 from anel.repair.range_transfer import RANGES_AT_ONCE
 from anel.repair.services import RepairServices, RepairTable
+from anel.ring.sources import majority
 from anel.ring.token_range import TokenRange
 from anel.storage.summary import leaf_bounds
 
@@ -44,6 +46,7 @@ class Leftovers:
     Args:
         is_claimed: Returns whether a Raft group still needs a table's leaves from first to
             last.
+        is_short: Returns whether this node is short of disk space.
 
     Attributes:
         removed: The number of rows removed since the process started.
@@ -55,11 +58,13 @@ class Leftovers:
         services: RepairServices,
         states: StatesRemover,
         is_claimed: Callable[[bytes, int, int], bool] = lambda *_: False,
+        is_short: Callable[[], bool] = lambda: False,
     ) -> None:
         self._services = services
         self._env = services.env
         self._states = states
         self._is_claimed = is_claimed
+        self._is_short = is_short
         self._totals = Totals()
         self._flow: Flow | None = None
         self.clean_epoch = self._serial_clean_epoch = 0
@@ -114,7 +119,7 @@ class Leftovers:
 
     async def _look(self, tables: list[RepairTable]) -> str:
         services = self._services
-        epoch = services.ring.epoch
+        epoch, missing = services.ring.epoch, ""
         for table in tables:
             if not services.store.summary(table.id).is_complete:
                 return "this node's store to be read to its end"
@@ -122,9 +127,11 @@ class Leftovers:
             parts = [part for part in ranges if services.node not in part.replicas]
             clearings = [partial(self._clear, table, part, epoch) for part in parts]
             obstacles = await gather(self._env, clearings, at_most=RANGES_AT_ONCE)
-            if missing := next(filter(None, obstacles), ""):
-                return missing
-        return ""
+            missing = missing or next(filter(None, obstacles), "")
+            # One table may be waiting for the very space that a later one would free.
+            if missing and not self._is_short():
+                break
+        return missing
 
     async def _clear(self, table: RepairTable, part: TokenRange, epoch: int) -> str:
         """Hand over and remove one range of a table; return what blocks that, or "".
@@ -135,8 +142,7 @@ class Leftovers:
         leaves = part.leaves
         if summary.span(leaves.start, leaves.stop - 1):
             spans = [span for span in runs_of(list(leaves)) if summary.span(*span)]
-            passed = self._services.ring.token_map.passed if table.is_serial else ()
-            owners = [owner for owner in part.replicas if owner not in passed] or part.replicas
+            owners = self._owners(table, part)
             gifts = [partial(self._give, table, owner, spans) for owner in owners]
             if missing := next(filter(None, await gather(self._env, gifts)), ""):
                 return missing
@@ -156,6 +162,14 @@ class Leftovers:
                 return ""
             await pause(self._env, 1)
         return "the ring to be stable"
+
+    def _owners(self, table: RepairTable, part: TokenRange) -> Sequence[NodeId]:
+        """List the replicas that must have a range's rows before they are removed here."""
+        services = self._services
+        passed = services.ring.token_map.passed if table.is_serial else ()
+        owners = [owner for owner in part.replicas if owner not in passed] or part.replicas
+        living = [*filter(services.membership.is_alive, owners)]
+        return living if self._is_short() and len(living) >= majority(part.replicas) else owners
 
     async def _give(self, table: RepairTable, owner: NodeId, spans: list[Span]) -> str:
         services = self._services

@@ -16,12 +16,13 @@ that no commit is claimed here whose rows are not here.
 Source: CORRECTNESS 20 and 21; Cassandra's bootstrap.
 """
 
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple, Protocol, TypeAlias
 
-from anel.env import NodeId, short
-from anel.flow import Flow, pause, side_by_side
+from anel.env import Env, NodeId, short
+from anel.flow import Flow, Signal, pause, side_by_side
 from anel.internode.messages import MessageType, body_of, pack_control
 from anel.limits import READ_TIMEOUT_MS
 from anel.repair.exchange import Exchange, Totals, Way
@@ -42,7 +43,10 @@ from anel.storage.store import synced
 from anel.storage.summary import leaf_bounds
 
 RETRY_MS = 200  # After an attempt that had to wait for something.
-RANGES_AT_ONCE = 8  # Between distant sites, a range mostly waits for three or more replies.
+RANGES_AT_ONCE = 8  # So many copy rows, each with a window of its own.
+# Each span of each table takes two round trips to each source, even if it has no rows. The replies
+# of so many are half a megabyte at most.
+FAR_COMPARISONS_AT_ONCE = 256
 
 States: TypeAlias = list[tuple[bytes, bytes]]
 """Partitions with their encoded Paxos acceptor states."""
@@ -54,6 +58,29 @@ class _Task(NamedTuple):
     table: RepairTable
     span: Span
     sources: tuple[NodeId, ...]
+
+
+class _Attempt:
+    """What the tasks of one attempt share: their turns to copy rows, and the first failure."""
+
+    def __init__(self, env: Env) -> None:
+        self._env = env
+        self._free = RANGES_AT_ONCE
+        self._waiting: deque[Signal[None]] = deque()
+        self.failure = ""
+
+    async def take_turn(self) -> None:
+        if self._free:
+            self._free -= 1
+        else:
+            self._waiting.append(turn := Signal[None]())
+            await turn
+
+    def end_turn(self) -> None:
+        if self._waiting:
+            self._env.post(partial(self._waiting.popleft().fire, None))
+        else:
+            self._free += 1
 
 
 class StatesMover(Protocol):
@@ -158,17 +185,20 @@ class RangeTransfer:
         tasks = self._tasks()
         self._wanted = sum(len(task.sources) for task in tasks)
         waiting = iter(tasks)
-        failures: list[str] = []
+        attempt = _Attempt(self._env)
 
         async def merge_some() -> None:
             for task in waiting:
-                if failure := await self._merge_all(task):
-                    failures.append(failure)
-                if failures:
+                failure = await self._merge_all(task, attempt)
+                attempt.failure = attempt.failure or failure
+                if attempt.failure:
                     return
 
-        await side_by_side(self._env, RANGES_AT_ONCE, merge_some)
-        return failures[0] if failures else ""
+        # A task that waits for its turn holds its Paxos states, which are many without Raft groups.
+        is_far = self._services.requests.round_trips.far and self._services.ring.view.uses_raft
+        count = FAR_COMPARISONS_AT_ONCE if is_far else RANGES_AT_ONCE
+        await side_by_side(self._env, count, merge_some)
+        return attempt.failure
 
     def _tasks(self) -> list[_Task]:
         spans: dict[Placement, list[tuple[Span, tuple[NodeId, ...]]]] = {}
@@ -241,7 +271,7 @@ class RangeTransfer:
         self._agreed[source] = True
         return ""
 
-    async def _merge_all(self, task: _Task) -> str:
+    async def _merge_all(self, task: _Task, attempt: _Attempt) -> str:
         table, span, sources = task
         for source in sources:
             merged = (table.id, table.truncated_at, source, span)
@@ -250,13 +280,15 @@ class RangeTransfer:
             if not self._is_able(source):
                 self.skipped[source] = True
                 return f"other replicas to send the rows of node {short(source)}"
-            missing = await self._merge(table, source, span)
+            missing = await self._merge(table, source, span, attempt)
             if missing:
                 return missing
             self._merged[merged] = True
         return ""
 
-    async def _merge(self, table: RepairTable, source: NodeId, span: Span) -> str:
+    async def _merge(
+        self, table: RepairTable, source: NodeId, span: Span, attempt: _Attempt
+    ) -> str:
         services = self._services
         start, end = leaf_bounds(table.id, span[0])[0], leaf_bounds(table.id, span[1])[1]
         states = await self._states.fetch(source, start, end)
@@ -267,12 +299,20 @@ class RangeTransfer:
         )
         if found.verdict is not ComparisonStatus.COMPARED:
             return f"node {short(source)} to compare its rows ({_said(found.verdict)})"
-        exchange = Exchange(services, self.totals, peer=source, table=table, way=Way.HERE)
-        summary = services.store.summary(table.id)
-        if not await exchange.reconcile(*bridged(found.differing, [span], summary)):
-            return f"node {short(source)} to send its rows ({exchange.failure})"
+        if spans := bridged(found.differing, [span], services.store.summary(table.id)):
+            await attempt.take_turn()
+            failure = attempt.failure or await self._copy(table, source, spans)
+            attempt.end_turn()
+            if failure:
+                return failure
         self._states.take_over(states)
         return ""
+
+    async def _copy(self, table: RepairTable, source: NodeId, spans: list[Span]) -> str:
+        exchange = Exchange(self._services, self.totals, peer=source, table=table, way=Way.HERE)
+        if await exchange.reconcile(*spans):
+            return ""
+        return f"node {short(source)} to send its rows ({exchange.failure})"
 
 
 def _cut(span: Span) -> Sequence[Span]:

@@ -1,7 +1,7 @@
 """Judges whether a ring change could make things worse.
 
 Healing begins no such change, and an operator who asks for one is warned of lost redundancy. Each
-function returns a reason in words, or "" if there is none.
+function returns an `Obstacle`, or None if there is none.
 
 Source: CORRECTNESS 32; decision 0117.
 """
@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from anel.data.replication import Replication
 from anel.env import NodeId, short
+from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring_view import Member, RingView, machines_of
 from anel.ring.sources import is_covered, is_fenced, majority, move_of, sources_of
 from anel.ring.token_map import TokenMap
@@ -33,17 +34,18 @@ class Moved(NamedTuple):
     has_local_writes: bool
 
 
-def outage(view: RingView, dead: Collection[NodeId]) -> str:
+def outage(view: RingView, dead: Collection[NodeId]) -> Obstacle | None:
     """Describe an absence that is so large that it is more likely a cut than lost machines."""
     living = [member for member in view.members if member.node not in dead]
     machines = machines_of(view.members)
     sites = {member.location.datacenter for member in living}
     for location in machines.values():
         if location.datacenter not in sites:
-            return f"all nodes of datacenter {location.datacenter} are down"
+            text = f"all nodes of datacenter {location.datacenter} are down"
+            return Obstacle(Cause.DATACENTER_DOWN, text)
     if 3 * len(machines_of(living)) < 2 * len(machines):
-        return "more than a third of the machines are down"
-    return ""
+        return Obstacle(Cause.MACHINES_DOWN, "more than a third of the machines are down")
+    return None
 
 
 def harm(
@@ -52,21 +54,21 @@ def harm(
     *,
     dead: Collection[NodeId],
     recovering: Collection[NodeId],
-) -> str:
+) -> Obstacle | None:
     """Describe why the view's change would lose writes or copies, or could not finish."""
     token_map = TokenMap(view)
     for moved, name in {moved: name for name, moved in reversed([*keyspaces])}.items():
         for sides in _moves(token_map, moved.replication):
-            if reason := _blocked(sides, moved, token_map, dead, recovering):
-                return reason.format(name)
-        if reason := lost_redundancy(view, token_map, moved.replication, name):
-            return reason
-    return ""
+            if obstacle := _blocked(sides, name, moved, token_map, dead, recovering):
+                return obstacle
+        if obstacle := lost_redundancy(view, token_map, moved.replication, name):
+            return obstacle
+    return None
 
 
 def lost_redundancy(
     view: RingView, token_map: TokenMap, replication: Replication, name: str
-) -> str:
+) -> Obstacle | None:
     """Describe how the view's change would leave a keyspace fewer copies or failure domains."""
     members = {member.node: member for member in (*view.members, *view.next_members)}
     moves = _moves(token_map, replication)
@@ -76,11 +78,15 @@ def lost_redundancy(
     kept = 2 if replication.strategy == "SimpleStrategy" else len(_DOMAINS)
     for domain, had, left in zip(_DOMAINS[:kept], before, after, strict=False):
         if left < had and domain == "copies":
-            return f"too few nodes are left for {had} copies of keyspace {name}"
+            text = f"too few nodes are left for {had} copies of keyspace {name}"
+            return Obstacle(Cause.FEWER_COPIES, text, "add a node", name)
         if left < had:
-            domains = domain.removesuffix("s") if left == 1 else domain
-            return f"some rows of keyspace {name} would be in {left} {domains}, not in {had}"
-    return ""
+            one = domain.removesuffix("s")
+            domains = one if left == 1 else domain
+            text = f"some rows of keyspace {name} would be in {left} {domains}, not in {had}"
+            remedy = "add a machine" + ("" if one == "machine" else f" to that node's {one}")
+            return Obstacle(Cause.FEWER_DOMAINS, text, remedy, name)
+    return None
 
 
 def _moves(token_map: TokenMap, replication: Replication) -> list[Sides]:
@@ -90,32 +96,43 @@ def _moves(token_map: TokenMap, replication: Replication) -> list[Sides]:
 
 def _blocked(
     sides: Sides,
+    name: str,
     moved: Moved,
     token_map: TokenMap,
     dead: Collection[NodeId],
     recovering: Collection[NodeId],
-) -> str:
-    """Play one range's move as the driver would; the reason has `{}` for the keyspace's name."""
+) -> Obstacle | None:
+    """Play one range's move as the driver would."""
     able = [node for node in sides.old if node not in dead and node not in recovering]
-    absent = " and ".join(f"node {short(node)}" for node in sides.old if node not in able)
+    unable = tuple(node for node in sides.old if node not in able)
+    absent = " and ".join(f"node {short(node)}" for node in unable)
+    # More copies help only where a single absent replica is too many.
+    more_copies = "give the keyspace 3 copies" if len(sides.old) < 3 else ""
     if moved.has_groups and len(able) < majority(sides.old):
-        return f"some rows of keyspace {{}} have no majority of their copies without {absent}"
+        text = f"some rows of keyspace {name} have no majority of their copies without {absent}"
+        return Obstacle(Cause.NO_MAJORITY, text, more_copies, name, unable)
     if sorted(sides.old) == sorted(sides.new):
-        return ""
+        return None
     for node in sides.new:
         if node in dead and node not in sides.old:
-            return f"node {short(node)}, which would receive rows, is down too"
+            text = f"node {short(node)}, which would receive rows, is down too"
+            return Obstacle(Cause.RECEIVER_DOWN, text, "", name, (node,))
     move = move_of(sides, moved.replication, token_map.datacenter_of.get)
     merged = {
         node: sources_of(node, move, is_able=able.__contains__)
         for node in sides.new
         if node not in dead
     }
-    levels = [("QUORUM", move.overall), *([("LOCAL_QUORUM", move)] * moved.has_local_writes)]
-    for level, each in levels:
-        if not is_fenced(each, able) or not is_covered(each, merged):
-            return f"only {absent} may have some writes at {level} to keyspace {{}}"
-    return ""
+    if not is_fenced(move.overall, able) or not is_covered(move.overall, merged):
+        text = f"only {absent} may have some writes at QUORUM to keyspace {name}"
+        return Obstacle(Cause.QUORUM_WRITES, text, more_copies, name, unable)
+    if moved.has_local_writes and not (is_fenced(move, able) and is_covered(move, merged)):
+        text = f"only {absent} may have some writes at LOCAL_QUORUM to keyspace {name}"
+        remedy = "give the keyspace at least 2 copies in each of its datacenters"
+        return Obstacle(
+            Cause.LOCAL_QUORUM_WRITES, text, remedy * (len(unable) == 1), name, unable
+        )
+    return None
 
 
 def _fewest(replica_sets: Sequence[Sequence[Member]]) -> list[int]:

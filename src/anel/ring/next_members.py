@@ -5,6 +5,7 @@
                 without tokens until it has handed everything over
     removed     the same for a dead node, which is gone at once
     returned    a member without tokens gets some again, as if it joined
+    restored    a node that was to leave keeps its tokens after all
     replaced    the new node takes the dead node's tokens and capacity
     undone      a joining node has died, so its ranges return to their former owners
 
@@ -16,6 +17,7 @@ not fill up with tokens.
 In a chain these functions only say who holds rows: `anel.ring.layout` then places all tokens.
 """
 
+from bisect import bisect_left
 from collections.abc import Collection, Sequence
 from typing import NamedTuple, TypeAlias
 
@@ -124,15 +126,19 @@ def left(members: Members, node: bytes, *, is_chain: bool = False) -> Members:
 def returned(members: Members, newcomer: Newcomer, *, is_chain: bool = False) -> Members:
     """Return the members after one that has no tokens has got a share again.
 
-    It takes its configured tokens back from their heirs, unless one would be left with none.
+    It takes its configured tokens back from their heirs, unless one would be left with none, or has
+    pinned one of them meanwhile.
 
     Raises:
-        InvalidRequest: It is not a member, or its capacity is out of bounds.
+        InvalidRequest: It is not a member, or its tokens or its capacity are invalid.
     """
+    _check_leaf_ends(newcomer.tokens)
     former = find(members, newcomer.node)
     rest = tuple(member for member in members if member is not former)
-    if any(each.tokens and {*each.tokens} <= {*newcomer.tokens} for each in rest):
-        newcomer = newcomer._replace(tokens=())
+    for each in rest:
+        lost = sum(token in newcomer.tokens for token in each.tokens)
+        if lost and (each.is_pinned or lost == len(each.tokens)):
+            newcomer = newcomer._replace(tokens=())
     rest = tuple(
         msgspec.structs.replace(
             each, tokens=tuple(token for token in each.tokens if token not in newcomer.tokens)
@@ -143,6 +149,41 @@ def returned(members: Members, newcomer: Newcomer, *, is_chain: bool = False) ->
     tokens = _tokens_of(newcomer, rest, is_chain)
     is_pinned = is_chain and bool(newcomer.tokens)
     return (*rest, msgspec.structs.replace(former, tokens=tokens, is_pinned=is_pinned))
+
+
+def restored(members: Members, present: Members, node: bytes, *, is_chain: bool) -> Members:
+    """Undo `left`, so that a node gets no range that it does not have at present.
+
+    Args:
+        members: The members that the change was to produce.
+        present: The members before the change.
+    """
+    former = find(present, node)
+    if is_chain:
+        newcomer = Newcomer(former.node, former.address, tokens=former.tokens)
+        *rest, back = returned(members, newcomer, is_chain=True)
+        return (*rest, msgspec.structs.replace(back, is_pinned=former.is_pinned))
+    owners = {token: member.node for member in members for token in member.tokens}
+    heirs, kept, holders = dict(owners), sorted(owners), dict.fromkeys(owners.values())
+    for member in present:
+        for token in member.tokens:
+            if member is former:
+                owners[token] = member.node
+            elif member.node in holders:  # It may have been dropped beside an inherited one.
+                owners.setdefault(token, member.node)
+            else:  # Its node leaves, and the heir keeps that range.
+                owners.setdefault(token, heirs[kept[bisect_left(kept, token) % len(kept)]])
+    owned: dict[NodeId, list[int]] = {member.node: [] for member in members}
+    for token in sorted(owners):
+        owned[owners[token]].append(token)
+    after = [msgspec.structs.replace(it, tokens=tuple(owned[it.node])) for it in members]
+    for at, member in enumerate(after):
+        if (
+            member.node in holders and not member.tokens
+        ):  # A newcomer had chosen that very token.
+            tokens = tokens_for_joiner(after, 1, member.capacity, member.location)
+            after[at] = msgspec.structs.replace(member, tokens=tuple(tokens))
+    return tuple(after)
 
 
 def removed(members: Members, node: bytes, *, is_chain: bool = False) -> Members:
@@ -224,6 +265,11 @@ def _check(members: Members, newcomer: Newcomer) -> None:
                 f"token {token} belongs to node {short(holders[token])}: change `tokens`, or "
                 "omit it to let the ring choose"
             )
+    _check_leaf_ends(newcomer.tokens)
+
+
+def _check_leaf_ends(tokens: Sequence[int]) -> None:
+    for token in tokens:
         if not is_leaf_end(token):
             raise InvalidRequest(
                 f"token {token} is not the end of a leaf: omit `tokens` to let the ring choose"

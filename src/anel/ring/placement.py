@@ -7,7 +7,8 @@
 
 The factor counts the replicas of all datacenters together, so QUORUM is a majority of it. An
 existing placement is kept if possible, because changing it moves rows: see `kept`. Only a new
-datacenter takes a replica away from the others: see `grown`.
+datacenter takes a replica away from the others: see `grown`. Of two datacenters, the one that has
+the majority keeps it, or gets it back once it has the machines again: see `_homed`.
 
 Source: decisions 0014 and 0116.
 """
@@ -88,6 +89,11 @@ def redis_placement(placed: Sequence[Placed]) -> Replication:
     return next(recorded, simple(REDIS_COPIES))
 
 
+def redis_home(placed: Sequence[Placed]) -> str:
+    """Return the datacenter that is to get the majority of keyspace `redis` back, if any."""
+    return next((each.home for each in placed if each.keyspace == REDIS), "")
+
+
 def like_redis(copies: int, view: RingView) -> Replication:
     """Spread so many copies over the ring, preferring the datacenters of keyspace `redis`."""
     redis = redis_placement((view.change or view).placed)
@@ -120,9 +126,29 @@ def grown(
         if before and is_spread(present, before) and not stays:
             like = {datacenter: present.copies_in(datacenter) for datacenter, _ in before}
             replication = spread(copies, places, like)
-        return msgspec.structs.replace(each, replication=replication)
+        return _homed(each, replication, places)
 
     return tuple(grow(each) if each.grows else each for each in placed)
+
+
+def _homed(placed: Placed, following: Replication, places: Sequence[tuple[str, str]]) -> Placed:
+    """Give a keyspace its next replication, unless that needlessly moves its majority from home.
+
+    A majority that must move is recorded as `home`. It does not return by itself if that would put
+    the copies into fewer racks, because a node could then never come back in (CORRECTNESS 32).
+    """
+    home = placed.home or main_datacenter(placed.replication)
+    racks = Counter(datacenter for datacenter, _ in dict.fromkeys(places))
+
+    def racks_of(replication: Replication) -> int:
+        return sum(min(count, racks[name]) for name, count in replication.factors)
+
+    if len(racks) != 2 or home not in racks or main_datacenter(following) == home:
+        return msgspec.structs.replace(placed, replication=following, home="")
+    at_home = spread(following.total, places, {home: following.total})
+    if main_datacenter(at_home) == home and racks_of(at_home) >= racks_of(placed.replication):
+        return msgspec.structs.replace(placed, replication=at_home, home="")
+    return msgspec.structs.replace(placed, replication=following, home=home)
 
 
 def spread_anew(
@@ -130,19 +156,23 @@ def spread_anew(
 ) -> tuple[Placed, ...]:
     """Spread the keyspaces that grow with the ring over its datacenters, moving few copies.
 
-    If there are two, all majorities go to the `preferred` one, or else to that of keyspace `redis`.
+    If there are two, all majorities go to the `preferred` one, or else to the home of keyspace
+    `redis`, or else to where that has its majority.
     """
     places = places_of(members, REDIS_COPIES)
     datacenters = len({place.datacenter for place in places})
     if datacenters == 1:
         return tuple(placed)
-    wishes = dict(redis_placement(placed).factors) | {preferred: NODES_MAX}
+    wishes = dict(redis_placement(placed).factors)
+    wishes |= {redis_home(placed): NODES_MAX - 1, preferred: NODES_MAX}
     main = main_datacenter(spread(REDIS_COPIES, places, wishes))
 
     def respread(each: Placed) -> Placed:
         present = each.replication
         like = dict(present.factors) | ({main: present.total} if datacenters == 2 else {})
         replication = spread(present.total, places_of(members, present.total), like)
-        return msgspec.structs.replace(each, replication=replication)
+        if replication == present:
+            return each
+        return msgspec.structs.replace(each, replication=replication, home="")
 
     return tuple(respread(each) if each.grows else each for each in placed)

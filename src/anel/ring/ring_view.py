@@ -29,7 +29,7 @@ CHANGING_FORMAT = 2  # Of views that an earlier release would not understand.
 GROUPS_FORMAT = 3  # Of rings that agree by groups: a release without groups must not start.
 LAYOUT_FORMAT = 4  # Of rings with a group for each set of replicas, a chain or named machines.
 HEALING_FORMAT = 5  # Of rings with nodes that are out, named places or suspended healing.
-PASSING_FORMAT = 6  # Of rings in which a purge has passed a dead node.
+PASSING_FORMAT = 6  # Of rings that have healed, passed or replaced a node, or moved a majority.
 _FORMATS = range(FORMAT, PASSING_FORMAT + 1)
 # How many fields a view, a member and a change have in the earlier formats.
 _FIELDS = {
@@ -39,6 +39,7 @@ _FIELDS = {
     LAYOUT_FORMAT: (11, 7, 5),
     HEALING_FORMAT: (13, 8, 6),
 }
+_PLACED_FIELDS = 4  # The same in all of those formats.
 RING_ID_SIZE = 16
 
 
@@ -85,12 +86,15 @@ class Placed(msgspec.Struct, frozen=True, array_like=True):
         drops: How often the name had been dropped, which distinguishes keyspaces of the same
             name.
         grows: The ring chose the replication, and adds replicas as it grows.
+        home: The datacenter that has lost the majority of the replicas for want of machines, and
+            gets it back; otherwise empty. Needs `Feature.RELEASE_0_7`.
     """
 
     keyspace: str
     drops: int
     replication: Replication
     grows: bool = False
+    home: str = ""
 
 
 class Change(msgspec.Struct, frozen=True, array_like=True):
@@ -139,6 +143,10 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             the epoch at which it was marked. None in a ring that has never marked one.
         returned: The epoch at which each node's latest mark ended, by which it tells an old copy of
             its disk.
+        taken: The latest epoch at which a newcomer took each place from its member, the oldest
+            first. The empty name stands for the places that no longer fit into the list.
+        vacated: The members that are out, and certainly in no Raft group that owns a range. One
+            whose return has begun is not among them, even if that was rolled back.
     """
 
     ring_id: bytes
@@ -156,6 +164,8 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
     heals_from_ms: int = 0
     passed: tuple[tuple[NodeId, int], ...] | None = None
     returned: tuple[tuple[NodeId, int], ...] = ()
+    taken: tuple[tuple[str, int], ...] = ()
+    vacated: tuple[NodeId, ...] = ()
 
     @property
     def uses_raft(self) -> bool:
@@ -207,7 +217,13 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         It may replace another change. That is safe because the members stay the same, and every
         acknowledged write is on a quorum of them.
         """
-        return msgspec.structs.replace(self, epoch=self.epoch + 1, change=change)
+        return msgspec.structs.replace(
+            self,
+            epoch=self.epoch + 1,
+            change=change,
+            taken=self._taken_after(change),
+            vacated=tuple(node for node in self.vacated if node in change.out),
+        )
 
     def ended(self) -> "RingView":
         """Return the next epoch's view, in which the change is done.
@@ -230,7 +246,23 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             out=out,
             incarnations=incarnations,
             change=None,
+            taken=self._taken_after(self.change),
+            vacated=out,
         )
+
+    def _taken_after(self, change: Change) -> tuple[tuple[str, int], ...]:
+        """Return `taken` for the next epoch, at which a change is under way or has just ended."""
+        heirs = {member.place: member.node for member in change.members if member.place}
+        new = [it.place for it in self.members if heirs.get(it.place, it.node) != it.node]
+        taken = [each for each in self.taken if each[0] not in new]
+        taken += [(place, self.epoch + 1) for place in new]
+        if len(taken) > NODES_MAX:
+            taken[: 1 - NODES_MAX] = [("", taken[-NODES_MAX][1])]
+        return tuple(taken)
+
+    def was_taken(self, place: str, *, after_epoch: int) -> bool:
+        """Return whether a newcomer may have taken a place from its member since an epoch."""
+        return any(name in (place, "") and epoch > after_epoch for name, epoch in self.taken)
 
     def given_up(self, dead: Collection[NodeId] = ()) -> "RingView":
         """Return the next epoch's view, in which the change is rolled back.
@@ -330,6 +362,16 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             self, epoch=self.epoch + 1, passed=passed, returned=returned
         )
 
+    def for_previous_release(self) -> "RingView":
+        """Return this view without what it only records, and release 0.6 cannot read."""
+        replace = msgspec.structs.replace
+
+        def homeless(side: RingView | Change) -> tuple[Placed, ...]:
+            return tuple(replace(each, home="") for each in side.placed)
+
+        change = self.change and replace(self.change, placed=homeless(self.change))
+        return replace(self, placed=homeless(self), change=change, taken=(), vacated=())
+
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""
         return blake2b(encode(self), digest_size=16).digest()
@@ -411,9 +453,10 @@ def encode(view: RingView) -> bytes:
 
 
 def _format_of(view: RingView) -> int:
-    if view.passed is not None:
-        return PASSING_FORMAT
     sides = view, view.change or view
+    has_home = any(each.home for side in sides for each in side.placed)
+    if view.passed is not None or view.taken or view.vacated or has_home:
+        return PASSING_FORMAT
     members = [member for side in sides for member in side.members]
     if view.heals_from_ms or any(side.out for side in sides) or any(m.place for m in members):
         return HEALING_FORMAT
@@ -431,7 +474,8 @@ def fields_in(number: int, view: RingView) -> tuple[object, ...]:
 
     def fields(side: RingView | Change, count: int, **more: object) -> tuple[object, ...]:
         members = [msgspec.structs.astuple(each)[:of_member] for each in side.members]
-        named = msgspec.structs.asdict(side) | {"members": members} | more
+        placed = [msgspec.structs.astuple(each)[:_PLACED_FIELDS] for each in side.placed]
+        named = msgspec.structs.asdict(side) | {"members": members, "placed": placed} | more
         return tuple(named.values())[:count]
 
     return fields(view, of_view, change=view.change and fields(view.change, of_change))

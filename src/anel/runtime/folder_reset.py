@@ -59,6 +59,22 @@ async def reset_if_left(config: NodeConfig) -> None:
         tell(f"{witness.name} confirms that node {short(node)} has left: {folder} is emptied")
 
 
+def were_dropped_while_joining(data: Path) -> bool:
+    """Return whether all of a machine's nodes, which have left, were away when their join ended.
+
+    With Raft groups, a newcomer whose join is cancelled for any other reason first becomes a member
+    without tokens (`RingView.given_up`).
+    """
+
+    def was_dropped(folder: Path) -> bool:
+        view, node = stored_view(folder), node_of(folder)
+        if view is None or node is None or is_replaced(folder):
+            return False
+        return view.uses_raft and view.member(node) is None
+
+    return all(map(was_dropped, process_folders(data)))
+
+
 async def _wait_for_witness(config: NodeConfig, folder: Path, node: NodeId) -> Hello | None:
     """Return a member that confirms the departure, or None if the node may be a member."""
     view, is_marked = stored_view(folder), has_left(folder)

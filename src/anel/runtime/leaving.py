@@ -89,7 +89,7 @@ def epoch_without(node: Node, other: NodeId) -> int:
 
 def departure_of(node: Node, data: str) -> Departure:
     """Work out from the node's last ring view how it left."""
-    if node.place.successor is not None:
+    if node.place.is_taken:
         return Departure(replaced_text(node.settings.node, Path(data)), False, is_replaced=True)
     own = node.ring.view.member(node.settings.node)
     name = short(node.settings.node)

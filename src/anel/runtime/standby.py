@@ -3,6 +3,9 @@
 Kubernetes restarts every container that exits, so the node would otherwise fail in a loop until its
 pod is deleted. Only the HTTP port is open, and the store stays closed.
 
+A node that was dropped because it was away while it joined is still wanted. Its folder is emptied and
+the process exits, so that its next start joins again.
+
 Source: decision 0119.
 """
 
@@ -19,6 +22,7 @@ from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.http_session import HttpDoor, HttpSession
 from anel.errors import EXIT_FAILED, EXIT_WELL, AnelError, NotReady, RemoteProtocolError
 from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX
+from anel.runtime.folder_reset import reset_if_left, were_dropped_while_joining
 from anel.runtime.identity import is_replaced, node_of, replaced_text
 from anel.runtime.log_file import tell
 from anel.runtime.loop import new_event_loop
@@ -45,17 +49,16 @@ def stand_by(config: NodeConfig, settings: Path) -> int:
     """Answer health checks until a signal stops the process; return the exit code."""
     with asyncio.Runner(loop_factory=new_event_loop) as runner:
         try:
-            runner.run(_answer_until_stopped(config, settings))
+            return runner.run(_answer_until_stopped(config, settings))
         except (AnelError, OSError) as error:
             tell(str(error))
             return EXIT_FAILED
-    return EXIT_WELL
 
 
-async def _answer_until_stopped(config: NodeConfig, settings: Path) -> None:
-    loop, stopping = asyncio.get_running_loop(), asyncio.Event()
+async def _answer_until_stopped(config: NodeConfig, settings: Path) -> int:
+    loop, exit_codes = asyncio.get_running_loop(), asyncio.Queue[int]()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        loop.add_signal_handler(number, stopping.set)
+        loop.add_signal_handler(number, exit_codes.put_nowait, EXIT_WELL)
     with ExitStack() as opened:
         if (address := config.address("http")) is not None:
             guard = None
@@ -73,8 +76,30 @@ async def _answer_until_stopped(config: NodeConfig, settings: Path) -> None:
             listener = Listener(loop, "http", door)
             opened.callback(listener.abort)
             await listener.start(THIS_MACHINE.bind("listen.http", address), guard)
-        tell(_report(Path(config.data)))
-        await stopping.wait()
+
+        async def wait_or_start_over() -> None:
+            if await _has_emptied(config):
+                tell(
+                    "this node was away while it joined: it exits, and joins at its next start"
+                )
+                exit_codes.put_nowait(EXIT_FAILED)
+            else:
+                tell(_report(Path(config.data)))
+
+        opened.callback(loop.create_task(wait_or_start_over()).cancel)
+        return await exit_codes.get()
+
+
+async def _has_emptied(config: NodeConfig) -> bool:
+    """Empty the folders of nodes that were dropped while they joined, once the ring confirms it."""
+    try:
+        if not (config.seeds and were_dropped_while_joining(Path(config.data))):
+            return False
+        await reset_if_left(config)
+    except (AnelError, OSError) as error:
+        tell(str(error))
+        return False
+    return True
 
 
 def _report(data: Path) -> str:

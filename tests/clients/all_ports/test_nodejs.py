@@ -10,11 +10,12 @@ import pytest
 
 from anel.testing import cluster
 from anel.testing.local_ring import LocalRing
+from tests.clients.kit import backlogs
 from tests.clients.kit.cql_target import CqlTarget
 from tests.clients.kit.installing import install
 from tests.clients.kit.task_queue import NODES, TaskQueue, check_every_task_ends
-from tests.process.kit.evidence import IS_LONG
-from tests.process.kit.live_ring import started
+from tests.process.kit.evidence import IS_LONG, by_length
+from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, started
 
 pytestmark = pytest.mark.node
 
@@ -101,6 +102,16 @@ def test_bullmq_adds_works_off_and_removes_jobs_while_the_leader_is_killed(judge
                 if stages[-1] == "halfway":
                     max(by_load[1:], key=groups_led).kill()
         assert (stages, bull.returncode) == (["added", "halfway", "worked", "removed"], 0)
+
+
+def test_backlogs_are_removed_while_other_keys_are_served(judge: Path, tmp_path: Path) -> None:
+    variables = AS_USERS_HAVE_THEM if IS_LONG else PATIENT_NODES
+    with started(tmp_path / "data", 3, variables=variables) as up:
+        for action in ("trim", "clean", "drain"):
+            program = judge.with_name("backlog.mjs")
+            backlogs.bullmq_removes_jobs(up, program, action, by_length(200, 20_000))
+        backlogs.scheduled_jobs_fall_due(up, by_length(500, 50_000))
+        backlogs.django_sets_and_deletes_keys(up, by_length(200, 20_000))
 
 
 def groups_led(node) -> float:

@@ -80,6 +80,15 @@ def test_with_a_skewed_load_it_names_the_hottest_key_of_redis_dynamodb_and_cql(r
     assert "user:7" in top(ring.nodes[2])
 
 
+def test_keys_that_are_written_once_are_not_hot(ring):
+    with Redis(*ring.nodes[0].address("resp")) as redis:
+        pipeline = redis.pipeline(transaction=False)
+        for number in range(300):
+            pipeline.set(f"once:{number}", 1)
+        pipeline.execute()
+    assert "once:" not in top(ring.nodes[0], "--json", "--count", "50")
+
+
 def test_it_says_which_tables_queues_topics_and_buckets_take_the_space(ring):
     node = ring.nodes[0]
     with Redis(*node.address("resp")) as redis:
@@ -110,10 +119,10 @@ def test_a_role_sees_only_the_names_that_it_may_read(patient_nodes):
         with Wire(node.address("kafka"), root) as wire:
             for name in ("mine", "other"):
                 wire.create(name)
-                for _ in range(200):
+                for _ in range(320):
                     wire.append(name, b"x")
         with Redis(*node.address("resp"), username="root", password="secret") as redis:
-            for _ in range(200):
+            for _ in range(320):
                 redis.set("other", 1)
 
         def add_role():

@@ -1,16 +1,18 @@
 """Consumer groups request by request, through different nodes of one ring."""
 
 import time
+from collections import Counter
 from concurrent.futures import Future
 
 import pytest
 
 from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.groups import apis, offset_requests, offsets, store
-from anel.doors.kafka.groups.lag import lag_of
+from anel.doors.kafka.groups import apis, lag, offset_requests, offsets, store
+from anel.doors.kafka.logs.access import run_command
 from anel.doors.kafka.topics import catalog
 from anel.doors.kit.ring import Ring
+from anel.errors import Overloaded
 from anel.flow import Flow
 from anel.runtime.host.door_backend import DoorBackend
 from tests.kit.kafka import Wire, checked, first_partition
@@ -184,10 +186,44 @@ def test_a_groups_lag_is_read_on_any_node(ring, wire, group):
 
     async def read():
         backend = DoorBackend(server.node, server.env, server._logins)
-        found.set_result(await lag_of(Ring(backend), group))
+        found.set_result(await lag.lag_of(Ring(backend), group))
 
     ring.nodes[1]._call(lambda: Flow(server.env, read))
     assert [(*each, each.offsets) for each in found.result(60)] == [(topic, 1, 1, 3, 2)]
+
+
+def test_groups_share_the_reads_of_their_logs(ring, wire, group, monkeypatch):
+    topic, broken = wire.create(partitions=2), wire.create()
+    wire.append(topic, *[b"x"] * 9, index=1)
+    for number in range(5):
+        for index in range(2):
+            checked(Member(wire, f"{group}-{number}").commit(topic, number, index))
+    checked(Member(wire, f"{group}-4").commit(broken, 0))
+    server, found, reads = ring.nodes[1].server, Future(), Counter()
+
+    async def read():
+        backend = Ring(DoorBackend(server.node, server.env, server._logins))
+        topics = await catalog.read_topics(backend, [topic, broken])
+
+        async def counted(ring, key, command):
+            reads[key] += 1
+            if key == topics[broken].log_key(0):
+                raise Overloaded("planted")
+            return await run_command(ring, key, command)
+
+        monkeypatch.setattr(lag, "run_command", counted)
+        found.set_result((topics[topic], await lag.measure(backend)))
+
+    ring.nodes[1]._call(lambda: Flow(server.env, read))
+    stored, figures = found.result(60)
+    assert {
+        each.labels: each.value for each in figures if each.labels[0].startswith(group)
+    } == {
+        **{(f"{group}-{number}",): 0 for number in range(4)},
+        **{(f"{group}-{number}", topic): 9 - number for number in range(4)},
+        (f"{group}-4",): None,
+    }
+    assert [reads[stored.log_key(index)] for index in range(2)] == [1, 1]
 
 
 def test_offsets_can_be_committed_in_a_partition_that_a_node_has_not_heard_of(

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 from redis import Redis, ResponseError
@@ -9,6 +10,7 @@ from redis import Redis, ResponseError
 from anel import testing
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.redis_client import redis_client
+from tests.process.kit.waiting import wait_until
 
 MOVE = """
 redis.call("DECR", KEYS[1])
@@ -52,6 +54,27 @@ def test_an_endless_script_is_ended_without_its_writes(ring: LocalRing) -> None:
         node.eval(ENDLESS, 0)
     assert not node.exists("written")
     assert node.eval("return redis.call('INCR', KEYS[1])", 1, "n") == 1
+
+
+@pytest.mark.parametrize("through", [0, 1])
+def test_a_slow_script_is_killed_through_another_node(ring: LocalRing, through: int) -> None:
+    nodes = clients(ring, 0)
+    slow = (
+        "redis.call('SET', 'a', 1) while redis.pcall('INCR', 'b') do for _ = 1, 1e6 do end end"
+    )
+
+    def kills() -> bool:
+        with pytest.raises(ResponseError, match="NOTBUSY"):
+            nodes[2].function_kill()
+        with suppress(ResponseError):
+            return nodes[through + 1].script_kill()
+        return False
+
+    with ThreadPoolExecutor(1) as pool:
+        script = pool.submit(nodes[through].eval, slow, 2, "a", "b")
+        wait_until(kills)
+        assert "killed by user" in str(script.exception())
+    assert not nodes[0].exists("a", "b")
 
 
 def test_a_script_takes_no_more_memory_than_it_may(ring: LocalRing) -> None:

@@ -242,7 +242,9 @@ class Scripts(Sample):
         "A node that was away, joined later or lost its disk answers `-NOSCRIPT`",
     )
     exempt = MappingProxyType(
-        dict.fromkeys(("lost_disk", "join", "leave", "replace", "heal", "status"), _NOT_COPIED)
+        dict.fromkeys(
+            ("lost_disk", "join", "leave", "replace", "heal", "pass", "status"), _NOT_COPIED
+        )
     )
 
     def __init__(self) -> None:

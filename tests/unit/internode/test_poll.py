@@ -123,6 +123,15 @@ def test_a_reply_that_cannot_be_read_counts_as_none(asker: Asker) -> None:
     assert asker.answered() == [[1]]
 
 
+def test_unreadable_replies_do_not_flood_the_log(asker: Asker, caplog) -> None:
+    asker.nodes[2].number = "two"  # type: ignore[assignment]
+    for _ in range(20):
+        asker.ended.clear()
+        asker.ask(2)
+        asker.world.run(50)
+    assert caplog.text.count("cannot be read") == 5
+
+
 def test_requests_of_two_lives_of_a_node_share_no_id(asker: Asker) -> None:
     ids = []
     for generation in (1, 2):

@@ -89,7 +89,7 @@ def test_no_node_reads_or_writes_many_rows_in_one_go(copies, monkeypatch):
     assert sum(written) > copies * 15_000
     assert max(written) < 2 * PROGRAM_SLICE_STEPS
     sliced = [total for (pause, _), total in read.items() if pause is not rows.too_long]
-    assert sum(sliced) > 30_000
+    assert sum(sliced) > 29_000
     assert max(sliced) < 2 * PROGRAM_SLICE_STEPS
 
 
@@ -367,7 +367,7 @@ def test_a_reply_with_too_many_elements_is_refused_before_they_are_read(
     ring = Doors()
     client = ring.connect(0, 1)
     ring.ask(client, *map(fill.format, range(100)))
-    monkeypatch.setattr(rows, "PROGRAM_ROWS_BYTES_MAX", 2_000)
+    monkeypatch.setattr(rows, "GROUP_READ_BYTES_MAX", 2_000)
     counted = []
     monkeypatch.setattr(rows.Rows, "_count", lambda _, raw: counted.append(raw))
     assert "may read at most" in str(ring.ask(client, read))

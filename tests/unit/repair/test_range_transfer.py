@@ -4,10 +4,17 @@ import pytest
 
 from anel.data.replication import simple
 from anel.repair import range_transfer
+from anel.repair.anti_entropy import AntiEntropy
 from anel.repair.range_transfer import RangeTransfer
 from anel.simulation.ring import PLAIN
-from anel.simulation.world import Weather
-from tests.kit.ring import WholeRing, hold_up_changes, hold_up_handovers, hold_up_transfers
+from anel.simulation.world import MS, Weather
+from tests.kit.ring import (
+    WAIT_MS,
+    WholeRing,
+    hold_up_changes,
+    hold_up_handovers,
+    hold_up_transfers,
+)
 
 pytestmark = pytest.mark.sim
 
@@ -22,6 +29,24 @@ def test_nodes_join_and_leave_and_every_row_is_there() -> None:
     town.becomes(3, 4, 5)
     assert town.has_all()
     assert not town.ring.differences()
+
+
+def test_distant_nodes_move_rows_in_few_round_trips(monkeypatch) -> None:
+    town, round_trip_ms = WholeRing(4), 150
+    way_ms = round_trip_ms / 2
+    latencies = tuple(tuple(way_ms * (a != b) for a in range(4)) for b in range(4))
+    town.world.place({node: site for site, node in enumerate(town.ids)}, latencies)
+    town.ring.crash(1)
+    assert town.world.run(WAIT_MS, lambda: len(town.node(0).requests.round_trips.far) == 2)
+    assert town.world.run(WAIT_MS, lambda: not town.node(0).membership.is_alive(town.ids[1]))
+    town.ask(lambda done: town.node(0).change_requests.remove(town.ids[1], done))
+    # Node 2 finds the others in a turn of anti-entropy with it whenever it asks.
+    partner = property(lambda _: town.ids[2], lambda *_: None)
+    monkeypatch.setattr(AntiEntropy, "_partner", partner, raising=False)
+    began_ns = town.world.now_ns
+    town.becomes(0, 2, 3)
+    assert town.world.now_ns - began_ns < 30 * round_trip_ms * MS
+    assert town.has_all()
 
 
 def test_another_takes_a_dead_ones_place() -> None:

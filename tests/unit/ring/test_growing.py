@@ -1,6 +1,6 @@
 """Under test: anel.ring.placement: the ring's own keyspace has three copies once it can."""
 
-from itertools import permutations
+from itertools import pairwise, permutations
 
 from anel.data.replication import by_datacenter, simple
 from anel.ring.placement import grown, spread_anew
@@ -73,3 +73,48 @@ def test_majorities_that_an_earlier_release_has_parted_are_brought_to_that_of_re
     placed = (Placed("dynamodb", 0, in_b, grows=True), Placed("redis", 0, in_a, grows=True))
     assert grown(placed, nodes_in("aabbb"), nodes_in("aabb")) == placed
     assert {each.replication for each in spread_anew(placed, nodes_in("aabbb"))} == {in_a}
+
+
+def in_turn(*rings, placed=None):
+    """Return the placement of `redis` after each of some changes, which begin with the first ring."""
+    placed = placed or Placed("redis", 0, by_datacenter({"a": 2, "b": 1}), grows=True)
+    found = [placed]
+    for former, members in pairwise(rings):
+        found += grown(found[-1:], members, former)
+    return [(dict(each.replication.factors), each.home) for each in found[1:]]
+
+
+def in_racks(names):
+    return tuple(
+        Member(node_id(number), ("node", number), Location(*name), (number,))
+        for number, name in enumerate(names.split())
+    )
+
+
+def test_a_majority_that_had_to_move_returns_with_the_machines() -> None:
+    assert in_turn(*map(nodes_in, ["aabbb", "abbb", "abb", "aabb"])) == [
+        ({"a": 1, "b": 2}, "a"),
+        ({"a": 1, "b": 2}, "a"),
+        ({"a": 2, "b": 1}, ""),
+    ]
+
+
+def test_a_home_is_forgotten_with_its_last_machine_and_for_a_third_datacenter() -> None:
+    for then in ("bbb", "abbc"):
+        assert in_turn(*map(nodes_in, ["aabbb", "abbb", then]))[-1][1] == ""
+
+
+def test_an_unspread_keyspace_that_loses_a_machine_keeps_its_majority() -> None:
+    placed = Placed("redis", 0, by_datacenter({"a": 3}), grows=True)
+    rings = in_racks("a1 a2 a3 b1 b2 b3"), in_racks("a1 a2 b1 b2 b3")
+    assert in_turn(*rings, placed=placed) == [({"a": 2, "b": 1}, "")]
+
+
+def test_a_majority_whose_return_would_cost_a_rack_waits_for_the_operator() -> None:
+    whole = in_racks("a1 a1 b1 b2")
+    assert in_turn(whole, whole[1:], whole)[-1] == ({"a": 1, "b": 2}, "a")
+    away = Placed("redis", 0, by_datacenter({"a": 1, "b": 2}), grows=True, home="a")
+    assert spread_anew([away], whole[1:]) == spread_anew([away], whole, "b") == (away,)
+    assert spread_anew([away], whole) == (
+        Placed("redis", 0, by_datacenter({"a": 2, "b": 1}), grows=True),
+    )

@@ -5,6 +5,7 @@ import pytest
 from anel.data.replication import by_datacenter, simple
 from anel.ring.harm import Moved, harm, outage
 from anel.ring.next_members import left
+from anel.ring.obstacle import Cause
 from anel.ring.ring_view import Change, Location, in_order
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
@@ -44,7 +45,7 @@ def harm_of_taking_out_the_last(count, moved, *, dead=(), recovering=(), **more)
 )
 def test_an_outage_is_a_whole_site_or_more_than_a_third(count, more, dead, reason):
     view, ids = ring(count, **more)
-    assert outage(view, ids[-dead:]) == reason
+    assert str(outage(view, ids[-dead:]) or "") == reason
 
 
 @pytest.mark.parametrize(
@@ -57,20 +58,31 @@ def test_an_outage_is_a_whole_site_or_more_than_a_third(count, more, dead, reaso
     ],
 )
 def test_a_change_that_the_live_replicas_can_finish_is_harmless(count, moved, more):
-    assert harm_of_taking_out_the_last(count, moved, **more) == ""
+    assert harm_of_taking_out_the_last(count, moved, **more) is None
 
 
 @pytest.mark.parametrize(
-    ("count", "moved", "more", "reason"),
+    ("count", "moved", "more", "cause"),
     [
-        (3, Moved(simple(3), True, True), {}, "too few nodes are left for 3 copies"),
-        (4, Moved(simple(1), False, True), {}, "some writes at QUORUM"),
-        (4, Moved(simple(2), True, True), {}, "no majority of their copies"),
-        (4, Moved(simple(3), False, True), {"recovering": [0]}, "some writes at QUORUM"),
-        (6, Moved(EVERYWHERE, True, True), {"locations": SITES}, "writes at LOCAL_QUORUM"),
-        (6, Moved(EVERYWHERE, False, False), {"locations": SITES, "dead": [4]}, "is down too"),
-        (4, Moved(by_datacenter({"a": 3}), True, True), {"locations": RACKS}, "in 2 racks"),
+        (3, Moved(simple(3), True, True), {}, Cause.FEWER_COPIES),
+        (4, Moved(simple(1), False, True), {}, Cause.QUORUM_WRITES),
+        (4, Moved(simple(2), True, True), {}, Cause.NO_MAJORITY),
+        (4, Moved(simple(3), False, True), {"recovering": [0]}, Cause.QUORUM_WRITES),
+        (6, Moved(EVERYWHERE, True, True), {"locations": SITES}, Cause.LOCAL_QUORUM_WRITES),
+        (
+            6,
+            Moved(EVERYWHERE, False, False),
+            {"locations": SITES, "dead": [4]},
+            Cause.RECEIVER_DOWN,
+        ),
+        (
+            4,
+            Moved(by_datacenter({"a": 3}), True, True),
+            {"locations": RACKS},
+            Cause.FEWER_DOMAINS,
+        ),
     ],
 )
-def test_harm_is_named(count, moved, more, reason):
-    assert reason in harm_of_taking_out_the_last(count, moved, **more)
+def test_harm_is_named(count, moved, more, cause):
+    obstacle = harm_of_taking_out_the_last(count, moved, **more)
+    assert (obstacle.cause, obstacle.keyspace) == (cause, "k")

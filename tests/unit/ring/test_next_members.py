@@ -3,11 +3,11 @@
 import msgspec
 import pytest
 
-from anel.data.replication import by_datacenter
+from anel.data.replication import by_datacenter, simple
 from anel.env import NodeId
 from anel.errors import InvalidRequest
-from anel.ring.next_members import Members, joined, left, removed
-from anel.ring.ring_view import Location, ring_view
+from anel.ring.next_members import Members, find, joined, left, removed, restored, returned
+from anel.ring.ring_view import Change, Location, ring_view
 from anel.ring.token_map import TokenMap
 from tests.kit.nodes import newcomer, node_id, view_of
 
@@ -28,6 +28,21 @@ def test_five_join_and_leave_and_shares_stay_even() -> None:
             members = tuple(member for member in members if member.tokens)
         assert max(shares(members)) < 1.1 / 3
     assert max(len(member.tokens) for member in members) < 120
+
+
+@pytest.mark.parametrize("vnodes", [1, 16])
+@pytest.mark.parametrize("gone", [(0,), (3,), (1, 2), (4, 0)])
+def test_a_node_that_stays_after_all_receives_no_range(vnodes, gone) -> None:
+    view = view_of(5, vnodes)
+    members = view.members
+    for number in gone:
+        members = left(members, node_id(number))
+    members = joined(members, newcomer(5)._replace(vnodes=vnodes))
+    for number in gone:
+        members = restored(members, view.members, node_id(number), is_chain=False)
+    before, after = TokenMap(view), TokenMap(ring_view(bytes(16), 2, members))
+    for part in after.ranges(simple(3)):
+        assert set(part.replicas) <= {*before.replicas(part.end, simple(3)), node_id(5)}
 
 
 def test_who_leaves_is_followed_by_capacity() -> None:
@@ -106,3 +121,33 @@ def test_a_stranger_cannot_go() -> None:
 def test_who_is_in_the_ring_does_not_join_again() -> None:
     with pytest.raises(InvalidRequest, match="data folder copied"):
         joined(view_of(3).members, newcomer(1))
+
+
+def test_a_returning_node_is_refused_a_token_that_a_joining_one_would_be() -> None:
+    members = left(view_of(3, 16).members, node_id(0))
+    with pytest.raises(InvalidRequest, match="token 12345 is not the end of a leaf"):
+        returned(members, newcomer(0)._replace(tokens=(12345,)))
+
+
+def test_a_returning_node_takes_no_token_that_another_has_pinned() -> None:
+    out, pinned, other = view_of(3, 16).members
+    pinned = msgspec.structs.replace(pinned, is_pinned=True)
+    members = left((out, pinned, other), out.node, is_chain=True)
+    after = returned(members, newcomer(0)._replace(tokens=pinned.tokens[:1]), is_chain=True)
+    assert find(after, pinned.node) == pinned
+    assert find(after, out.node).tokens
+
+
+def test_the_places_that_were_taken_are_bounded_and_none_is_forgotten(monkeypatch) -> None:
+    monkeypatch.setattr("anel.ring.ring_view.NODES_MAX", 2)
+    view, epochs = view_of(1, 1), {}
+    for place in "abc":
+        old = msgspec.structs.replace(view.members[0], node=node_id(0), place=place)
+        heir = msgspec.structs.replace(old, node=node_id(1))
+        view = msgspec.structs.replace(view, members=(old,)).begun(Change("", (heir,)))
+        epochs[place] = view.epoch
+        view = view.ended()
+        assert not view.was_taken(place, after_epoch=view.epoch)
+    assert len(view.taken) == 2
+    assert all(view.was_taken(place, after_epoch=epoch) for place, epoch in epochs.items())
+    assert not view.was_taken("d", after_epoch=epochs["c"])

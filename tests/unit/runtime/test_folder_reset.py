@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from anel.config import NodeConfig
-from anel.errors import ConfigurationError
+from anel.errors import EXIT_FAILED, ConfigurationError
 from anel.internode.handshake import QUESTION
-from anel.runtime import folder_reset
-from anel.runtime.identity import STORE, begin_life, node_of
+from anel.runtime import folder_reset, standby
+from anel.runtime.identity import STORE, begin_life, node_of, note_left
 from anel.storage.folder import StoreFolder
 
-VIEW = SimpleNamespace(ring_id=b"own ring", epoch=7, member=lambda _: None)
+VIEW = SimpleNamespace(ring_id=b"own ring", epoch=7, uses_raft=True, member=lambda _: None)
 WITNESS = replace(QUESTION, cluster_name="anel", ring_id=VIEW.ring_id, epoch_without_asker=8)
 
 
@@ -67,3 +67,27 @@ def test_a_folder_is_kept_if_the_settings_would_start_the_same_node_again(reset,
     with pytest.raises(ConfigurationError, match="was not emptied"):
         reset(WITNESS, node_id=node_of(tmp_path).hex())
     assert node_of(tmp_path) is not None
+
+
+def test_a_node_that_was_dropped_while_it_joined_does_not_stand_by(
+    reset, tmp_path, monkeypatch
+):
+    async def ask_hello(*_):
+        return WITNESS
+
+    note_left(tmp_path)
+    monkeypatch.setattr(folder_reset, "ask_hello", ask_hello)
+    monkeypatch.setattr(NodeConfig, "address", lambda *_: None)
+    config = NodeConfig(data=str(tmp_path), seeds=["127.0.0.1:1"])
+    assert standby.stand_by(config, tmp_path / "anel.toml") == EXIT_FAILED
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_neither_a_former_member_nor_a_replaced_node_counts_as_dropped(
+    reset, tmp_path, monkeypatch
+):
+    note_left(tmp_path, is_replaced=True)
+    assert not folder_reset.were_dropped_while_joining(tmp_path)
+    note_left(tmp_path)
+    monkeypatch.setattr(VIEW, "member", lambda node: node)
+    assert not folder_reset.were_dropped_while_joining(tmp_path)

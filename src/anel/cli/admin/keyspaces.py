@@ -4,6 +4,7 @@ from typing import Any
 
 from anel.cli.contact import Contact
 from anel.cli.screen import emit, share_text, table_text
+from anel.printable import printable
 
 DONE = {"create": "made", "alter": "changed", "drop": "dropped"}
 
@@ -18,9 +19,13 @@ def change(
     contact: Contact, what: str, name: str, body: dict[str, Any], *, as_json: bool
 ) -> None:
     """Create, alter or drop a keyspace."""
-    contact.change("POST", "/keyspaces", {"do": what, "name": name, **body})
+    answer = contact.change("POST", "/keyspaces", {"do": what, "name": name, **body})
+    told = {"keyspace": name, "done": what}
     text = f"keyspace {name} is {DONE[what]}"
-    emit({"keyspace": name, "done": what}, as_json=as_json, text=lambda: text)
+    if warning := answer.get("warning"):
+        told["warning"] = warning
+        text += f"\nwarning: {printable(warning)}"
+    emit(told, as_json=as_json, text=lambda: text)
 
 
 def _text(report: list[dict[str, Any]]) -> str:

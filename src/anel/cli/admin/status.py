@@ -327,7 +327,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.insert(0, ("cause", "\n".join(others)))
     if report.get("problems"):
         pairs.insert(0, ("problem", "\n".join(report["problems"])))
-    if healing := healing_text(report.get("healing"), nodes):
+    if healing := healing_text(report, nodes):
         pairs.append(("healing", healing))
     if purge := purge_text(report.get("purge")):
         pairs.append(("purge", purge))
@@ -507,6 +507,9 @@ def _levels(keyspace: dict[str, Any]) -> str:
     nowhere = [name for name, part in keyspace["levels"].items() if part <= 0]
     words = [", ".join(everywhere) or "no level everywhere", *partly]
     words += [f"not {', '.join(nowhere)}"] if nowhere else []
+    if (full := keyspace.get("full_share", 0)) > 0:
+        keys = "" if full >= 1 else f" for {share_text(full)} of keys"
+        words.append(f"only reads and deletions{keys}, since disks are full")
     first_copy = ", first copy" if keyspace["first_copy"] else ""
     return f"(replication {keyspace['replication']}{first_copy}): {'; '.join(words)}"
 

@@ -34,7 +34,7 @@ def _hottest(report: dict[str, Any]) -> str:
         for each in report["hottest"]
     ]
     table = table_text(("kind", "name", "key", "reads", "writes"), rows, right=(3, 4))
-    return f"{title}\n\n{table if rows else '  No request has been sampled.'}"
+    return f"{title}\n\n{table if rows else '  No key has been sampled more than once.'}"
 
 
 def _largest(report: dict[str, Any]) -> str:

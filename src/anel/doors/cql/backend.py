@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 from anel.data.consistency import ConsistencyLevel
+from anel.data.replication import Replication
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
 from anel.derived.sorted_index import SortedPage, SortedRange
@@ -120,6 +121,13 @@ class CqlBackend(Backend, Protocol):
 
     def peer_facts(self) -> list[NodeFacts]:
         """Describe the other members, in order of node id."""
+
+    def healing_warning(self, keyspace: str, replication: Replication | None) -> str:
+        """Warn if a keyspace is about to stop the ring from healing; return "" if it is not.
+
+        Args:
+            replication: What it is created with or altered to; None if it gets a table.
+        """
 
     def hints(self) -> list[HintsFacts]:
         """List the hints that this node stores, with one entry for each target node."""

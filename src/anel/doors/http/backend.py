@@ -15,6 +15,7 @@ from anel.data.schema.table_shape import TableShape
 from anel.doors.http.backup import BackupPort, BackupReport
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
+from anel.doors.http.forecast import ForecastReport
 from anel.doors.http.functions import Functions
 from anel.doors.http.restore import RestorePort, RestoreReport
 from anel.doors.kit.door import Host
@@ -119,6 +120,7 @@ class KeyspaceReport(msgspec.Struct):
         levels: For each consistency level, the fraction of tokens that have enough live
             replicas.
         is_own: Whether it is an internal keyspace of a door, which users did not create.
+        full_share: The fraction of tokens for which full disks refuse writes that add data.
     """
 
     name: str
@@ -127,6 +129,7 @@ class KeyspaceReport(msgspec.Struct):
     levels: dict[str, float] = {}
     tables: list[str] = []
     is_own: bool = False
+    full_share: float = 0.0
 
 
 class DebtReport(msgspec.Struct):
@@ -227,6 +230,8 @@ class HealingReport(msgspec.Struct):
         obstacle: Why it will not begin; otherwise empty.
         suspended_until: The end of a suspension in ISO 8601; empty if there is none.
         notes: All of this, one sentence each.
+        cause: The kind of the obstacle, a value of `anel.ring.obstacle.Cause`; otherwise empty.
+        forecast: Null in a ring of one, during a ring change, and while `nodes` has any.
     """
 
     nodes: list[str] = []
@@ -234,6 +239,8 @@ class HealingReport(msgspec.Struct):
     obstacle: str = ""
     suspended_until: str = ""
     notes: list[str] = []
+    cause: str = ""
+    forecast: ForecastReport | None = None
 
 
 class PurgeReport(msgspec.Struct):
@@ -613,6 +620,9 @@ class AdminBackend(Protocol):
         self, name: str, replication: int | None, *, first_copy: bool | None, done: Answer
     ) -> None:
         """Change the keyspace's settings that are not None."""
+
+    def healing_warning(self, name: str, replication: int) -> str:
+        """Warn if giving a keyspace this replication would stop the ring from healing."""
 
     def drop_keyspace(self, name: str, by: Actor, done: Answer) -> None:
         """Drop a keyspace and its data."""

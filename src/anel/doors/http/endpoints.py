@@ -1,6 +1,6 @@
 """The handlers of the HTTP door's paths."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable
 from functools import partial
 from typing import Annotated, Literal
 
@@ -28,6 +28,7 @@ from anel.doors.kit.http import JSON, Request, Respond, Response
 from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused, error_of
 from anel.files.torrent import ANNOUNCE
+from anel.flow import drained
 from anel.limits import HEALING_SUSPENDED_S_MAX, NODES_MAX
 from anel.security.audit import Actor, Origin
 
@@ -109,7 +110,7 @@ class Endpoints:
             "/status": lambda _: _json(backend.status()),
             "/ring": lambda _: _json(backend.ring_report()),
             "/lookup": self._lookup,
-            "/metrics": lambda _: self.metrics(()),
+            "/metrics": lambda _: drained(self.metrics(())),
             "/keyspaces": lambda _: _json(backend.keyspaces()),
             "/faults": lambda _: _json(backend.faults.report()),
         }
@@ -225,9 +226,9 @@ class Endpoints:
 
         self._backend.trace(self._found(request), _bits(request), found, _start(request))
 
-    def metrics(self, of_ring: Iterable[Sample]) -> Response:
-        """Return the node's metrics, and any that it reports for the whole ring."""
-        content_type, text = render([*self._backend.measures(), *of_ring])
+    def metrics(self, of_ring: Iterable[Sample]) -> Generator[None, None, Response]:
+        """Write the node's metrics, and any that it reports for the whole ring, in slices."""
+        content_type, text = yield from render([*self._backend.measures(), *of_ring])
         return Response(text, content_type)
 
     def _post(self, request: Request, respond: Respond) -> None:
@@ -310,8 +311,12 @@ class Endpoints:
 
     def _change(self, body: bytes, by: Actor, respond: Respond) -> None:
         change = msgspec.json.decode(body, type=KeyspaceChange)
-        done = _answer_with(respond, {"keyspace": change.name, "done": change.do})
         backend, name = self._backend, change.name
+        answer: dict[str, str | int] = {"keyspace": name, "done": change.do}
+        copies = 0 if change.do == "drop" else change.replication or 0
+        if copies > 0 and (warning := backend.healing_warning(name, copies)):
+            answer["warning"] = warning
+        done = _answer_with(respond, answer)
         if change.do == "drop":
             backend.drop_keyspace(name, by, done)
         elif change.replication is not None and change.replication < 1:

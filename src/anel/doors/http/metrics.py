@@ -4,10 +4,13 @@ Nodes count in plain integers; only a scrape turns them into metrics, and only t
 imports prometheus_client.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Generator, Iterable
 from itertools import accumulate
+from types import SimpleNamespace
 from typing import Any, Final, Literal, NamedTuple, Self, TypeAlias
 
+from anel.doors.kit.backlog import FIGURES_PER_SLICE
 from anel.doors.kit.meter import BOUNDS_NS, OperationStats
 from anel.registry import DOORS
 
@@ -78,6 +81,7 @@ _TABLE: Final = {
     "anel_nodes_passed": "Members without which serial tables are purged.",
     "anel_serial_rows_lacking": "1 while this node is passed, or has not yet copied its serial tables anew.",
     "anel_healing_blocked": "1 while dead nodes' rows cannot be copied to the others although that is due, or while this node is out and cannot return.",
+    "anel_would_not_heal{cause}": "1 if the ring would not heal after the loss of this node; the label says why.",
     "anel_healing_suspended_seconds": "Seconds until a suspension of healing ends; 0 if there is none.",
     "anel_suspicions_total": "Times this node's failure detector suspected another node.",
     "anel_requests_total{kind}": "Reads and writes coordinated by this node for clients of any protocol, by kind.",
@@ -212,8 +216,8 @@ def _declared() -> dict[str, Metric]:
 METRICS: Final = _declared()
 
 
-def render(measures: Iterable[Sample]) -> tuple[str, bytes]:
-    """Write measures as Prometheus text.
+def render(measures: Iterable[Sample]) -> Generator[None, None, tuple[str, bytes]]:
+    """Write measures as Prometheus text; yield between the slices of a metric with many samples.
 
     Returns:
         The content type and the text.
@@ -221,40 +225,42 @@ def render(measures: Iterable[Sample]) -> tuple[str, bytes]:
     Raises:
         KeyError: A measure is declared neither here nor by its door's registration.
     """
-    from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, core
-    from prometheus_client.exposition import generate_latest
-    from prometheus_client.registry import Collector
+    from prometheus_client import CONTENT_TYPE_LATEST
 
-    forms = {
+    metrics = _declared()
+    by_name: defaultdict[str, list[Sample]] = defaultdict(list)
+    for sample in measures:
+        by_name[sample[0]].append(sample)
+    for name, metric in metrics.items():
+        if metric.is_of_door:
+            by_name.setdefault(name, [(name, "", 0)])
+        elif name.startswith(_SOMETIMES_EMPTY):  # These are declared even without samples.
+            by_name.setdefault(name, [])
+    texts = []
+    for name, samples in by_name.items():
+        texts.append(_text_of(name, metrics[name], samples[:FIGURES_PER_SLICE]))
+        for start in range(FIGURES_PER_SLICE, len(samples), FIGURES_PER_SLICE):
+            yield
+            text = _text_of(name, metrics[name], samples[start : start + FIGURES_PER_SLICE])
+            _help, _type, lines = text.split(b"\n", 2)
+            texts.append(lines)
+    return CONTENT_TYPE_LATEST, b"".join(texts)
+
+
+def _text_of(name: str, metric: Metric, samples: list[Sample]) -> bytes:
+    """Write some samples of one metric, below its lines HELP and TYPE."""
+    from prometheus_client import core
+    from prometheus_client.exposition import generate_latest
+
+    form: Any = {
         "counter": core.CounterMetricFamily,
         "gauge": core.GaugeMetricFamily,
         "histogram": core.HistogramMetricFamily,
-    }
-    families: dict[str, Any] = {}
-    metrics = _declared()
-    told = list(measures)
-    names = {name for name, _, _ in told}
-    told += [
-        (name, "", 0)
-        for name, metric in metrics.items()
-        if metric.is_of_door and name not in names
-    ]
-    # These are declared even on a node that has no samples of them.
-    declared = [name for name in metrics if name.startswith(_SOMETIMES_EMPTY)]
-    for name in dict.fromkeys([*(name for name, _, _ in told), *declared]):
-        metric = metrics[name]
-        labels = metric.label.split(",") if metric.label else []
-        families[name] = forms[metric.kind](name, metric.meaning, labels=labels)
-    for name, label_value, value in told:
-        metric, family = metrics[name], families[name]
-        samples = (value.buckets, value) if isinstance(value, Histogram) else (value,)
+    }[metric.kind]
+    family = form(name, metric.meaning, labels=metric.label.split(",") if metric.label else [])
+    for _, label_value, value in samples:
+        numbers = (value.buckets, value) if isinstance(value, Histogram) else (value,)
         values = [label_value] if isinstance(label_value, str) else label_value
-        family.add_metric(values if metric.label else [], *samples)
-
-    class Snapshot(Collector):
-        def collect(self) -> Iterable[core.Metric]:
-            return families.values()
-
-    registry = CollectorRegistry(auto_describe=False)
-    registry.register(Snapshot())
-    return CONTENT_TYPE_LATEST, generate_latest(registry)
+        family.add_metric(values if metric.label else [], *numbers)
+    collector: Any = SimpleNamespace(collect=lambda: [family])
+    return generate_latest(collector)

@@ -10,6 +10,8 @@ from typing import NamedTuple
 from anel.security.permissions import Permission
 from anel.security.roles import Principal
 
+FIGURES_PER_SLICE = 100  # Built, checked or written before others run: about 2 ms.
+
 
 class Figure(NamedTuple):
     """One sample of a gauge.

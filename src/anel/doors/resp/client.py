@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import count
 from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.config import Resp
@@ -168,6 +169,7 @@ class RespDoor:
     libraries: LibraryCache
     leases: Leases | None  # None unless `resp.lease_pops` is set.
     cursors: Cursors = field(default_factory=Cursors)
+    script_numbers: Iterator[int] = field(default_factory=count)  # For `Script.ticket`.
 
     # For INFO and the metrics.
     meter: Meter
@@ -284,6 +286,7 @@ class Client:
         blocked: The client's command that is waiting for a key, if any.
         has_ended: Whether the client has closed its side of the connection. It may be dead, so
             none of its commands may block.
+        has_left: Returns the same, even if bytes before the close are unread.
         is_gone: The connection is closed, so background work for it may stop.
         is_closing: Whether to close the connection once all commands have been answered.
     """
@@ -298,6 +301,7 @@ class Client:
         "end",
         "guard",
         "has_ended",
+        "has_left",
         "id",
         "is_closing",
         "is_gone",
@@ -327,7 +331,9 @@ class Client:
         address: str,
         end: Callable[[], None],
         push: "Push",
+        has_left: Callable[[], bool] = bool,
     ) -> None:
+        self.has_left = has_left
         self.door = door
         self.end = end
         self.push = push

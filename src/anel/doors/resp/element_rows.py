@@ -54,6 +54,7 @@ ROW_BYTES_MIN = _ONE_AT  # The row size of an element with an empty value.
 _TWO_HEAD = row.simple_row(_SHAPES[2], 0, (bytes(8), b""))[10:-12]
 _PLACE_AT = 10 + len(_TWO_HEAD)
 _TWO_AT = _PLACE_AT + 12
+PLACE_BYTES = _TWO_AT - _ONE_AT  # What a place adds to a row.
 # The bytes of `row.simple_row` up to the value, packed at once.
 _ONE_ROW = Struct(f">BBQ{len(_ONE_HEAD)}sI")
 _TWO_ROW = Struct(f">BBQ{len(_TWO_HEAD)}s8sI")

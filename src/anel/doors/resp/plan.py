@@ -179,7 +179,12 @@ def plan_of(
             return Plan((Part(tag, once, words),), writes, spread, keys)
     parts: list[Part] = []
     for tag, places in by_tag.items():
-        parts += _parts(tag, places, words, keys, spread)
+        if len(places) > 1:
+            parts += _parts(tag, places, words, keys, spread)
+        else:  # The usual case, in a third of the time.
+            at = places[0]
+            own = words[1 + 2 * at : 3 + 2 * at] if spread is Spread.WRITTEN else [keys[at]]
+            parts.append(Part(tag, own[:1], [words[0], *own]))
     return Plan(parts, writes, spread, keys)
 
 

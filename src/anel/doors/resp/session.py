@@ -105,7 +105,9 @@ class RespSession(PacedSession):
         )
         self._door = door
         self._connection = connection
-        self._client = Client(door, connection.client, self._hang_up, self._push)
+        self._client = Client(
+            door, connection.client, self._hang_up, self._push, connection.has_client_left
+        )
         self._parser = RequestParser()
         # Unparsed input: read ahead, or following a login, whose result decides its size
         # limits.

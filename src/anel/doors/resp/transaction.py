@@ -30,6 +30,7 @@ from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Operation, Transaction
 from anel.doors.resp.declarations.command import ALL_KEYS, SUBCOMMAND, Command
 from anel.doors.resp.execution.flows import in_flow
+from anel.doors.resp.execution.pacing import compute
 from anel.doors.resp.execution.running import check_plan
 from anel.doors.resp.execution.shared_pipelines import is_done, share_pipeline
 from anel.doors.resp.execution.submitting import (
@@ -56,6 +57,7 @@ from anel.doors.resp.protocol.reply import NULL_ARRAYS, OK, array, error
 from anel.doors.resp.scripts.questions import run_scripts
 from anel.doors.resp.scripts.script_commands import note_queued
 from anel.doors.resp.server.tracking_commands import note_read
+from anel.env import Callback
 from anel.errors import AnelError, CorruptData, InvalidRequest, NotSupported
 from anel.flow import gather
 from anel.limits import (
@@ -68,7 +70,10 @@ from anel.limits import (
     RESP_TRANSACTION_KEYS_MAX,
     RESP_TRANSACTION_WORDS_MAX,
     ROW_BYTES_MAX,
+    TRANSACTION_PARTITIONS_MAX,
 )
+from anel.programs.rows import no_pause
+from anel.programs.slices import paced
 
 QUEUED = b"+QUEUED\r\n"
 ABORTED = error("EXECABORT Transaction discarded because of previous errors.")
@@ -184,23 +189,23 @@ class Execution(Operation):
         self._size = 0
         # A reply that replaces the whole array, such as an error.
         self._whole: bytes | None = None
-        self._others = [at for at, step in enumerate(self._steps) if callable(step)]
-        self._places = [
-            (index, at)
-            for index, step in enumerate(self._steps)
-            if isinstance(step, Plan)
-            for at in range(len(step.parts))
-        ]
+        self._others: list[int] = []
+        self._places: list[_Place] = []
+        self._needs_coordinator = False
+        self._count = max(len(self._steps), transaction.keys)  # No fewer than its parts.
         self._shares: list[_Share] = []
         self._changes_scripts = bool(transaction.scripts) or transaction.flushes_scripts
 
     def begin(self) -> None:
         """Run the program of each tag, as one transaction if there are several."""
-        client, door = self.client, self.client.door
+        client = self.client
         if client.tracking is not None:
             plans = [step for step in self._steps if isinstance(step, Plan)]
             note_read(client, [key for each in plans if not each.writes for key in each.keys])
-        self._shares = shares = self._by_tag()
+        compute(self, self._count, self._by_tag, self._choose_path)
+
+    def _choose_path(self, shares: list[_Share]) -> None:
+        door, self._shares = self.client.door, shares
         if not door.has_transactions and any(map(self._has_too_many_keys, shares)):
             self._run_in_pieces()
         elif len(shares) <= 1:
@@ -211,22 +216,30 @@ class Execution(Operation):
             self.fail(tags_differ("a transaction"))
         elif not door.has_atomic_pipelines and self._may_split:
             self._run_each("pipeline")
-        elif any(self._needs_coordinator(place) for place in self._places):
+        elif self._needs_coordinator:
             self._run_whole()
         else:
-            _, keys, asked, writes = self._program(self._whole_share)
-            run_in_group(
-                client, keys, asked, self._ran_whole, self._run_with_locks, writes=writes
-            )
+            self._with_program(self._whole_share, self._run_in_group)
+
+    def _run_in_group(self, program: TagProgram) -> None:
+        _, keys, asked, writes = program
+        run_in_group(
+            self.client, keys, asked, self._ran_whole, self._run_with_locks, writes=writes
+        )
 
     @property
     def _whole_share(self) -> _Share:
         return _Share(ACROSS_TAGS, self._places, self._watched)
 
     def _run_with_locks(self) -> None:
-        if not self._join_others():
-            programs = [self._program(share) for share in self._shares]
-            run_together(self.client, programs, is_done, self._ran_together)
+        if len(self._shares) > TRANSACTION_PARTITIONS_MAX and self._may_split:
+            self._run_each("too_large")
+        elif not self._join_others():
+            run = partial(run_together, self.client, accepts=is_done, done=self._ran_together)
+            compute(self, self._count, self._programs, run)
+
+    def _programs(self, pause: Callback) -> list[TagProgram]:
+        return [self._program(share, pause) for share in paced(self._shares, pause)]
 
     def _join_others(self) -> bool:
         """Run in one transaction with other pipelines on a busy tag, if there are any."""
@@ -248,50 +261,61 @@ class Execution(Operation):
     def _part(self, place: _Place) -> Part:
         return self._plan(place[0]).parts[place[1]]
 
-    def _needs_coordinator(self, place: _Place) -> bool:
-        part = self._part(place)
-        return part.tag == ACROSS_TAGS or part.words[0] == SCRIPT
-
     @property
     def _may_split(self) -> bool:
         """Whether the commands can run tag by tag: none spans tags and nothing is watched."""
         return not self._watched and all(share.tag != ACROSS_TAGS for share in self._shares)
 
-    def _by_tag(self) -> list[_Share]:
+    def _by_tag(self, pause: Callback) -> list[_Share]:
+        """List the parts of all commands, and group them and the watched keys by hash tag."""
         shares: dict[bytes, _Share] = {}
-        for place in self._places:
-            tag = self._part(place).tag
-            if tag not in shares:
-                shares[tag] = _Share(tag, [], [])
-            shares[tag].places.append(place)
+        for index, step in paced(enumerate(self._steps), pause):
+            if callable(step):
+                self._others.append(index)
+            elif isinstance(step, Plan):
+                for at, (tag, _, words) in paced(enumerate(step.parts), pause):
+                    self._needs_coordinator |= tag == ACROSS_TAGS or words[0] == SCRIPT
+                    if tag not in shares:
+                        shares[tag] = _Share(tag, [], [])
+                    shares[tag].places.append(place := (index, at))
+                    self._places.append(place)
         for watched in self._watched:
             tag = self.client.database.tag_of(watched[0])
             shares.setdefault(tag, _Share(tag, [], [])).watched.append(watched)
         return list(shares.values())
 
-    def _keys_of(self, share: _Share) -> list[bytes]:
+    def _keys_of(self, share: _Share, pause: Callback = no_pause) -> list[bytes]:
         keys = dict.fromkeys(key for key, _ in share.watched)
-        keys.update(dict.fromkeys(key for at in share.places for key in self._part(at).keys))
+        keys.update(
+            dict.fromkeys(
+                key for at in paced(share.places, pause) for key in self._part(at).keys
+            )
+        )
         return list(keys)
 
-    def _program(self, share: _Share) -> TagProgram:
-        writes = any(self._plan(index).writes for index, _ in share.places)
+    def _with_program(self, share: _Share, then: Callable[[TagProgram], None]) -> None:
+        compute(self, len(share.places), partial(self._program, share), then)
+
+    def _program(self, share: _Share, pause: Callback) -> TagProgram:
+        writes = any(self._plan(index).writes for index, _ in paced(share.places, pause))
         asked = payload.transaction(
-            [self._part(place).words for place in share.places],
+            [self._part(place).words for place in paced(share.places, pause)],
             share.watched,
             protocol=self.client.protocol,
             is_read=not writes,
+            pause=pause,
         )
-        return TagProgram(share.tag, self._keys_of(share), asked, writes)
+        return TagProgram(share.tag, self._keys_of(share, pause), asked, writes)
 
-    def _submit(self, share: _Share, program: TagProgram, done: Done) -> None:
+    def _submit(self, share: _Share, done: Done, program: TagProgram) -> None:
         tag, keys, asked, writes = program
         is_open = any(self._part(place).is_open for place in share.places)
         submit = partial(run_program, self.client, tag, keys, writes=writes, is_open=is_open)
         run_scripts(self.client, submit, asked, done)
 
     def _run_whole(self) -> None:
-        self._submit(self._whole_share, self._program(self._whole_share), self._ran_whole)
+        share = self._whole_share
+        self._with_program(share, partial(self._submit, share, self._ran_whole))
 
     def _ran_whole(self, answer: bytes | AnelError) -> None:
         if isinstance(answer, InvalidRequest) and self._may_split:  # Nothing was done.
@@ -357,7 +381,7 @@ class Execution(Operation):
             # replies.
             done(failure(answer) if isinstance(answer, AnelError) else answer)
 
-        self._submit(share, self._program(share), take)
+        self._with_program(share, partial(self._submit, share, take))
 
     def _take(self, index: int, answer: bytes) -> AnelError | None:
         places = self._shares[index].places
@@ -412,7 +436,10 @@ class Execution(Operation):
 
     def _end(self, reason: AnelError | None) -> None:
         assert reason is None
-        self.finish(array([self._reply(index) for index in range(len(self._steps))]))
+        compute(self, self._count, self._all_replies, self.finish)
+
+    def _all_replies(self, pause: Callback) -> bytes:
+        return array([self._reply(index) for index in paced(range(len(self._steps)), pause)])
 
     def _reply(self, index: int) -> bytes:
         step = self._steps[index]

@@ -9,14 +9,17 @@ same one.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from anel.data.replication import Replication
 from anel.env import NodeId, address_text, short
 from anel.internode.handshake import ClockConflict, Hello
 from anel.internode.releases import is_too_old
 from anel.limits import CLOCK_DRIFT_MS_MAX, CLOCK_LEAD_DAYS_MAX
 from anel.membership.endpoint import Endpoint, Standing
+from anel.metadata.built_in_placement import may_hold_rows
 from anel.metadata.change_draft import MACHINE
 from anel.node.disk_space import Level, Purgeable
 from anel.node.health.vitals import HEALTHY, Disk, Vitals
+from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
 
@@ -101,6 +104,29 @@ def old_releases(evidence: Evidence) -> Iterator[Finding]:
             yield Finding(text, remedy, is_problem=True, splits_ring=True)
 
 
+def outdated_nodes(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    for each in unable_to_follow(node):
+        yield Finding(
+            f"{_name(each)} runs an earlier release, which cannot read the ring's present state",
+            f"stop {_name(each)}, and start it with {node.settings.release}",
+            absent=[each],
+            is_problem=True,
+        )
+
+
+def unable_to_follow(node: NodeParts) -> list[NodeId]:
+    """List the live members whose release does not know the format of the ring's view."""
+    if node.ring.view.passed is None:
+        return []
+    return [
+        each.node
+        for each in node.membership.endpoints()
+        if each.is_alive and "release" in each.states
+        if int(each.states.get("level", 0)) < Feature.RELEASE_0_7
+    ]
+
+
 def separate_rings(evidence: Evidence) -> Iterator[Finding]:
     node = evidence.node
     for hello in evidence.refused:
@@ -149,7 +175,9 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
     if not effects:
         return
     text, failure = "; ".join(effects), ""
-    if refused := _share_without_room(node):
+    keyspaces = filter(may_hold_rows, node.schema.keyspaces())
+    replications = dict.fromkeys(each.replication for each in keyspaces)
+    if refused := max((share_without_room(node, each) for each in replications), default=0):
         text += ": writes that add data are refused"
         failure = f"writes that add data are refused for {keys_text(refused)}"
     remedy = "delete data, add a node, or give the nodes more disk space"
@@ -163,14 +191,15 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
     yield Finding(text, remedy, failure=failure, is_problem=True)
 
 
-def _share_without_room(node: NodeParts) -> float:
-    shares = [0.0]
-    for replication in dict.fromkeys(each.replication for each in node.schema.keyspaces()):
-        ranges = node.ring.token_map.ranges(replication)
-        sizes = [(part.end - part.start, part.replicas) for part in ranges]
-        full = sum(size for size, replicas in sizes if node.replica.room.are_full(replicas))
-        shares.append(full / sum(size for size, _ in sizes))
-    return max(shares)
+def share_without_room(node: NodeParts, replication: Replication) -> float:
+    """Return the share of a replication's keys for which writes that add data are refused."""
+    room = node.replica.room
+    if not room.full:
+        return 0.0
+    ranges = node.ring.token_map.ranges(replication)
+    sizes = [(part.end - part.start, part.replicas) for part in ranges]
+    full = sum(size for size, replicas in sizes if room.are_full(replicas))
+    return full / sum(size for size, _ in sizes)
 
 
 def lack_of_inodes(evidence: Evidence) -> Iterator[Finding]:
@@ -244,7 +273,7 @@ def out_nodes(evidence: Evidence) -> Iterator[Finding]:
             absent=dead,
         )
     for node in out:
-        if node not in dead:
+        if node not in dead and node not in unable_to_follow(evidence.node):
             yield Finding(
                 f"{_name(node)} is back, but still out",
                 f"keep {_name(node)} running: it takes its share again by itself",
@@ -265,7 +294,8 @@ def refills(evidence: Evidence) -> Iterator[Finding]:
 def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
     """A node that was passed serves plain tables at once, and serial ones once it has copied them."""
     node = evidence.node
-    for each in (it.node for it in evidence.members if it.is_alive):
+    outdated = unable_to_follow(node)
+    for each in (it.node for it in evidence.members if it.is_alive and it.node not in outdated):
         vitals, name = evidence.ailing.get(each, HEALTHY), _name(each)
         is_passed = each in node.ring.token_map.passed
         if is_passed and vitals.drop_obstacle:
@@ -416,6 +446,7 @@ def failed_requests(evidence: Evidence) -> Iterator[Finding]:
 CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     wrong_clocks,
     old_releases,
+    outdated_nodes,
     separate_rings,
     log_without_majority,
     lack_of_space,

@@ -15,9 +15,11 @@ from anel.data.replication import Replication
 from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.internode.handshake import ClockConflict, Hello
+from anel.metadata.built_in_placement import may_hold_rows
 from anel.node.health.availability import Availability, Margin
 from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text
 from anel.node.health.detour import Detour
+from anel.node.health.forecast import Forecast
 from anel.node.health.monitor import Monitor
 from anel.node.parts import NodeParts
 
@@ -78,6 +80,7 @@ class Health:
         self._beats = 0
         self._signs = 0, False  # Cheap hints that the verdict may have changed.
         self.monitor = Monitor(node)
+        self.forecast = Forecast(node)
         self.detour = Detour(node, self.monitor)
         self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple
         self.refused_peers: Callable[[], Iterable[Hello]] = tuple
@@ -120,7 +123,7 @@ class Health:
     def _weigh(self, findings: Sequence[Finding]) -> tuple[State, str]:
         node = self._node
         keyspaces: dict[tuple[Replication, tuple[NodeId, ...]], list[str]] = {}
-        for keyspace in node.schema.keyspaces():
+        for keyspace in filter(may_hold_rows, node.schema.keyspaces()):
             absent = _absent(findings, is_serial=_has_serial_table(keyspace))
             keyspaces.setdefault((keyspace.replication, absent), []).append(keyspace.name)
         margins = [
@@ -134,10 +137,8 @@ class Health:
             return State.FAILING, "; ".join(failures)
         if at_stake := _worst(margins, lambda margin: margin.at_stake):
             return State.AT_RISK, f"one more failure could stop {at_stake}"
-        return (
-            State.AT_RISK,
-            "something needs attention, although all keys still have a spare copy",
-        )
+        reason = findings[0].text.partition(": ")[0]  # Without its details.
+        return State.AT_RISK, f"all keys still have a spare copy, but {reason}"
 
 
 def _absent(findings: Sequence[Finding], *, is_serial: bool) -> tuple[NodeId, ...]:

@@ -25,11 +25,12 @@ class SlowProgram:
     """One program that is slow, or that waits for a slow one.
 
     Attributes:
+        seen_ns: When it was last known to run or to wait.
         used: The partitions that its attempts have opened.
         is_unlogged: No entry has had its id so far.
     """
 
-    since_ns: int
+    seen_ns: int
     used: set[bytes] = field(default_factory=set)
     is_unlogged: bool = False
     attempts: int = 0
@@ -41,13 +42,18 @@ class SlowProgram:
 
 
 class SlowPrograms(dict[ProgramId, SlowProgram]):
-    """The slow programs of one leader that have not been logged, the oldest first."""
+    """The slow programs of one leader that have not been logged."""
 
     def of(self, id_: ProgramId, now_ns: int) -> SlowProgram:
         """Return a program's record, which is created if there is none."""
         if id_ not in self:
             self[id_] = SlowProgram(now_ns)
         return self[id_]
+
+    def keep(self, id_: ProgramId, now_ns: int) -> None:
+        """Postpone the expiry of a program's record, if it has one."""
+        if id_ in self:
+            self[id_].seen_ns = now_ns
 
     def is_unlogged(self, id_: ProgramId) -> bool:
         """Return whether a program is known never to have been logged."""
@@ -61,4 +67,4 @@ class SlowPrograms(dict[ProgramId, SlowProgram]):
     def expire(self, now_ns: int) -> None:
         """Drop the programs whose clients have given up."""
         before_ns = now_ns - GROUP_BUSY_MS_MAX * _NS
-        self.forget([id_ for id_, each in self.items() if each.since_ns < before_ns])
+        self.forget([id_ for id_, each in self.items() if each.seen_ns < before_ns])

@@ -141,12 +141,16 @@ class LostRanges:
         return await answered | {own: self._own_reply()}
 
     async def _poll_everyone(self, epoch: int) -> list[RangesReply] | None:
-        """Return the replies of `POLLS` polls, or None if one is missing or of another epoch."""
+        """Return the replies of `POLLS` polls, or None if one is missing or of another epoch.
+
+        A node whose ranges healing has moved need not answer.
+        """
         found: list[RangesReply] = []
         for _ in range(POLLS):
             replies = await self.poll(epoch)
+            excused = self._ring.view.vacated
             if any(each.epoch != epoch for each in replies.values()) or any(
-                node not in replies for node in self._remaining()
+                node not in replies and node not in excused for node in self._remaining()
             ):
                 return None
             found += replies.values()

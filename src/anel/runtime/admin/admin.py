@@ -56,7 +56,7 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.node.cut_off import is_cut_off
 from anel.node.disk_space import RECLAIM
 from anel.node.health.availability import Availability
-from anel.node.health.causes import overload_texts
+from anel.node.health.causes import overload_texts, share_without_room
 from anel.node.health.vitals import vitals_of
 from anel.node.node import Node
 from anel.registry import DOORS
@@ -324,6 +324,7 @@ class NodeAdmin:
     def keyspaces(self) -> list[KeyspaceReport]:
         verdict = self._node.health.verdict()
         levels = cache(self._levels)  # Most keyspaces have one replication.
+        full_share = cache(partial(share_without_room, self._node))
         return [
             KeyspaceReport(
                 name=keyspace.name,
@@ -336,6 +337,7 @@ class NodeAdmin:
                 ),
                 tables=[table.name for table in keyspace.tables],
                 is_own=keyspace.name in OWNERS,
+                full_share=round(full_share(keyspace.replication), 6),
             )
             for keyspace in self._node.schema.keyspaces()
         ]
@@ -351,6 +353,10 @@ class NodeAdmin:
     ) -> None:
         """Change the keyspace's options; None leaves an option unchanged."""
         self._node.schema.alter_keyspace(name, replication, first_copy=first_copy, done=done)
+
+    def healing_warning(self, name: str, replication: int) -> str:
+        warning = self._node.health.forecast.warning(name, replication)
+        return warning and _by_name(warning, self._node_reports().values())
 
     def drop_keyspace(self, name: str, by: Actor, done: Answer) -> None:
         done = self._revoking_grants(name, by, done)
@@ -591,13 +597,16 @@ def _is_agreed(keyspace: Keyspace) -> bool:
     return is_of_door and any(table.is_serial for table in keyspace.tables)
 
 
+def _by_name(text: str, nodes: Iterable[NodeReport]) -> str:
+    """Replace the short node ids in a text with names such as `node 2` or `db1/2`."""
+    return _SHORT_ID.sub(
+        lambda found: next((it.name for it in nodes if it.id[:8] == found[0]), found[0]), text
+    )
+
+
 def _call_by_name(report: StatusReport) -> None:
-    """Replace short node ids in a status report with names such as `node 2` or `db1/2`."""
-    numbers = {node.id[:8]: node.name for node in report.nodes}
-
-    def said(text: str) -> str:
-        return _SHORT_ID.sub(lambda found: numbers.get(found[0], found[0]), text)
-
+    """Replace the short node ids in all texts of a status report with names."""
+    said = partial(_by_name, nodes=report.nodes)
     report.behind = [said(line) for line in report.behind]
     report.problems = [said(line) for line in report.problems]
     report.warnings = [said(line) for line in report.warnings]
@@ -610,6 +619,10 @@ def _call_by_name(report: StatusReport) -> None:
         each.return_obstacle = said(each.return_obstacle)
     report.healing.obstacle = said(report.healing.obstacle)
     report.healing.notes = [said(line) for line in report.healing.notes]
+    if forecast := report.healing.forecast:
+        forecast.notes = [said(line) for line in forecast.notes]
+        for loss in forecast.losses:
+            loss.text = said(loss.text)
     report.purge.obstacle = said(report.purge.obstacle)
     report.purge.notes = [said(line) for line in report.purge.notes]
     report.overloads = [said(line) for line in report.overloads]

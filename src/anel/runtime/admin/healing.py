@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from math import ceil
 
 from anel.doors.http.backend import HealingReport, Suspended
+from anel.doors.http.forecast import ForecastReport, LossReport, forecast_of
 from anel.env import short
 from anel.errors import RequestFailed, RequestRefused
 from anel.node.node import Node
@@ -33,10 +34,12 @@ def healing_report(node: Node) -> HealingReport:
         )
     dead, in_s, obstacle = node.healing.outlook()
     if not dead:
+        report.forecast = _forecast_report(node)
         return report
-    report.nodes, report.obstacle = [each.hex() for each in dead], obstacle
+    report.nodes, report.obstacle = [each.hex() for each in dead], str(obstacle or "")
     rows = "the rows of " + " and ".join(f"node {short(each)}" for each in dead)
     if obstacle:
+        report.cause = obstacle.cause.value
         report.notes.append(f"the ring does not copy {rows} to other nodes: {obstacle}")
     else:
         report.begins_in_seconds = in_s
@@ -45,10 +48,23 @@ def healing_report(node: Node) -> HealingReport:
     return report
 
 
+def _forecast_report(node: Node) -> ForecastReport | None:
+    forecast = node.health.forecast
+    losses = [
+        LossReport(lost.hex())
+        if why is None
+        else LossReport(lost.hex(), why.cause.value, why.keyspace, why.text, why.remedy)
+        for lost, why in forecast.losses().items()
+    ]
+    return forecast_of(losses, len(forecast.holders())) if losses else None
+
+
 def healing_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     is_formed = node.ring.is_formed
     yield "anel_nodes_out", "", len(node.ring.view.out) if is_formed else 0
     yield "anel_healing_blocked", "", bool(node.healing.obstacle)
+    obstacle = node.health.forecast.own_loss()
+    yield "anel_would_not_heal", obstacle.cause.value if obstacle else "", bool(obstacle)
     yield "anel_healing_suspended_seconds", "", _suspended_s(node) if is_formed else 0
 
 

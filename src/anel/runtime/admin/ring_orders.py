@@ -126,7 +126,7 @@ def _replications(node: Node, view: RingView) -> dict[MovingReplication, str]:
 def _losses(node: Node, view: RingView) -> list[str]:
     token_map, replications = TokenMap(view), _replications(node, view)
     losses = (lost_redundancy(view, token_map, *each) for each in replications.items())
-    return [each for each in losses if each]
+    return [each.text for each in losses if each]
 
 
 def _newcomers(node: Node, question: RingQuestion) -> list[Newcomer]:

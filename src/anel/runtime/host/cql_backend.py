@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
+from anel.data.replication import Replication
 from anel.data.schema.schema import Table
 from anel.derived.index_search import Lookup
 from anel.derived.table_size import TableSize, size_of
@@ -46,6 +47,9 @@ class CqlNode(DoorBackend):
         node.ring.listeners.append(self._ring_changed)
 
     # ------------------------------------------------------------------ the ring
+
+    def healing_warning(self, keyspace: str, replication: Replication | None) -> str:
+        return self._node.health.forecast.warning(keyspace, replication)
 
     def self_facts(self) -> NodeFacts:
         """Describe this node."""

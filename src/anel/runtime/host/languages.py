@@ -12,6 +12,7 @@ from importlib import import_module
 from types import ModuleType
 
 from anel.config.settings import Resp
+from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import evaluator as resp
 from anel.doors.resp.programs import full_disks, in_group
@@ -19,6 +20,7 @@ from anel.doors.resp.pubsub.script_messages import MessageSender
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.rehearsal import run_commands
 from anel.doors.resp.scripts.runner import Interpreters, ScriptRunner
+from anel.doors.resp.scripts.runs import RUNNERS
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Callback
 from anel.node.node import Node
@@ -67,8 +69,11 @@ def teach_scripts(
 ) -> None:
     """Install the Redis door's Lua script runner on a node; call this after `teach`."""
     clock = ScriptClock(node.env.wall_us, node.clock.now)
-    runner = ScriptRunner(interpreters, BY_NAME, node.env.now_ns, clock, loaded)
-    sender = MessageSender(node.door_calls)
+    runner = ScriptRunner(
+        interpreters, BY_NAME, node.env.now_ns, clock, loaded, node.groups.expect_long_work
+    )
+    PeerCalls(RUNNERS, node.door_calls).functions |= {"kill": runner.kill, "drop": runner.drop}
+    sender = MessageSender(node.door_calls, node.groups.keep_alive)
     run = full_disks.with_exemptions(partial(run_commands, runner), settings)
     for language, evaluate in (
         (Language.RESP, resp.evaluate),

@@ -1,10 +1,11 @@
 """The process that runs Lua scripts, one after another and isolated from each other.
 
 A script can catch any Lua error, so only the kernel can stop it: a timer's signal ends this
-process, and the node starts another one. There are two timers. One counts this process's CPU
-time, so it is not affected by a busy machine or by the node's work on the script's commands.
-The other counts elapsed time. Signals that ask the node to stop are ignored, so that running
-scripts finish while it drains. The process exits when the node closes its socket.
+process, and the node starts another one. There are two timers, and each call of a command restarts
+both, since the node bounds the number of calls. One counts this process's CPU time, so it is not
+affected by a busy machine. The other counts elapsed time, in case the interpreter hangs, and leaves
+out the wait for the node. Signals that ask the node to stop are ignored, so that running scripts
+finish while it drains. The process exits when the node closes its socket.
 
 ::
 
@@ -27,6 +28,7 @@ import os
 import socket
 import struct
 import sys
+import time
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from hashlib import sha1
@@ -38,7 +40,18 @@ from lupa.lua51 import LuaMemoryError, LuaRuntime
 
 from anel.limits import RESP_REQUEST_BYTES_MAX, RESP_SCRIPT_COMPILED_BYTES_MAX
 from anel.runtime.lua.bytecode import lines_using_results, without_library_tail_calls
-from anel.runtime.lua.frames import CALL, DEFERRED, DONE, LOG, SETRESP, SIZE, TEXT, Job, framed
+from anel.runtime.lua.frames import (
+    CALL,
+    DEFERRED,
+    DONE,
+    LOG,
+    SETRESP,
+    SIZE,
+    STUCK_S,
+    TEXT,
+    Job,
+    framed,
+)
 from anel.system.alarms import TimeLimit
 from anel.system.children import ignore_stop_signals
 from anel.system.in_child import inherited_socket
@@ -47,7 +60,8 @@ _LOGGED_MAX = 100  # Log lines per script.
 _LINE_BYTES_MAX = 1_024
 _DEFERRED_MAX = 32  # Before the script must wait for the node.
 _READ_BYTES = 1 << 16
-_WAIT_S = 86_400
+_WAIT_S = STUCK_S / 4
+_RESTART_S = 0.01  # Restarting the timers at every call would add a sixth to a deferred one.
 _LEFT_BYTES_MAX = 4 << 20
 _HELD_PER_TEXT_BYTE = 4  # A compiled script, and the garbage that Lua allows for it.
 _HERE = Path(__file__).parent
@@ -107,11 +121,34 @@ def float_from(form: bytes, value: bytes) -> float:
     return number
 
 
+class Watchdog:
+    """Ends this process if a script goes on for too long without a call."""
+
+    def __init__(self) -> None:
+        self._limit = TimeLimit()
+        self._cpu_s = 0.0
+        self._due_s = math.inf
+
+    def start(self, cpu_s: float) -> None:
+        self._cpu_s, self._due_s = cpu_s, time.monotonic() + _RESTART_S
+        self._limit.start(cpu_s, cpu_s + STUCK_S)
+
+    def restart(self) -> None:
+        """Give the script, if one is running, its whole time again."""
+        if time.monotonic() > self._due_s:
+            self.start(self._cpu_s)
+
+    def stop(self) -> None:
+        self._due_s = math.inf
+        self._limit.stop()
+
+
 class Node:
     """The Lua process's connection to the node that started it."""
 
-    def __init__(self, link: socket.socket) -> None:
+    def __init__(self, link: socket.socket, watchdog: Watchdog) -> None:
         self._link = link
+        self._watchdog = watchdog
         # With a timeout, Python waits in `poll`. Linux wakes a process that waits in `recv` also
         # when the node reads its message, which doubles the context switches.
         link.settimeout(_WAIT_S)
@@ -126,6 +163,7 @@ class Node:
             try:
                 count = self._link.recv_into(self._buffer)
             except TimeoutError:
+                self._watchdog.restart()
                 continue
             except OSError:
                 count = 0
@@ -137,11 +175,13 @@ class Node:
     def give(self, *message: object) -> None:
         """Send a message, after the deferred commands."""
         self._output += framed(msgspec.msgpack.encode(message))
-        try:
-            self._link.sendall(self._output)
-        except OSError:
-            os._exit(0)
-        self._output.clear()
+        while self._output:
+            try:
+                del self._output[: self._link.send(self._output)]
+            except TimeoutError:
+                self._watchdog.restart()
+            except OSError:
+                os._exit(0)
         self._deferred = 0
 
     def call(self, place: bytes | None, *words: bytes) -> bytes | None:
@@ -150,6 +190,7 @@ class Node:
         Args:
             place: The call's location, for error messages; None if it must not be deferred.
         """
+        self._watchdog.restart()
         if place and self._deferred < _DEFERRED_MAX:
             self._output += framed(msgspec.msgpack.encode((DEFERRED, words, place)))
             self._deferred += 1
@@ -254,19 +295,19 @@ class Interpreter:
 def main() -> None:
     """Run the jobs that arrive on the socket whose descriptor is the first argument."""
     ignore_stop_signals()
-    limit = TimeLimit()
-    node = Node(inherited_socket(int(sys.argv[1])))
+    watchdog = Watchdog()
+    node = Node(inherited_socket(int(sys.argv[1])), watchdog)
     interpreter = None
     while True:
         job = msgspec.msgpack.decode(node.take(), type=Job)
-        limit.start(job.seconds, job.seconds_in_all)
+        watchdog.start(job.seconds)
         try:
             if interpreter is None:
                 interpreter = Interpreter(node, job)
             reply = interpreter.run(job)
         except (LuaMemoryError, MemoryError):
             interpreter, reply = None, _OUT_OF_MEMORY
-        limit.stop()
+        watchdog.stop()
         node.give(DONE, reply)
         if interpreter is None or interpreter.is_worn:
             # An interpreter is part of a reference cycle, and Python's collector does not know

@@ -4,8 +4,7 @@ from struct import Struct
 
 import msgspec
 
-from anel.limits import RESP_SCRIPT_S_MAX
-
+STUCK_S = 20  # So long beyond its CPU time, a process that calls nothing has hung.
 SIZE = Struct(">I")
 CALL, LOG, DONE, TEXT, DEFERRED = range(5)
 SETRESP = b"anel.setresp"  # The command of `redis.setresp`; see `doors.resp.programs.scripts`.
@@ -19,11 +18,10 @@ class Job(msgspec.Struct, array_like=True):
         keys, arguments: The script's KEYS and ARGV.
         null: The encoding of null in the client's protocol version.
         version: The Redis version that the script sees.
-        seconds: The limit on CPU time.
+        seconds: The limit on CPU time from one call to the next.
         memory: The memory limit in bytes.
         only_compiles: Check the script's syntax without running it.
         function: If set, the script is a library and this is the function to call.
-        seconds_in_all: The limit on elapsed time, including the commands that the script calls.
     """
 
     digest: bytes
@@ -35,7 +33,6 @@ class Job(msgspec.Struct, array_like=True):
     memory: int
     only_compiles: bool = False
     function: bytes | None = None
-    seconds_in_all: float = RESP_SCRIPT_S_MAX
 
 
 def framed(message: bytes) -> bytes:

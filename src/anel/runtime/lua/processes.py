@@ -1,4 +1,8 @@
-"""A pool of processes that run Lua scripts. They start on demand and end with the node."""
+"""A pool of processes that run Lua scripts. They start on demand and end with the node.
+
+The commands that a script calls run on a stack of their own (a greenlet), so that a large one can
+pause and let the event loop turn.
+"""
 
 import asyncio
 import logging
@@ -7,19 +11,29 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
 import msgspec
+from greenlet import getcurrent, greenlet
 
+from anel.coordinator.fault import fault
 from anel.doors.resp.client import REDIS_VERSION
-from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.scripts.runs import KilledError, Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
-from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX, SLICE_NS_MAX
-from anel.runtime.lua.frames import CALL, DEFERRED, LOG, SIZE, TEXT, Job, framed
+from anel.limits import (
+    RESP_SCRIPT_BYTES_MAX,
+    RESP_SCRIPT_SLOW_MS,
+    RESP_SCRIPTS_WAITING_MAX,
+    SLICE_NS_MAX,
+)
+from anel.runtime.lua.frames import CALL, DEFERRED, LOG, SIZE, STUCK_S, TEXT, Job, framed
 from anel.system.alarms import OUT_OF_CPU, OUT_OF_TIME
 from anel.system.children import start_helper
 
 _PROCESSES = 2  # With two, one slow script does not block the scripts of other partitions.
+_PROCESSES_MAX = 4  # While some are slow. Each script may take much of the node's memory.
+_SLOW_S = RESP_SCRIPT_SLOW_MS / 1000
 _READ_BYTES = 1 << 16
 _LEVELS = (logging.DEBUG, logging.DEBUG, logging.INFO, logging.WARNING)
 
@@ -31,6 +45,23 @@ class _Task(NamedTuple):
     text: bytes
     call: Callable[[list[bytes]], bytes]
     done: Callable[[bytes | AnelError], None]
+
+
+class _Stack(greenlet):
+    """Runs one command after another. Switching to it yields a reply, or None after a pause."""
+
+    until_ns = 0  # The end of the present slice.
+
+    def run(self, command: Callable[[], bytes]) -> None:  # type: ignore[override]
+        assert self.parent is not None
+        while True:
+            result: bytes | AnelError
+            try:
+                result = command()
+            except Exception as error:  # noqa: BLE001 - It ends this script, and no other.
+                result = fault(error)
+            del command  # It refers to all that its script has read.
+            command = self.parent.switch(result)
 
 
 class _Process:
@@ -45,7 +76,9 @@ class _Process:
         self._failure = b""  # The script's reply, once a deferred command has failed.
         # Whether the script has been told to abort for that failure. A further call ends its process.
         self._was_told = False
-        self._deadline_s = 0.0
+        self._began_s = 0.0
+        self._stack = _Stack()
+        self._is_paused = False  # The input waits for a later turn of the loop.
         self._buffer = memoryview(bytearray(_READ_BYTES))
         self._input = bytearray()
         self._output = bytearray()
@@ -64,9 +97,22 @@ class _Process:
         self._link.setblocking(False)
         loop.add_reader(self._link, self._readable)
 
+    @property
+    def is_slow(self) -> bool:
+        """Whether it has been running its script for long."""
+        return self._task is not None and time.monotonic() - self._began_s >= _SLOW_S
+
+    def kill(self, *, is_function: bool) -> bool:
+        """End a slow script or a slow function, and return whether there was one."""
+        task = self._task
+        if task is None or not self.is_slow or (task.job.function is not None) != is_function:
+            return False
+        self._ended(KilledError())
+        return True
+
     def run(self, task: _Task) -> None:
         self._task, self._failure, self._was_told = task, b"", False
-        self._deadline_s = time.monotonic() + task.job.seconds_in_all
+        self._began_s = time.monotonic()
         self._send(msgspec.msgpack.encode(task.job))
 
     def _send(self, message: bytes) -> None:
@@ -101,14 +147,15 @@ class _Process:
             self._ended()
             return
         self._input += self._buffer[:count]
-        self._take_input()
+        if not self._is_paused:
+            self._stack.until_ns = time.monotonic_ns() + SLICE_NS_MAX
+            self._take_input()
 
     def _take_input(self) -> None:
         """Take the messages that have arrived, in slices, since deferred commands come together."""
-        until_ns = time.monotonic_ns() + SLICE_NS_MAX
-        while len(self._input) >= SIZE.size and not self.is_over:
-            if time.monotonic_ns() > until_ns:
-                self._loop.call_soon(self._resume)
+        while len(self._input) >= SIZE.size and not (self.is_over or self._is_paused):
+            if time.monotonic_ns() > self._stack.until_ns:
+                self._pause()
                 return
             end = SIZE.size + SIZE.unpack_from(self._input)[0]
             if len(self._input) < end:
@@ -117,27 +164,45 @@ class _Process:
             del self._input[:end]
             self._take(message)
 
-    def _resume(self) -> None:
-        # The process stops its own timer before it sends its last commands.
-        if self._task is not None and time.monotonic() > self._deadline_s:
-            self._ended(OUT_OF_TIME)
-        else:
-            self._take_input()
+    def _pause(self, then: Callable[[], None] | None = None) -> None:
+        self._is_paused = True
+        self._loop.call_soon(self._resume, then)
+
+    def _resume(self, then: Callable[[], None] | None) -> None:
+        if self.is_over:
+            return
+        self._is_paused = False
+        self._stack.until_ns = time.monotonic_ns() + SLICE_NS_MAX
+        if then is not None:
+            then()
+        self._take_input()
+
+    def _execute(self, place: bytes | None, command: Callable[[], bytes] | None = None) -> None:
+        """Begin a command, or go on with the one that has paused. A deferred one has a `place`."""
+        result = self._stack.switch(command)
+        if result is None:
+            self._pause(partial(self._execute, place))
+        elif isinstance(result, AnelError):
+            self._ended(result)
+        elif place is None:
+            self._send(result)
+        elif result.startswith(b"-"):
+            self._failure = result[:-2].partition(b"\0")[0] + place + b"\r\n"
 
     def _take(self, message: list[Any]) -> None:
         task = self._task
         assert task is not None
         match message:
             case [kind, words] if kind == CALL and not self._failure:
-                self._send(task.call(words))
+                self._execute(None, partial(task.call, words))
             case [kind, _] if kind == CALL and self._was_told:
                 self._ended()
             case [kind, _] if kind == CALL:
                 self._was_told = True
                 self._send(b"")
             case [kind, words, place] if kind == DEFERRED:
-                if not self._failure and (reply := task.call(words)).startswith(b"-"):
-                    self._failure = reply[:-2].partition(b"\0")[0] + place + b"\r\n"
+                if not self._failure:
+                    self._execute(place, partial(task.call, words))
             case [kind, int(level), bytes(text)] if kind == LOG:
                 if not self._failure:
                     log.log(_LEVELS[level], "%s", text.decode("utf-8", "backslashreplace"))
@@ -150,20 +215,20 @@ class _Process:
             case _:
                 raise AssertionError("unexpected message from a script's process")
 
-    def _ended(self, status: int | None = None) -> None:
-        """End the process and its script; by default, its exit status tells why."""
+    def _ended(self, reason: AnelError | None = None) -> None:
+        """End the process and its script; without a `reason`, its exit status tells why."""
         task, self._task = self._task, None
         self.close()
         self._idle(self)
-        status = status or self._popen.returncode
-        if task is not None and self._failure:
-            task.done(self._failure)
+        status = self._popen.returncode
+        if task is not None and (outcome := self._failure or reason):
+            task.done(outcome)
         elif task is not None and status in (OUT_OF_CPU, OUT_OF_TIME):
-            job = task.job
-            seconds = job.seconds if status == OUT_OF_CPU else job.seconds_in_all
+            seconds = task.job.seconds + (STUCK_S if status == OUT_OF_TIME else 0)
             task.done(
                 InvalidRequest(
-                    f"the script took longer than {seconds:g} s, and has changed nothing"
+                    f"the script took longer than {seconds:g} s without calling a command, and "
+                    "has changed nothing"
                 )
             )
         elif task is not None:
@@ -178,14 +243,15 @@ class _Process:
             self._link.close()
             self._popen.kill()
             self._popen.wait()
+            if self._stack:
+                self._stack.throw()
 
 
 class LuaProcesses:
     """Implements `anel.doors.resp.scripts.runner.Interpreters` with a pool of processes.
 
     Args:
-        seconds_max: Returns a script's CPU time limit. Other commands on its partition wait
-            while it runs.
+        seconds_max: Returns the CPU time that a script may use from one call to the next.
     """
 
     def __init__(
@@ -196,6 +262,7 @@ class LuaProcesses:
         self._idle: list[_Process] = []
         self._all: list[_Process] = []
         self._waiting: deque[_Task] = deque()
+        self._timer: asyncio.TimerHandle | None = None
 
     def run(
         self,
@@ -222,10 +289,34 @@ class LuaProcesses:
         self._waiting.append(_Task(job, script.text, call, done))
         self._go()
 
+    def pause(self) -> None:
+        stack = getcurrent()
+        if isinstance(stack, _Stack) and time.monotonic_ns() > stack.until_ns:
+            assert stack.parent is not None
+            stack.parent.switch(None)
+
+    def kill(self, *, is_function: bool) -> int:
+        return sum(process.kill(is_function=is_function) for process in list(self._all))
+
+    def _may_grow(self) -> bool:
+        """Return whether another process may start. If not, ask again once some may be slow."""
+        count = len(self._all)
+        if count < _PROCESSES or (
+            count < _PROCESSES_MAX and all(process.is_slow for process in self._all)
+        ):
+            return True
+        if self._timer is None and count < _PROCESSES_MAX:
+            self._timer = self._loop.call_later(_SLOW_S / 4, self._on_timer)
+        return False
+
+    def _on_timer(self) -> None:
+        self._timer = None
+        self._go()
+
     def _go(self) -> None:
         while self._waiting:
             if not self._idle:
-                if len(self._all) >= _PROCESSES:
+                if not self._may_grow():
                     return
                 try:
                     process = _Process(self._loop, self._take_back)
@@ -240,6 +331,8 @@ class LuaProcesses:
             self._idle.pop().run(self._waiting.popleft())
 
     def _take_back(self, process: _Process) -> None:
+        if len(self._idle) >= _PROCESSES:
+            process.close()
         if process.is_over:
             self._all.remove(process)
             if process in self._idle:
@@ -252,6 +345,8 @@ class LuaProcesses:
     def close(self) -> None:
         """End all processes without calling the callbacks of their scripts."""
         self._waiting.clear()
+        if self._timer is not None:
+            self._timer.cancel()
         for process in self._all:
             process.close()
         self._all.clear()

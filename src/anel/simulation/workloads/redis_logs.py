@@ -334,6 +334,12 @@ class _Interpreter:
     def __init__(self, env: Env) -> None:
         self._env = env
 
+    def pause(self) -> None:
+        """Do nothing, since a command takes no simulated time."""
+
+    def kill(self, *, is_function: bool) -> int:
+        return 0
+
     def run(
         self,
         script: Script,

@@ -86,6 +86,9 @@ class FakeNode:
         while self.when_shared:
             self.when_shared.pop(0)()
 
+    def healing_warning(self, keyspace: str, replication: object) -> str:
+        return ""
+
     def self_facts(self) -> NodeFacts:
         return facts(1)
 

@@ -140,6 +140,9 @@ class FakeNode:
         self.changes.append(("alter", name, replication, first_copy))
         self.waiting.append(done)
 
+    def healing_warning(self, name: str, replication: int) -> str:
+        return "it stops healing" if name == "lone" else ""
+
     def drop_keyspace(self, name: str, by: Actor, done: Answer) -> None:
         self.changes.append(("drop", name, None, None))
         self.waiting.append(done)

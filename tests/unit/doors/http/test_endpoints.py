@@ -179,6 +179,13 @@ def test_keyspaces_are_changed_and_the_answer_waits_for_the_ring(
     assert browser.session.is_idle
 
 
+def test_a_keyspace_that_stops_healing_is_created_with_a_warning() -> None:
+    browser = Browser()
+    browser.ask("POST", "/keyspaces", b'{"do":"create","name":"lone","replication":1}')
+    browser.node.waiting.pop()(None)
+    assert json.loads(body_of(browser.received))["warning"] == "it stops healing"
+
+
 @pytest.mark.parametrize(
     "body",
     [

@@ -4,10 +4,13 @@ import re
 from pathlib import Path
 
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 
 from anel.doors.http.endpoints import GETS, POSTS
 from anel.doors.http.inspection.routes import ROUTES
 from anel.doors.http.metrics import METRICS, render
+from anel.doors.kit.backlog import FIGURES_PER_SLICE
+from anel.flow import drained
 
 DOCS = Path(__file__).parents[4] / "docs" / "reference"
 
@@ -39,4 +42,13 @@ def test_names_follow_prometheus() -> None:
 
 def test_a_measure_that_nobody_described_is_not_rendered() -> None:
     with pytest.raises(KeyError):
-        render([("anel_unheard_of", "", 1.0)])
+        drained(render([("anel_unheard_of", "", 1.0)]))
+
+
+def test_many_samples_are_written_in_slices_below_one_heading() -> None:
+    samples = [("anel_consumer_members", (f'"{n}\n',), n) for n in range(1_050)]
+    assert len(list(render(samples))) == 1_050 // FIGURES_PER_SLICE
+    text = drained(render(samples))[1].decode()
+    families = text_string_to_metric_families(text)
+    [family] = (each for each in families if each.name == "anel_consumer_members")
+    assert [(s.name, (s.labels["group"],), s.value) for s in family.samples] == samples

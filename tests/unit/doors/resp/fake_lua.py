@@ -25,7 +25,7 @@ class Interpreters:
 
     def __init__(self) -> None:
         self.aborts: dict[int, AnelError] = {}
-        self.runs = self.compilations = 0
+        self.runs = self.compilations = self.pauses = 0
         self.meanwhile: Callable[[int], object] = lambda _: None
         self._interpreter: Interpreter | None = None
         self._call: Callable[[list[bytes]], bytes]
@@ -37,7 +37,7 @@ class Interpreters:
         call: Callable[[list[bytes]], bytes],
         done: Callable[[bytes | AnelError], None],
     ) -> None:
-        self._call, self._text = call, script.text
+        self._call, self._text, self._abort = call, script.text, None
         job = Job(
             script.digest,
             script.keys,
@@ -54,10 +54,17 @@ class Interpreters:
         reply = self._interpreter.run(job)
         self.runs += 1
         self.meanwhile(self.runs)
-        done(self.aborts.get(self.runs, reply))
+        done(self._abort or self.aborts.get(self.runs, reply))
+
+    def pause(self) -> None:
+        self.pauses += 1
 
     def call(self, place: bytes | None, *words: bytes) -> bytes:
-        return self._call(list(words))
+        try:
+            return self._call(list(words))
+        except AnelError as reason:
+            self._abort = reason
+            return b""
 
     def text(self) -> bytes:
         self.compilations += 1

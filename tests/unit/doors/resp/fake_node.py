@@ -21,6 +21,7 @@ from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.functions import libraries
 from anel.doors.resp.opening import build_door
 from anel.doors.resp.programs.evaluator import evaluate
+from anel.doors.resp.scripts.batches import _Watch
 from anel.doors.resp.session import RespSession
 from anel.doors.resp.state.sentinel import Sentinel
 from anel.env import Callback, NodeId
@@ -280,7 +281,7 @@ class FakeNode:
         return self.time_us * 1000
 
     def set_timer(self, delay_ms: int, callback: Callback) -> "FakeTimer":
-        repeats_forever = isinstance(getattr(callback, "__self__", None), Sentinel)
+        repeats_forever = isinstance(getattr(callback, "__self__", None), Sentinel | _Watch)
         waiting = self.posted if delay_ms < 5_000 and not repeats_forever else self.timers
         waiting.append(callback)
         return FakeTimer(waiting, callback)

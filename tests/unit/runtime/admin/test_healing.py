@@ -1,9 +1,15 @@
 """Under test: what operators and clients are told while a node goes out and returns."""
 
+from functools import partial
+
+import pytest
 from msgspec.structs import replace
 
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.cql.call import Call
 from anel.doors.kafka.cluster import Cluster
 from anel.errors import AnelError
+from anel.node.health import forecast
 from anel.runtime.admin.healing import suspend_healing
 from anel.runtime.admin.readiness import Readiness
 from anel.runtime.admin.ring_orders import change_ring
@@ -11,6 +17,7 @@ from anel.runtime.host.cql_backend import CqlNode
 from anel.runtime.leaving import departure_of
 from anel.simulation.doors import backend_of
 from anel.simulation.ring import view_of
+from anel.simulation.workloads import cql_clients
 from anel.simulation.world import World
 from tests.kit.logins import logins
 from tests.kit.ring import WAIT_MS
@@ -18,6 +25,10 @@ from tests.unit.runtime.admin.test_admin import ObservedRing
 
 AFTER_S = 20
 DEAD = 3
+COPIES = (
+    "KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}"
+)
+ONE_COPY = "CREATE " + COPIES % 1
 
 
 class HealingRing(ObservedRing):
@@ -52,13 +63,26 @@ class HealingRing(ObservedRing):
         self.until(lambda: self.node(DEAD).ring.view.out and not self.node(0).membership.dead)
         self.until(lambda: "release" in self.node(0).membership.endpoint(self.ids[DEAD]).states)
 
+    def run(self, statement):
+        """Execute a CQL statement, and return its warnings."""
+        calls = []
+        clients = cql_clients.CqlClients(self.ring, ConsistencyLevel.QUORUM)
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(
+                cql_clients, "Call", lambda *a, **k: calls.append(Call(*a, **k)) or calls[0]
+            )
+            answer = self.outcome(partial(clients.run, self.ring.machines[0], statement))
+        assert not isinstance(answer, AnelError)
+        self.until(lambda: not self.node(0).ring.view.change)
+        return calls[0].warnings
+
     def suspend(self, seconds):
         return self.outcome(lambda done: suspend_healing(self.node(0), seconds, done))
 
 
 def test_the_status_follows_a_node_from_its_death_to_its_return(shown):
     ring = HealingRing()
-    assert "healing" not in shown(ring)
+    assert "healing the ring would heal by itself after the loss of any one node" in shown(ring)
     ring.kill()
     assert 0 < ring.status(0).healing.begins_in_seconds <= AFTER_S
     assert "the ring begins to copy the rows of node 3 to other nodes in" in shown(ring)
@@ -98,11 +122,61 @@ def test_a_suspension_is_shown_by_every_node_and_ends_by_itself(shown):
 
 def test_a_ring_of_three_says_why_it_does_not_heal(shown):
     ring = HealingRing(3)
+    text = shown(ring)
+    assert "is well" in text
+    assert "would not heal after the loss of a node: too few nodes are left for 3" in text
+    assert "To change that, add a node" in text
+    assert ring.measured("anel_would_not_heal") == {"fewer_copies": 1}
+    assert ring.run(ONE_COPY) == []  # This keyspace is not what stops healing.
     ring.kill(2)
+    assert ring.status(0).healing.cause == "fewer_copies"
+    assert ring.status(0).healing.forecast is None
     assert "does not copy the rows of node 2 to other nodes: too few nodes" in shown(ring)
     assert ring.measured("anel_healing_blocked") == {"": 0}
     ring.until(lambda: ring.node(0).healing.obstacle)
     assert ring.measured("anel_healing_blocked") == {"": 1}
+
+
+def test_a_keyspace_that_stops_healing_is_warned_of_at_each_step(shown):
+    ring = HealingRing()
+    (warning,) = ring.run(ONE_COPY)
+    assert "shop stops the whole ring from healing once it has a table" in warning
+    assert ring.status(0).healing.forecast.would_heal
+    (warning,) = ring.run("CREATE TABLE shop.a (k int PRIMARY KEY)")
+    assert "shop stops the whole ring from healing. After" in warning
+    assert ring.run("CREATE TABLE shop.b (k int PRIMARY KEY)") == []
+    losses = ring.status(0).healing.forecast.losses
+    assert [(each.cause, each.keyspace) for each in losses] == [("quorum_writes", "shop")] * 4
+    assert "To change that, give the keyspace 3 copies" in shown(ring)
+    assert ring.run("ALTER " + COPIES % 3) == []
+    assert ring.status(0).healing.forecast.would_heal
+    assert ring.measured("anel_would_not_heal") == {"": 0}
+    assert "once it has conditional writes" in ring.run("ALTER " + COPIES % 2)[0]
+
+
+def test_an_empty_keyspace_does_not_make_a_ring_fail():
+    ring = HealingRing()
+    ring.run(ONE_COPY)
+    ring.lose()
+    health = ring.status(0).health
+    assert health.state == "at risk"
+    assert health.effect.startswith("all keys still have a spare copy, but node 3 is down and")
+
+
+def test_a_large_ring_judges_one_loss_for_each_question_and_keeps_it(monkeypatch, gathered):
+    ring, judged, judge = HealingRing(), [], forecast.judge
+    monkeypatch.setattr(forecast, "SMALL_RING", 3)
+    monkeypatch.setattr(forecast, "judge", lambda *it: judged.append(it[1].going) or judge(*it))
+    for _ in range(3):
+        ring.measured("anel_would_not_heal", 2)
+    assert judged == [(ring.ids[2],)]
+    assert gathered(ring)["healing"]["forecast"]["would_heal"]
+    assert len(judged) == 5
+    known = [ring.status(0).healing.forecast.would_heal for _ in range(4)]
+    assert (known, len(judged)) == ([None, None, True, True], 8)
+    ring.world.run(61_000)
+    assert ring.status(0).healing.forecast.would_heal
+    assert len(judged) == 9
 
 
 def test_a_node_that_is_out_can_leave():

@@ -6,13 +6,15 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 
 from anel.doors.resp.programs.known_scripts import digest_of
-from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.scripts.runs import KilledError, Script
 from anel.errors import AnelError, InvalidRequest, Overloaded
 from anel.limits import MIB, RESP_REQUEST_BYTES_MAX
 from anel.runtime.loop import new_event_loop
+from anel.runtime.lua import processes
 from anel.runtime.lua.processes import LuaProcesses
 
 ENDLESS = b"while true do pcall(function() while true do end end) end"
@@ -267,21 +269,82 @@ def test_the_line_of_an_error_in_a_coroutine_is_that_of_its_caller(running: Runn
     assert reply.endswith(b"@user_script:4.\r\n")
 
 
-def test_slow_deferred_commands_yield_the_loop_and_obey_the_time_limit(
-    running: Running,
-) -> None:
+def test_slow_deferred_commands_yield_the_loop(running: Running) -> None:
     events = []
 
     def slow(_):
         events.append("command")
         running.loop.call_soon(events.append, "other work")
         time.sleep(0.002)
-        if events.count("command") == 3:
-            (process,) = running.processes._all
-            process._deadline_s = 0
         return b"+OK\r\n"
 
     running.call = slow
-    (refusal,) = running.run(b"for at = 1, 30 do redis.call('SLOW') end")
-    assert "took longer than 20 s" in refusal.text
+    running.run(b"for at = 1, 3 do redis.call('SLOW') end")
     assert events == 3 * ["command", "other work"]
+
+
+def large_command(running: Running, events: list[str], meanwhile=lambda: None):
+    """Return a `call` whose command pauses twice."""
+
+    def call(words):
+        for _ in range(2):
+            events.append(words[0].decode())
+            running.loop.call_soon(lambda: events.append("other work") or meanwhile())
+            time.sleep(0.002)
+            running.processes.pause()
+        return b":7\r\n"
+
+    return call
+
+
+def test_a_large_command_yields_the_loop_and_keeps_its_place(running: Running) -> None:
+    running.call = large_command(running, events := [])
+    assert running.run(b"redis.call('A')\nreturn redis.call('B')") == [b":7\r\n"]
+    assert events == [each for name in "AABB" for each in (name, "other work")]
+
+
+def test_calls_restart_the_limit_on_cpu_time(running: Running, monkeypatch) -> None:
+    running.run(b"return 1")
+    monkeypatch.setattr(running.processes, "_seconds_max", lambda: 0.2)
+    (process,) = running.processes._all
+    used = psutil.Process(process._popen.pid).cpu_times
+    until_s = sum(used()[:2]) + 0.5
+    running.call = lambda _: b":%d\r\n" % (sum(used()[:2]) > until_s)
+    text = b"while redis.call('ENOUGH') == 0 do for at = 1, 1e5 do end end return 1"
+    assert running.run(text) == [b":1\r\n"]
+
+
+def test_a_script_cannot_catch_what_its_call_raises(running: Running) -> None:
+    def refuse(_):
+        raise InvalidRequest("too many")
+
+    running.call = refuse
+    (refusal,) = running.run(b"while true do pcall(redis.pcall, 'X') end")
+    assert refusal.text == "too many"
+    assert running.run(b"return 1") == [b":1\r\n"]
+
+
+def test_a_slow_script_is_killed_in_the_middle_of_a_command(running: Running, monkeypatch):
+    def kill():
+        monkeypatch.setattr(processes, "_SLOW_S", 1e9)
+        counts.append(running.processes.kill(is_function=False))
+        monkeypatch.setattr(processes, "_SLOW_S", 0)
+        counts.extend(running.processes.kill(is_function=each) for each in (True, False))
+
+    running.call = large_command(running, events := [], kill)
+    counts: list[int] = []
+    (reply,) = running.run(b"return redis.call('A')")
+    assert isinstance(reply, KilledError)
+    assert (counts, events) == ([0, 0, 1], ["A", "other work"])
+
+
+def test_two_slow_scripts_do_not_hold_up_a_third(running: Running, monkeypatch) -> None:
+    def call(words):
+        running.called += [words] if words == [b"END"] else []
+        return b":%d\r\n" % len(running.called)
+
+    monkeypatch.setattr(processes, "_SLOW_S", 0.05)
+    running.call = call
+    slow = b"while redis.call('ENDED') == 0 do end return 1"
+    assert running.run(slow, slow, b"return redis.call('END')") == 3 * [b":1\r\n"]
+    assert len(running.processes._all) == 2

@@ -13,7 +13,7 @@ from anel.data.schema.schema import AWS
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.follow_ups import QUEUE_NAMES, queue_list, queue_program
 from anel.doors.kit.backend import Backend
-from anel.doors.kit.backlog import Figure
+from anel.doors.kit.backlog import FIGURES_PER_SLICE, Figure
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.ring import Ring
 from anel.errors import AnelError
@@ -76,7 +76,9 @@ async def measure(ring: Ring) -> list[Figure]:
     _SEARCHED[ring.backend] = {name: searched[name] for name in names if name in searched}
     figures = []
     depths = await for_each(ring, names, partial(depth_of, ring))
-    for name, depth in zip(names, depths, strict=True):
+    for count, (name, depth) in enumerate(zip(names, depths, strict=True), 1):
+        if count % FIGURES_PER_SLICE == 0:
+            await ring.let_others_run()
         needs = [(Permission.DESCRIBE, Kind.QUEUE.path(name))]
         if isinstance(depth, AnelError):
             figures.append(Figure("anel_queue_messages", (name, "waiting"), None, needs))

@@ -26,11 +26,14 @@ from anel.doors.aws.sqs.rows import (
     ready_row,
     state_row,
 )
-from anel.limits import SQS_SKIPPED_ROWS_MAX, SQS_SLICE_MESSAGES
+from anel.limits import MIB, SQS_SKIPPED_ROWS_MAX, SQS_SLICE_MESSAGES
 from anel.programs.rows import ManyDeletedError
 
 _TAKEN = (Phase.IN_FLIGHT, Phase.MOVING)
 _LARGE_CHARS = 1_024
+# A slice of purged or expired messages ends at this size: each replica reads the bodies that it
+# deletes, which takes it 3 ms for a MiB.
+_DISCARDED_BYTES_MAX = 2 * MIB
 
 
 class Queue:
@@ -139,7 +142,10 @@ class Queue:
                 continue
             state.position = 0
             if self.has_expired(state):
+                self.rows.count_discarded(state.number)
                 self.remove(state)
+                if self.rows.discarded_bytes >= _DISCARDED_BYTES_MAX:
+                    return
             else:
                 yield state
 
@@ -211,12 +217,14 @@ def remove_purged(rows: QueueRows, head: Head, now_ms: int) -> None:
     """Remove a slice of the purged ready list. Other messages go when they become due."""
     end = min(head.purged_first + SQS_SLICE_MESSAGES, head.purged_end)
     for position in range(head.purged_first, end):
+        head.purged_first = position + 1
         if number := rows.get(ready_row(position), int):
             rows.delete(ready_row(position))
             state = rows.get(state_row(number), State)
             if state and state.generation != head.generation:
                 remove_chain(rows, state, 1, now_ms)
-    head.purged_first = end
+        if rows.discarded_bytes >= _DISCARDED_BYTES_MAX:
+            return
 
 
 def remove_chain(rows: QueueRows, first: State, count: int, now_ms: int) -> None:
@@ -225,11 +233,14 @@ def remove_chain(rows: QueueRows, first: State, count: int, now_ms: int) -> None
         rows.delete(group_row(first.generation, first.group))
     state = first
     for _ in range(count):
+        rows.count_discarded(state.number)
         _erase(rows, state)
         following = rows.get(state_row(state.next), State) if state.next else None
         if following is None:
             return
         state = following
+        if rows.discarded_bytes >= _DISCARDED_BYTES_MAX:
+            break
     rows.put(state_row(state.number), state, due_ms=now_ms)
 
 

@@ -130,3 +130,8 @@ class QueueRows(ObjectRows):
 
     def __init__(self, rows: Rows, moment: Moment) -> None:
         super().__init__(rows, moment, sometimes_due=(HEAD, TASKS))
+        self.discarded_bytes = 0
+
+    def count_discarded(self, number: int) -> None:
+        """Add the body of a purged or expired message to `discarded_bytes`."""
+        self.discarded_bytes += len(self._rows.read(body_row(number)))

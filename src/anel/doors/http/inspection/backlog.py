@@ -6,7 +6,6 @@ the metrics, so that Prometheus stores each series once.
 
 import logging
 from collections import deque
-from collections.abc import Iterator
 from functools import partial
 from math import inf
 from typing import NamedTuple
@@ -16,9 +15,9 @@ import msgspec
 from anel.coordinator.fault import fault
 from anel.doors.http.backend import InspectedHost
 from anel.doors.http.metrics import Sample
-from anel.doors.kit.backlog import Figure
+from anel.doors.kit.backlog import FIGURES_PER_SLICE, Figure
 from anel.doors.kit.ring import Ring, call
-from anel.flow import Flow, Signal
+from anel.flow import Flow, Signal, next_turn
 from anel.limits import BACKLOG_HISTORY_FIGURES_MAX
 from anel.registry import DOORS, load
 from anel.security.roles import Principal
@@ -106,12 +105,22 @@ class Backlog:
         if not self._is_exporter():
             return []
         await self._refresh()
-        return list(self._samples(who))
+        figures, staleness_s = self._figures, self._staleness_s()
+        visible = await self._visible(figures, who)
+        known: list[Sample] = [
+            (each.metric, each.labels, each.value) for each in visible if each.value is not None
+        ]
+        return [
+            *known,
+            ("anel_backlog_staleness_seconds", "", staleness_s),
+            ("anel_backlog_unmeasured", "", len(visible) - len(known)),
+            ("anel_backlog_hidden", "", len(visible) < len(figures)),
+        ]
 
     async def report(self, who: Principal) -> Report:
         """Return the charts of what a role may see."""
         await self._refresh()
-        figures = [each for each in self._figures if each.is_visible_to(who)]
+        figures = await self._visible(self._figures, who)
         start_ms = self._backend.now_ms() - (_STEPS - 1) * _STEP_MS
         steps = [self._values_at(start_ms + step * _STEP_MS) for step in range(_STEPS)]
         charts = []
@@ -133,18 +142,14 @@ class Backlog:
         first = min(places, key=lambda each: (each.bus_port, each.node), default=None)
         return first is not None and first.is_self
 
-    def _samples(self, who: Principal) -> Iterator[Sample]:
-        is_hiding, unmeasured = False, 0
-        for figure in self._figures:
-            if not figure.is_visible_to(who):
-                is_hiding = True
-            elif figure.value is None:
-                unmeasured += 1
-            else:
-                yield figure.metric, figure.labels, figure.value
-        yield "anel_backlog_staleness_seconds", "", self._staleness_s()
-        yield "anel_backlog_unmeasured", "", unmeasured
-        yield "anel_backlog_hidden", "", is_hiding
+    async def _visible(self, figures: list[Figure], who: Principal) -> list[Figure]:
+        visible: list[Figure] = []
+        for start in range(0, len(figures), FIGURES_PER_SLICE):
+            if start:
+                await next_turn(self._backend)
+            some = figures[start : start + FIGURES_PER_SLICE]
+            visible += (each for each in some if each.is_visible_to(who))
+        return visible
 
     def _values_at(self, time_ms: int) -> _Values:
         recent = (v for at, v in reversed(self._history) if 0 <= time_ms - at <= _HELD_MS)

@@ -1,6 +1,6 @@
 """Answers the console's routes, with the caller's permissions (docs/reference/http.md)."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Generator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ from anel.doors.kit.origin import refusal_of_origin
 from anel.doors.kit.ring import call
 from anel.doors.kit.series import WINDOWS
 from anel.errors import InvalidRequest, NotAuthorised, NotReady, UnknownTable
+from anel.flow import in_turns
 from anel.limits import HOT_KEYS_MINUTES_MAX
 from anel.security.permissions import Permission, shown, table_path
 from anel.security.roles import ANYONE, Principal
@@ -73,12 +74,15 @@ class Inspection:
             respond_with(work, respond, scheduler=self._host.backend)
 
     def answer_metrics(
-        self, who: Principal, render: Callable[[list[Sample]], Response], respond: Respond
+        self,
+        who: Principal,
+        render: Callable[[list[Sample]], Generator[None, None, Response]],
+        respond: Respond,
     ) -> None:
         """Answer /metrics by passing the backlog samples that a role may see to `render`."""
 
         async def metrics() -> Response:
-            return render(await self._backlog.samples(who))
+            return await in_turns(self._host.backend, render(await self._backlog.samples(who)))
 
         respond_with(metrics, respond, scheduler=self._host.backend)
 

@@ -69,7 +69,9 @@ class Top:
                 reads[id_, key] += read
                 writes[id_, key] += written
         found: list[Hot] = []
-        for (id_, key), _ in (reads + writes).most_common():
+        for (id_, key), requests in (reads + writes).most_common():
+            if requests <= ONE_IN:
+                break  # Any load has keys that are sampled once, even if none is used twice.
             table = self._backend.table_by_id(id_)
             place = None if table is None else await self._place_of(table, key)
             if place is not None:

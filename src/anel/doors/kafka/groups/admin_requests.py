@@ -10,6 +10,7 @@ from anel.doors.kafka.groups.commands import State
 from anel.doors.kafka.groups.member_requests import RETRY
 from anel.doors.kafka.groups.store import GROUPS
 from anel.doors.kafka.tables import own_table
+from anel.limits import KAFKA_SLICE_BATCHES
 from anel.security.permissions import Kind, Permission
 
 _NOT_FOUND_SINCE = 6  # Earlier versions of DescribeGroups only call a missing group dead.
@@ -24,21 +25,25 @@ async def list_groups(call: Call, request: Message) -> Message:
     cluster = call.broker.cluster()
     states = [state.strip().lower() for state in request["states_filter"]]
     types = [each.lower() for each in request["types_filter"]]
-    return {
-        "groups": [
-            {
-                "group_id": group.group_id,
-                "protocol_type": group.protocol_type,
-                "group_state": group.state.label,
-                "group_type": group.type,
-            }
-            for group in await call.broker.groups.listings()
-            if cluster.leader(group.group_id.encode()) == cluster.own
+    listed = []
+    for count, group in enumerate(await call.broker.groups.listings(), 1):
+        if count % KAFKA_SLICE_BATCHES == 0:
+            await call.broker.ring.let_others_run()
+        if (
+            cluster.leader(group.group_id.encode()) == cluster.own
             and (not states or group.state.label.lower() in states)
             and (not types or group.type in types)
             and call.may(Permission.DESCRIBE, group.group_id, Kind.GROUP)
-        ]
-    }
+        ):
+            listed.append(
+                {
+                    "group_id": group.group_id,
+                    "protocol_type": group.protocol_type,
+                    "group_state": group.state.label,
+                    "group_type": group.type,
+                }
+            )
+    return {"groups": listed}
 
 
 async def describe_groups(call: Call, request: Message) -> Message:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Any
 
+from msgspec import Raw
 from msgspec.structs import replace
 
 from anel.derived.due_index import by_due_cell, time_in
@@ -59,6 +60,13 @@ _EXPIRY = Cause(principal="s3.amazonaws.com")
 _FIRST_TO_EXPIRE = row_of(UPLOAD, "")  # Objects follow the uploads.
 
 
+class _EncodedObject(Object, frozen=True):
+    """An object whose extents and parts are only passed on: 10,000 would take 20 ms to recode."""
+
+    extents: Raw  # type: ignore[assignment]
+    parts: Raw = Raw(commands.encode(()))  # type: ignore[assignment]
+
+
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`."""
     assert isinstance(rows, Rows)
@@ -83,6 +91,10 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
 
 def not_empty() -> ObjectError:
     return ObjectError("BucketNotEmpty", "The bucket you tried to delete is not empty")
+
+
+def _no_such_key() -> ObjectError:
+    return ObjectError("NoSuchKey", "The specified key does not exist.")
 
 
 class Shard(ObjectRows):
@@ -187,7 +199,9 @@ class Shard(ObjectRows):
     # Objects.
 
     def get_object(self, command: commands.Get) -> Object:
-        stored, public = self._object(command.key), self._bucket().public or PRIVATE
+        public = self._bucket().public or PRIVATE
+        if (stored := self.get(row_of(OBJECT, command.key), _EncodedObject)) is None:
+            raise _no_such_key()
         if public.may_read(stored.key, has_public_acl=stored.metadata.has_public_acl):
             stored = replace(stored, is_public=True)
         return self._with_expiry(stored)
@@ -244,7 +258,7 @@ class Shard(ObjectRows):
         matching = condition.matching
         if stored is None:
             if matching is not None:
-                raise ObjectError("NoSuchKey", "The specified key does not exist.")
+                raise _no_such_key()
         elif condition.is_absent or not (
             matching is None or "*" in matching or stored.etag in matching
         ):

@@ -68,6 +68,7 @@ T = TypeVar("T")
 
 _ALWAYS, _NO_CAUSE, _NO_METADATA = Condition(), Cause(), Metadata()
 _UPLOAD_ID_LENGTH = 32
+_MANY_EXTENTS = 500  # Decoding them and their parts takes half a millisecond.
 _SHARE_TRIES = 3  # A source that is replaced so often within milliseconds is small.
 
 
@@ -82,6 +83,8 @@ class ObjectStore:
         self.backend = backend
         self.parts = PartStore(backend, draw, S3)
         self.ring = self.parts.ring
+        # Clients fetch a large object in thousands of ranges, and each looks it up again.
+        self._latest_large: tuple[Raw, Object] | None = None
 
     @cached_property
     def _reclaimer(self) -> Reclaimer:
@@ -235,7 +238,13 @@ class ObjectStore:
 
     async def get(self, bucket: str, key: str) -> Object:
         with self._reclaimer.downloads.lookup():
-            return await self.run(shard_of(bucket, key), commands.Get(key), Object)
+            raw = await self.run(shard_of(bucket, key), commands.Get(key), Raw)
+        if self._latest_large is not None and self._latest_large[0] == raw:
+            return self._latest_large[1]
+        found = msgpack.decode(raw, type=Object)
+        if len(found.extents) >= _MANY_EXTENTS:
+            self._latest_large = raw, found
+        return found
 
     async def put(
         self,

@@ -11,13 +11,14 @@ bytes, and a slow client then holds no memory of its own.
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from hashlib import blake2b, sha256
 from typing import TypeVar
 
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
+from anel.doors.kit.admission import Admission
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.ring import Ring, call, spawn
 from anel.env import address_text
@@ -51,6 +52,7 @@ from anel.flow import gather
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
     FILE_CACHE_BYTES,
+    FILE_PART_MS_MAX,
     FILE_WRITE_TRIES_MAX,
     PART_LEASE_MS,
     VERSION_FILTER_BYTES,
@@ -113,6 +115,11 @@ class PartStore:
         self._recent: OrderedDict[bytes, bytes] = OrderedDict()
         self._recent_bytes = 0
         self._readers: dict[bytes, list[Callable[[bytes | AnelError], None]]] = {}
+
+    @cached_property
+    def admission(self) -> Admission:
+        """The window that the parts of all uploads share. No part is refused for its wait."""
+        return Admission(self.backend, FILE_PART_MS_MAX, refuses=False)
 
     def table(self, name: str) -> Table | None:
         """Return one of the keyspace's tables, or None if nothing was ever stored."""

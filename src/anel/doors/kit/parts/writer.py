@@ -1,7 +1,16 @@
-"""Stores a request's body as a new version, part by part as it arrives."""
+"""Stores a request's body as a new version, part by part as it arrives.
 
+Each part waits for its turn in a window that all uploads share, and its client is not read meanwhile.
+Otherwise fifty uploads would send 150 MiB at once, and every replica would spend seconds on them
+between two looks at its other clients.
+
+Source: decision 0091.
+"""
+
+from collections import deque
 from functools import partial
 
+from anel.doors.kit.admission import Ruling, Seat, Sender
 from anel.doors.kit.body import Incoming
 from anel.doors.kit.parts.lease import Lease
 from anel.doors.kit.parts.store import PartStore
@@ -9,7 +18,9 @@ from anel.doors.kit.ring import spawn
 from anel.errors import AnelError, InvalidRequest, NotReady
 from anel.files.rows import PART_BYTES, Extent, Part
 from anel.flow import Signal
-from anel.limits import FILE_PART_MS_MAX, FILE_PARTS_UNDER_WAY
+from anel.limits import ADMISSION_WINDOW_MIN, FILE_PART_MS_MAX, FILE_PARTS_UNDER_WAY
+
+_PART_COST = ADMISSION_WINDOW_MIN // 4  # So that a single upload never waits for its turn.
 
 
 class PartWriter:
@@ -28,6 +39,8 @@ class PartWriter:
         self._room = PART_BYTES
         self._parts = 0
         self._latest: Part | None = None
+        self._sender = Sender("")
+        self._waiting: deque[tuple[int, bytes]] = deque()  # Parts and their numbers, unsent.
         self._under_way = 0
         self._part_since_ms = store.backend.now_ms()
         self._has_ended = False  # The whole body has arrived, or the upload has failed.
@@ -63,7 +76,7 @@ class PartWriter:
         if self._pieces:
             self._store_part()
         self._has_ended = True
-        if not self._under_way:
+        if not (self._waiting or self._under_way):
             self._finish(None)
 
     def cut(self) -> None:
@@ -74,6 +87,7 @@ class PartWriter:
         """Take no more bytes, and have `stored` raise an error."""
         self._has_ended = True
         self._pieces.clear()
+        self._waiting.clear()
         self._finish(error)
 
     def _finish(self, error: Exception | None) -> None:
@@ -95,26 +109,51 @@ class PartWriter:
             self.fail(NotReady("the upload lost its lease in an outage; nothing was done"))
             return
         self._lease.touch()
-        data = b"".join(self._pieces)
+        self._waiting.append((self._parts, b"".join(self._pieces)))
         self._pieces.clear()
         self._room = PART_BYTES
-        number = self._parts
         self._parts += 1
-        self._under_way += 1
-        spawn(partial(self._store.add_part, self.version, number, data), self._stored)
+        if len(self._waiting) == 1:  # Otherwise the upload has asked for a turn already.
+            self._send_parts()
 
-    def _stored(self, outcome: Part | AnelError) -> None:
+    def _send_parts(self) -> None:
+        admission = self._store.admission
+        while self._waiting:
+            cost = 1 + (_PART_COST - 1) * len(self._waiting[0][1]) // PART_BYTES
+            if (
+                admission.is_tight
+                and admission.ask(self._sender, cost, self._on_turn) is Ruling.WAIT
+            ):
+                return
+            self._under_way += 1
+            add = partial(self._store.add_part, self.version, *self._waiting.popleft())
+            spawn(add, partial(self._stored, admission.enter(cost)))
+
+    def _on_turn(self) -> None:
+        self._send_parts()
+        self._read_on()
+
+    def _stored(self, seat: Seat, outcome: Part | AnelError) -> None:
+        self._store.admission.leave(seat, self._sender)
         self._under_way -= 1
         if isinstance(outcome, AnelError):
             self.fail(outcome)
         else:
             self._latest = outcome
-            if self._has_ended and not self._under_way:
+            if self._has_ended and not (self._waiting or self._under_way):
                 self._finish(None)
-            elif self._incoming.is_full and self._under_way < FILE_PARTS_UNDER_WAY:
-                self._incoming.go_on()
+        self._read_on()
+
+    @property
+    def _is_full(self) -> bool:
+        return bool(self._waiting) or self._under_way >= FILE_PARTS_UNDER_WAY
+
+    def _read_on(self) -> None:
+        if self._incoming.is_full and not (self._is_full or self._has_ended):
+            self._incoming.go_on()
         self._weigh()
 
     def _weigh(self) -> None:
-        self._incoming.is_full = self._under_way >= FILE_PARTS_UNDER_WAY
-        self._incoming.kept_bytes = PART_BYTES * (self._under_way + 1) - self._room
+        parts = len(self._waiting) + self._under_way
+        self._incoming.is_full = self._is_full
+        self._incoming.kept_bytes = PART_BYTES * (parts + 1) - self._room

@@ -3,8 +3,8 @@
 A role that has Redis rules is bound by them. A role without any, as created by CQL or `anel
 role`, gets the rules of the roles that it belongs to, plus those implied by its permissions on
 the table `redis.data`. SELECT allows reading, subscribing and tracking keys. MODIFY allows
-writing, publishing, flushing scripts and changing functions. Either allows running scripts and
-functions. A superuser may do everything.
+writing, publishing, flushing and killing scripts, and changing functions. Either allows running
+scripts and functions. A superuser may do everything.
 """
 
 from collections.abc import Callable, Mapping
@@ -114,7 +114,13 @@ def _permitted(principal: Principal) -> Selector:
     access = 0
     if principal.may(Permission.SELECT, _KEYS):
         commands += ("+@read", "+@pubsub", "-publish", "-spublish", "+client|tracking")
-        commands += ("+@scripting", "-script|flush", "-@write")
+        commands += (
+            "+@scripting",
+            "-script|flush",
+            "-script|kill",
+            "-function|kill",
+            "-@write",
+        )
         access |= READ
     if principal.may(Permission.MODIFY, _KEYS):
         commands += ("+@write", "+publish", "+spublish", "+@scripting")

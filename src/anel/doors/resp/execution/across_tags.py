@@ -35,7 +35,7 @@ from anel.flow import Signal
 from anel.limits import RANGE_RECORDS_MAX, RESP_SCRIPT_KEYS_MAX
 from anel.programs.growth import judged
 from anel.programs.program import Language, Outcome, Program, UnreadyError
-from anel.programs.rows import TooLongError, no_pause, too_long
+from anel.programs.rows import TooLongError, too_long
 from anel.programs.slices import Slices
 from anel.programs.transactions.coordinator import Decision, Locks
 from anel.storage.store import Record
@@ -147,10 +147,7 @@ async def _evaluate(
 
     def evaluate(pause: Callback) -> Outcome:
         rows.rewind(pause)
-        try:
-            return judged(backend.programs.evaluator(Language.RESP), payload, rows, rows.moment)
-        finally:  # A script goes on with these rows, and cannot be suspended.
-            rows.pause = no_pause
+        return judged(backend.programs.evaluator(Language.RESP), payload, rows, rows.moment)
 
     result: Outcome | Exception
     try:

@@ -6,6 +6,7 @@ from anel.coordinator.fanout import Done, Fanout, Start
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.execution.local_strings import read_string, write_string
+from anel.doors.resp.execution.pacing import compute
 from anel.doors.resp.execution.submitting import (
     TagProgram,
     run_in_group,
@@ -36,8 +37,9 @@ from anel.doors.resp.programs.payload import (
 )
 from anel.doors.resp.protocol.failure import failure, too_large
 from anel.doors.resp.protocol.reply import OK, array
+from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
-from anel.limits import RESP_PROGRAM_KEYS_MAX
+from anel.limits import RESP_PROGRAM_KEYS_MAX, TRANSACTION_PARTITIONS_MAX
 
 
 def run_planned(make_plan: MakePlan, client: Client, words: list[bytes]) -> bytes | Operation:
@@ -101,12 +103,16 @@ class PartsRun(Operation):
         elif not client.door.has_transactions:
             self._run_each("old_ring")
         elif not self._read_single_copies():
-            self._run_as_one()
+            compute(self, len(plan.parts), self._encode, self._run_as_one)
 
-    def _run_as_one(self) -> None:
+    def _encode(self, pause: Callback) -> bytes:
+        commands, is_read = [part.words for part in self._plan.parts], not self._plan.writes
+        return transaction(
+            commands, (), protocol=self.client.protocol, is_read=is_read, pause=pause
+        )
+
+    def _run_as_one(self, payload: bytes) -> None:
         client, plan, done = self.client, self._plan, self._ran_as_one
-        commands = [part.words for part in plan.parts]
-        payload = transaction(commands, (), protocol=client.protocol, is_read=not plan.writes)
         if plan.has_one_tag:
             run_program(client, plan.parts[0].tag, plan.keys, payload, done, writes=plan.writes)
         else:
@@ -122,7 +128,8 @@ class PartsRun(Operation):
 
     def _run_with_locks(self) -> None:
         client, plan = self.client, self._plan
-        if len({part.tag for part in plan.parts}) < len(plan.parts):
+        count = len(plan.parts)
+        if count > TRANSACTION_PARTITIONS_MAX or len({part.tag for part in plan.parts}) < count:
             self._run_each("too_large")
             return
         payloads = (

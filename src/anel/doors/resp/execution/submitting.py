@@ -31,7 +31,7 @@ from anel.doors.resp.programs.payload import (
 )
 from anel.doors.resp.protocol.reply import OK
 from anel.env import Callback
-from anel.errors import AnelError
+from anel.errors import AnelError, InvalidRequest
 from anel.limits import RESP_PROGRAM_KEYS_MAX
 from anel.programs.partitions import REFUSED
 
@@ -119,8 +119,15 @@ def run_in_group(
         done = write.on_result
         if write.reports_changes:
             payload = with_flag(payload, Flag.TELLS)
+
+    def take(answer: bytes | AnelError) -> None:
+        if isinstance(answer, InvalidRequest):  # With locks, each tag has its own bounds.
+            otherwise()
+        else:
+            done(answer)
+
     _submit_to_group(
-        client, keys, payload, guarded(done, done), otherwise, writes=writes, is_open=False
+        client, keys, payload, guarded(take, done), otherwise, writes=writes, is_open=False
     )
 
 

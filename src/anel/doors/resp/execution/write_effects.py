@@ -1,12 +1,19 @@
 """The effects of a write: keyspace events, cache invalidations and waking blocked clients."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from anel.coordinator.fanout import Done
+from anel.coordinator.fault import fault
 from anel.doors.resp.client import Client
 from anel.doors.resp.programs.changes import MESSAGES, Change
 from anel.doors.resp.programs.payload import untold
+from anel.env import Callback
 from anel.errors import AnelError, WriteTimeout
+from anel.limits import PROGRAM_SLICE_STEPS
+from anel.programs.slices import Slices
+
+_SLICED_BYTES = 1 << 18  # A result of this size may have 10,000 events, which take 50 ms.
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """The replies of a command that found none of its keys."""
@@ -53,6 +60,12 @@ class WriteEffects:
         client = self._client
         door = client.door
         if self.reports_changes and isinstance(result, bytes):
+            if door.events.backlog is not None:  # The events of a key must keep their order.
+                door.events.backlog.append(partial(self.on_result, result))
+                return
+            if len(result) > _SLICED_BYTES:
+                self._start_slices(result)
+                return
             result, changes = untold(result)
             self._publish(changes)
         elif door.events.are_wanted and isinstance(result, (bytes, WriteTimeout)):
@@ -60,6 +73,34 @@ class WriteEffects:
             self._invalidate_caches()
         if door.watches.subscribers and not self._did_nothing(result):
             door.watches.notify(client.names_of(self._keys))
+        self._done(result)
+
+    def _start_slices(self, result: bytes) -> None:
+        events = self._client.door.events
+        later: list[Callable[[], None]] = []
+
+        def finish(answer: bytes | Exception) -> None:
+            if events.backlog is later:
+                events.backlog = None
+            for go_on in later:
+                go_on()
+            self._finish(answer)
+
+        if events.are_wanted:
+            events.backlog = later
+        Slices(self._client.backend, partial(self._publish_in_slices, result), finish)
+
+    def _publish_in_slices(self, result: bytes, pause: Callback) -> bytes:
+        answer, changes = untold(result, pause)
+        for first in range(0, len(changes), PROGRAM_SLICE_STEPS):
+            self._publish(changes[first : first + PROGRAM_SLICE_STEPS])
+            pause()
+        return answer
+
+    def _finish(self, answer: bytes | Exception) -> None:
+        result = answer if isinstance(answer, bytes) else fault(answer)
+        if not self._did_nothing(result):
+            self._client.door.watches.notify(self._client.names_of(self._keys))
         self._done(result)
 
     def _publish(self, changes: Sequence[Change]) -> None:

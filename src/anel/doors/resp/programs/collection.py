@@ -2,9 +2,27 @@
 
 from typing import ClassVar, Self
 
-from anel.doors.resp.element_rows import State
+from anel.doors.resp.element_rows import PLACE_BYTES, State
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.key_view import KeyView
+
+ROWS_PER_ELEMENT: dict[int, int] = {KeyType.SET: 2, KeyType.HASH: 2, KeyType.SORTED_SET: 3}
+"""For the types whose elements have more than one row."""
+_POSITION_BYTES = 8  # Or a score, in the name of each further row.
+
+
+def expect_stored(view: KeyView, key: bytes, key_type: int, length: int) -> None:
+    """Refuse a new collection by its length alone, if even empty elements would be too large.
+
+    Raises:
+        InvalidRequest: See `KeyView.expect_change`.
+    """
+    if length and view.is_last_command:
+        rows = ROWS_PER_ELEMENT.get(key_type, 1)
+        size = rows * view.elements(key, view.new_life).row_bytes_min
+        if rows > 1:
+            size += PLACE_BYTES + (rows - 1) * _POSITION_BYTES
+        view.expect_change(length * size)
 
 
 class Collection:

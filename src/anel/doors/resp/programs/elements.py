@@ -8,6 +8,7 @@ from math import inf
 from anel.data.clustering import decode_bytes
 from anel.data.row import stamp_of
 from anel.doors.resp.element_rows import (
+    MEMBER,
     ROW_BYTES_MIN,
     Element,
     element_of,
@@ -24,6 +25,11 @@ _FEW = 32
 _AT_ONCE = 256
 
 
+def _before(suffix: bytes, start: bytes, end: bytes, backward: bool) -> tuple[bytes, bytes]:
+    """Return the part of a range that a scan passes before it reaches `suffix`."""
+    return (suffix + b"\0", end) if backward else (start, suffix)
+
+
 class Elements:
     """The stored elements, overlaid with the changes of the program's earlier commands.
 
@@ -33,7 +39,7 @@ class Elements:
         is_new: Whether this program began that life, so that none of its elements is stored.
     """
 
-    __slots__ = ("_changes", "_is_new", "_ordered", "_rows", "_start", "life")
+    __slots__ = ("_changes", "_emptied", "_is_new", "_ordered", "_rows", "_start", "life")
 
     def __init__(self, rows: Rows, key: bytes, life: int, *, is_new: bool) -> None:
         self._rows = rows
@@ -41,6 +47,9 @@ class Elements:
         self._start = life_start(key, life)
         self._changes: dict[bytes, Element | None] = {}
         self._ordered: list[bytes] = []  # The sorted keys of `_changes` as of the last scan.
+        # For each direction of scans, a range of suffixes in which the program has left no element.
+        # A script that takes the first element again and again would otherwise take quadratic time.
+        self._emptied: dict[bool, tuple[bytes, bytes]] = {}
         self.life = life
 
     def _suffix(self, kind: bytes, name: bytes) -> bytes:
@@ -58,6 +67,11 @@ class Elements:
         """Announce how many elements a command is about to read; see `Rows.expect`."""
         self._rows.expect(count - len(self._changes), ROW_BYTES_MIN)
 
+    @property
+    def row_bytes_min(self) -> int:
+        """The size of a row with its suffix, if the element's name and value are empty."""
+        return len(self._suffix(MEMBER, b"")) + ROW_BYTES_MIN
+
     def is_written_at(self, kind: bytes, name: bytes, timestamp: int) -> bool:
         """Return whether an element was written at `timestamp` or by this program."""
         suffix = self._suffix(kind, name)
@@ -66,7 +80,11 @@ class Elements:
     def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
         """Insert or overwrite an element."""
         self._rows.step()
-        self._changes[self._suffix(kind, name)] = Element(value, place)
+        self._changes[suffix := self._suffix(kind, name)] = Element(value, place)
+        if self._emptied:
+            for backward, (start, end) in self._emptied.items():
+                if start <= suffix < end:
+                    self._emptied[backward] = _before(suffix, start, end, backward)
 
     def delete(self, kind: bytes, name: bytes) -> None:
         self._rows.step()
@@ -96,12 +114,13 @@ class Elements:
         *,
         backward: bool = False,
         deleted_max: float = inf,
+        is_search: bool = False,
     ) -> Iterator[tuple[bytes, Element]]:
         """Yield the elements of one kind with `first` <= name < `last`, in order.
 
         Args:
             last: None for no upper bound.
-            deleted_max: See `Rows.scan`.
+            deleted_max, is_search: See `Rows.scan`.
         """
         prefix = self._start + kind
         start = prefix + escaped(first)
@@ -109,14 +128,26 @@ class Elements:
             end = prefix + escaped(last)
         else:
             end = self._start + (bytes((kind[0] + 1,)) if kind else _PAST_KINDS)
+        whole = start, end
+        if backward in self._emptied:
+            low, high = self._emptied[backward]
+            if backward and low < end <= high:
+                whole, end = (start, high), max(start, low)
+            elif not backward and low <= start < high:
+                whole, start = (low, end), min(end, high)
         changed = self._changed(start, end) if self._changes else []
         found = self._rows.scan(
-            start, end, backward=backward, deleted_max=deleted_max, counts_steps=True
+            start,
+            end,
+            backward=backward,
+            deleted_max=deleted_max,
+            counts_steps=True,
+            is_search=is_search,
         )
         if changed:
             if backward:
                 changed.reverse()
-            yield from self._overlaid(found, changed, backward, len(prefix))
+            yield from self._overlaid(found, changed, whole, backward, len(prefix))
             return
         for suffix, raw in found:
             element = element_of(raw)
@@ -127,15 +158,23 @@ class Elements:
         self,
         found: Iterator[tuple[bytes, bytes]],
         changed: list[bytes],
+        whole: tuple[bytes, bytes],
         backward: bool,
         at: int,
     ) -> Iterator[tuple[bytes, Element]]:
+        """Merge the changes in. `whole` is the range, with the emptied one that the scan skips."""
+        is_first, has_passed = True, False
         above = ((suffix, b"") for suffix in changed)
         for suffix, raw in overlaid(found, above, backward=backward):
             self._rows.step(not raw)  # The stored rows have been counted.
             element = self._changes[suffix] if suffix in self._changes else element_of(raw)
-            if element is not None:
-                yield decode_bytes(suffix, at)[0], element
+            if element is None:
+                has_passed = True
+                continue
+            if is_first and has_passed:
+                self._emptied[backward] = _before(suffix, *whole, backward)
+            is_first = False
+            yield decode_bytes(suffix, at)[0], element
 
     def everything(self) -> Iterator[tuple[bytes, bytes, Element]]:
         """Read all elements of all kinds: kind, name, element."""

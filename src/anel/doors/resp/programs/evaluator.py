@@ -47,7 +47,7 @@ See `WithShortPath`.
 @full_disks.with_exemptions
 def run_commands(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a payload of commands without the fast paths, and refuse any script in it."""
-    return execute(Execution(read(payload), rows, moment), _refuse_script)
+    return execute(Execution(read(payload, rows), rows, moment), _refuse_script)
 
 
 def evaluate(

@@ -16,7 +16,7 @@ from anel.doors.resp.programs.payload import (
     told,
 )
 from anel.doors.resp.programs.steps import run_step
-from anel.limits import RESP_ANSWER_BYTES_MAX
+from anel.limits import PROGRAM_STEPS_MAX, RESP_ANSWER_BYTES_MAX
 from anel.programs.program import Moment, Outcome
 
 
@@ -47,7 +47,8 @@ class Execution:
     def advance(self) -> bool:
         """Execute commands up to the next script; return whether there is one."""
         view, tells = self.view, self.payload.flags & Flag.TELLS
-        for words in self.payload.commands[len(self.replies) :]:
+        commands = self.payload.commands
+        for words in commands[len(self.replies) :]:
             if self.reply_bytes > RESP_ANSWER_BYTES_MAX:
                 break
             if words[0] in (SCRIPT, RAN):
@@ -55,6 +56,7 @@ class Execution:
             view.chance += 1
             if self.replies:
                 view.step()
+            view.is_last_command = len(self.replies) + 1 == len(commands)
             reply = run_step(view, words)
             if tells:
                 if not reply.startswith(b"-"):
@@ -77,6 +79,10 @@ class Execution:
             return Outcome(TOO_LARGE)
         answer = self.replies[0] if payload.kind is Kind.COMMAND else framed(self.replies)
         if payload.flags & Flag.TELLS:
-            answer = told(answer, self._changes)
+            if (
+                len(self._changes) > PROGRAM_STEPS_MAX
+            ):  # A script may have had them on few rows.
+                self.view.step(len(self._changes))
+            answer = told(answer, self.view.paced(self._changes))
         is_discarded = isinstance(rows, FetchedRows) and not rows.is_complete
         return Outcome(answer, () if payload.is_read or is_discarded else self.view.records())

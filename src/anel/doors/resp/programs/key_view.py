@@ -9,11 +9,12 @@ Source: CORRECTNESS 14 and 18.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from itertools import chain, islice
 from math import inf
 from struct import Struct
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -45,11 +46,13 @@ from anel.doors.resp.programs.fetching import FetchedRows
 from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import WRONG_TYPE
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, NULLS
-from anel.errors import CorruptData, InvalidRequest, NotSupported
-from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
+from anel.env import Callback
+from anel.errors import CorruptData, NotSupported
+from anel.limits import GROUP_CHANGE_BYTES_MAX, PROGRAM_CHANGE_BYTES_MAX, RESP_REQUEST_BYTES_MAX
 from anel.programs.program import Moment
-from anel.programs.rows import Rows, overlaid
+from anel.programs.rows import ChangeTooLargeError, Rows, overlaid
 
+_T = TypeVar("_T")
 _VERSION = Struct(">Q?")
 _ABSENT_STAMP = 0
 _AT_ONCE = 16
@@ -114,7 +117,10 @@ class KeyView:
         is_in_script: Whether the present command is called by a script.
         reads_stamps: Whether a reply or a decision has depended on a row's timestamp.
         null, null_array: The null replies of the current RESP version.
+        is_last_command: Whether no further command can undo what the present one writes.
     """
+
+    is_last_command = False
 
     def __init__(
         self,
@@ -158,6 +164,20 @@ class KeyView:
         """Count work that reads no row, so that a long program can pause (`Rows.step`)."""
         if isinstance(self._rows, Rows):
             self._rows.step(count)
+
+    def pause_with(self, pause: Callback) -> None:
+        """See `Rows.pause_with`."""
+        assert isinstance(self._rows, Rows)
+        self._rows.pause_with(pause)
+
+    @property
+    def key_count(self) -> int:
+        """How many keys the program has used, whether they exist or not."""
+        return len(self._keys)
+
+    def paced(self, items: Iterable[_T]) -> Iterable[_T]:
+        """Return `items`, between which a long program may pause (`Rows.paced`)."""
+        return self._rows.paced(items) if isinstance(self._rows, Rows) else items
 
     def find(self, key: bytes) -> Head | None:
         """Return a key's head, or None if the key does not exist.
@@ -318,7 +338,24 @@ class KeyView:
         self._size += size - known.size
         known.size = size
         if self._size > RESP_REQUEST_BYTES_MAX:  # A loose limit: the final size may be smaller.
-            raise _too_much()
+            raise _too_much(self._change_bytes_max)
+
+    @property
+    def _change_bytes_max(self) -> int:
+        """Paxos rounds and transactions with locks carry less than a group's entry."""
+        is_at_leader = isinstance(self._rows, Rows) and not isinstance(self._rows, FetchedRows)
+        return GROUP_CHANGE_BYTES_MAX if is_at_leader else PROGRAM_CHANGE_BYTES_MAX
+
+    def expect_change(self, size_bytes: int) -> None:
+        """Refuse a command early that writes at least so many bytes, if they are too many.
+
+        A transaction or script may yet delete what it has stored, so only `records` judges that.
+
+        Raises:
+            InvalidRequest: It is more than one program may write.
+        """
+        if self.is_last_command and size_bytes > self._change_bytes_max:
+            raise _too_much(self._change_bytes_max)
 
     def tell(self, key: bytes) -> None:
         """Emit a keyspace event for a key whose head does not change."""
@@ -378,24 +415,23 @@ class KeyView:
             self._moment = moment._replace(timestamp=moment.restamp(moment.timestamp))
         found = [
             (suffix_of(self._stored(key)), self._written(known))
-            for key, known in (self._rows.paced(keys) if isinstance(self._rows, Rows) else keys)
+            for key, known in self.paced(keys)
             if known.change is not _Change.NONE
         ]
         for due_ms in self._due:
             cell = due_cell(due_ms, self._moment.timestamp, DOOR_DUE)
             found.append((STATIC, row.encode([cell])))
         size = sum(map(len, chain.from_iterable(found)))
+        size_max = self._change_bytes_max
         for elements in self._lives.values():
             assert isinstance(self._rows, Rows)
             records = elements.records(self._rows, self._moment.timestamp)
             # Go in batches, so that an oversized change is refused before it is all in memory.
-            while size <= PROGRAM_CHANGE_BYTES_MAX and (
-                some := list(islice(records, _AT_ONCE))
-            ):
+            while size <= size_max and (some := list(islice(records, _AT_ONCE))):
                 size += sum(map(len, chain.from_iterable(some)))
                 found += some
-        if size > PROGRAM_CHANGE_BYTES_MAX:
-            raise _too_much()
+        if size > size_max:
+            raise _too_much(size_max)
         return tuple(found)
 
     def _known(self, key: bytes) -> _Key:
@@ -446,10 +482,8 @@ def needs_groups(what: str) -> NotSupported:
     )
 
 
-def _too_much() -> InvalidRequest:
-    return InvalidRequest(
-        f"a command or transaction may change at most {PROGRAM_CHANGE_BYTES_MAX} bytes"
-    )
+def _too_much(size_max: int) -> ChangeTooLargeError:
+    return ChangeTooLargeError(f"a command or transaction may change at most {size_max} bytes")
 
 
 def _tag_in(rows: Mapping[bytes, bytes]) -> bytes:

@@ -3,8 +3,9 @@
 Source: redis-server 7.0.15's answers.
 """
 
-from anel.doors.resp.element_rows import State
+from anel.doors.resp.element_rows import PLACE_BYTES, State
 from anel.doors.resp.layout import TYPE_NAMES, Head, KeyType
+from anel.doors.resp.programs.collection import ROWS_PER_ELEMENT, expect_stored
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import copy_replaces
 from anel.doors.resp.programs.types.sorted_set import SortedSet
@@ -19,7 +20,6 @@ _FENCE_TOO_EARLY = error(
     "ANEL.FENCE after EXEC"
 )
 _NO_TYPE = b"+none\r\n"
-_ROWS_PER_ELEMENT: dict[int, int] = {KeyType.SET: 2, KeyType.HASH: 2, KeyType.SORTED_SET: 3}
 
 
 def delete(view: KeyView, words: list[bytes]) -> bytes:
@@ -87,8 +87,13 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
             view.elements(source, state.life),
             view.elements(destination, view.new_life),
         )
-        old.expect(state.length * _ROWS_PER_ELEMENT.get(head.type, 1))
+        expect_stored(view, destination, head.type, state.length)
+        old.expect(state.length * ROWS_PER_ELEMENT.get(head.type, 1))
+        size, row_bytes = 0, elements.row_bytes_min
         for kind, name, element in old.everything():
+            size += row_bytes + len(name) + len(element.value)
+            size += PLACE_BYTES if element.place else 0
+            view.expect_change(size)
             elements.put(kind, name, element.value, element.place)
         value = State(view.new_life, state.length, state.first, state.rest).pack()
     view.put(destination, value, head.expire_at_ms, KeyType(head.type))

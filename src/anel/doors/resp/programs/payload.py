@@ -21,15 +21,18 @@ A key's version changes with every write to it. It consists of the greatest time
 key's row, plus 2**63, and of whether the key existed, because a key can expire without a write.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 from struct import Struct
 from struct import error as StructError  # noqa: N812 - It is a class.
 from typing import NamedTuple, TypeAlias
 
 from anel.doors.resp.programs.changes import Change
+from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest
-from anel.limits import RESP_ANSWER_BYTES_MAX
+from anel.limits import PROGRAM_SLICE_STEPS, PROGRAM_STEPS_MAX, RESP_ANSWER_BYTES_MAX
+from anel.programs.rows import Rows, no_pause
+from anel.programs.slices import paced
 
 FORMAT = 1  # Between nodes since format 1: never renumber.
 VERSION_SIZE = 9
@@ -114,13 +117,18 @@ def plain_set(key: bytes, value: bytes, protocol: int) -> bytes:
 
 
 def transaction(
-    commands: Sequence[Words], watched: Sequence[Watched], *, protocol: int, is_read: bool
+    commands: Sequence[Words],
+    watched: Sequence[Watched],
+    *,
+    protocol: int,
+    is_read: bool,
+    pause: Callback = no_pause,
 ) -> bytes:
     """Encode a transaction, which runs only if the watched keys have the given versions."""
-    return encode(Payload(Kind.COMMANDS, protocol, is_read, watched, commands))
+    return encode(Payload(Kind.COMMANDS, protocol, is_read, watched, commands), pause)
 
 
-def encode(payload: Payload) -> bytes:
+def encode(payload: Payload, pause: Callback = no_pause) -> bytes:
     """Encode a payload of one or more commands; the inverse of `read`."""
     kind, protocol, is_read, watched, commands, flags = payload
     parts = [_HEAD.pack(FORMAT, kind, protocol | flags, is_read)]
@@ -129,7 +137,7 @@ def encode(payload: Payload) -> bytes:
         for key, version in watched:
             parts += (_SIZE.pack(len(key)), key, version)
         parts.append(_SIZE.pack(len(commands)))
-    for words in commands:
+    for words in paced(commands, pause):
         _put_words(parts, words)
     return b"".join(parts)
 
@@ -148,10 +156,11 @@ def _put_words(parts: list[bytes], words: Words) -> None:
         parts += (size(len(word)), word)
 
 
-def read(payload: bytes) -> Payload:
-    """Decode a payload.
+def read(payload: bytes, rows: Mapping[bytes, bytes] | None = None) -> Payload:
+    """Decode a payload. An evaluator passes its `rows`, so that very many commands go in slices.
 
     Raises:
+        TooLongError: See `Rows.step`.
         CorruptData: The bytes are not a payload of a known format.
     """
     try:
@@ -163,7 +172,11 @@ def read(payload: bytes) -> Payload:
         watched: tuple[Watched, ...] = ()
         if kind in (Kind.COMMANDS, Kind.BATCH):
             watched = tuple(reader.watched() for _ in range(reader.number()))
-            commands = tuple([reader.words() for _ in range(reader.number())])
+            count = reader.number()
+            pause: Callback = no_pause
+            if count > PROGRAM_STEPS_MAX and isinstance(rows, Rows):
+                pause = rows.pause
+            commands = tuple([reader.words() for _ in paced(range(count), pause)])
         else:
             commands = (reader.words(),)
     except StructError as error:
@@ -250,7 +263,7 @@ def told(answer: bytes, changes: Iterable[Change]) -> bytes:
     return b"".join(parts)
 
 
-def untold(answer: bytes) -> tuple[bytes, list[Change]]:
+def untold(answer: bytes, pause: Callback = no_pause) -> tuple[bytes, list[Change]]:
     """Split an answer from its keyspace events; an answer without events is unchanged.
 
     Raises:
@@ -265,6 +278,8 @@ def untold(answer: bytes) -> tuple[bytes, list[Change]]:
         while reader.at < len(answer):
             event, key, ends_ms = reader.words()
             changes.append(Change(event, key, int(ends_ms)))
+            if not len(changes) % PROGRAM_SLICE_STEPS:
+                pause()
     except (StructError, ValueError) as error:
         raise CorruptData(
             "malformed keyspace events in the result of a Redis program"

@@ -16,7 +16,7 @@ it can scan the keys again if one is lost. Until all nodes run release 0.7, a wr
 its own keys and sends the event to all listeners.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntFlag
 
@@ -64,6 +64,8 @@ class KeyspaceEvents:
     Attributes:
         are_wanted: Whether any node has a listener; otherwise nothing is sent.
         classes: The value of `notify-keyspace-events`.
+        backlog: While the events of a large write are being published, the results that came
+            later; otherwise None.
     """
 
     def __init__(
@@ -92,6 +94,7 @@ class KeyspaceEvents:
         self._timer: Timer | None = None
         self.are_wanted = False
         self.classes = classes
+        self.backlog: list[Callable[[], None]] | None = None
         calls.functions["listening"] = self._on_listening
         calls.functions["changed"] = self._on_changed
         calls.functions["expiries"] = self._on_expiries

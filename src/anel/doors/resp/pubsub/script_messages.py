@@ -12,6 +12,7 @@ coordinator sends the messages after the decision and before it releases the loc
 Source: decision 0103.
 """
 
+import re
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -23,8 +24,12 @@ from anel.doors.resp.programs.payload import TOLD, told, untold
 from anel.doors.resp.pubsub.subscriptions import Subscriptions
 from anel.doors.resp.pubsub.tracking import Tracking
 from anel.env import Callback, NodeId
+from anel.programs.rows import no_pause
+from anel.programs.slices import paced
 
 _IDS_REMEMBERED = 32_768  # Ten seconds of a saturated ring's programs, longer than any retry.
+# How a message begins in a result: three words, the first of which has the mark of its kind.
+_MESSAGE = re.compile(rb"\0\0\0\x03.{4}[%b]" % b"".join(MESSAGES.values()), re.DOTALL)
 
 
 class Announcement(NamedTuple):
@@ -44,30 +49,40 @@ class Announcement(NamedTuple):
         broadcast("resp", calls, "announce", id_, *self, done=lambda _: done())
 
 
-def take_messages(result: bytes) -> tuple[bytes, Announcement | None]:
+def take_messages(
+    result: bytes, pause: Callback = no_pause
+) -> tuple[bytes, Announcement | None]:
     """Split a program's result from the messages in it, if it has any."""
-    answer, changes = untold(result)
+    if _MESSAGE.search(result) is None:  # Most have none, and decoding takes 5 µs an event.
+        return result, None
+    answer, changes = untold(result, pause)
     kinds = MESSAGES.values()
     messages = [(event[0], key, event[1:]) for event, key, _ in changes if event[:1] in kinds]
     if not messages:
         return result, None
     events = [each for each in changes if each.event[:1] not in kinds]
     keys = list(dict.fromkeys(each.key for each in events))
-    return told(answer, events), Announcement(messages, keys)
+    return told(answer, paced(events, pause)), Announcement(messages, keys)
 
 
 class MessageSender:
-    """Implements `anel.programs.program.Announcer`, even on a node whose Redis door is off."""
+    """Implements `anel.programs.program.Announcer`, even on a node whose Redis door is off.
+
+    Args:
+        keep_alive: Sends heartbeats while a long result is decoded. That must happen in one go,
+            since messages keep the order of their commits.
+    """
 
     head = TOLD
 
-    def __init__(self, calls: DoorCalls) -> None:
+    def __init__(self, calls: DoorCalls, keep_alive: Callback) -> None:
         self._calls = calls
+        self._keep_alive = keep_alive
 
     def announce(
         self, id_: Sequence[int], result: bytes, respond: Callable[[bytes], None]
     ) -> None:
-        rest, announcement = take_messages(result)
+        rest, announcement = take_messages(result, self._keep_alive)
         if announcement is not None:
             announcement.send(self._calls, id_, partial(respond, rest))
         else:

@@ -6,6 +6,10 @@ fails, asks the server something or needs other partitions does so by itself.
 
 Scripts on several tags share one lane whatever their keys, so the other connections leave it while
 a slow script keeps it busy.
+
+A client that times out closes its connection and sends its script again. A script that has begun
+goes on. One that is overdue and whose client has left is dropped when its turn comes, in its lane or
+at the leader, so that the repeats do not pile up (decision 0104).
 """
 
 from collections.abc import Sequence
@@ -13,15 +17,25 @@ from functools import partial
 
 from anel.coordinator.fanout import Done
 from anel.doors.kit.key_batcher import BatchDone, Request
+from anel.doors.kit.peer_calls import broadcast
 from anel.doors.resp.client import BatchedScript, Client, Lane
 from anel.doors.resp.execution.batching import answer_one, batch_replies
 from anel.doors.resp.execution.submitting import run_program
 from anel.doors.resp.plan import ACROSS_TAGS, Part
-from anel.doors.resp.programs.payload import Kind, Payload, encode, one_command
+from anel.doors.resp.programs.payload import SCRIPT, Kind, Payload, encode, one_command
 from anel.doors.resp.scripts.questions import run_scripts
-from anel.limits import KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS, RESP_PROGRAM_KEYS_MAX
+from anel.doors.resp.scripts.runner import DROPPED
+from anel.doors.resp.scripts.runs import RUNNERS, script_in
+from anel.errors import AnelError
+from anel.limits import (
+    ADMISSION_OVERDUE_MS,
+    KEY_BATCH_BYTES_MAX,
+    PROGRAM_SHARING_MS,
+    RESP_PROGRAM_KEYS_MAX,
+)
 
 _KEY_BYTES = KEY_BATCH_BYTES_MAX // RESP_PROGRAM_KEYS_MAX  # So a batch's keys fit one program.
+_NS = 1_000_000
 
 
 def lane_of(client: Client, keys: Sequence[bytes]) -> Lane | None:
@@ -48,12 +62,62 @@ def submit_script(client: Client, lane: Lane | None, part: Part, done: Done) -> 
         run_scripts(client, submit, payload, done)
         return
     size_bytes = sum(map(len, part.words)) + _KEY_BYTES * len(part.keys)
-    request, batcher = Request((client, part), size_bytes, done), client.door.script_batcher
+    skip = partial(_skip, client, None if client.muted else client.backend.now_ns())
+    request = Request((client, part), size_bytes, partial(_answer, client, done), skip)
+    batcher = client.door.script_batcher
     if lane.tag == ACROSS_TAGS:
         later = partial(client.backend.set_timer, PROGRAM_SHARING_MS)
         batcher.submit_or_pass(lane, request, _execute, partial(_own_lane, lane), later)
     else:
         batcher.submit(lane, request, _execute)
+
+
+def _skip(client: Client, since_ns: int | None) -> bytes | None:
+    """Drop an overdue script whose client has left, and all that follow it on its connection.
+
+    Args:
+        since_ns: When it began to wait; None if it awaits no reply.
+    """
+    waited_ns = 0 if since_ns is None else client.backend.now_ns() - since_ns
+    if (client.is_closing or waited_ns >= ADMISSION_OVERDUE_MS * _NS) and client.has_left():
+        client.is_closing = True
+        return DROPPED
+    return None
+
+
+def _answer(client: Client, done: Done, result: bytes | AnelError) -> None:
+    if result == DROPPED and client.has_left():
+        client.door.admission.dropped += 1
+        client.end()
+    done(result)
+
+
+class _Watch:
+    """Tells the leader of a batch that is overdue which of its scripts' clients have left."""
+
+    def __init__(self, scripts: Sequence[BatchedScript], done: BatchDone) -> None:
+        self._scripts = scripts
+        self._done = done
+        self._backend = scripts[0][0].backend
+        self._timer = self._backend.set_timer(ADMISSION_OVERDUE_MS, self._check)
+
+    def _check(self) -> None:
+        clients = dict.fromkeys(client for client, _ in self._scripts)
+        left = {client for client in clients if client.has_left()}
+        tickets = [
+            script_in(part.words).ticket
+            for client, part in self._scripts
+            if client in left and part.words[0] == SCRIPT
+        ]
+        if tickets:
+            broadcast(RUNNERS, self._backend.door_calls, "drop", tickets)
+        self._scripts = [each for each in self._scripts if each[0] not in left]
+        if self._scripts:
+            self._timer = self._backend.set_timer(PROGRAM_SHARING_MS, self._check)
+
+    def done(self, result: Sequence[bytes] | AnelError) -> None:
+        self._timer.cancel()
+        self._done(result)
 
 
 def _own_lane(lane: Lane, script: BatchedScript) -> Lane:
@@ -62,6 +126,7 @@ def _own_lane(lane: Lane, script: BatchedScript) -> Lane:
 
 def _execute(lane: Lane, scripts: Sequence[BatchedScript], done: BatchDone) -> None:
     client, first = scripts[0]
+    done = _Watch(scripts, done).done
     if len(scripts) == 1:
         submit_script(client, None, first, partial(answer_one, done))
         return

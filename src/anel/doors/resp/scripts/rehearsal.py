@@ -121,7 +121,7 @@ def run_commands(
         kept = payload.outcome_on(rows, moment)
         if kept is not None:
             return kept
-    decoded = read(payload)
+    decoded = read(payload, rows)
     if moment.is_full and decoded.kind is Kind.BATCH:
         return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
     reads = None
@@ -146,7 +146,7 @@ def _on_script(run: RunScript, reads: ReadSet | None, execution: Execution) -> N
         return
     if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
         raise Overloaded(
-            f"other clients changed the script's keys in each of {_RUNS_MAX} runs: retry"
+            f"other clients changed the script's keys, or they expired, in each of {_RUNS_MAX} runs: retry"
         )
     raise UnreadyError(_Rehearsal(run, execution, reads).run_script)
 

@@ -1,6 +1,7 @@
 """Runs a Lua script on a partition's rows, and checks and executes the commands it calls."""
 
 import re
+from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache, partial
 from hashlib import sha256
@@ -9,6 +10,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import replace
 
+from anel.doors.kit.admission import ABANDONED
 from anel.doors.resp.acl.guard import Guard
 from anel.doors.resp.acl.log import AclLog
 from anel.doors.resp.acl.rules import CommandNames, Selector
@@ -23,10 +25,25 @@ from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, error, time_reply
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
 from anel.doors.resp.scripts.clock import ScriptClock
-from anel.doors.resp.scripts.runs import SETRESP, TEXT_QUESTION, Commands, Question, Run, Script
+from anel.doors.resp.scripts.runs import (
+    SETRESP,
+    TEXT_QUESTION,
+    Commands,
+    KilledError,
+    Question,
+    Run,
+    Script,
+)
 from anel.doors.resp.scripts.texts import ScriptTexts
+from anel.env import Callback, NodeId
 from anel.errors import AnelError, InvalidRequest, NotSupported
-from anel.limits import RESP_REQUEST_BYTES_MAX
+from anel.limits import (
+    RESP_REQUEST_BYTES_MAX,
+    RESP_SCRIPT_CALLS_MAX,
+    RESP_SCRIPT_USED_KEYS_MAX,
+    RESP_SCRIPT_WORDS_MAX,
+)
+from anel.programs.rows import no_pause, too_long
 
 _UNKNOWN = error("ERR Unknown Redis command called from script")
 _WRONG_ARITY = error("ERR Wrong number of args calling Redis command from script")
@@ -49,6 +66,11 @@ _PUBLISH_STATEMENT = re.compile(
     re.IGNORECASE,
 )
 _OVER = error("ERR the script is over: it will run again, or has failed")
+DROPPED = failure(ABANDONED)
+_KILLED = error("ERR Script killed by user with SCRIPT KILL...")
+_LONG_CALLS = 1_000  # From then on a script warns the followers of its node,
+_WARNING_CALLS = 32  # once in so many calls.
+_TICKETS_MAX = 8_192  # Several seconds of scripts.
 
 
 class Interpreters(Protocol):
@@ -65,9 +87,16 @@ class Interpreters(Protocol):
 
         Args:
             null: The null reply of the caller's RESP version.
-            call: Runs a command that the script calls.
+            call: Runs a command that the script calls. If it raises an `AnelError`, the script
+                ends with that error, and cannot catch it.
             done: Called once, with the script's reply or an error.
         """
+
+    def pause(self) -> None:
+        """Let the event loop turn in the middle of a `call`, if its slice is used up."""
+
+    def kill(self, *, is_function: bool) -> int:
+        """End the slow scripts, or the slow functions, with `KilledError`; return how many."""
 
 
 class ScriptRunner:
@@ -78,6 +107,8 @@ class ScriptRunner:
         now_ns: The monotonic clock.
         clock: Answers TIME.
         loaded: The scripts that EVALSHA finds on this node.
+        expect_long_work: Makes the followers patient. A long script fills the heap, and the
+            collector may then stall the node.
     """
 
     def __init__(
@@ -87,25 +118,54 @@ class ScriptRunner:
         now_ns: Callable[[], int],
         clock: ScriptClock,
         loaded: ScriptTexts,
+        expect_long_work: Callback = no_pause,
     ) -> None:
+        self.expect_long_work = expect_long_work
         self._interpreters = interpreters
         self._now_ns = now_ns
         self.commands, self.clock = commands, clock
         self.guard_of = lru_cache(maxsize=64)(partial(_guard, commands))
         self._loaded = loaded
         self._received = ScriptTexts()  # Libraries, and scripts that this node's door lacks.
+        # The latest calls, by ticket: the error of one that must not run, or b"" once it has begun.
+        self._refusals = OrderedDict[bytes, bytes]()
+
+    def kill(self, caller: NodeId, is_function: bool) -> int:
+        """Serve SCRIPT KILL or FUNCTION KILL for any node."""
+        return self._interpreters.kill(is_function=is_function)
+
+    def drop(self, caller: NodeId, tickets: Sequence[bytes]) -> None:
+        """Refuse those of some calls that have not begun, when their turn comes."""
+        for ticket in tickets:
+            if ticket not in self._refusals:
+                self._note(ticket, DROPPED)
+
+    def _note(self, ticket: bytes, refusal: bytes) -> None:
+        if ticket:
+            self._refusals[ticket] = refusal
+            if len(self._refusals) > _TICKETS_MAX:
+                self._refusals.popitem(last=False)
 
     def __call__(
         self, view: KeyView, script: Script, done: Callable[[Run, Sequence[Change]], None]
     ) -> None:
+        refusal = self._refusals.get(script.ticket)
+        if refusal and not (refusal == DROPPED and script.runs):
+            done(Run(script, 0, 0, (), sha256().digest(), refusal, False), ())
+            return
         text = self._text_of(script)
         if text is None:
             done(Run(script, 0, 0, (), b"", b"", False, (TEXT_QUESTION,)), ())
             return
         null, began_ns = NULLS[view.protocol], self._now_ns()
         running = _Running(self, view, script, text)
+        self._note(script.ticket, b"")
+        view.pause_with(self._interpreters.pause)
 
         def ended(reply: bytes | AnelError) -> None:
+            view.pause_with(too_long)  # For the commands that follow it in a transaction.
+            if isinstance(reply, KilledError):  # A transaction with locks would run it again.
+                self._note(script.ticket, _KILLED)
             duration_ms = (self._now_ns() - began_ns) / 1e6
             done(running.end(reply, duration_ms), running.commands.changes)
 
@@ -134,21 +194,37 @@ class _Running:
         self._now_ms, self._chance = view.now_ms, view.chance
         self._takes_any_key = view.takes_any_key
         self._time_us = 0  # What TIME has answered; it stands still during a script.
-        self._size = 0
+        self._view = view
+        self._keys_max = view.key_count + RESP_SCRIPT_USED_KEYS_MAX
+        self._calls = self._words = self._size = 0
         self._is_over = False
         self._questions: dict[Question, None] = {}
         self.commands = Commands(view, self._now_ms, self._chance)
 
     def call(self, words: list[bytes]) -> bytes:
-        """Run a command."""
+        """Run a command.
+
+        Raises:
+            InvalidRequest: The script has exceeded one of its bounds.
+        """
+        self._calls += 1
+        self._words += len(words)
         self._size += sum(map(len, words))
-        if self._is_over:
-            return _OVER
+        if self._calls > RESP_SCRIPT_CALLS_MAX:
+            raise _too_large(f"call at most {RESP_SCRIPT_CALLS_MAX} commands")
+        if self._words > RESP_SCRIPT_WORDS_MAX or self._size > RESP_REQUEST_BYTES_MAX:
+            raise _too_large(
+                f"call commands of {RESP_SCRIPT_WORDS_MAX} words and {RESP_REQUEST_BYTES_MAX} bytes in all"
+            )
+        if self._calls >= _LONG_CALLS and not self._calls % _WARNING_CALLS:
+            self._runner.expect_long_work()
+        reply = _OVER if self._is_over else self._reply(words)
+        if self._view.key_count > self._keys_max:
+            raise _too_large(f"use at most {RESP_SCRIPT_USED_KEYS_MAX} keys")
+        return reply
+
+    def _reply(self, words: list[bytes]) -> bytes:
         try:
-            if self._size > RESP_REQUEST_BYTES_MAX:
-                raise InvalidRequest(
-                    f"a script may call commands of {RESP_REQUEST_BYTES_MAX} bytes in all"
-                )
             if words[0] == SETRESP:
                 return self._step(words)
             command = self._runner.commands.get(words[0].lower().decode("latin-1"))
@@ -237,7 +313,8 @@ class _Running:
         commands, began = self.commands, (self._script, self._now_ms, self._chance)
         commands.end()
         if isinstance(reply, AnelError):
-            return Run(*began, (), sha256().digest(), failure(reply), False, (), duration_ms)
+            reason = _KILLED if isinstance(reply, KilledError) else failure(reply)
+            return Run(*began, (), sha256().digest(), reason, False, (), duration_ms)
         return Run(
             *began,
             tuple(commands.done),
@@ -248,6 +325,10 @@ class _Running:
             duration_ms,
             reads_clock=bool(self._time_us),
         )
+
+
+def _too_large(bound: str) -> InvalidRequest:
+    return InvalidRequest(f"a script may {bound}; this one has changed nothing: split its work")
 
 
 @lru_cache(maxsize=64)

@@ -16,10 +16,11 @@ from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.payload import RAN, SCRIPT
 from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK
-from anel.errors import CorruptData
+from anel.errors import CorruptData, InvalidRequest
 
 T = TypeVar("T")
 
+RUNNERS = "scripts"  # The name under which other nodes call a node's `ScriptRunner`.
 SETRESP = b"anel.setresp"  # A pseudo-command that sets the RESP version of later replies.
 _STEPS_PER_COMMAND = 4
 _UNHASHED_BYTES_MAX = 1 << 16
@@ -31,6 +32,10 @@ TEXT_QUESTION: Question = (b"anel.text",)
 
 class QuestionsError(Exception):
     """A script must run again with the answers to its questions, which are the arguments."""
+
+
+class KilledError(InvalidRequest):
+    """SCRIPT KILL or FUNCTION KILL has ended a script."""
 
 
 class Script(msgspec.Struct, array_like=True, frozen=True):
@@ -50,6 +55,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
             `only_compiles`, the reply lists the library's functions instead.
         answers: The replies to the script's commands about the server, such as INFO.
         digest: The SHA-1 of the text.
+        ticket: Tells this call from all others, equal ones too; empty if it has none.
     """
 
     text: bytes | None
@@ -64,6 +70,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
     function: bytes | None = None
     answers: dict[Question, bytes] = {}
     digest: bytes = b""
+    ticket: bytes = b""
 
 
 class Run(msgspec.Struct, array_like=True, frozen=True):

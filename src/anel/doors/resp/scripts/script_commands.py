@@ -1,8 +1,10 @@
 """EVAL, EVALSHA and SCRIPT."""
 
 from functools import partial
+from struct import Struct
 
 from anel.coordinator.fanout import Done
+from anel.doors.kit.peer_calls import broadcast
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Lane, Operation, Transaction
 from anel.doors.resp.databases import Database
@@ -18,16 +20,18 @@ from anel.doors.resp.protocol.inline import split_words
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, bulk, encode, error
 from anel.doors.resp.scripts.batches import lane_of, submit_script
-from anel.doors.resp.scripts.runs import Script, words_of
+from anel.doors.resp.scripts.runs import RUNNERS, Script, words_of
 from anel.errors import NotSupported
-from anel.limits import RESP_LINE_BYTES_MAX
+from anel.limits import RESP_LINE_BYTES_MAX, RESP_SCRIPT_CALLS_MAX
 
 _NO_SCRIPT = error("NOSCRIPT No matching script. Please use EVAL.")
 _NEGATIVE = error("ERR Number of keys can't be negative")
 _TOO_MANY = error("ERR Number of keys can't be greater than number of args")
 _FLUSH_OPTION = error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 MAY_WRITE = error("ERR Can not execute a script with write flag using *_ro command.")
+_NOT_BUSY = error("NOTBUSY No scripts in execution right now.")
 _DIGEST_SIZE = 40
+_TICKET = Struct(">16sqQ")  # The node, when the client connected, and the number of the call.
 _NO_WRITES = b"no-writes"
 # Only no-writes has an effect; the others concern states that a node is never in.
 _FLAGS = (_NO_WRITES, b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys")
@@ -131,6 +135,9 @@ def script_of(
     digest: bytes = b"",
 ) -> Script:
     """Build the `Script` that runs `text` in a client's database, under its ACL rules."""
+    ticket = _TICKET.pack(
+        client.backend.node, client.connected_ms, next(client.door.script_numbers)
+    )
     return Script(
         text,
         tuple(keys),
@@ -142,6 +149,7 @@ def script_of(
         b"" if client.guard is None else client.guard.rights,
         function=function,
         digest=digest or digest_of(text),
+        ticket=b"" if client.muted else ticket,  # One that awaits no reply is never dropped.
     )
 
 
@@ -226,9 +234,17 @@ def compile_script(
     submit_script(client, None, plan.parts[0], done)
 
 
-def kill(client: Client, words: list[bytes]) -> bytes:
-    """SCRIPT KILL and FUNCTION KILL always reply NOTBUSY, since slow scripts are aborted."""
-    return error("NOTBUSY No scripts in execution right now.")
+def kill(client: Client, words: list[bytes]) -> bytes | Operation:
+    """SCRIPT KILL and FUNCTION KILL, on all nodes, since a script runs at its keys' leader."""
+    operation = Operation(client)
+    broadcast(
+        RUNNERS,
+        client.backend.door_calls,
+        "kill",
+        words[0].lower() == b"function",
+        done=lambda counts: operation.finish(OK if any(counts) else _NOT_BUSY),
+    )
+    return operation.reply or operation
 
 
 def debug(client: Client, words: list[bytes]) -> bytes:
@@ -261,8 +277,8 @@ def flush(client: Client, words: list[bytes]) -> bytes | Operation:
 
 
 _NOTE = (
-    "A script may use any keys, named or not. It may "
-    "compute for 1 second, run for 20 seconds including its commands, and use 64 MiB. Beyond that, it is aborted and changes nothing."
+    f"A script may use any keys, named or not. It may call {RESP_SCRIPT_CALLS_MAX:,} commands, compute "
+    "for 1 second between two of them, and use 64 MiB. Beyond that, it is aborted and changes nothing."
 )
 
 
@@ -325,7 +341,7 @@ SCRIPT = Command(
             2,
             kill,
             "2.6.0",
-            "Always an error: slow scripts end by themselves.",
+            "End the slow scripts of the whole ring; they change nothing.",
         ),
         subcommand(
             "script|debug",

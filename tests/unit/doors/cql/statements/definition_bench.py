@@ -23,6 +23,9 @@ class Node(FakeNode):
         self.members = members
         self.truncated: list[str] = []
 
+    def healing_warning(self, keyspace: str, replication: object) -> str:
+        return ""
+
     def self_facts(self) -> NodeFacts:
         return self.members[0]
 

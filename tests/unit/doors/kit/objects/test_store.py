@@ -157,6 +157,22 @@ def test_an_upload_joins_parts_of_any_size_and_copied_ranges(site):
     assert site.run(store.list_uploads(name)).entries == []
 
 
+def test_an_object_of_many_extents_is_decoded_once_while_it_stays_the_same(site):
+    name, store = site.bucket("ranges"), site.store
+    content = site.run(store.write(b"ab"))
+    many = Content(content.extents * 1_000, content.not_after_ms)
+    site.run(store.put(name, "a", many, "tag"))
+    first = site.run(store.get(name, "a"))
+    assert first.extents == many.extents
+    assert site.run(store.get(name, "a")) is first
+    site.run(site.stores[1].set_tags(name, "a", {"new": "yes"}))
+    assert site.run(store.get(name, "a")).metadata.tags == {"new": "yes"}
+    assert site.read(name, "a", 1_001, 1_004) == b"bab"
+    site.run(site.stores[1].delete(name, "a"))
+    with refused("NoSuchKey"):
+        site.run(store.get(name, "a"))
+
+
 def test_an_abandoned_upload_is_aborted(site, monkeypatch):
     monkeypatch.setattr(evaluator, "OBJECT_UPLOAD_IDLE_MS", 3_000)
     name = site.bucket("abandoned")

@@ -141,6 +141,8 @@ def test_a_subscriber_that_loses_select_is_closed() -> None:
     ("command", "allowed_to"),
     [
         (b"SCRIPT FLUSH", {"writer"}),
+        (b"SCRIPT KILL", {"writer"}),
+        (b"FUNCTION KILL", {"writer"}),
         (b"SCRIPT EXISTS a", {"reader", "writer"}),
         (b"SCRIPT LOAD return", {"reader", "writer"}),
         (b"EVAL return 0", {"reader", "writer"}),

@@ -82,7 +82,7 @@ def test_many_keys_or_commands_are_evaluated_in_slices(monkeypatch, commands):
 def test_a_command_that_is_too_large_for_one_step_is_split_in_its_own_database(monkeypatch):
     ring, client, bystander = with_bystander(1, group_layout="per-set", bundles=True)
     ring.ask(client, f"MSET {pairs('x' * 100)}")
-    monkeypatch.setattr(rows, "PROGRAM_ROWS_BYTES_MAX", 200)
+    monkeypatch.setattr(rows, "GROUP_READ_BYTES_MAX", 200)
     assert ring.ask(client, f"DEL {ALL}") == str(len(KEYS))
     assert ring.doors[1].statistics.non_atomic["too_large"] == 1
     assert values_of(ring, client) == {None}

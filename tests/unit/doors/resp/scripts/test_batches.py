@@ -2,11 +2,13 @@
 
 import pytest
 
+from anel.doors.resp.execution import write_effects
 from anel.doors.resp.programs import execution
 from anel.doors.resp.programs.known_scripts import digest_of
+from anel.doors.resp.scripts import runner
 from anel.doors.resp.scripts import runs as scripts
 from anel.errors import InvalidRequest
-from anel.limits import PROGRAM_SHARING_MS, RESP_IN_FLIGHT_MAX
+from anel.limits import ADMISSION_OVERDUE_MS, PROGRAM_SHARING_MS, RESP_IN_FLIGHT_MAX
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection
 from tests.unit.doors.resp.scripts.test_scripts import neighbour, run
@@ -122,6 +124,113 @@ def test_a_slow_script_ends_its_batch(client, lua):
 def test_a_script_in_a_batch_may_ask_the_server(client):
     asks = script(b"return redis.call('INCR', 'n') + redis.call('PUBLISH', 'bell', 1)")
     assert pipeline(client, script(), script(), asks, script())[0] == counts(1, 4)
+
+
+@pytest.mark.parametrize(
+    ("bound", "most", "named"),
+    [
+        ("RESP_SCRIPT_CALLS_MAX", 5, b"5 commands"),
+        ("RESP_SCRIPT_WORDS_MAX", 10, b"10 words"),
+        ("RESP_REQUEST_BYTES_MAX", 25, b"25 bytes"),
+        ("RESP_SCRIPT_USED_KEYS_MAX", 5, b"5 keys"),
+    ],
+)
+def test_a_script_beyond_a_bound_is_told_so_and_changes_nothing(
+    client, monkeypatch, bound, most, named
+):
+    monkeypatch.setattr(runner, bound, most)
+    text = b"for at = 1, %d do pcall(redis.pcall, 'INCR', at) end"
+    assert named in client.send(script(text % 6))
+    assert client.send(b"DBSIZE", script(text % 5), b"DBSIZE") == b":0\r\n$-1\r\n:5\r\n"
+
+
+def test_a_large_command_of_a_script_pauses(client, lua):
+    client.send([b"RPUSH", b"list", *[b"x"] * 3_000])
+    assert run(client, "return #redis.call('LRANGE', 'list', 0, -1)") == b":3000\r\n"
+    assert lua.pauses >= 2
+
+
+@pytest.mark.parametrize(
+    ("waited_ms", "has_left", "first", "count"),
+    [
+        (ADMISSION_OVERDUE_MS, True, b"PING", b"1"),
+        (ADMISSION_OVERDUE_MS - 1, True, b"PING", b"4"),
+        (ADMISSION_OVERDUE_MS, False, b"PING", b"4"),
+        (ADMISSION_OVERDUE_MS, True, b"CLIENT REPLY OFF", b"4"),
+    ],
+)
+def test_overdue_scripts_of_a_closed_connection_are_dropped_with_all_that_follows(
+    client, waited_ms, has_left, first, count
+):
+    other = FakeConnection(client.node, client.door)
+    other.send(b"SELECT 1", first)
+    client.node.is_slow = True
+    client.send(script())
+    other.send(script(), script(), b"INCR n")
+    client.has_left = other.has_left = has_left
+    client.node.pass_ms(waited_ms)
+    client.node.settle()
+    client.node.is_slow = False
+    assert other.is_closed == (count == b"1")
+    assert client.send(b"GET n") == b":1\r\n$1\r\n%b\r\n" % count
+
+
+def test_the_events_of_a_large_script_are_published_in_slices(client, monkeypatch):
+    monkeypatch.setattr(write_effects, "_SLICED_BYTES", 0)
+    monkeypatch.setattr(write_effects, "PROGRAM_SLICE_STEPS", 2)
+    listener = neighbour(client)
+    listener.send(b"CONFIG SET notify-keyspace-events E$", b"SUBSCRIBE __keyevent@1__:set")
+    client.node.is_slow = True
+    client.send(script(b"for at = 1, 5 do redis.call('SET', at, 1) end"))
+    counts = []
+    while not client.written:
+        (client.node.under_way or client.node.posted).pop(0)()
+        counts.append(listener.take().count(b"message"))
+    client.node.settle()
+    assert max(counts) == 1  # Each SET also has the event `new`.
+    assert sum(counts) + listener.take().count(b"message") == 5
+
+
+def test_a_later_event_does_not_pass_those_of_a_large_script(client, monkeypatch):
+    monkeypatch.setattr(write_effects, "_SLICED_BYTES", 60)
+    monkeypatch.setattr(write_effects, "PROGRAM_SLICE_STEPS", 1)
+    listener, other = neighbour(client), neighbour(client)
+    listener.send(b"CONFIG SET notify-keyspace-events K$g", b"SUBSCRIBE __keyspace@1__:20")
+    client.node.is_slow = True
+    client.send(script(b"for at = 1, 20 do redis.call('SET', at, 1) end"))
+    while client.door.events.backlog is None:
+        (client.node.under_way or client.node.posted).pop(0)()
+    other.send(b"DEL 20")
+    while not other.written:
+        (client.node.under_way or client.node.posted).pop(0)()
+    client.node.settle()
+    assert [word for word in listener.take().split() if word in (b"set", b"del")] == [
+        b"set",
+        b"del",
+    ]
+
+
+@pytest.mark.parametrize("at", [0, -1])
+def test_a_script_that_takes_one_member_after_another_passes_none_again(
+    client, monkeypatch, at
+):
+    # The head's bounds cannot tell these members apart.
+    members = [b"%050d" % number for number in range(200)]
+    client.send([b"ZADD", b"z", *(word for member in members for word in (b"1", member))])
+    text = f"""
+        local taken = {{}}
+        for turn = 1, 201 do
+          taken[turn] = redis.call('ZRANGE', 'z', {at}, {at})[1]
+          redis.call('ZREM', 'z', taken[turn])
+          if turn == 100 then redis.call('ZADD', 'z', 1, taken[50]) end
+        end
+        return table.concat(taken)
+    """
+    read = []
+    monkeypatch.setattr("anel.programs.rows.Rows._count", lambda *_: read.append(1))
+    members = members[::-1] if at else members
+    assert b"".join([*members[:100], members[49], *members[100:]]) in run(client, text)
+    assert len(read) < 20 * len(members)
 
 
 def test_on_full_disks_a_script_that_deletes_makes_no_room_for_its_neighbour(client):

@@ -9,7 +9,12 @@ from anel.data.replication import ANYWHERE, Replication, by_datacenter, simple
 from anel.doors.cql.call import VOID, Call, Result, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
-from anel.doors.cql.statements.ddl.schema_plan import check_changeable, commit, is_word
+from anel.doors.cql.statements.ddl.schema_plan import (
+    check_changeable,
+    commit,
+    is_word,
+    warn_of_healing,
+)
 from anel.doors.cql.statements.ddl.table_options import map_of, truth
 from anel.errors import (
     AlreadyExists,
@@ -52,6 +57,7 @@ async def create_keyspace(
             raise AlreadyExists(f'Cannot add existing keyspace "{name}"', name)
         return VOID
     replication = _replication(options.replication, name, catalog, call)
+    warn_of_healing(catalog, call, name, replication)
     change = SchemaChange("CREATED", "KEYSPACE", name)
     start = partial(
         catalog.backend.schema.create_keyspace,
@@ -78,6 +84,7 @@ async def alter_keyspace(
         replication = _replication(
             options.replication, name, catalog, call, before=present.replication
         )
+        warn_of_healing(catalog, call, name, replication)
     change = SchemaChange("UPDATED", "KEYSPACE", name)
     start = partial(
         catalog.backend.schema.alter_keyspace,

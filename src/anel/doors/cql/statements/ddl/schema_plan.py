@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TypeAlias
 
+from anel.data.replication import Replication
 from anel.doors.cql.call import VOID, Call, ColumnSpec, Outcome, Result, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar.syntax import TableName
@@ -86,6 +87,14 @@ def check_keyspace(catalog: Catalog, keyspace: str) -> None:
     check_changeable(keyspace)
     if catalog.backend.schema.keyspace(keyspace) is None:
         raise InvalidRequest(f"Keyspace '{keyspace}' doesn't exist")
+
+
+def warn_of_healing(
+    catalog: Catalog, call: Call, keyspace: str, replication: Replication | None = None
+) -> None:
+    """Warn if a keyspace's new replication, or else its first table, stops the ring's healing."""
+    if warning := catalog.backend.healing_warning(keyspace, replication):
+        call.warnings.append(warning)
 
 
 async def commit(

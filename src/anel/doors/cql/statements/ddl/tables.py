@@ -19,6 +19,7 @@ from anel.doors.cql.statements.ddl.schema_plan import (
     check_keyspace,
     commit,
     is_word,
+    warn_of_healing,
 )
 from anel.doors.cql.statements.ddl.table_columns import (
     STATICS_NEED_CLUSTERING,
@@ -61,6 +62,7 @@ async def create_table(
     is_ordered = is_serial or any(column.type == COUNTER for column in columns)
     options = stored_options(catalog, f"{keyspace}.{name}", options, is_serial=is_ordered)
     check_new_id(options, catalog, call.warnings)
+    warn_of_healing(catalog, call, keyspace)
     change = SchemaChange("CREATED", "TABLE", keyspace, name)
     definition = TableDefinition(columns, serial=is_serial, options=options)
 

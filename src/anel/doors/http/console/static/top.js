@@ -44,7 +44,7 @@ function hottest({ hottest: keys, one_in: oneIn, silent }) {
   return [
     keys.length
       ? table("Hottest keys", columns, keys.slice(0, ROWS_MAX))
-      : empty("No request has been sampled in this period."),
+      : empty("No key has been sampled more than once in this period."),
     h("p.note", `The counts are estimated from one request in ${oneIn}. `, silent > 0 && missing),
   ];
 }

@@ -85,7 +85,7 @@ export function stateBadge({ state, sign, tone, words = state }) {
 
 /** Returns what replicas lack, and the next step unless the verdict's banner shows it. */
 export function replicationCard(...more) {
-  const { behind, health, next_step: nextStep, debt } = cluster.status;
+  const { behind, healing, health, next_step: nextStep, debt } = cluster.status;
   const lines = [...behind];
   if (debt.writes) lines.unshift(`this node knows of ${plural(debt.writes, "write")} that a replica lacks`);
   const items = lines.map((line) => h("li", withCode(`${capitalized(line)}.`)));
@@ -94,6 +94,7 @@ export function replicationCard(...more) {
     lines.length
       ? h("ul.lines.bounded", { tabindex: 0, "aria-label": "What replicas lack" }, items)
       : h("p.good", "✓ All writes are fully replicated."),
+    (healing.forecast?.notes ?? []).map((line) => h("p.note", withCode(`${capitalized(line)}.`))),
     nextStep && health.state === "well" && h("p.note", "Next: ", withCode(nextStep)),
     more,
   );
@@ -102,13 +103,13 @@ export function replicationCard(...more) {
 /** Returns the consistency levels that work now. Keyspaces that fare alike share a row. */
 export function levelsCard() {
   const { keyspaces } = cluster.status;
-  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels]));
+  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share]));
   const columns = [
     { title: "Keyspaces", class: "wraps", cell: (group) => group.map((each) => each.name).join(", ") },
     { title: "Copies", cell: ([keyspace]) => keyspace.replication },
     ...Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
       title: level,
-      cell: ([keyspace]) => availability(keyspace.levels[level]),
+      cell: ([keyspace]) => availability(keyspace.levels[level], keyspace.full_share),
     })),
   ];
   return card(
@@ -117,7 +118,10 @@ export function levelsCard() {
   );
 }
 
-function availability(part) {
+function availability(part, fullShare) {
+  if (part >= 1 && fullShare > 0) {
+    return h("span.warn", fullShare >= 1 ? "no new data" : `no new data for ${percent(fullShare)} of keys`);
+  }
   if (part >= 1) return h("span.good", "✓ works");
   return part > 0
     ? h("span.warn", `${percent(Math.floor(part * 1000) / 1000)} of keys`)

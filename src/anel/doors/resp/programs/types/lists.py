@@ -14,6 +14,8 @@ from anel.doors.resp.programs.trimming import emptied
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, wrong_arity
 from anel.doors.resp.protocol.numbers import INTEGER_MAX, integer_of
 from anel.doors.resp.protocol.reply import OK, ZERO, array, bulk, bulks, error
+from anel.errors import InvalidRequest
+from anel.limits import RESP_ANSWER_BYTES_MAX
 
 OUT_OF_RANGE = error("ERR value is out of range, must be positive")
 _INDEX_RANGE = error("ERR index out of range")
@@ -27,6 +29,7 @@ _NEGATIVE = {
     b"MAXLEN": error("ERR MAXLEN can't be negative"),
 }
 _SHORT = 8  # Up to this many elements are read one by one rather than as a range.
+_MATCHES_MAX = RESP_ANSWER_BYTES_MAX // 16  # An index takes less than 16 bytes of a reply.
 LEFT, RIGHT = b"LEFT", b"RIGHT"
 
 
@@ -81,7 +84,7 @@ class List(Collection):
         """Lazily yield the indexes of a value in the first or last `among` elements."""
         indexes = range(self.length - among, self.length) if backward else range(among)
         first, last = position(self.first + indexes.start), position(self.first + indexes.stop)
-        found = self.elements.scan(POSITION, first, last, backward=backward)
+        found = self.elements.scan(POSITION, first, last, backward=backward, is_search=True)
         for index, (_, element) in zip(indexes[:: -1 if backward else 1], found, strict=True):
             if element.value == value:
                 yield index
@@ -170,7 +173,17 @@ def lpos(view: KeyView, words: list[bytes]) -> bytes:
 def _places(found: List, value: bytes, rank: int, wanted: int | None, length: int) -> list[int]:
     seen = min(length or found.length, found.length)
     places = islice(found.indexes_of(value, seen, backward=rank < 0), abs(rank) - 1, None)
-    return list(islice(places, 1 if wanted is None else wanted or None))
+    return _matches(islice(places, 1 if wanted is None else wanted or None))
+
+
+def _matches(indexes: Iterator[int]) -> list[int]:
+    """Collect the matches of a search, which no bound on reads limits."""
+    found = list(islice(indexes, _MATCHES_MAX + 1))
+    if len(found) > _MATCHES_MAX:
+        raise InvalidRequest(
+            f"one command may match at most {_MATCHES_MAX} elements: give a smaller count"
+        )
+    return found
 
 
 # ------------------------------------------------------------------ pushing and popping
@@ -377,7 +390,7 @@ def lrem(view: KeyView, words: list[bytes]) -> bytes:
     if found is None:
         return ZERO
     indexes = found.indexes_of(words[3], found.length, backward=count < 0)
-    gone = sorted(islice(indexes, min(abs(count), found.length) or None))
+    gone = sorted(_matches(islice(indexes, min(abs(count), found.length) or None)))
     if gone:
         start, stop = gone[0], gone[-1] + 1
         between = found.values(start, stop)

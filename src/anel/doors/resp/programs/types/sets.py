@@ -8,6 +8,7 @@ from itertools import islice
 
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs import members
+from anel.doors.resp.programs.collection import expect_stored
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.types.lists import OUT_OF_RANGE
 from anel.doors.resp.protocol.failure import SYNTAX
@@ -144,6 +145,8 @@ def sinterstore(view: KeyView, words: list[bytes]) -> bytes:
 
 def sunionstore(view: KeyView, words: list[bytes]) -> bytes:
     """SUNIONSTORE destination key [key ...]."""
+    lengths = [found.length for key in words[2:] if (found := Set.find(view, key))]
+    expect_stored(view, words[1], KeyType.SET, max(lengths, default=0))
     return _store(view, words[1], list(_union(view, words[2:])))
 
 
@@ -205,6 +208,7 @@ def _diff(view: KeyView, keys: list[bytes]) -> list[bytes]:
 
 
 def _store(view: KeyView, key: bytes, chosen: list[bytes]) -> bytes:
+    expect_stored(view, key, KeyType.SET, len(chosen))
     destination = Set.replace(view, key)
     for member in chosen:
         destination.put(member)

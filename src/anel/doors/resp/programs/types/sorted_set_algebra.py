@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 from anel.doors.resp.element_rows import ordered
 from anel.doors.resp.layout import KeyType
+from anel.doors.resp.programs.collection import expect_stored
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.types.sets import Set, limit_of
 from anel.doors.resp.programs.types.sorted_set import Scored, SortedSet, written
@@ -92,6 +93,8 @@ def zdiff(view: KeyView, words: list[bytes]) -> bytes:
 
 def zunionstore(view: KeyView, words: list[bytes]) -> bytes:
     """ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE kind]."""
+    longest = max(_Input(view, key).length for key in words[3 : 3 + int(words[2])])
+    expect_stored(view, words[1], KeyType.SORTED_SET, longest)
     return _stored(view, words, _union)
 
 
@@ -156,8 +159,11 @@ def _combined(
     if combine is not _diff:  # Redis's order, which affects rounding and the sign of 0.
         inputs.sort(key=lambda each: each.length)
     found = combine(inputs, aggregate)
-    in_order = sorted(found.items(), key=lambda each: (ordered(each[1]), each[0]))
-    return [(member, written(score)) for member, score in in_order], has_scores
+    named = {
+        ordered(score) + member: (member, written(score))
+        for member, score in view.paced(found.items())
+    }
+    return [named[name] for name in view.paced(sorted(named))], has_scores
 
 
 def _weight(word: bytes) -> float:

@@ -8,6 +8,7 @@ from math import inf, isnan
 from typing import NamedTuple
 
 from anel.doors.resp.programs import members
+from anel.doors.resp.programs.collection import expect_stored
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.trimming import FEW, emptied
 from anel.doors.resp.programs.types.lists import OUT_OF_RANGE, bounds, pop_options
@@ -392,6 +393,7 @@ def zrangestore(view: KeyView, words: list[bytes]) -> bytes:
 
 def stored(view: KeyView, key: bytes, found: Sequence[Scored]) -> bytes:
     """Replace a key by a sorted set of these members, and return their number as a reply."""
+    expect_stored(view, key, SortedSet.TYPE, len(found))
     destination = SortedSet.replace(view, key)
     for member, score in found:
         destination.add(member, float(score))
