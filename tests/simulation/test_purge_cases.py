@@ -396,7 +396,7 @@ def test_an_old_write_would_come_back_through_a_newcomer_otherwise(monkeypatch: 
     assert b"old" in play_newcomer(Case())
 
 
-def play_old_copy(case: Case) -> list[bytes | None]:
+def play_old_copy(case: Case, *, is_awaited: bool = False) -> list[bytes | None]:
     """The disk of a node is put back as it was before a deletion."""
     case.purge()  # The first: it has met purges before.
     store = case.machines[2].store
@@ -406,7 +406,12 @@ def play_old_copy(case: Case) -> list[bytes | None]:
             kept.put(key, value)
     case.delete_at(0, 1, 2)
     assert case.purge()
+    case.world.run(3_000)  # The others hear that it has finished.
     case.ring.crash(2)
+    if is_awaited:
+        case.begin_purge()
+        first = case.machines[0].node
+        assert case.world.run(ROUND_MS, lambda: first.purging.progress.phase == Phase.CLEAR)
     case.machines[2].store.adopt(records, states, set())
     case.ring.start(2)
     case.world.run(ROUND_MS)
@@ -415,6 +420,10 @@ def play_old_copy(case: Case) -> list[bytes | None]:
 
 def test_an_old_copy_of_a_disk_is_filled_anew() -> None:
     assert play_old_copy(Case()) == [None] * 3
+
+
+def test_an_old_copy_is_also_noticed_while_the_next_purge_waits_for_it() -> None:
+    assert play_old_copy(Case(), is_awaited=True) == [None] * 3
 
 
 def test_a_deleted_row_would_come_back_with_it_otherwise(monkeypatch: Patch) -> None:

@@ -71,12 +71,18 @@ class PurgeProgress(NamedTuple):
         phase: The last phase that the node has reached.
         epoch: The ring epoch at which it reached that phase.
         mark: From READY on, the node sends nothing that was issued or read up to this time.
+            Before CLOSED it is the instant of the previous purge, or 0 from release 0.6.
     """
 
     instant: int
     phase: int
     epoch: int
     mark: int
+
+    @property
+    def closed(self) -> int:
+        """The instant of the latest purge in which the node has reached CLOSED."""
+        return self.instant if self.phase >= Phase.CLOSED else self.mark
 
     def __str__(self) -> str:
         """Format it as a gossip state."""
@@ -302,9 +308,7 @@ class Purging:
         then an old copy, or the node was not yet a member.
         """
         return any(
-            progress is not None
-            and progress.instant > self.progress.instant
-            and progress.phase >= Phase.CLOSED
+            progress is not None and progress.closed > self.progress.instant
             for _, progress in self._members()
         )
 
@@ -410,7 +414,8 @@ class Purging:
         return min(self._env.wall_us(), self._clock.now())
 
     def _begin(self, instant: int) -> None:
-        self._keep(PurgeProgress(instant, Phase.BEGUN, self._services.ring.epoch, 0))
+        epoch = self._services.ring.epoch
+        self._keep(PurgeProgress(instant, Phase.BEGUN, epoch, self._bounds.purged))
         self._tell(self.progress)
 
     async def _step(self) -> None:
@@ -422,7 +427,7 @@ class Purging:
             self.waiting_for = "this node: requests, hints or conditional writes are under way"
             await self._end_requests()
             await self._clearance.wait(progress.instant)
-            await self._reach(Phase.CLEAR)
+            await self._reach(Phase.CLEAR, progress.mark)
         elif not self._all_reached(Phase(progress.phase)) or self._is_held():
             return
         elif progress.phase == Phase.CLEAR:

@@ -121,7 +121,7 @@ class EndingStorm(ServiceStorm):
         self.logs.wait(self.logs.prepare)
         self._place_in_sites()
         self.began_ns = self.world.now_ns
-        self._write(6)
+        self._send_clients(6)
 
     def _until(self, holds: Callable[[], object], ms_max: float, every_ms: int = 100) -> bool:
         end_ns = self.world.now_ns + ms_max * MS
@@ -146,7 +146,7 @@ class EndingStorm(ServiceStorm):
             self._cql.run(machine, statement, outcomes.append)
         self._until(lambda: len(outcomes) == len(statements), DDL_MS_MAX, 10)
 
-    def _write(self, count: int) -> None:
+    def _send_clients(self, count: int) -> None:
         for _ in range(count):
             self._later(self._random.random() * 1_000, self._client)
 
@@ -173,7 +173,7 @@ class EndingStorm(ServiceStorm):
             Trouble.KEYSPACE: self._create_keyspace,
             Trouble.SUSPENSION: self._suspend,
             Trouble.DEATH: self._kill_one,
-            Trouble.RESTART: self._restart,
+            Trouble.RESTART: self._restart_one,
             Trouble.JOIN: self._join,
         }
         troubles = [trouble for at, trouble in self.plan.troubles if at is moment]
@@ -182,7 +182,7 @@ class EndingStorm(ServiceStorm):
             self._counts[trouble.name.lower().replace("_", " ")] += 1
             self._counts["troubles during a healing"] += is_healing(self.rules.view)
             plays[trouble]()
-        self._write(2)
+        self._send_clients(2)
         return bool(troubles)
 
     def _fill_a_disk(self) -> None:
@@ -241,7 +241,7 @@ class EndingStorm(ServiceStorm):
         self._dead.append(machine)
         self.ring.dismiss(machine.index)
 
-    def _restart(self) -> None:
+    def _restart_one(self) -> None:
         index = self._any().index
         self.ring.crash(index)
         self.ring.start(index)

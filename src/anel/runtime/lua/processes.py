@@ -47,12 +47,12 @@ class _Task(NamedTuple):
     done: Callable[[bytes | AnelError], None]
 
 
-class _Stack(greenlet):
+class _Stack(greenlet):  # type: ignore[misc]
     """Runs one command after another. Switching to it yields a reply, or None after a pause."""
 
     until_ns = 0  # The end of the present slice.
 
-    def run(self, command: Callable[[], bytes]) -> None:  # type: ignore[override]
+    def run(self, command: Callable[[], bytes]) -> None:
         assert self.parent is not None
         while True:
             result: bytes | AnelError
@@ -243,8 +243,7 @@ class _Process:
             self._link.close()
             self._popen.kill()
             self._popen.wait()
-            if self._stack:
-                self._stack.throw()
+            self._stack.throw()
 
 
 class LuaProcesses:
