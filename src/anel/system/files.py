@@ -71,7 +71,8 @@ def free_inodes(path: StrPath) -> int | None:
     if sys.platform == "win32":
         return None
     found = os.statvfs(path)
-    return found.f_favail if found.f_files else None  # Btrfs reports no inodes at all.
+    # Btrfs reports no inodes at all, and CephFS -1 free ones, which may arrive as unsigned.
+    return found.f_favail if found.f_files and 0 <= found.f_favail < 1 << 63 else None
 
 
 def sync_file(path: StrPath) -> None:

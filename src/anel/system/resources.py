@@ -24,6 +24,11 @@ def memory_bytes(root: Path = Path("/")) -> int:
     return min(limits)
 
 
+def is_killed_as_group(root: Path = Path("/")) -> bool:
+    """Return whether a lack of memory kills all processes of the cgroup, as Kubernetes has it do."""
+    return 1 in _numbers(*(folder / "memory.oom.group" for folder in _cgroups(root, "memory")))
+
+
 def cores(root: Path = Path("/")) -> int:
     """Return how many cores this process and its children may keep busy, rounded up."""
     if not IS_LINUX:

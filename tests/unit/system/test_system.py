@@ -8,6 +8,7 @@ import threading
 import time
 import uuid
 from contextlib import ExitStack, closing
+from types import SimpleNamespace
 
 import pytest
 
@@ -136,3 +137,23 @@ if sockets.HAS_UNIX_SOCKETS:
         assert sockets.claim(name) is None
         release()
         sockets.claim(name)()
+
+
+@pytest.mark.parametrize(
+    ("total", "free", "expected"),
+    [(9, 3, 3), (9, 0, 0), (0, 0, None), (9, -1, None), (9, 2**64 - 1, None)],
+)
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no inodes")
+def test_btrfs_and_cephfs_have_no_limit_on_inodes(monkeypatch, total, free, expected):
+    monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=total, f_favail=free))
+    assert files.free_inodes(".") == expected
+
+
+def test_a_cgroup_says_whether_it_is_killed_as_a_whole(tmp_path):
+    for folder in ("proc/self", "sys/fs/cgroup"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / "proc/self/cgroup").write_text("0::/\n")
+    assert not resources.is_killed_as_group(tmp_path)
+    for flag in (0, 1):
+        (tmp_path / "sys/fs/cgroup/memory.oom.group").write_text(f"{flag}\n")
+        assert resources.is_killed_as_group(tmp_path) == bool(flag)
