@@ -11,6 +11,7 @@ from anel.functions.function import Output, Result
 from anel.limits import FUNCTION_PAYLOAD_BYTES_MAX
 from anel.runtime.functions.launch import import_errors
 from anel.runtime.functions.processes import Processes
+from anel.system import resources
 
 WITHOUT_PACKAGES = "import sys; sys.path[:] = [p for p in sys.path if '-packages' not in p]\n"
 
@@ -131,3 +132,14 @@ def test_so_does_one_that_is_imported_during_a_call(tmp_path):
 def test_a_call_outlives_the_signal_that_stops_its_node(tmp_path):
     code = "import signal\ndef handler(*_): signal.raise_signal(signal.SIGTERM)"
     assert call(configured(tmp_path, code))[0] == Result(None, payload=b"null")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has cgroups")
+@pytest.mark.parametrize(("is_group", "kind"), [(True, "MemoryError"), (False, "KeyError")])
+def test_a_handler_cannot_exhaust_a_container_that_is_killed_as_a_whole(
+    tmp_path, monkeypatch, is_group, kind
+):
+    monkeypatch.setattr(resources, "is_killed_as_group", lambda: is_group)
+    monkeypatch.setattr(resources, "memory_bytes", lambda: 1 << 30)
+    result, _ = call(configured(tmp_path, "def handler(*_): bytes(1 << 30), {}[1]"))
+    assert json.loads(result.payload)["errorType"] == kind

@@ -248,10 +248,7 @@ def _attach(settings: dict[str, Any]) -> socket.socket:
     """Make sure that this process ends with its node and cannot exhaust its memory; return the link."""
     system = runpy.run_path(settings["in_child"])
     link: socket.socket = system["inherited_socket"](settings["link"])
-    # The node measures resident memory periodically. This stops a sudden leak in between, and
-    # leaves room for stacks and arenas that are reserved but never touched.
-    most_bytes = (2 * settings["memory_mb"] + 2_048) << 20
-    system["confine"](settings["lifeline"], most_bytes)
+    system["confine"](settings["lifeline"], settings["allocated_bytes_max"])
     return link
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from anel.config import FunctionConfig
-from anel.limits import FUNCTION_IMPORT_S_MAX, FUNCTION_PAYLOAD_BYTES_MAX
+from anel.limits import FUNCTION_IMPORT_S_MAX, FUNCTION_PAYLOAD_BYTES_MAX, MIB
 from anel.printable import printable
-from anel.system import in_child
+from anel.system import in_child, resources
 from anel.system.children import ESSENTIAL_VARIABLES
 
 _CHILD = str(Path(__file__).with_name("child.py"))
@@ -28,12 +28,26 @@ def command(mode: str, name: str, config: FunctionConfig, **descriptors: int) ->
         "handler": config.handler,
         "folder": config.folder,
         "memory_mb": config.memory_mb,
+        "allocated_bytes_max": _allocated_bytes_max(config),
         "timeout_s": config.timeout_s,
         "payload_bytes_max": FUNCTION_PAYLOAD_BYTES_MAX,
         "in_child": in_child.__file__,
         **descriptors,
     }
     return [config.python, "-u", _CHILD, mode, json.dumps(settings)]
+
+
+def _allocated_bytes_max(config: FunctionConfig) -> int:
+    """Return the size at which the allocations of a handler's process fail.
+
+    The node measures resident memory periodically. This stops a sudden leak in between, and leaves
+    room for stacks and arenas that are reserved but never touched.
+    """
+    allowed_bytes = config.memory_mb * MIB
+    spare_bytes = allowed_bytes + 2_048 * MIB
+    if resources.is_killed_as_group():  # The kernel would kill the node with the handler.
+        spare_bytes = min(spare_bytes, resources.memory_bytes() // 4)
+    return allowed_bytes + spare_bytes
 
 
 def arn_of(name: str, config: FunctionConfig) -> str:
