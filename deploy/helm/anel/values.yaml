@@ -65,7 +65,12 @@ service:
 
 clusterDomain: cluster.local
 
-# These go into the nodes' pods as they are. By default, pods prefer different machines.
+# Overrides fields of all pods' securityContext. The user and fsGroup are 10001, except on OpenShift, which assigns them.
+podSecurityContext: {}
+# For the pods of the hooks, which must run without a sidecar, such as {linkerd.io/inject: disabled}.
+hookAnnotations: {}
+
+# These go into the nodes' pods as they are. Unless `affinity` has a podAntiAffinity, pods prefer different machines and zones.
 serviceAccountAnnotations: {}
 podAnnotations: {}
 priorityClassName: ""

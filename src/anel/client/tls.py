@@ -19,10 +19,12 @@ def context_of(tls: Tls, certificate: str = "", key: str = "") -> "SSLContext | 
     """
     if not isinstance(tls, str):
         return tls
-    from ssl import create_default_context
+    from ssl import VERIFY_X509_STRICT, create_default_context
 
     try:
         context = create_default_context(cafile=tls)
+        # From 3.13 on, Python would refuse authorities that the nodes themselves accept.
+        context.verify_flags &= ~VERIFY_X509_STRICT
         if certificate:
             context.load_cert_chain(certificate, key or None)
     except OSError as error:

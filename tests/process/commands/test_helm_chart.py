@@ -4,6 +4,7 @@ import importlib
 import json
 import os
 import re
+import ssl
 import subprocess
 import tomllib
 from base64 import b64decode
@@ -12,6 +13,7 @@ import pytest
 import yaml
 
 from anel import __version__
+from anel.client.tls import context_of
 from anel.config import Tls
 from anel.config.loading import check
 from anel.registry import base_ports
@@ -45,6 +47,9 @@ EVERYTHING = OWN_TLS | {
         "rules": (ROOT / "deploy/alerts.yml").read_text(),
         "labels": {"release": "monitoring"},
     },
+    "podSecurityContext": {"runAsUser": 1_000_680_000},
+    "hookAnnotations": {"linkerd.io/inject": "disabled"},
+    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}},
     "tolerations": [{"operator": "Exists"}],
     "extraEnv": [{"name": "AWS_DEFAULT_REGION", "value": "eu-west-1"}],
 }
@@ -61,9 +66,9 @@ def helm(*words, values):
     )
 
 
-def render(values, release="shop", namespace="retail"):
+def render(values, release="shop", namespace="retail", options=()):
     """Return the objects of a release by kind and name."""
-    done = helm("template", release, "--namespace", namespace, values=values)
+    done = helm("template", release, "--namespace", namespace, *options, values=values)
     assert done.returncode == 0, done.stderr
     objects = filter(None, yaml.safe_load_all(done.stdout))
     return {(each["kind"], each["metadata"]["name"]): each for each in objects}
@@ -73,14 +78,19 @@ def pod_of(objects):
     return objects["StatefulSet", "shop-anel"]["spec"]["template"]
 
 
-def settings_of(objects):
+def settings_of(objects, address="10.1.2.3"):
     """Return the settings of the pod shop-anel-1, as its node reads them."""
-    variables = {
-        each["name"]: each.get("value", "")
-        .replace("$(POD_NAME)", "shop-anel-1")
-        .replace("$(POD_IP)", "10.1.2.3")
-        for each in pod_of(objects)["spec"]["containers"][0]["env"]
-    }
+    container = pod_of(objects)["spec"]["containers"][0]
+    fields = {"metadata.name": "shop-anel-1", "status.podIP": address, "spec.nodeName": "db.7"}
+    variables = {"PATH": os.environ["PATH"]}
+    for each in container["env"]:
+        field = each.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+        text = fields[field] if field else each.get("value", "")
+        variables[each["name"]] = re.sub(r"\$\((\w+)\)", lambda it: variables[it[1]], text)
+    script = re.sub("exec anel .*", "env", container["args"][0])
+    script = script.replace("cat /etc/anel/replicas", "echo 3")
+    printed = subprocess.check_output([*container["command"], script], env=variables, text=True)
+    variables = dict(line.split("=", 1) for line in printed.splitlines())
     text = objects["ConfigMap", "shop-anel"]["data"]["anel.toml"]
     return check(tomllib.loads(text), variables)
 
@@ -102,12 +112,16 @@ def test_the_chart_lints_and_has_the_version_of_anel():
     assert chart["version"] == chart["appVersion"] == __version__
 
 
-def test_a_node_has_seeds_passwords_tls_and_every_port(default):
-    settings = settings_of(default)
+@pytest.mark.parametrize(
+    ("address", "anywhere"), [("10.1.2.3", "0.0.0.0"), ("fd00::3", "[::]")]
+)
+def test_a_node_has_seeds_passwords_tls_and_every_port(default, address, anywhere):
+    settings = settings_of(default, address)
     assert settings.seeds == [f"shop-anel-{n}.shop-anel-nodes:7000" for n in range(3)]
     assert settings.passwords == settings.tls.clients == "required"
-    everywhere = {door: f"0.0.0.0:{port}" for door, port in base_ports().items()}
-    assert settings.listen == everywhere | {"internode": "10.1.2.3:7000"}
+    everywhere = {door: f"{anywhere}:{port}" for door, port in base_ports().items()}
+    assert settings.listen == everywhere | {"internode": f"[{address}]:7000"}
+    assert settings.advertised == (address, 7000)
 
 
 def test_a_node_accepts_the_generated_certificate(default, tmp_path):
@@ -128,6 +142,65 @@ def test_generated_secrets_outlive_the_release_and_own_ones_replace_them(default
     assert [name for kind, name in everything if kind == "Secret"] == ["shop-anel-prometheus"]
     volumes = json.dumps(pod_of(everything)["spec"]["volumes"])
     assert set(re.findall(r"own-(\w+)", volumes)) == {"tls", "passwords", "keys", "backup"}
+
+
+def test_no_revision_holds_passwords_or_keys_for_a_rollback_to_bring_back(default):
+    for name in ("passwords", "keys", "authority"):
+        annotations = default["Secret", f"shop-anel-{name}"]["metadata"]["annotations"]
+        assert annotations["helm.sh/hook"] == "pre-install,pre-upgrade"
+
+
+def test_the_pods_user_is_left_to_openshift_or_to_a_value(default, everything):
+    def ids(objects):
+        hook = objects["Job", "shop-anel-hook"]["spec"]["template"]
+        context = pod_of(objects)["spec"]["securityContext"]
+        assert hook["spec"]["securityContext"] == context
+        assert context["runAsNonRoot"]
+        return context.get("runAsUser"), context.get("fsGroup")
+
+    openshift = render(OWN_TLS, options=("--api-versions", "security.openshift.io/v1"))
+    assert ids(openshift) == (None, None)
+    assert ids(default) == (10001, 10001)
+    assert ids(everything) == (1_000_680_000, 10001)
+
+
+def test_pods_prefer_other_machines_and_zones_and_keep_the_default_spread(everything):
+    spec = pod_of(everything)["spec"]
+    assert "topologySpreadConstraints" not in spec
+    assert spec["affinity"].keys() == {"nodeAffinity", "podAntiAffinity"}
+    (terms,) = spec["affinity"]["podAntiAffinity"].values()
+    keys = [term["podAffinityTerm"]["topologyKey"] for term in terms]
+    assert keys == ["kubernetes.io/hostname", "topology.kubernetes.io/zone"]
+
+
+def test_hooks_take_annotations(everything):
+    hook = everything["Job", "shop-anel-hook"]["spec"]["template"]
+    assert hook["metadata"]["annotations"] == EVERYTHING["hookAnnotations"]
+
+
+def test_only_a_lone_pod_may_always_be_evicted_while_it_is_unready(default):
+    policies = [
+        objects["PodDisruptionBudget", "shop-anel"]["spec"].get("unhealthyPodEvictionPolicy")
+        for objects in (render(OWN_TLS | {"replicas": 1}), default)
+    ]
+    assert policies == ["AlwaysAllow", None]
+
+
+def test_scripts_and_commands_verify_alike_on_every_python(default, tmp_path, monkeypatch):
+    def strict(cafile):  # The default from Python 3.13 on.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(cafile)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", strict)
+    monkeypatch.syspath_prepend(CHART / "scripts")
+    authority = tmp_path / "ca.crt"
+    authority.write_bytes(b64decode(default["Secret", "shop-anel-tls"]["data"]["ca.crt"]))
+    for make in (importlib.import_module("kubernetes_api").tls_context, context_of):
+        context = make(str(authority))
+        assert not context.verify_flags & ssl.VERIFY_X509_STRICT
+        assert (context.check_hostname, context.verify_mode) == (True, ssl.CERT_REQUIRED)
 
 
 def test_values_reach_the_node_and_prometheus_unchanged(everything):

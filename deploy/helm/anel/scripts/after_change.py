@@ -6,7 +6,6 @@ deleted, so the disruption budget also keeps this hook and the drain of a machin
 
 import os
 import socket
-import ssl
 import sys
 import time
 from collections import Counter
@@ -14,7 +13,7 @@ from http.client import HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from kubernetes_api import call
+from kubernetes_api import call, tls_context
 
 POLL_S = 2
 HTTP_PORT = 8500
@@ -101,7 +100,7 @@ def describe(pod: dict[str, Any], revision: str) -> Pod:
 def ask_why_unready(address: str) -> str:
     """Return a node's answer to the readiness probe, or why it gave none."""
     try:
-        context = ssl.create_default_context(cafile=os.environ["ANEL_TLS_CA"])
+        context = tls_context(os.environ["ANEL_TLS_CA"])
         with (
             socket.create_connection((address, HTTP_PORT), timeout=5) as plain,
             context.wrap_socket(plain, server_hostname="node.anel.internal") as link,

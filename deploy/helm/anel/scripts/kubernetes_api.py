@@ -16,6 +16,14 @@ def namespace() -> str:
     return (ACCOUNT / "namespace").read_text()
 
 
+def tls_context(authority: Path | str) -> ssl.SSLContext:
+    """Return a context that verifies a server's name, and that this authority has signed for it."""
+    context = ssl.create_default_context(cafile=authority)
+    # From 3.13 on, Python demands extensions that the authorities of MicroK8s and older EKS lack.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
 def call(method: str, path: str, body: object = None, *, none_on: tuple[int, ...] = ()) -> Any:
     """Send a request about an object of this namespace, and return the answer.
 
@@ -31,7 +39,7 @@ def call(method: str, path: str, body: object = None, *, none_on: tuple[int, ...
         os.environ["KUBERNETES_SERVICE_HOST"],
         int(os.environ["KUBERNETES_SERVICE_PORT"]),
         timeout=TIMEOUT_S,
-        context=ssl.create_default_context(cafile=ACCOUNT / "ca.crt"),
+        context=tls_context(ACCOUNT / "ca.crt"),
     )
     headers = {
         "Authorization": f"Bearer {(ACCOUNT / 'token').read_text()}",

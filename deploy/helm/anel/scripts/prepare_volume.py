@@ -8,6 +8,7 @@ created once, and no helm command changes or deletes it.
 import json
 import os
 import secrets
+import shutil
 import subprocess
 import sys
 import time
@@ -20,6 +21,7 @@ from anel.storage.folder import write_durably
 DATA = Path("/var/lib/anel/node")
 # Holds a random name for this volume, from before the claim until the ring has its roles.
 FOUNDING = DATA.with_name("founding")
+TEMPORARY = DATA.with_name("tmp")  # The pod's TMPDIR.
 NODE = ["anel", "node", "--config", "/etc/anel/anel.toml"]
 ROLES = {"admin": "--superuser", "prometheus": "--no-superuser"}
 START_TRIES = 300  # A second apart; Kubernetes then runs this script again.
@@ -27,6 +29,9 @@ START_TRIES = 300  # A second apart; Kubernetes then runs this script again.
 
 def main(name: str) -> None:
     """Prepare the volume of a pod of the StatefulSet `name`."""
+    if TEMPORARY.exists():  # A restore that ended with its pod has left its copy there.
+        shutil.rmtree(TEMPORARY)
+    TEMPORARY.mkdir()
     identity = DATA / "node.json"
     is_first_pod = os.environ["POD_NAME"] == f"{name}-0"
     if is_first_pod and (FOUNDING.exists() or not DATA.exists()):

@@ -56,11 +56,12 @@ labels:
 {{- end -}}
 
 {{- define "anel.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 10001
-fsGroup: 10001
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile: {type: RuntimeDefault}
+{{- $own := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- /* OpenShift assigns both ids from the namespace's range, and admits no others. */ -}}
+{{- if not (.Capabilities.APIVersions.Has "security.openshift.io/v1") -}}
+  {{- $own = merge $own (dict "runAsUser" 10001 "fsGroup" 10001) -}}
+{{- end -}}
+{{- mergeOverwrite $own (.Values.podSecurityContext | default dict) | toJson -}}
 {{- end -}}
 
 {{/* What all containers have in common. */}}

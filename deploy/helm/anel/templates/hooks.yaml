@@ -22,6 +22,9 @@ spec:
       labels:
         {{- include "anel.labels" $ | nindent 8 }}
         app.kubernetes.io/component: hook
+      {{- with $.Values.hookAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
@@ -53,6 +56,8 @@ spec:
             - {name: scripts, mountPath: /scripts}
             - {name: release, mountPath: /release}
             - {name: tmp, mountPath: /tmp}
+            # The image's working directory, which only the image's own user may enter.
+            - {name: tmp, mountPath: /var/lib/anel}
       volumes:
         - name: scripts
           configMap: {name: {{ $name }}-scripts}

@@ -1,30 +1,38 @@
-{{- /* A secret that exists is read back, so that neither an upgrade nor a new install changes it. */}}
+{{- /*
+Passwords, keys and the authority are created as hooks, and only while they are absent. They are then part of no revision,
+so neither an upgrade, a rollback nor a new install changes them.
+*/}}
+{{- define "anel.createdOnce" -}}
+{{ include "anel.metadata" . }}
+annotations:
+  helm.sh/hook: pre-install,pre-upgrade
+  # After the hook that may refuse the change.
+  helm.sh/hook-weight: "1"
+  helm.sh/resource-policy: keep
+{{- end }}
+
 {{- $name := include "anel.name" . }}
 {{- $namespace := .Release.Namespace }}
 
-{{- if not .Values.passwords.existingSecret }}
-{{- $kept := (lookup "v1" "Secret" $namespace (print $name "-passwords")).data | default dict }}
+{{- if not (or .Values.passwords.existingSecret (lookup "v1" "Secret" $namespace (print $name "-passwords"))) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "anel.metadata" (list . "-passwords") | nindent 2 }}
-  annotations: {helm.sh/resource-policy: keep}
+  {{- include "anel.createdOnce" (list . "-passwords") | nindent 2 }}
 data:
-  admin: {{ $kept.admin | default (randAlphaNum 32 | b64enc) }}
-  prometheus: {{ $kept.prometheus | default (randAlphaNum 32 | b64enc) }}
+  admin: {{ randAlphaNum 32 | b64enc }}
+  prometheus: {{ randAlphaNum 32 | b64enc }}
 {{- end }}
 
-{{- if not .Values.encryptionKeys.existingSecret }}
-{{- $kept := (lookup "v1" "Secret" $namespace (print $name "-keys")).data | default dict }}
+{{- if not (or .Values.encryptionKeys.existingSecret (lookup "v1" "Secret" $namespace (print $name "-keys"))) }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "anel.metadata" (list . "-keys") | nindent 2 }}
-  annotations: {helm.sh/resource-policy: keep}
+  {{- include "anel.createdOnce" (list . "-keys") | nindent 2 }}
 data:
-  secrets.keys: {{ get $kept "secrets.keys" | default (print (randBytes 32) "\n" | b64enc) }}
+  secrets.keys: {{ print (randBytes 32) "\n" | b64enc }}
 {{- end }}
 
 {{- if not .Values.tls.existingSecret }}
@@ -33,6 +41,16 @@ data:
   {{- $authority = buildCustomCert (get . "tls.crt") (get . "tls.key") }}
 {{- else }}
   {{- $authority = genCA (print $name " authority") 3650 }}
+---
+# No pod mounts the authority's key.
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  {{- include "anel.createdOnce" (list . "-authority") | nindent 2 }}
+data:
+  tls.crt: {{ b64enc $authority.Cert }}
+  tls.key: {{ b64enc $authority.Key }}
 {{- end }}
 
 {{- $service := list $name (print $name "." $namespace) (include "anel.host" .) (print (include "anel.host" .) "." .Values.clusterDomain) }}
@@ -47,17 +65,6 @@ data:
   {{- $issued := genSignedCert $name nil $names 730 $authority }}
   {{- $data = dict "tls.crt" (b64enc $issued.Cert) "tls.key" (b64enc $issued.Key) "ca.crt" (b64enc $authority.Cert) }}
 {{- end }}
----
-# No pod mounts the authority's key.
-apiVersion: v1
-kind: Secret
-type: kubernetes.io/tls
-metadata:
-  {{- include "anel.metadata" (list . "-authority") | nindent 2 }}
-  annotations: {helm.sh/resource-policy: keep}
-data:
-  tls.crt: {{ b64enc $authority.Cert }}
-  tls.key: {{ b64enc $authority.Key }}
 ---
 apiVersion: v1
 kind: Secret

@@ -2,6 +2,24 @@
 {{- $name := include "anel.name" . -}}
 {{- $namespace := .Release.Namespace -}}
 {{- $ports := include "anel.ports" . | fromYaml -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy -}}
+{{- $_ := set $affinity "podAntiAffinity" ($affinity.podAntiAffinity | default (include "anel.antiAffinity" . | fromYaml)) -}}
+
+{{/*
+Pods prefer different machines, and then different zones. Spread constraints would turn off the cluster's default ones,
+and one for zones would make the scheduler ignore all of them on machines without a zone.
+*/}}
+{{- define "anel.antiAffinity" -}}
+preferredDuringSchedulingIgnoredDuringExecution:
+  {{- range $key, $weight := dict "kubernetes.io/hostname" 100 "topology.kubernetes.io/zone" 25 }}
+  - weight: {{ $weight }}
+    podAffinityTerm:
+      topologyKey: {{ $key }}
+      labelSelector:
+        matchLabels:
+          {{- include "anel.selector" $ | nindent 10 }}
+  {{- end }}
+{{- end -}}
 
 {{- define "anel.env" -}}
 {{- $name := include "anel.name" . -}}
@@ -11,11 +29,15 @@
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: POD_IP
   valueFrom: {fieldRef: {fieldPath: status.podIP}}
+- name: ANEL_RUNS_ON
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+# A restore fetches a whole backup. In an emptyDir, that could get the pod evicted.
+- {name: TMPDIR, value: /var/lib/anel/tmp}
 # A pod with an empty volume takes the place of the dead node that had its name.
 - {name: ANEL_PLACE, value: "$(POD_NAME)"}
 # Clients' ports also listen on loopback, which is where `kubectl port-forward` connects.
 {{- range $door, $port := $ports }}
-- {name: ANEL_LISTEN_{{ upper $door }}, value: "{{ ternary "$(POD_IP)" "0.0.0.0" (eq $door "internode") }}:{{ $port }}"}
+- {name: ANEL_LISTEN_{{ upper $door }}, value: "{{ ternary "[$(POD_IP)]" "0.0.0.0" (eq $door "internode") }}:{{ $port }}"}
 {{- end }}
 # These clients verify the certificate against the name that they are sent to.
 - {name: ANEL_ADVERTISE_RESP, value: "$(POD_NAME).{{ $name }}-nodes.{{ $namespace }}.svc:{{ $ports.resp }}"}
@@ -52,6 +74,10 @@ metadata:
   {{- include "anel.metadata" (list . "") | nindent 2 }}
 spec:
   maxUnavailable: 1
+  {{- if eq (int .Values.replicas) 1 }}
+  # A budget that requires no ready pod would otherwise never let an unready one go.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels:
       {{- include "anel.selector" . | nindent 6 }}
@@ -91,20 +117,12 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         {{- include "anel.podSecurity" . | nindent 8 }}
-      {{- range $key, $value := pick .Values "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" }}
+      {{- range $key, $value := pick .Values "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "topologySpreadConstraints" }}
       {{- if $value }}
       {{ $key }}: {{ toJson $value }}
       {{- end }}
       {{- end }}
-      {{- if not .Values.topologySpreadConstraints }}
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              {{- include "anel.selector" . | nindent 14 }}
-      {{- end }}
+      affinity: {{ toJson $affinity }}
       initContainers:
         - name: prepare
           {{- include "anel.container" . | nindent 10 }}
@@ -127,6 +145,12 @@ spec:
               if [ "${POD_NAME##*-}" -lt "`cat /etc/anel/replicas`" ]; then
                 export ANEL_ADVERTISE_CQL=$POD_NAME.{{ $namespace }}.svc:{{ $ports.cql }}
               fi
+              # On IPv6, the ports that listen on all addresses do so for that family.
+              case $POD_IP in *:*)
+                for setting in `env | grep '^ANEL_LISTEN_[A-Z]*=0\.0\.0\.0:'`; do
+                  export "${setting%%=*}=[::]:${setting##*:}"
+                done
+              esac
               exec anel node --config /etc/anel/anel.toml
           env:
             {{- include "anel.env" . | nindent 12 }}
