@@ -2,10 +2,14 @@
 # Usage: cluster.sh FOLDER COMMAND...
 # Starts a Kubernetes of one machine from what prepare.sh has put into FOLDER, runs COMMAND inside, and removes the cluster.
 # Inside, kubectl, helm and the names of services work, and there is no route out. The cluster has its own network, mounts,
-# processes and cgroups, and writes only to FOLDER. Needs root, cgroup v1, ip and nft.
+# processes and cgroups, and writes only to FOLDER. Needs root, cgroup v1 and ip. With IP_VERSION=6, it has only IPv6.
 set -euo pipefail
 CONTROLLERS="cpu cpuacct cpuset memory devices freezer blkio pids name=systemd"
-IP=10.244.0.1
+if [ "${IP_VERSION:-4}" = 6 ]; then
+    IP=fd00:244::1 URL_HOST=[fd00:244::1] PODS=fd00:244::/64 SERVICES=fd00:96::/120 API_SERVICE=fd00:96::1
+else
+    IP=10.244.0.1 URL_HOST=10.244.0.1 PODS=10.244.0.0/24 SERVICES=10.96.0.0/24 API_SERVICE=10.96.0.1
+fi
 VOLUMES=60 # A volume that a test has used or lost is never used again.
 
 if [ "$1" != --inside ]; then
@@ -38,7 +42,7 @@ fi
 
 shift
 rm -rf "$FOLDER/state"
-mkdir -p "$FOLDER"/state/{lib,log,cni}
+mkdir -p "$FOLDER"/state/{lib,log,cni,pki}
 pushd "$FOLDER/state" >/dev/null
 
 hostname machine
@@ -51,6 +55,7 @@ for controller in $CONTROLLERS; do
 done
 mount --bind lib /var/lib
 mount --bind log /var/log
+mount --bind ../ld.so.cache /etc/ld.so.cache
 # The kubelet would change these for the whole machine. It is shown files instead, and told to change nothing.
 for setting in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1; do
     file=$(mktemp -p .)
@@ -65,13 +70,13 @@ mount --make-rshared /
 
 ip link set lo up
 ip link add cni0 address 02:00:00:00:00:01 type bridge
-ip address add $IP/24 dev cni0
+ip address add "$IP/${PODS#*/}" dev cni0 $([[ $IP != *:* ]] || echo nodad)
 ip link set cni0 up
-ip route add 10.96.0.0/24 dev cni0
+ip route add $SERVICES dev cni0
 
 cat >cni/10.conflist <<END
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,
- "hairpinMode": true, "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"}}]}
+ "hairpinMode": true, "ipam": {"type": "host-local", "subnet": "$PODS"}}]}
 END
 cat >containerd.toml <<END
 version = 2
@@ -85,11 +90,11 @@ END
 cat >kubelet.yaml <<END
 kind: KubeletConfiguration
 apiVersion: kubelet.config.k8s.io/v1beta1
-address: $IP
+address: "$IP"
 authentication: {anonymous: {enabled: true}, webhook: {enabled: false}}
 authorization: {mode: AlwaysAllow}
 cgroupDriver: cgroupfs
-clusterDNS: [$IP]
+clusterDNS: ["$IP"]
 clusterDomain: cluster.local
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 evictionHard: {nodefs.available: 1Gi}
@@ -107,18 +112,22 @@ export KUBECONFIG=$PWD/kubeconfig KUBECACHEDIR=$PWD/cache HELM_{CACHE,CONFIG,DAT
 token=$(openssl rand -hex 16)
 echo "$token,admin,1,system:masters" >tokens.csv
 openssl genrsa -out accounts.key 2048 2>/dev/null
+# Like that of MicroK8s, this authority lacks the extension keyUsage, which Python 3.13 demands by default.
+certify() { openssl req -x509 -newkey rsa:2048 -noenc -subj "/CN=$1" -keyout "pki/$1.key" -out "pki/$1.crt" "${@:2}" 2>>log/openssl.log; }
+certify ca
+certify apiserver -CA pki/ca.crt -CAkey pki/ca.key -addext basicConstraints=CA:FALSE -addext "subjectAltName=IP:$IP,IP:$API_SERVICE"
 install -m 600 /dev/stdin kubeconfig <<END
 apiVersion: v1
 kind: Config
 current-context: test
 contexts: [{name: test, context: {cluster: test, user: test}}]
 users: [{name: test, user: {token: "$token"}}]
-clusters: [{name: test, cluster: {server: "https://$IP:6443", certificate-authority: $PWD/pki/apiserver.crt}}]
+clusters: [{name: test, cluster: {server: "https://$URL_HOST:6443", certificate-authority: $PWD/pki/ca.crt}}]
 END
 cat >Corefile <<END
 .:53 {
     bind $IP
-    kubernetes cluster.local in-addr.arpa {
+    kubernetes cluster.local in-addr.arpa ip6.arpa {
         kubeconfig $KUBECONFIG test
     }
 }
@@ -135,14 +144,15 @@ await() {
 }
 start etcd --data-dir etcd --unsafe-no-fsync
 start containerd --config containerd.toml
-start kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address $IP --advertise-address $IP --cert-dir pki \
-    --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/24 \
+start kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address $IP --advertise-address $IP \
+    --tls-cert-file pki/apiserver.crt --tls-private-key-file pki/apiserver.key \
+    --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range $SERVICES \
     --service-account-{key,signing-key}-file=accounts.key --service-account-issuer test --kubelet-preferred-address-types InternalIP
 await ctr version
 for image in "$FOLDER"/*.tar; do ctr -n k8s.io images import "$image" >/dev/null; done
 await kubectl get --raw /readyz
 start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
-    --service-account-private-key-file accounts.key --root-ca-file pki/apiserver.crt --flex-volume-plugin-dir plugins
+    --service-account-private-key-file accounts.key --root-ca-file pki/ca.crt --flex-volume-plugin-dir plugins
 start kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0
 start kubelet --kubeconfig kubeconfig --config kubelet.yaml --node-ip $IP
 start kube-proxy --kubeconfig kubeconfig --proxy-mode nftables --masquerade-all --oom-score-adj 0 \
@@ -164,6 +174,7 @@ spec:
 END
 done | kubectl create -f - >/dev/null
 await kubectl wait --for condition=Ready node/machine --timeout 1s
+await sh -c "nft list ruleset | grep -qF $API_SERVICE"
 await kubectl get serviceaccount default
 kubectl get nodes -o wide
 

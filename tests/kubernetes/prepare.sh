@@ -10,24 +10,33 @@ if [ ! -x conda/bin/helm ]; then
     micromamba create -q -y -p "$PWD/conda" --override-channels -c conda-forge \
         kubernetes-{server,node,client}=1.34 kubernetes-helm=4 coredns etcd
 fi
-if [ ! -x deb/usr/bin/buildah ]; then
+if [ ! -x deb/usr/sbin/nft ]; then
     apt-get download -qq containerd runc containernetworking-plugins catatonit debootstrap \
-        buildah libgpgme11 libassuan0 libsubid4 libdevmapper1.02.1
+        buildah libgpgme11 libassuan0 libsubid4 libdevmapper1.02.1 \
+        nftables libnftables1 libnftnl11 libjansson4 libedit2
     for package in *.deb; do dpkg -x "$package" deb && rm "$package"; done
 fi
-PATH=$PWD/deb/usr/bin:$PWD/deb/usr/sbin:$PATH
+PATH=$PWD/deb/usr/bin:$PWD/deb/usr/sbin:$PATH:/usr/sbin
+# These programs find their libraries through a cache that only they see. LD_LIBRARY_PATH would not do, because buildah
+# starts itself again with an empty environment.
+ldconfig -X -C "$PWD/ld.so.cache" "$PWD"/deb/{usr/,}lib/*-linux-gnu
 
-# No registry is asked: the image's base is Debian from its packages, and trusts the authorities that this machine does.
-if [ ! -f base/etc/pip.conf ]; then
-    DEBOOTSTRAP_DIR=$PWD/deb/usr/share/debootstrap unshare --mount debootstrap --variant=minbase bookworm base >debootstrap.log
-    cp /etc/ssl/certs/ca-certificates.crt base/etc/pip-ca.crt
-    printf '[global]\ncert = /etc/pip-ca.crt\n' >base/etc/pip.conf
+# No registry is asked: the base is made from the packages of the Debian release that the Containerfile names, so it has the
+# same Python. It trusts the authorities that this machine does.
+debian=$(sed -n 's/^ARG BASE=.*debian:\([a-z]*\).*/\1/p' "$checkout/deploy/Containerfile")
+: "${debian:?deploy/Containerfile names no release of Debian as its base}"
+if [ ! -f "$debian/etc/pip.conf" ]; then
+    rm -rf "$debian"
+    DEBOOTSTRAP_DIR=$PWD/deb/usr/share/debootstrap unshare --mount debootstrap --variant=minbase "$debian" "$debian" >debootstrap.log
+    rm "$debian"/var/cache/apt/archives/*.deb
+    cp /etc/ssl/certs/ca-certificates.crt "$debian/etc/pip-ca.crt"
+    printf '[global]\ncert = /etc/pip-ca.crt\n' >"$debian/etc/pip.conf"
 fi
 
 echo '{"default": [{"type": "insecureAcceptAnything"}]}' >policy.json
-libraries=$(echo "$PWD"/deb/{usr/,}lib/*-linux-gnu | tr ' ' :)
 in_store() {
-    LD_LIBRARY_PATH=$libraries unshare --mount buildah --root "$PWD/images" --runroot "$PWD/images-run" \
+    unshare --mount sh -c 'mount --bind ld.so.cache /etc/ld.so.cache && exec buildah "$@"' - \
+        --root "$PWD/images" --runroot "$PWD/images-run" \
         --storage-driver overlay --storage-opt overlay.mountopt=nodev "$1" --signature-policy policy.json "${@:2}"
 }
 build() { # NAME CONTEXT OPTION...; an image that has not changed is not written again.
@@ -36,18 +45,18 @@ build() { # NAME CONTEXT OPTION...; an image that has not changed is not written
     in_store bud --layers --isolation chroot --pull-never --tag "localhost/$name" --iidfile new.id "${@:3}" "$context" >"$file.log"
     if ! cmp -s new.id "$file.id"; then
         rm -f "$file.tar"
-        [ "$name" = base ] || in_store push -q "localhost/$name" "docker-archive:$file.tar:localhost/$name"
+        [ "$name" = "$debian" ] || in_store push -q "localhost/$name" "docker-archive:$file.tar:localhost/$name"
         mv new.id "$file.id"
     fi
 }
 
-[ -f base.id ] || build base base --file <(printf 'FROM scratch\nCOPY . /\n')
+[ -f "$debian.id" ] || build "$debian" "$debian" --file <(printf 'FROM scratch\nCOPY . /\n')
 [ -f pause-1.id ] || build pause:1 deb/usr/bin --file <(printf 'FROM scratch\nCOPY catatonit /pause\nENTRYPOINT ["/pause", "-P"]\n')
 
 rm -rf context && mkdir -p context/{new,old}
 git -C "$checkout" ls-files -z -co --exclude-standard src requirements pyproject.toml README.md LICENSE |
     tar -C "$checkout" -c --null -T - --ignore-failed-read --mtime @0 | tar -x -C context/new
-build anel:new context/new --build-arg BASE=localhost/base --file "$checkout/deploy/Containerfile"
+build anel:new context/new --build-arg "BASE=localhost/$debian" --file "$checkout/deploy/Containerfile"
 
 # Release 0.6 is the same image with that release's package in place of today's.
 git -C "$checkout" archive be06431f src/anel | tar -x -C context/old

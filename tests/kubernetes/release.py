@@ -10,6 +10,8 @@ from base64 import b64decode
 from contextlib import contextmanager
 from pathlib import Path
 
+import psutil
+
 from tests.clients.kit.every_port import Access
 from tests.process.kit.waiting import HANG_SECONDS
 from tools.source import ROOT
@@ -112,6 +114,16 @@ class Ring:
         eventually(lambda: self.ready() == numbers == set(self.pods()), self.describe)
         eventually(is_well, self.describe)
 
+    def process(self, number):
+        """Return the process of a pod's node. Only the cluster's own can be seen from here."""
+        (node,) = (
+            each
+            for each in psutil.process_iter(["environ", "cmdline"])
+            if (each.info["environ"] or {}).get("POD_NAME") == self.pod(number)
+            and "node" in each.info["cmdline"]
+        )
+        return node
+
     def lose_volume(self, number):
         """Delete a pod with its claim; the StatefulSet creates both anew."""
         self.kubectl("delete", "pvc", f"data-{self.pod(number)}", "--wait=false")
@@ -144,6 +156,7 @@ class Release(Ring):
     def __init__(self, namespace, release, name):
         super().__init__(namespace, name)
         self.release = release
+        self.chart = CHART
 
     def helm(self, verb, *words, **options):
         return run("helm", verb, self.release, *words, "--namespace", self.namespace, **options)
@@ -161,7 +174,12 @@ class Release(Ring):
 
     def _deploy(self, verb, option, values, check, timeout="9m"):
         options = (option, "--timeout", timeout, "--values", "-")
-        return self.helm(verb, CHART, *options, typed=json.dumps(values), check=check)
+        return self.helm(verb, self.chart, *options, typed=json.dumps(values), check=check)
+
+    def secrets(self):
+        """Return the data of the secrets that the chart has generated."""
+        names = ("passwords", "keys", "authority", "tls")
+        return [self.get("secret", f"{self.name}-{each}")["data"] for each in names]
 
     def access(self):
         authority = self.secret(f"{self.name}-tls", "ca.crt")

@@ -10,15 +10,12 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-import psutil
 import pytest
 import urllib3
 
 from tests.kubernetes.clients import KINDS, Clients, check_keys
 from tests.kubernetes.release import ANEL, Release, eventually, run
-from tests.kubernetes.s3_server import s3_server
-
-SECRETS = ("passwords", "keys", "authority", "tls")
+from tests.kubernetes.s3_server import new_key, s3_server
 
 
 @pytest.fixture(scope="module")
@@ -36,10 +33,6 @@ def clients(shop):
     with Clients(shop, shop.access()) as running:
         running.check()
         yield running
-
-
-def secrets_of(shop):
-    return [shop.get("secret", f"{shop.name}-{each}")["data"] for each in SECRETS]
 
 
 def test_one_command_gives_a_ring_and_says_how_to_connect(shop, clients, tmp_path):
@@ -106,14 +99,8 @@ def test_a_wrong_setting_changes_nothing(shop):
 
 
 def test_an_update_takes_no_pod_while_another_is_unready(shop, clients):
-    before, secrets = shop.uids(), secrets_of(shop)
-    # Only the cluster's own processes can be seen from here.
-    (node,) = (
-        each
-        for each in psutil.process_iter(["environ", "cmdline"])
-        if (each.info["environ"] or {}).get("POD_NAME") == shop.pod(0)
-        and "node" in each.info["cmdline"]
-    )
+    before, secrets = shop.uids(), shop.secrets()
+    node = shop.process(0)
     node.suspend()
     eventually(lambda: shop.ready() == {1, 2}, shop.describe)
     with ThreadPoolExecutor() as pool:
@@ -129,7 +116,7 @@ def test_an_update_takes_no_pod_while_another_is_unready(shop, clients):
         eventually(is_done, shop.describe)
         upgrade.result()
     assert set(before.values()).isdisjoint(shop.uids().values())
-    assert secrets_of(shop) == secrets
+    assert shop.secrets() == secrets
     shop.wait_until_well()
     clients.check()
 
@@ -143,6 +130,31 @@ def test_a_pod_that_does_not_start_stops_the_update_until_a_rollback(shop, clien
     shop.wait_until_well()
     assert [shop.uids()[number] == before[number] for number in range(3)] == [True, True, False]
     clients.check()
+
+
+def test_a_lone_pod_of_any_user_is_updated_while_unready_and_a_rollback_keeps_its_secrets():
+    lone = Release("lone", "lone", "lone-anel")
+    try:
+        user = dict.fromkeys(("runAsUser", "fsGroup"), 1_000_680_000)  # As OpenShift assigns.
+        lone.install(replicas=1, podSecurityContext=user)
+        for name, key in (("passwords", "prometheus"), ("keys", "secrets.keys")):
+            text = lone.secret(f"{lone.name}-{name}", key) + new_key()
+            patch = json.dumps({"stringData": {key: text}})
+            lone.kubectl("patch", "secret", f"{lone.name}-{name}", "--patch", patch)
+        secrets, node = lone.secrets(), lone.process(0)
+        node.suspend()
+        eventually(lambda: not lone.ready(), lone.describe)
+        with ThreadPoolExecutor() as pool:
+            upgrade = pool.submit(lone.upgrade, podAnnotations={"restarted": "once"})
+            eventually(lambda: "deletionTimestamp" in lone.pods()[0]["metadata"], lone.describe)
+            assert node.is_running(), "the hook waited until the probe killed the node"
+            node.resume()
+            upgrade.result()
+        lone.helm("rollback")
+        assert lone.secrets() == secrets
+        lone.wait_until_well(1)
+    finally:
+        lone.remove()
 
 
 def test_a_change_of_storage_is_refused_with_steps_that_work(shop):
@@ -243,18 +255,20 @@ def test_a_scheduled_backup_is_restored_into_a_new_release(shop, clients):
         copy.install(backup=backup, encryptionKeys={"existingSecret": f"{shop.name}-keys"})
         copy.anel("restore", *options, "--roles")
         copy.wait_until_well()
+        temporary = copy.kubectl("exec", copy.pod(0), "--", "mktemp").stdout
+        assert temporary.startswith("/var/lib/anel/")
         access = copy.access()
         check_keys({name: kind(access, stack) for name, kind in KINDS.items()}, acknowledged)
 
 
 def test_the_ring_and_its_secrets_outlive_an_uninstall(shop, clients):
-    nodes, secrets = shop.node_ids(), secrets_of(shop)
+    nodes, secrets = shop.node_ids(), shop.secrets()
     clients.close()  # The services will get new addresses, which CQL's driver would not learn.
     shop.helm("uninstall")
     eventually(lambda: not shop.pods(), shop.describe)
     shop.install()
     shop.wait_until_well()
-    assert (shop.node_ids(), secrets_of(shop)) == (nodes, secrets)
+    assert (shop.node_ids(), shop.secrets()) == (nodes, secrets)
     with Clients(shop, shop.access()) as later:
         later.check()
 

@@ -4,14 +4,18 @@ import os
 import re
 
 from tests.kubernetes.clients import Clients
-from tests.kubernetes.release import ANEL, NEW, OLD, Release, Ring, eventually, run
+from tests.kubernetes.release import ANEL, CHART, NEW, OLD, Release, Ring, eventually, run
 from tools.source import ROOT
 
 
-def test_a_release_is_updated_and_then_heals_a_lost_volume():
+def test_a_release_is_updated_and_then_heals_a_lost_volume(tmp_path):
     release = Release("former", "anel", "anel")
+    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "be06431f:deploy/helm")
+    run("tar", "-xf", tmp_path / "chart.tar", "-C", tmp_path)
     try:
+        release.chart = tmp_path / "anel"
         release.install(image=OLD)
+        release.chart, secrets = CHART, release.secrets()
         assert "0.6" in release.anel("version").stdout
         with Clients(release, release.access()) as clients:
             clients.check()
@@ -20,6 +24,7 @@ def test_a_release_is_updated_and_then_heals_a_lost_volume():
             assert {
                 pod["spec"]["containers"][0]["image"] for pod in release.pods().values()
             } == {NEW}
+            assert release.secrets() == secrets
             clients.check()
             release.lose_volume(2)
             release.wait_until_well()
