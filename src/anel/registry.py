@@ -96,6 +96,8 @@ class Door(NamedTuple):
             (`anel.doors.kit.backlog`). It is imported only once that table exists.
         usage: By KEYSPACE, MODULE:CLASS that names its hot keys and measures its data for
             `anel top` (`anel.doors.kit.usage`), if they are not simply tables.
+        declared: MODULE:FUNCTION that takes a declaration and the node's settings, and yields the
+            door's things in order (`anel.doors.kit.door.Wanted`), or raises `ConfigurationError`.
         views, query_languages: What it adds to the console, by names that are unique among
             doors.
     """
@@ -123,6 +125,7 @@ class Door(NamedTuple):
     holding_parts: tuple[str, ...] = ()
     replacing_rows: tuple[str, ...] = ()
     usage: Mapping[str, str] = MappingProxyType({})
+    declared: str = ""
 
     @property
     def modules(self) -> list[str]:
@@ -252,6 +255,7 @@ register(
         9042,
         "CQL",
         "anel.doors.cql.opening:open_door",
+        declared="anel.doors.cql.statements.ddl.declared:wanted",
         is_slow=True,
         evaluators={"CQL": "anel.doors.cql.conditional.evaluator:evaluate"},
         due_rows={"WITH change_topic": "anel.doors.kit.changes.relay:relay_overdue"},
@@ -279,6 +283,7 @@ register(
         4566,  # Where `awslocal` and `tflocal` look.
         "AWS",
         "anel.doors.aws.opening:open_door",
+        declared="anel.doors.aws.declared:wanted",
         scheme="http",
         is_shared=True,
         is_slow=True,
@@ -357,6 +362,7 @@ register(
         9092,
         "Kafka",
         "anel.doors.kafka.opening:open_door",
+        declared="anel.doors.kafka.declared:wanted",
         is_slow=True,
         is_optional=True,
         evaluators={

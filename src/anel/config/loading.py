@@ -4,11 +4,12 @@ import re
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Any, get_args, get_origin
+from typing import Annotated, Any, TypeVar, get_args, get_origin
 
 import msgspec
 
 from anel.config.checks import check_together
+from anel.config.declaration import DETAILS, Declaration, path_in
 from anel.config.functions import FunctionConfig, check_function
 from anel.config.settings import (
     Count,
@@ -22,6 +23,8 @@ from anel.config.wording import did_you_mean, in_plain_words
 from anel.errors import ConfigurationError
 from anel.printable import decode_text
 from anel.registry import INTERNODE, base_ports
+
+T = TypeVar("T")
 
 VARIABLE_PREFIX = "ANEL_"
 
@@ -61,13 +64,14 @@ def from_settings(
         for name in ("credentials_file", "key_file")
         if (text := getattr(config.backup, name))
     }
-    keys = config.encryption_keys
+    keys, declare = config.encryption_keys, config.declare.resolved(folder)
     return msgspec.structs.replace(
         config,
         data=str((folder / config.data).resolve()),
         encryption_keys=str(folder / keys) if keys else "",
         tls=msgspec.structs.replace(config.tls, **files),
         backup=msgspec.structs.replace(config.backup, **backup_files),
+        declare=msgspec.structs.replace(declare, file=path_in(folder, declare.file)),
         functions={name: each.resolved(folder) for name, each in config.functions.items()},
     )
 
@@ -107,13 +111,35 @@ def check_functions(tables: object) -> dict[str, FunctionConfig]:
             raise ConfigurationError(
                 f"{prefix}.starting_position: accepted: TRIM_HORIZON, LATEST"
             )
-        try:
-            functions[name] = msgspec.convert(table, FunctionConfig)
-        except msgspec.ValidationError as error:
-            text, _, place = str(error).replace(" | null", "").partition(" - at `$")
-            raise ConfigurationError(_reason(f"{text} - at `$.{prefix}{place}")) from error
+        functions[name] = _converted(table, FunctionConfig, prefix)
         check_function(name, functions[name])
     return functions
+
+
+def check_declaration(table: dict[str, Any]) -> Declaration:
+    """Turn the contents of `declare.file` into a declaration of the right form."""
+    _refuse_unknown(table, dict.fromkeys(Declaration.__struct_fields__), "")
+    _check_details(table, "")
+    return _converted(table, Declaration, "")
+
+
+def _check_details(declaration: object, prefix: str) -> None:
+    """Check each declared thing by itself, since msgspec's errors omit the keys of tables."""
+    for kind, form in DETAILS.items():
+        things = declaration.get(kind) if isinstance(declaration, dict) else None
+        for name, table in things.items() if isinstance(things, dict) else ():
+            path = f"{prefix}{kind}.{name}"
+            if isinstance(table, dict) and issubclass(form, msgspec.Struct):
+                _refuse_unknown(table, dict.fromkeys(form.__struct_fields__), f"{path}.")
+            _converted(table, form, path)
+
+
+def _converted(table: object, form: type[T], path: str) -> T:
+    try:
+        return msgspec.convert(table, form)
+    except msgspec.ValidationError as error:
+        text, _, place = str(error).replace(" | null", "").partition(" - at `$")
+        raise ConfigurationError(_reason(f"{text} - at `$.{path}{place}")) from error
 
 
 def read_settings(path: Path, advice: str = "") -> dict[str, Any]:
@@ -132,6 +158,7 @@ def check(settings: dict[str, Any], variables: Mapping[str, str]) -> NodeConfig:
         settings["advertise"] = {INTERNODE: internode}
     _refuse_unknown(settings, _form(NodeConfig), "")
     check_functions(settings.get("functions", {}))
+    _check_details(settings.get("declare"), "declare.")
     for path, text in _overrides(variables):
         table, _, name = path.rpartition(".")
         if path == "advertise":
@@ -170,6 +197,8 @@ def setting_paths() -> dict[str, Any]:
             paths.update({f"{name}.{inner}": kind[inner] for inner in kind})
         elif name not in ("functions", "initial_ring"):
             paths[name] = kind
+    for kind in DETAILS:
+        del paths[f"declare.{kind}"]
     paths["advertise"] = str  # Short for advertise.internode.
     return paths
 
@@ -217,6 +246,7 @@ def _is_misspelt(name: str, known: list[str]) -> bool:
 
 _PREFIXES = (
     "ANEL_ADVERTISE_",
+    "ANEL_DECLARE_",
     "ANEL_LISTEN_",
     "ANEL_RESP_",
     "ANEL_TLS_",

@@ -8,6 +8,7 @@ from typing import Annotated, Literal, TypeAlias
 
 import msgspec
 
+from anel.config.declaration import Declaration
 from anel.config.functions import FunctionConfig
 from anel.env import Address, NodeId
 from anel.limits import (
@@ -118,6 +119,17 @@ class Backup(Strict, frozen=True):
     @property
     def is_folder(self) -> bool:
         return self.target.startswith("/")
+
+
+class Declare(Declaration, Strict, frozen=True):
+    """What should exist; `file` declares more."""
+
+    enabled: bool = True
+    file: str = ""
+
+    @property
+    def is_active(self) -> bool:
+        return self.enabled and self != Declare()
 
 
 class Limits(Strict, frozen=True):
@@ -232,6 +244,7 @@ class NodeConfig(Strict, frozen=True):
     kafka: Kafka = Kafka()
     console: Console = Console()
     backup: Backup = Backup()
+    declare: Declare = msgspec.field(default_factory=Declare)
     tls: Tls = Tls()
     limits: Limits = Limits()
     functions: dict[str, FunctionConfig] = {}

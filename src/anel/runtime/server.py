@@ -76,6 +76,7 @@ from anel.system.sockets import HAS_UNIX_SOCKETS
 
 if TYPE_CHECKING:
     from anel.functions.runner import Runner
+    from anel.runtime.declared.creator import Creator
 
 log = logging.getLogger("anel.server")
 
@@ -163,6 +164,7 @@ class NodeServer:
         self._orders: asyncio.Server | None = None
         self._backends: list[DoorBackend] = []
         self._readiness: Readiness | None = None
+        self._creator: Creator | None = None
         self._identity: Identity | None = None
         self._certificates: Certificates | None = None
         self._overload = OverloadWatch(self.listeners, loop.time)
@@ -207,7 +209,7 @@ class NodeServer:
 
         Raises:
             ConfigurationError: A port or the folder is in use, a setting contradicts the
-                folder, or the ring runs a release that is too old.
+                folder, the declaration is wrong, or the ring runs a release that is too old.
             UnknownFormat: Another release wrote the folder.
             StorageError: The store cannot be opened.
         """
@@ -230,6 +232,10 @@ class NodeServer:
         self._is_serving.clear()
         self._process = self._machine.draw(8)
         try:
+            if self.config.declare.is_active:
+                from anel.runtime.declared.creator import Creator
+
+                self._creator = Creator(self.config)
             await self.ports.bind(self.config, self._machine)
             self.reached = await reached(self._loop, self.config, self.addresses)
             node = self._build()
@@ -372,7 +378,9 @@ class NodeServer:
                 worker=thread,
             )
             node.checkpoints.participant.files = self._checkpoints
-        self._readiness = Readiness(node, self._takes_requests)
+        self._readiness = Readiness(
+            node, self._takes_requests, lambda: self._creator.lacks if self._creator else ""
+        )
         self._cpu_wait = CpuWait(
             machine, config.limits.timeout_stretch_max, node.stretch_timeouts
         )
@@ -552,6 +560,9 @@ class NodeServer:
             self._orders = await self._role_orders().serve(
                 self._loop, self._data, self._checkpoints.take_order
             )
+        if self._creator is not None:
+            assert self._logins is not None
+            await self._creator.start(self.node, self.ports, self._logins, self._encryption)
         await self.ports.open_all()
         if self.config.functions:
             await load(self._loop, [_FUNCTIONS])
@@ -686,6 +697,9 @@ class NodeServer:
         if self._opening is not None:
             self._opening.cancel()
             self._opening = None
+        if self._creator is not None:
+            self._creator.close()
+            self._creator = None
         if self.functions is not None:
             self.functions.close()
             self.functions = None

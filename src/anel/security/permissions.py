@@ -176,6 +176,42 @@ def role_path(name: str) -> str:
     return f"{ROLES}/{name}"
 
 
+def resource_named(text: str) -> str:
+    """Return the path of a resource as people write it: `shop.cart`, `queue:orders-*`.
+
+    Raises:
+        InvalidRequest: It names an unknown kind.
+    """
+    if text in {"all", "roles"}:
+        return DATA if text == "all" else ROLES
+    if text.startswith("role:"):
+        return role_path(text.removeprefix("role:"))
+    kind, colon, name = text.partition(":")
+    if colon:
+        if kind not in list(Kind):
+            raise InvalidRequest(f"unknown kind {kind!r}; use {', '.join(Kind)} or role")
+        return Pattern(Kind(kind), name.removesuffix("*"), name.endswith("*")).path
+    return f"{DATA}/{text.replace('.', '/', 1)}"
+
+
+def permissions_named(names: list[str], resource: str) -> list[Permission]:
+    """Return the permissions with these names; ALL stands for all that apply to the resource.
+
+    Raises:
+        InvalidRequest: One of them does not apply to it.
+    """
+    there_are = applicable(resource)
+    if names == ["ALL"]:
+        return there_are
+    wrong = [each for each in names if each not in there_are]
+    if wrong or not names:
+        raise InvalidRequest(
+            f"{', '.join(wrong) or 'nothing'} cannot be granted on {shown(resource)}; "
+            f"accepted: {', '.join(there_are)}, ALL"
+        )
+    return [each for each in there_are if each in names]
+
+
 def pattern_of(resource: str) -> Pattern | None:
     """Parse a resource as a name or prefix; return None if it is not of a `Kind`."""
     root, _, name = resource.partition("/")

@@ -23,6 +23,8 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
             permissions limit them.
         secrets: The secrets of its access keys (`anel.security.access_keys`), encrypted with a
             key that never enters the ring's log.
+        declared: What declarations have given to each role; only one role has this record
+            (`anel.runtime.declared.roles`).
     """
 
     name: str
@@ -33,6 +35,7 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
     permissions: dict[str, tuple[str, ...]] = {}
     redis: str = ""
     secrets: dict[str, bytes] = {}
+    declared: dict[str, tuple[str, ...]] = {}
 
     def granted(self, resource: str, *permissions: str) -> "Role":
         """Return the role with more permissions on a resource."""

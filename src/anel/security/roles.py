@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TypeAlias
 
 from anel.env import Callback
-from anel.errors import RequestFailed, RequestRefused
+from anel.errors import InvalidRequest, RequestFailed, RequestRefused
 from anel.security.audit import THE_NODE, Actor, log_change
 from anel.security.permissions import Kind, Permission, covering, pattern_of, sufficient
 from anel.security.role import Role
@@ -71,6 +71,12 @@ class Roles:
         def differences() -> Changes:
             nonlocal logged
             changes = {name: role for name, role in make().items() if role != self.get(name)}
+            for name, role in changes.items():
+                if role is None and self._by_name[name].declared:
+                    raise InvalidRequest(
+                        f"{name} cannot be dropped: it keeps declarations from granting again "
+                        "what was revoked"
+                    )
             if changes:
                 is_grave = any(map(self._makes_superuser, filter(None, changes.values())))
                 logged = summary + " (this makes a superuser)" * is_grave

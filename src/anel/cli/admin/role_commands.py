@@ -189,18 +189,12 @@ def _are_permissions(what: str) -> bool:
 
 def path_of(resource: str) -> str:
     """Convert a resource argument to its internal path (`anel.security.permissions`)."""
-    from anel.security.permissions import Kind, Pattern
+    from anel.security.permissions import resource_named
 
-    if resource in {"all", "roles"}:
-        return "data" if resource == "all" else resource
-    if resource.startswith("role:"):
-        return f"roles/{resource.removeprefix('role:')}"
-    kind, colon, name = resource.partition(":")
-    if colon:
-        if kind not in list(Kind):
-            raise click.UsageError(f"unknown kind {kind!r}; use {', '.join(Kind)} or role")
-        return Pattern(Kind(kind), name.removesuffix("*"), name.endswith("*")).path
-    return f"data/{resource.replace('.', '/', 1)}"
+    try:
+        return resource_named(resource)
+    except RequestRefused as error:
+        raise click.UsageError(error.text) from error
 
 
 def _order(

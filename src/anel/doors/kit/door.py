@@ -6,9 +6,9 @@ A factory takes a `Host` and returns an `OpenDoor`. A session does no I/O: the n
 passes it the client's bytes, and it replies through its `Connection`.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from anel.config import NodeConfig
 from anel.doors.kit.activity import Activity
@@ -164,3 +164,20 @@ class OpenDoor:
     sources: object = None
     shared: object = None
     traffic: Traffic = field(default_factory=Traffic)
+
+
+class Wanted(NamedTuple):
+    """One thing that the node's settings declare (`anel.runtime.declared.creator`).
+
+    Attributes:
+        name: Its kind and name, such as "bucket photos".
+        create: A flow that takes `OpenDoor.shared`, creates the thing atomically unless it exists,
+            and returns whether it did. It is repeated after an `AnelError` or `PostponedError`.
+    """
+
+    name: str
+    create: Callable[[Any], Awaitable[bool]]
+
+
+class PostponedError(Exception):
+    """A declared thing waits for other nodes to restart, so this node is ready without it."""

@@ -2,7 +2,8 @@
 
 A node is ready when it serves requests, every live peer knows of its current generation, its
 ranges have been compared with the live replicas, and its clients have had time to reconnect. If
-the next node were stopped any earlier, some clients would be left without a node.
+the next node were stopped any earlier, some clients would be left without a node. What its settings
+declare must exist too (`anel.runtime.declared.creator`).
 
 Failures of other nodes do not count against it. Once ready, it stays ready until it stops, its
 store is damaged or it learns that it was passed, so that a restarting peer does not take this node
@@ -24,9 +25,13 @@ class Readiness:
 
     Args:
         serves: Returns whether the node's doors accept requests.
+        declared: Returns which declared thing the node is waiting for, or "".
     """
 
-    def __init__(self, node: Node, serves: Callable[[], bool]) -> None:
+    def __init__(
+        self, node: Node, serves: Callable[[], bool], declared: Callable[[], str] = str
+    ) -> None:
+        self._declared = declared
         self._node = node
         self._serves = serves
         self._was_ready = False
@@ -41,7 +46,7 @@ class Readiness:
         node = self._node
         if not self._serves():
             waiting_for = node.admission.waiting_for
-            return waiting_for or "the node is starting or stopping"
+            return waiting_for or self._declared() or "the node is starting or stopping"
         if node.store.recovering:
             return "the node's store is being refilled after damage"
         if node.replica.bounds.lacks_serial:
@@ -53,6 +58,8 @@ class Readiness:
                 return f"{finding.text}; {finding.remedy}"
         if self._was_ready:
             return ""
+        if lacking := self._declared():
+            return lacking
         own = node.ring.view.member(node.settings.node)
         # A node that is out serves as a coordinator. Its return may have to wait for other nodes,
         # which a rolling restart would never start if it waited for this one.

@@ -22,6 +22,7 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from anel.config import OPERATOR_SOCKET, Tls
+from anel.doors.kit.schema_port import SchemaPort
 from anel.env import short
 from anel.errors import AnelError, InvalidRequest, RequestFailed, RequestRefused, partly_done
 from anel.node.node import Node
@@ -33,9 +34,9 @@ from anel.security.audit import Actor, Origin
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.security.password import digest_of
-from anel.security.permissions import Permission, applicable, pattern_of, shown
+from anel.security.permissions import pattern_of, permissions_named, shown
 from anel.security.role import Role
-from anel.security.roles import OWNER, Make
+from anel.security.roles import OWNER, Make, Roles
 
 log = logging.getLogger("anel.security")
 
@@ -164,7 +165,9 @@ class RoleOrders:
     def _add_key(self, name: str, by: Actor, answer: Answer) -> None:
         """Add an access key to a role. This reply is the only one that reveals its secret."""
         roles, key = self._node.roles, access_keys.new_key(self._draw)
-        encrypted = self._encryption.encrypt(key.secret.encode(), self._shared_key())
+        encrypted = self._encryption.encrypt(
+            key.secret.encode(), shared_key(self._node, self._encryption)
+        )
         told = {"access_key_id": key.id, "secret_access_key": key.secret}
         make = partial(access_keys.add, roles, name, key.id, encrypted)
         summary = f"role {name} has the access key {key.id}"
@@ -173,10 +176,11 @@ class RoleOrders:
     def _encrypt_keys(self, by: Actor, answer: Answer) -> None:
         """Re-encrypt the secrets of all access keys with the newest key, in batches."""
         roles, keys = self._node.roles, self._encryption
-        newest = self._shared_key()
+        newest = shared_key(self._node, self._encryption)
         if newest != keys.fingerprints[-1]:
+            lacking = _lacking(self._node, keys.fingerprints[-1])
             raise InvalidRequest(
-                f"the newest encryption key is not on {self._lacking(keys.fingerprints[-1])}; "
+                f"the newest encryption key is not on {lacking}; "
                 "copy the file encryption_keys to all nodes and restart them"
             )
         told = {"text": f"all secrets are encrypted with the key {newest}"}
@@ -203,32 +207,6 @@ class RoleOrders:
             go_on(outcome)
 
         roles.catch_up(go_on)
-
-    def _shared_key(self) -> str:
-        """Return the fingerprint of the newest encryption key that every node has.
-
-        Raises:
-            InvalidRequest: There is none.
-        """
-        keys = self._encryption.fingerprints
-        if not keys:
-            raise InvalidRequest(
-                "access keys need the setting encryption_keys, the same file on every node; "
-                "make it with `head -c 32 /dev/urandom | base64`"
-            )
-        found = next((key for key in reversed(keys) if not self._lacking(key)), "")
-        if not found:
-            raise InvalidRequest(
-                "access keys need an encryption key that all nodes have; these lack it, or "
-                f"have not responded: {self._lacking(keys[-1])}; set encryption_keys there"
-            )
-        return found
-
-    def _lacking(self, key: str) -> str:
-        ring = self._node.ring
-        # A node that is out may never return, and gets the keys like a new one if it does.
-        everyone = [each for each in ring.members if each not in ring.token_map.out]
-        return ", ".join(map(short, nodes_without_key(key, everyone, self._node.membership)))
 
     def _with_password(
         self, order: RoleOrder, by: Actor, answer: Answer, made: str | RequestFailed
@@ -272,7 +250,8 @@ class RoleOrders:
             make = partial(do, roles, name, order.group)
             text = f"role {name} {is_now} a member of {order.group}"
         else:
-            permissions = self._permissions(order)
+            check_resource(order.resource, self._node.schema, roles)
+            permissions = permissions_named(order.permissions, order.resource)
             do_with = changes.grant if order.do == "grant" else changes.revoke
             make = partial(do_with, roles, name, permissions, order.resource)
             has = "has" if order.do == "grant" else "no longer has"
@@ -280,40 +259,51 @@ class RoleOrders:
 
         roles.change(text, make, partial(_tell, answer, {"text": text}), by=by)
 
-    def _permissions(self, order: RoleOrder) -> list[Permission]:
-        """Return the permissions that the order grants or revokes.
 
-        Raises:
-            InvalidRequest: There is no such permission, or no such resource.
-        """
-        self._check(order.resource)
-        there_are = applicable(order.resource)
-        if order.permissions == ["ALL"]:
-            return there_are
-        wrong = [each for each in order.permissions if each not in there_are]
-        if wrong or not order.permissions:
-            raise InvalidRequest(
-                f"{', '.join(wrong) or 'nothing'} cannot be granted on {shown(order.resource)}; "
-                f"accepted: {', '.join(there_are)}, ALL"
-            )
-        return [each for each in there_are if each in order.permissions]
+def shared_key(node: Node, encryption: EncryptionKeys) -> str:
+    """Return the fingerprint of the newest encryption key that every node has.
 
-    def _check(self, resource: str) -> None:
-        root, *names = resource.split("/", 2)
-        schema = self._node.schema
-        if pattern := pattern_of(resource):
-            pattern.check()
-            return
-        if root == "roles" and names:
-            is_there = self._node.roles.get(resource.partition("/")[2]) is not None
-        elif root == "data" and len(names) == 2:
-            is_there = schema.table(*names) is not None
-        elif root == "data" and names:
-            is_there = schema.keyspace(names[0]) is not None
-        else:
-            is_there = root in {"data", "roles"}
-        if not is_there:
-            raise InvalidRequest(f"Resource {shown(resource)} doesn't exist")
+    Raises:
+        InvalidRequest: There is none.
+    """
+    keys = encryption.fingerprints
+    if not keys:
+        raise InvalidRequest(
+            "access keys need the setting encryption_keys, the same file on every node; "
+            "make it with `head -c 32 /dev/urandom | base64`"
+        )
+    found = next((key for key in reversed(keys) if not _lacking(node, key)), "")
+    if not found:
+        raise InvalidRequest(
+            "access keys need an encryption key that all nodes have; these lack it, or "
+            f"have not responded: {_lacking(node, keys[-1])}; set encryption_keys there"
+        )
+    return found
+
+
+def _lacking(node: Node, key: str) -> str:
+    ring = node.ring
+    # A node that is out may never return, and gets the keys like a new one if it does.
+    everyone = [each for each in ring.members if each not in ring.token_map.out]
+    return ", ".join(map(short, nodes_without_key(key, everyone, node.membership)))
+
+
+def check_resource(resource: str, schema: SchemaPort, roles: Roles) -> None:
+    """Raise `InvalidRequest` unless permissions can be granted on a resource."""
+    root, *names = resource.split("/", 2)
+    if pattern := pattern_of(resource):
+        pattern.check()
+        return
+    if root == "roles" and names:
+        is_there = roles.get(resource.partition("/")[2]) is not None
+    elif root == "data" and len(names) == 2:
+        is_there = schema.table(*names) is not None
+    elif root == "data" and names:
+        is_there = schema.keyspace(names[0]) is not None
+    else:
+        is_there = root in {"data", "roles"}
+    if not is_there:
+        raise InvalidRequest(f"Resource {shown(resource)} doesn't exist")
 
 
 def _tell(answer: Answer, told: Report, outcome: RequestRefused | RequestFailed | None) -> None:

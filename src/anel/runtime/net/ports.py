@@ -81,10 +81,16 @@ class Ports:
             else:
                 await self.open(name)
 
+    async def build(self, name: str) -> Listener:
+        """Return a door's listener, which accepts no client before `open`."""
+        if name not in self.listeners:
+            await load(self._loop, DOORS[name].modules)
+            self.listeners[name] = await self._listener_of(name)
+        return self.listeners[name]
+
     async def open(self, name: str) -> None:
         taken = self.bound[name]
-        await load(self._loop, DOORS[name].modules)
-        self.listeners[name] = listener = await self._listener_of(name)
+        listener = await self.build(name)
         try:
             await listener.start(self.bound.pop(name, taken), self._guard_of(name))
         except OSError as error:

@@ -260,8 +260,7 @@ async def subscribe(context: Context, form: Form) -> Json:
         raise invalid(
             "Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics"
         )
-    digest = blake2b(f"{name}/{queue}".encode(), digest_size=16).digest()
-    key, given = str(UUID(bytes=digest, version=4)), attributes_in(form)
+    key, given = subscription_id(name, queue), attributes_in(form)
     new = _configured(
         context, Subscription(form["Endpoint"], {"RawMessageDelivery": "false"}), given
     )
@@ -278,6 +277,11 @@ async def subscribe(context: Context, form: Form) -> Json:
 
     await context.update(name, change)
     return {"SubscriptionArn": context.arn(name, key)}
+
+
+def subscription_id(topic: str, queue: str) -> str:
+    digest = blake2b(f"{topic}/{queue}".encode(), digest_size=16).digest()
+    return str(UUID(bytes=digest, version=4))
 
 
 def subscription_in(form: Form) -> tuple[str, str]:

@@ -13,7 +13,7 @@ Source: Cassandra's CQL 3.4.7 definition, "Lexical structure".
 """
 
 import re
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 
 from anel.errors import InvalidStatement
 from anel.limits import CQL_BATCH_WORDS_MAX, CQL_WORDS_MAX, CQL_WORDS_PER_SLICE
@@ -85,6 +85,17 @@ def words_in_slices(text: str) -> Generator[None, None, list[str]]:
                 )
             yield
     return words
+
+
+def statements_of(script: str) -> Iterator[str]:
+    """Split a script at its semicolons; it must hold no batch."""
+    start = None
+    for match in _WORD.finditer(script):
+        if match[1] not in (";", END):
+            start = match.start(1) if start is None else start
+        elif start is not None:
+            yield script[start : match.start(1)]
+            start = None
 
 
 def place_of(text: str, index: int) -> int:

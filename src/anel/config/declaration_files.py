@@ -1,0 +1,149 @@
+"""Reads the files that a declaration names, and joins them with the node's settings.
+
+Only a starting node does this, so commands that load its settings need none of its secrets.
+"""
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from anel.config.declaration import (
+    DEFAULT_REGION,
+    DETAILS,
+    Declaration,
+    DeclaredBucket,
+    DeclaredKafkaTopic,
+    DeclaredKey,
+    DeclaredQueue,
+    DeclaredRole,
+    DeclaredSnsTopic,
+)
+from anel.config.loading import check_declaration, read_settings
+from anel.config.settings import Declare
+from anel.errors import ConfigurationError
+from anel.limits import KAFKA_TOPIC_PARTITIONS_MAX
+from anel.printable import decode_text
+
+
+def read_declaration(settings: Declare) -> Declaration:
+    """Return all that a node's settings declare: details and secrets, without lists or files.
+
+    Raises:
+        ConfigurationError: A file cannot be read, or something is declared wrongly.
+    """
+    parts: list[Declaration] = [settings]
+    if settings.file:
+        parts.insert(0, _load(Path(settings.file)))
+    details: dict[str, Any] = {kind: {} for kind in DETAILS}
+    for part in parts:
+        for kind, known in details.items():
+            for name, each in getattr(part, kind).items():
+                if known.setdefault(name, each) != each:
+                    raise ConfigurationError(
+                        f"declare.{kind}.{name} is also in {settings.file}: remove one of them"
+                    )
+    for part in parts:
+        _add_names(part, details)
+    details["role"] = {name: _with_secrets(name, r) for name, r in details["role"].items()}
+    scripts = [
+        script
+        for part in parts
+        for script in (part.cql_file and _text("declare.cql_file", part.cql_file), part.cql)
+    ]
+    return Declaration(
+        cql="\n;\n".join(filter(None, scripts)),
+        region=settings.region or parts[0].region or DEFAULT_REGION,
+        **details,
+    )
+
+
+def _load(path: Path) -> Declaration:
+    if path.suffix == ".json":
+        try:
+            table = msgspec.json.decode(_text("declare.file", str(path)), type=dict)
+        except msgspec.DecodeError as error:
+            raise ConfigurationError(f"{path} is not a JSON object: {error}") from error
+    else:
+        table = read_settings(path)
+    try:
+        return check_declaration(table).resolved(path.parent.resolve())
+    except ConfigurationError as error:
+        raise ConfigurationError(f"{path}: {error.text}") from error
+
+
+def _add_names(part: Declaration, details: dict[str, Any]) -> None:
+    """Give default details to the listed things that have none."""
+
+    def add(kind: str, name: str, each: object, *, has_details: bool = False) -> None:
+        if details[kind].setdefault(name, each) != each and has_details:
+            raise ConfigurationError(
+                f"declare.{kind}s: {name} is declared twice, with different details"
+            )
+
+    for name in part.buckets:
+        add("bucket", name, DeclaredBucket())
+    for name in part.queues:
+        add("queue", name, DeclaredQueue())
+    for name in part.sns_topics:
+        add("sns_topic", name, DeclaredSnsTopic())
+    for text in part.kafka_topics:
+        name, colon, count = text.partition(":")
+        is_number = count.isascii() and count.isdecimal() and len(count) < 10
+        if colon and not (is_number and 1 <= int(count) <= KAFKA_TOPIC_PARTITIONS_MAX):
+            raise ConfigurationError(
+                f"declare.kafka_topics has {text!r}; accepted: NAME or NAME:PARTITIONS, with 1 to "
+                f"{KAFKA_TOPIC_PARTITIONS_MAX} partitions"
+            )
+        add("kafka_topic", name, DeclaredKafkaTopic(int(count or 0)), has_details=bool(colon))
+    for text in part.dynamodb_tables:
+        name, *keys = text.split(":")
+        if not 1 <= len(keys) <= 2:
+            raise ConfigurationError(
+                f"declare.dynamodb_tables has {text!r}; accepted: NAME:PARTITION_KEY or "
+                "NAME:PARTITION_KEY:SORT_KEY"
+            )
+        add("dynamodb_table", name, _table_with(keys), has_details=True)
+
+
+def _table_with(keys: list[str]) -> dict[str, Any]:
+    return {
+        "AttributeDefinitions": [{"AttributeName": key, "AttributeType": "S"} for key in keys],
+        "KeySchema": [
+            {"AttributeName": key, "KeyType": kind}
+            for key, kind in zip(keys, ("HASH", "RANGE"), strict=False)
+        ],
+    }
+
+
+def _with_secrets(name: str, role: DeclaredRole) -> DeclaredRole:
+    place, keys = f"declare.role.{name}", {}
+    for key_id, key in role.access_key.items():
+        setting = f"{place}.access_key.{key_id}.secret"
+        keys[key_id] = DeclaredKey(_secret(setting, key.secret, key.secret_file))
+        if not keys[key_id].secret:
+            raise ConfigurationError(f"{setting} is missing: set it, or secret_file")
+    password = _secret(f"{place}.password", role.password, role.password_file)
+    return replace(role, password=password, password_file="", access_key=keys)
+
+
+def _secret(setting: str, given: str, file: str) -> str:
+    """Return a secret that is given either as such, or as the first line of a file."""
+    if not file:
+        return given
+    if given:
+        raise ConfigurationError(f"{setting} and its file are both set: remove one of them")
+    secret = _text(f"{setting}_file", file).partition("\n")[0]
+    if not secret:
+        raise ConfigurationError(f"{setting}_file ({file}): the first line is empty")
+    return secret
+
+
+def _text(setting: str, file: str) -> str:
+    try:
+        return decode_text(Path(file).read_bytes())
+    except OSError as error:
+        raise ConfigurationError(f"{setting} ({file}): {error.strerror}") from error
+    except ValueError as error:
+        raise ConfigurationError(f"{setting} ({file}): {error}") from error

@@ -1,0 +1,1 @@
+"""Creates what the settings declare, when a node starts."""

@@ -1,0 +1,264 @@
+"""Checks and creates the declared roles, with their passwords, grants and access keys.
+
+The ring applies each item of a role only once, so what an operator has revoked or dropped stays
+so. The role `RECORD` lists the applied items. An item and its record are one entry of the ring's
+log, so neither a crash nor another node can come between them.
+"""
+
+import logging
+import re
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from anel.config.declaration import DeclaredRole
+from anel.doors.kit.door import PostponedError
+from anel.doors.kit.ring import call
+from anel.errors import ConfigurationError, InvalidRequest, NotReady
+from anel.node.node import Node
+from anel.node.own_states import Feature
+from anel.runtime.admin.role_orders import check_resource, shared_key
+from anel.security import access_keys, changes
+from anel.security.encryption import EncryptionKeys
+from anel.security.logins import Logins
+from anel.security.password import digest_of
+from anel.security.permissions import pattern_of, permissions_named, resource_named
+from anel.security.role import Role
+from anel.security.roles import Changes, Roles
+
+log = logging.getLogger("anel.security")
+
+RECORD = "anel_declared"  # On disk, as are the names of the items: never change.
+_ROLE, _PASSWORD, _SUPERUSER = "role", "password", "superuser"
+_KEY_ID = re.compile(
+    r"[A-Za-z0-9_.@-]{1,128}"
+)  # What stands unescaped in headers and in SCRAM.
+
+
+class Item(NamedTuple):
+    """One thing that is given to a role once.
+
+    Attributes:
+        apply: Returns the changes of the given roles that give it.
+    """
+
+    role: str
+    name: str
+    apply: Callable[[Roles], Changes]
+
+
+def check_roles(declared: dict[str, DeclaredRole], *, has_encryption_keys: bool) -> None:
+    """Raise `ConfigurationError` for a role that no ring could have."""
+    owners: dict[str, str] = {}
+    for name, role in declared.items():
+        try:
+            _check(name, role, owners)
+        except InvalidRequest as error:
+            raise ConfigurationError(f"the declared role {name}: {error.text}") from error
+        if role.access_key and not has_encryption_keys:
+            raise ConfigurationError(
+                f"the access keys of the declared role {name} need the setting encryption_keys"
+            )
+
+
+def _check(name: str, role: DeclaredRole, owners: dict[str, str]) -> None:
+    changes.create(Roles(), Role(name))
+    if name == RECORD:
+        raise InvalidRequest("this name is reserved")
+    list(_grants(role))
+    if len(role.access_key) > access_keys.KEYS_MAX:
+        raise InvalidRequest(f"a role has at most {access_keys.KEYS_MAX} access keys")
+    for key_id in role.access_key:
+        if not _KEY_ID.fullmatch(key_id):
+            raise InvalidRequest(
+                f"invalid access key id {key_id!r}: use 1 to 128 letters, digits and . _ - @"
+            )
+        if owners.setdefault(key_id, name) != name:
+            raise InvalidRequest(
+                f"the access key {key_id} is declared for {owners[key_id]} too"
+            )
+
+
+def _grants(role: DeclaredRole) -> Iterator[tuple[str, str]]:
+    """Yield each permission of a role with the path of its resource."""
+    for written, names in role.grants.items():
+        resource = resource_named(written)
+        if pattern := pattern_of(resource):
+            pattern.check()
+        for permission in permissions_named([name.upper() for name in names], resource):
+            yield permission, resource
+
+
+class DeclaredRoles:
+    """Applies the items of the declared roles that the ring has not recorded.
+
+    Attributes:
+        items, keys: Keys come last and apart, since they may have to wait for other nodes.
+    """
+
+    def __init__(
+        self,
+        declared: dict[str, DeclaredRole],
+        node: Node,
+        logins: Logins,
+        encryption: EncryptionKeys,
+    ) -> None:
+        self._declared = declared
+        self._node = node
+        self._logins = logins
+        self._encryption = encryption
+        self._hashes: dict[str, str] = {}  # By role.
+        self._fingerprint = ""
+        # All roles come first, since the other items may name any of them.
+        self.items = [Item(name, _ROLE, partial(self._create, name)) for name in declared]
+        self.items += [item for name in declared for item in self._items_of(name)]
+        self.keys = [
+            Item(name, f"access key {key_id}", partial(self._add_key, name, key_id))
+            for name, role in declared.items()
+            for key_id in role.access_key
+        ]
+
+    async def create_roles(self) -> bool:
+        missing = self._missing(self.items)
+        for item in missing:
+            if item.name == _PASSWORD and item.role not in self._hashes:
+                digest = digest_of(self._declared[item.role].password)
+                self._hashes[item.role] = await call(partial(self._logins.store, digest))
+        has_changed = bool(missing) and await self._commit("roles", missing)
+        await self._warn_of_differences()
+        return has_changed
+
+    async def create_keys(self) -> bool:
+        if self._missing(self.items):
+            raise PostponedError("their roles do not exist yet")
+        missing = self._missing(self.keys)
+        if missing:
+            self._fingerprint = self._shared_key()
+        has_changed = bool(missing) and await self._commit("access keys", missing)
+        self._warn_of_other_secrets()
+        return has_changed
+
+    def _missing(self, items: list[Item]) -> list[Item]:
+        """Return the items that are not recorded. The record only grows, so this needs no quorum."""
+        roles = self._node.roles
+        applied = (roles.get(RECORD) or Role(RECORD)).declared
+        recorded = {(role, name) for role, names in applied.items() for name in names}
+        return [
+            item
+            for item in items
+            if (item.role, item.name) not in recorded
+            and not ((item.role, _ROLE) in recorded and roles.get(item.role) is None)
+        ]
+
+    async def _commit(self, what: str, items: list[Item]) -> bool:
+        roles, has_changed = self._node.roles, False
+        if obstacle := self._node.history.obstacle_to(Feature.RELEASE_0_7):
+            raise PostponedError(obstacle)  # That node would drop the record.
+
+        def make() -> Changes:
+            nonlocal has_changed
+            missing, draft = self._missing(items), Roles()
+            has_changed = bool(missing)
+            if not missing:
+                return {}
+            draft.take({role.name: role for role in roles})
+            record = roles.get(RECORD) or Role(RECORD)
+            applied = dict(record.declared)
+            for item in missing:
+                try:
+                    draft.take(item.apply(draft))
+                except InvalidRequest as error:
+                    raise InvalidRequest(f"role {item.role}: {error.text}") from error
+                applied[item.role] = (*applied.get(item.role, ()), item.name)
+            draft.take({RECORD: replace(record, declared=applied)})
+            return {role.name: role for role in draft}
+
+        names = ", ".join(dict.fromkeys(item.role for item in items))
+        await call(partial(roles.change, f"the declared {what} are applied to {names}", make))
+        return has_changed
+
+    def _shared_key(self) -> str:
+        node = self._node
+        try:
+            return shared_key(node, self._encryption)
+        except InvalidRequest as error:
+            # Nodes that lack the key get it by a restart, which may be waiting for this node.
+            told = map(node.membership.endpoint, node.ring.members)
+            is_known = all(each is not None and "release" in each.states for each in told)
+            raise (PostponedError if is_known else NotReady)(error.text) from error
+
+    # The items.
+
+    def _items_of(self, name: str) -> Iterator[Item]:
+        role = self._declared[name]
+        if role.password:
+            yield Item(name, _PASSWORD, partial(self._set_password, name))
+        if role.superuser:
+            yield Item(name, _SUPERUSER, partial(changes.alter, name=name, is_superuser=True))
+        for group in dict.fromkeys(role.member_of):
+            yield Item(name, f"member of {group}", partial(_join, name, group))
+        for permission, resource in dict.fromkeys(_grants(role)):
+            grant = partial(self._grant, name, permission, resource)
+            yield Item(name, f"{permission} on {resource}", grant)
+
+    def _create(self, name: str, roles: Roles) -> Changes:
+        role = Role(name, can_login=self._declared[name].login)
+        return {} if roles.get(name) else changes.create(roles, role)
+
+    def _set_password(self, name: str, roles: Roles) -> Changes:
+        role = roles.get(name)
+        if role is not None and role.passwords:
+            return {}
+        return changes.alter(roles, name, passwords=(self._hashes[name],))
+
+    def _grant(self, name: str, permission: str, resource: str, roles: Roles) -> Changes:
+        check_resource(resource, self._node.schema, roles)
+        return changes.grant(roles, name, [permission], resource)
+
+    def _add_key(self, name: str, key_id: str, roles: Roles) -> Changes:
+        owner = next((role for role in roles if key_id in access_keys.ids_of(role)), None)
+        if owner is not None and owner.name != name:
+            raise InvalidRequest(f"the access key {key_id} belongs to {owner.name}")
+        if owner is not None:
+            return {}
+        secret = self._declared[name].access_key[key_id].secret.encode()
+        encrypted = self._encryption.encrypt(secret, self._fingerprint)
+        return access_keys.add(roles, name, key_id, encrypted)
+
+    # What the ring has instead.
+
+    async def _warn_of_differences(self) -> None:
+        for name, role in self._declared.items():
+            if self._node.roles.get(name) is None:
+                log.warning("the declared role %s was dropped, and is not created again", name)
+            elif role.password and not await self._has_password(name, role.password):
+                log.warning(
+                    "role %s keeps a password other than the declared one; to change it, use "
+                    "`anel role password`",
+                    name,
+                )
+
+    async def _has_password(self, name: str, password: str) -> bool:
+        role = self._node.roles.get(name)
+        if role is not None and self._hashes.get(name) in role.passwords:
+            return True
+        return bool(await call(partial(self._logins.find, name, digest_of(password))))
+
+    def _warn_of_other_secrets(self) -> None:
+        keys = access_keys.AccessKeys(self._node.roles, self._encryption)
+        for role in self._declared.values():
+            for key_id, key in role.access_key.items():
+                found = keys.find(key_id)
+                if found is not None and found[1] != key.secret.encode():
+                    log.warning(
+                        "access key %s keeps a secret other than the declared one; declare the "
+                        "new secret with a new id",
+                        key_id,
+                    )
+
+
+def _join(name: str, group: str, roles: Roles) -> Changes:
+    is_member = any(each.name == group for each in roles.of(name)[1:])
+    return {} if is_member else changes.join(roles, name, group)

@@ -1,0 +1,116 @@
+"""Under test: a wrong declaration is refused before the node starts, by the name of what is wrong."""
+
+import pytest
+
+from anel.config import load
+from anel.config.declaration_files import read_declaration
+from anel.doors.aws import declared as aws
+from anel.doors.cql.statements.ddl import declared as cql
+from anel.doors.kafka import declared as kafka
+from anel.errors import ConfigurationError
+from anel.runtime.declared.creator import Creator
+
+SETTINGS = """encryption_keys = "keys"
+listen = {aws = "127.0.0.1:0", kafka = "127.0.0.1:0"}
+[declare]
+"""
+KEY = 'AttributeDefinitions = [{AttributeName = "a", AttributeType = "S"}]'
+KEY += ', KeySchema = [{AttributeName = "a", KeyType = "HASH"}]'
+
+
+@pytest.fixture
+def config_of(tmp_path):
+    def loaded(text, **variables):
+        (tmp_path / "anel.toml").write_text(SETTINGS + text)
+        return load(tmp_path / "anel.toml", variables)
+
+    return loaded
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ('bukets = ["a"]', r"declare.bukets is not a setting \(did you mean buckets"),
+        ('buckets = ["Photos"]', "bucket 'Photos' has an invalid name"),
+        ('queues = ["a b"]', "queue 'a b' has an invalid name"),
+        ('sns_topics = ["a.b"]', "SNS topic 'a.b' has an invalid name"),
+        ('kafka_topics = ["a b"]', "Kafka topic a b: invalid topic name"),
+        ('kafka_topics = ["a:0"]', "has 'a:0'; accepted: NAME or NAME:PARTITIONS"),
+        ('kafka_topics = ["a:2", "a:3"]', "a is declared twice"),
+        ('kafka_topic.a.partitions = "2"', "kafka_topic.a.partitions: expected a whole number"),
+        ("kafka_topic.a.settings.nothing = 1", "topic a: Unknown topic config name: nothing"),
+        ('dynamodb_tables = ["carts"]', "has 'carts'; accepted: NAME:PARTITION_KEY"),
+        ("dynamodb_table.carts = {}", "DynamoDB table carts: .*keySchema"),
+        (f"dynamodb_table.carts = {{{KEY}, Ttl = 1}}", "carts: .* does not take this Ttl"),
+        ('queue.a.dead_letter_queue = "b"', "queue a needs the queue b"),
+        ('queue.a.dead_letter_queue = "b"\nqueue.b.dead_letter_queue = "a"', "would return"),
+        ("sns_topic.a.subscription.b = {}", "SNS topic a needs the queue b"),
+        ('cql = "DROP TABLE a.b"', "`DROP TABLE a.b`: only USE and the creation of"),
+        ('cql = "CREATE TABLE a (b int PRIMARY KEY)"', "No keyspace has been specified"),
+        ('cql = "USE a; CREATE TABEL b"', "`CREATE TABEL b`: line 1"),
+        ('cql_file = "none"', "declare.cql_file .*none.: No such file"),
+        ('file = "none"', "none cannot be read"),
+        ('role.a.pasword = "p"', r"declare.role.a.pasword .* \(did you mean password"),
+        ('role.a.password_file = "none"', "declare.role.a.password_file .*: No such file"),
+        ('role.a = {password = "p", password_file = "f"}', "a.password and its file are both"),
+        ('role.a.grants.shop = ["READ"]', "role a: READ cannot be granted on <keyspace shop>"),
+        ('role.a.grants."bucket:b" = ["ALL"]', "role a: unknown kind 'bucket'"),
+        ("role.a.access_key.K = {}", "role.a.access_key.K.secret is missing"),
+        ('role.a.access_key."K/1".secret = "s"', "role a: invalid access key id 'K/1'"),
+        ('role.a.access_key.K.secret = "s"\nrole.b.access_key.K.secret = "s"', "for a too"),
+        ("role.anel_declared = {}", "this name is reserved"),
+    ],
+)
+def test_a_wrong_declaration_is_refused_by_name(config_of, text, reason):
+    with pytest.raises(ConfigurationError, match=reason):
+        Creator(config_of(text))
+
+
+@pytest.mark.parametrize(
+    ("variables", "reason"),
+    [
+        ({"ANEL_LISTEN_AWS": "off"}, "bucket photos needs listen.aws"),
+        ({"ANEL_ENCRYPTION_KEYS": ""}, "role a need the setting encryption_keys"),
+        ({"ANEL_DECLARE_TOPICS": "a"}, "ANEL_DECLARE_TOPICS does not match any setting"),
+    ],
+)
+def test_a_declaration_is_refused_without_the_settings_it_needs(config_of, variables, reason):
+    with pytest.raises(ConfigurationError, match=reason):
+        Creator(
+            config_of('buckets = ["photos"]\nrole.a.access_key.K.secret = "s"', **variables)
+        )
+
+
+def test_variables_settings_and_a_file_add_up(config_of, tmp_path):
+    (tmp_path / "more").mkdir()
+    (tmp_path / "more/secret").write_bytes(b"s\r\nnot this\n")
+    (tmp_path / "more/all.toml").write_text(
+        'buckets = ["one"]\nqueue.a.max_receives = 2\nrole.b.access_key.K.secret_file = "secret"'
+    )
+    variables = {"ANEL_DECLARE_BUCKETS": "two", "ANEL_DECLARE_QUEUES": "a"}
+    found = read_declaration(config_of('file = "more/all.toml"', **variables).declare)
+    assert list(found.bucket) == ["one", "two"]
+    assert found.queue["a"].max_receives == 2
+    assert found.role["b"].access_key["K"].secret == "s"
+    with pytest.raises(ConfigurationError, match=r"declare\.queue\.a is also in .*all\.toml"):
+        read_declaration(config_of('file = "more/all.toml"\nqueue.a = {}').declare)
+
+
+def test_each_thing_comes_after_those_that_it_needs(config_of):
+    config = config_of(
+        """
+        cql = "use a; create table b (c int primary key); /* ; */ CREATE INDEX d ON b (c);;"
+        kafka_topics = ["clicks"]
+        queue = {a.dead_letter_queue = "b", b.dead_letter_queue = "c", c = {}}
+        sns_topic.news.subscription.a = {}
+        """
+    )
+    declaration = read_declaration(config.declare)
+    names = [
+        [each.name for each in door.wanted(declaration, config)] for door in (cql, aws, kafka)
+    ]
+    assert names == [
+        ["table a.b", "index d on a.b"],
+        ["queue c", "queue b", "queue a", "SNS topic news", "subscription of a to news"],
+        ["Kafka topic clicks"],
+    ]
