@@ -73,6 +73,7 @@ class _Pending:
             name it as the leader.
         timeouts: How many attempts have timed out.
         advanced_ns: When the long work that it waits for was last known to advance.
+        has_failed: A retry has failed, so further work for it earns no more time.
         earlier: The first few attempts that failed: their nodes, and when they began and ended.
     """
 
@@ -87,6 +88,7 @@ class _Pending:
     suspect_until_ns = 0
     timeouts = 0
     advanced_ns = 0
+    has_failed = False
     earlier: tuple[tuple[NodeId, int, int], ...] = ()
 
     def __init__(
@@ -374,13 +376,14 @@ class RaftClient:
                 pending.request = request._replace(done=lambda _: self._admit(request))
             self._finish(pending, failure)
         else:  # UNKNOWN, or an unlogged reply to a retry: another attempt may still be applied.
+            pending.has_failed |= reply == Reply.FAILED
             self._resend(pending)
 
     def _keep_waiting(self, pending: _Pending, leader: NodeId, *, is_advancing: bool) -> None:
         services, now_ns = self._services, self._host.env.now_ns()
         writes = pending.request.program.writes
         timeout_ms = services.write_timeout_ms if writes else services.read_timeout_ms
-        if is_advancing:
+        if is_advancing and not pending.has_failed:
             pending.advanced_ns = now_ns
         latest_ns = max(pending.slot.since_ns, pending.advanced_ns) + GROUP_BUSY_MS_MAX * _NS
         pending.deadline_ns = max(

@@ -11,6 +11,7 @@ from anel.doors.resp.programs import fetching
 from anel.doors.resp.programs.payload import one_command
 from anel.internode.messages import MessageType, PageRequest
 from anel.limits import PROGRAM_SLICE_STEPS, WRITE_TIMEOUT_MS
+from anel.node.disk_space import DiskSpace, Level, Space
 from anel.programs import rows
 from anel.raft.long_program import LongProgram
 from anel.storage.summary import after
@@ -293,6 +294,17 @@ def test_a_command_is_applied_once_if_its_leader_dies(moment, monkeypatch):
     ring.start(0)
     ring.run_until(lambda: ring.leaders() == [0])
     assert ring.read(0).reply() == [*AFTER, "30"]
+
+
+def test_a_retried_command_that_fails_each_time_is_answered(monkeypatch):
+    ring = Lists()
+    slice_finely(monkeypatch, pause_ms=100)
+    monkeypatch.setattr(DiskSpace, "of", lambda *_: Space(Level.FULL, 1, 1, 2, 0, -1, 0))
+    ring.run_until(lambda: len(ring.groups(0).room.full) == 3)
+    copy = ring.begin(1, f"COPY {ring.key} {ring.tag}copy", settle_ms=0)
+    ring.run_until(ring.is_evaluating)
+    ring.groups(1)._client.link_down(ring.node(0).settings.node)
+    assert "UNKNOWN" in str(copy.reply(within_ms=100_000))
 
 
 def test_the_only_copy_finishes_a_half_applied_entry_after_a_crash(monkeypatch):
