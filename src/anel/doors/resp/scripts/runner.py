@@ -127,8 +127,9 @@ class ScriptRunner:
         self.guard_of = lru_cache(maxsize=64)(partial(_guard, commands))
         self._loaded = loaded
         self._received = ScriptTexts()  # Libraries, and scripts that this node's door lacks.
-        # The latest calls, by ticket: the error of one that must not run, or b"" once it has begun.
-        self._refusals = OrderedDict[bytes, bytes]()
+        # The latest calls, by ticket. They are kept apart, since refusals are rare and must last.
+        self._begun = OrderedDict[bytes, bytes]()
+        self._refusals = OrderedDict[bytes, bytes]()  # The errors of those that must not run.
 
     def kill(self, caller: NodeId, is_function: bool) -> int:
         """Serve SCRIPT KILL or FUNCTION KILL for any node."""
@@ -137,20 +138,15 @@ class ScriptRunner:
     def drop(self, caller: NodeId, tickets: Sequence[bytes]) -> None:
         """Refuse those of some calls that have not begun, when their turn comes."""
         for ticket in tickets:
-            if ticket not in self._refusals:
-                self._note(ticket, DROPPED)
-
-    def _note(self, ticket: bytes, refusal: bytes) -> None:
-        if ticket:
-            self._refusals[ticket] = refusal
-            if len(self._refusals) > _TICKETS_MAX:
-                self._refusals.popitem(last=False)
+            if ticket not in self._begun and ticket not in self._refusals:
+                _note(self._refusals, ticket, DROPPED)
 
     def __call__(
         self, view: KeyView, script: Script, done: Callable[[Run, Sequence[Change]], None]
     ) -> None:
         refusal = self._refusals.get(script.ticket)
-        if refusal and not (refusal == DROPPED and script.runs):
+        has_begun = script.runs or script.ticket in self._begun
+        if refusal and not (refusal == DROPPED and has_begun):
             done(Run(script, 0, 0, (), sha256().digest(), refusal, False), ())
             return
         text = self._text_of(script)
@@ -159,13 +155,13 @@ class ScriptRunner:
             return
         null, began_ns = NULLS[view.protocol], self._now_ns()
         running = _Running(self, view, script, text)
-        self._note(script.ticket, b"")
+        _note(self._begun, script.ticket)
         view.pause_with(self._interpreters.pause)
 
         def ended(reply: bytes | AnelError) -> None:
             view.pause_with(too_long)  # For the commands that follow it in a transaction.
             if isinstance(reply, KilledError):  # A transaction with locks would run it again.
-                self._note(script.ticket, _KILLED)
+                _note(self._refusals, script.ticket, _KILLED)
             duration_ms = (self._now_ns() - began_ns) / 1e6
             done(running.end(reply, duration_ms), running.commands.changes)
 
@@ -180,6 +176,13 @@ class ScriptRunner:
         if not script.only_compiles and digest not in self._loaded:
             self._received.add(digest, script.text)
         return script.text
+
+
+def _note(latest: OrderedDict[bytes, bytes], ticket: bytes, refusal: bytes = b"") -> None:
+    if ticket:
+        latest[ticket] = refusal
+        if len(latest) > _TICKETS_MAX:
+            latest.popitem(last=False)
 
 
 class _Running:

@@ -175,6 +175,19 @@ def test_overdue_scripts_of_a_closed_connection_are_dropped_with_all_that_follow
     assert client.send(b"GET n") == b":1\r\n$1\r\n%b\r\n" % count
 
 
+def test_a_drop_is_remembered_while_many_other_scripts_run(client, monkeypatch):
+    monkeypatch.setattr(runner, "_TICKETS_MAX", 2)
+    runners, call = [], runner.ScriptRunner.__call__
+    monkeypatch.setattr(
+        runner.ScriptRunner, "__call__", lambda it, *rest: runners.append(it) or call(it, *rest)
+    )
+    client.send(script())
+    runners[0].drop(b"", [b"left"])
+    for _ in range(5):
+        client.send(script())
+    assert (len(runners[0]._begun), runners[0]._refusals[b"left"]) == (2, runner.DROPPED)
+
+
 def test_the_events_of_a_large_script_are_published_in_slices(client, monkeypatch):
     monkeypatch.setattr(write_effects, "_SLICED_BYTES", 0)
     monkeypatch.setattr(write_effects, "PROGRAM_SLICE_STEPS", 2)
