@@ -14,6 +14,7 @@ from anel.node import healing_watch
 from anel.node.disk_space import DiskSpace, Level, Space
 from anel.node.healing import Healing
 from anel.node.healing_watch import HealingWatch
+from anel.raft.ranges.lost_ranges import LostRanges
 from anel.ring.healed import going_out, is_healing
 from anel.ring.obstacle import Cause
 from anel.simulation.workloads.cql_clients import CqlClients
@@ -65,9 +66,16 @@ def test_a_false_forecast_is_caught(monkeypatch):
     assert is_caught("against its forecast", (Moment.BEFORE, Trouble.FULL_DISK))
 
 
-def test_a_receiver_gets_its_room_back_although_the_dead_node_stays_away():
-    verdict = aimed(0, (Moment.GOING_OUT, Trouble.LARGE_PARTITION))
+@pytest.mark.parametrize("seed", [0, 3], ids=["plain", "serial"])
+def test_a_receiver_gets_its_room_back_although_the_dead_node_stays_away(seed):
+    verdict = aimed(seed, (Moment.GOING_OUT, Trouble.LARGE_PARTITION))
     assert (verdict.complaints, verdict.counts["healings rolled back"]) == ([], 1)
+
+
+def test_a_member_that_never_hears_of_a_dropped_range_is_caught(monkeypatch):
+    monkeypatch.setattr(LostRanges, "_outrun", lambda _: [])
+    complaints = aimed(3, (Moment.GOING_OUT, Trouble.LARGE_PARTITION)).complaints
+    assert "has filled the disk" in complaints[0]
 
 
 class Spaces(dict):

@@ -378,6 +378,7 @@ class Groups(GroupHost):
 
     def on_ownership_changed(self, member: Member) -> None:
         self.counters.moves += 1
+        member.dropped_ahead = ()
         self._map_owners()
         self._steps.update(self.members)
         self.receiver.opened(member.log.ownership.last_opened)
@@ -418,8 +419,8 @@ class Groups(GroupHost):
 
     def _needed_spans(self) -> list[Span]:
         needed = self.receiver.spans()
-        for member in self.members.values():
-            needed += [*member.log.ownership.spans, *member.log.opening]
+        for it in self.members.values():
+            needed += [*without(it.log.ownership.spans, it.dropped_ahead), *it.log.opening]
         return needed
 
     # ------------------------------------------------------------------ from rounds to groups

@@ -379,6 +379,7 @@ class Member:
         needed_ns: When `need` was last called.
         is_quiet: Nobody has used the group for a while, so its heartbeats and timeouts are slow.
         idle_beats: At the leader, how many heartbeats have passed since the last `stir`.
+        dropped_ahead: Ranges that the group has dropped in entries which this member has no room for.
     """
 
     def __init__(self, host: GroupHost, group: Group) -> None:
@@ -398,6 +399,7 @@ class Member:
         self.needed_ns = -NEEDED_NS
         self.is_quiet = False
         self.idle_beats = 0
+        self.dropped_ahead: tuple[Span, ...] = ()
         host.hurry()
         if self.log.has_begun(self.log.applied + 1):
             # A restart interrupted it. Scans must not see its part until a leader is heard from.

@@ -108,6 +108,8 @@ class Leftovers:
                 elif services.ring.token_map.passed and not self.is_serial_clean:
                     if await self._cleans([table for table in tables if table.is_serial]):
                         self._serial_clean_epoch = epoch
+                    elif self._is_short():
+                        await self._cleans([table for table in tables if not table.is_serial])
                 elif await self._cleans(tables):
                     self.clean_epoch = epoch
 

@@ -117,7 +117,8 @@ class EndingStorm(ServiceStorm):
         ring.start_all()
         self._until(self._knows_all_releases, DDL_MS_MAX)
         self.rows.create("'class': 'SimpleStrategy', 'replication_factor': 3")
-        self._ask(f"CREATE TABLE {KEYSPACE}.large (p text, n int, v text, PRIMARY KEY (p, n))")
+        large = f"CREATE TABLE {KEYSPACE}.large (p text, n int, v text, PRIMARY KEY (p, n))"
+        self._ask(large + " WITH serial = true" * self.plan.is_large_serial)
         self.logs.wait(self.logs.prepare)
         self._place_in_sites()
         self.began_ns = self.world.now_ns

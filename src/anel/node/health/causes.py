@@ -22,6 +22,7 @@ from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
+from anel.ring.ring_view import PASSING_FORMAT, format_of
 
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
 
@@ -117,7 +118,7 @@ def outdated_nodes(evidence: Evidence) -> Iterator[Finding]:
 
 def unable_to_follow(node: NodeParts) -> list[NodeId]:
     """List the live members whose release does not know the format of the ring's view."""
-    if node.ring.view.passed is None:
+    if format_of(node.ring.view) < PASSING_FORMAT:
         return []
     return [
         each.node
@@ -257,6 +258,16 @@ def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
 def _machine_of(node: NodeParts, endpoint: Endpoint) -> str:
     member = node.ring.view.member(endpoint.node)
     return str(endpoint.states.get(MACHINE, member.machine if member else ""))
+
+
+def unfinished_losses(evidence: Evidence) -> Iterator[Finding]:
+    node = evidence.node
+    for each in node.lost_ranges.silent:
+        if not node.membership.is_alive(each):
+            yield Finding(
+                f"an accepted loss waits for {_name(each)}, which may have some of those rows",
+                f"start {_name(each)}, or remove it: `anel remove`",
+            )
 
 
 def out_nodes(evidence: Evidence) -> Iterator[Finding]:
@@ -464,6 +475,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     slow_disks,
     overloads,
     failed_requests,
+    unfinished_losses,
     out_nodes,
 ]
 """In the order in which an operator should see to them: the first remedy is the next step."""

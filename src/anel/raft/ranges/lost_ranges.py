@@ -1,4 +1,4 @@
-"""Recovers ranges whose groups have lost too many members to finish their work.
+"""Recovers ranges whose groups lack the members or the room to finish their work.
 
 A group's log cannot resolve these cases, so a node polls the others for the ranges they hold::
 
@@ -8,6 +8,8 @@ A group's log cannot resolve these cases, so a node polls the others for the ran
                 whatever the target did not hand on, with the rows as of the seal
     stranded    a group without a majority still lists ranges that are open in their desired
                 groups by now: each member dissolves its replica
+    outrun      a member without room takes no entries, so it misses the `Drop` that would give it
+                room: it learns of that step from the other members
 
 The first two cases are detected by finding that no node claims a range. A poll can miss a range
 that moves from a node not yet asked to one that has answered. Within one epoch a range moves at
@@ -71,7 +73,11 @@ class RangesReply(msgspec.Struct, frozen=True, array_like=True):
 
 
 class LostRanges:
-    """Looks for lost, orphaned and stranded ranges, and answers other nodes' polls."""
+    """Looks for lost, orphaned and stranded ranges, and answers other nodes' polls.
+
+    Attributes:
+        silent: The nodes for whose replies a recovery is waiting.
+    """
 
     def __init__(
         self,
@@ -90,13 +96,21 @@ class LostRanges:
         self._groups = groups
         self._flow: Flow | None = None
         self._searched = 0  # The last epoch at which a search found nothing lost.
+        self.silent: list[NodeId] = []
 
     def on_timer(self) -> None:
         """Start a recovery if there is anything to recover and none is running."""
         if not self._groups.is_on or not (self._flow is None or self._flow.done):
             return
-        if self._is_search_due() or self._orphans() or self._groups.stranded():
+        if (
+            self._is_search_due()
+            or self._orphans()
+            or self._groups.stranded()
+            or self._outrun()
+        ):
             self._flow = Flow(self._env, self._recover)
+        else:
+            self.silent = []
 
     def stop(self) -> None:
         if self._flow is not None:
@@ -109,6 +123,8 @@ class LostRanges:
             await self._reopen_orphaned()
         if self._groups.stranded():
             await self._dissolve_stranded()
+        if self._outrun():
+            await self._learn_drops()
 
     # ------------------------------------------------------------------ polls
 
@@ -148,10 +164,9 @@ class LostRanges:
         found: list[RangesReply] = []
         for _ in range(POLLS):
             replies = await self.poll(epoch)
-            excused = self._ring.view.vacated
-            if any(each.epoch != epoch for each in replies.values()) or any(
-                node not in replies and node not in excused for node in self._remaining()
-            ):
+            heard = {*replies, *self._ring.view.vacated}
+            self.silent = [node for node in self._remaining() if node not in heard]
+            if self.silent or any(each.epoch != epoch for each in replies.values()):
                 return None
             found += replies.values()
         return found
@@ -265,24 +280,56 @@ class LostRanges:
         whose ranges are not known to be elsewhere stays, since it may hold their last copy.
         """
         replies = await self.poll(self._ring.epoch)
-        groups = self._groups
+        for member in self._groups.stranded():
+            unclaimed = self._not_in_place(member, replies)
+            if all(self._keyspaces.is_gone(number) for number, _ in by_keyspace(unclaimed)):
+                member.dissolve()
+
+    def _not_in_place(self, member: Member, replies: Replies[RangesReply]) -> list[Span]:
+        """List a member's ranges, except those that their desired groups have opened since."""
         in_place = [
             (*span, since)
             for each in replies.values()
             for group, first, last, since in each.owned
-            for span in groups.assigned_to(group, (first, last))
+            for span in self._groups.assigned_to(group, (first, last))
         ]
-        for member in groups.stranded():
-            runs, leaving = [*member.log.ownership.owned], member.log.ownership.leaving
-            if leaving is not None:
-                runs += [(*span, leaving.sealed) for span in leaving.spans]
-            unclaimed = [
-                span
-                for first, last, since in runs
-                for span in without([(first, last)], _after(since, in_place))
-            ]
-            if all(self._keyspaces.is_gone(number) for number, _ in by_keyspace(unclaimed)):
-                member.dissolve()
+        runs, leaving = [*member.log.ownership.owned], member.log.ownership.leaving
+        if leaving is not None:
+            runs += [(*span, leaving.sealed) for span in leaving.spans]
+        return [
+            span
+            for first, last, since in runs
+            for span in without([(first, last)], _after(since, in_place))
+        ]
+
+    # ------------------------------------------------------------------ outrun members
+
+    def _outrun(self) -> list[Member]:
+        """List the members that take no entries, and hold ranges that belong elsewhere."""
+        groups, own = self._groups, self._ring.self_id
+        if not groups.room.is_exhausted or self._ring.view.change is not None:
+            return []
+        return [
+            member
+            for id_, member in groups.members.items()
+            if groups.room.stands_aside(own, member.group.members)
+            and any(
+                without([span], groups.assigned_to(id_, span))
+                for span in without(member.log.ownership.spans, member.dropped_ahead)
+            )
+        ]
+
+    async def _learn_drops(self) -> None:
+        """Note the ranges that are in place elsewhere, and that a longer log has dropped."""
+        replies = await self.poll(self._ring.epoch)
+        for member in self._outrun():
+            id_, log = member.group.id, member.log
+            moved = without(log.ownership.spans, self._not_in_place(member, replies))
+            for each in replies.values():
+                if each.ends.get(id_, (0, 0)) > log.end:
+                    owned = [(first, last) for of, first, last, _ in each.owned if of == id_]
+                    dropped = without(moved, owned + opened_since(0, each.moving))
+                    member.dropped_ahead += without(dropped, member.dropped_ahead)
 
 
 def opened_since(stamp: int, runs: Iterable[tuple[int, int, int]]) -> list[Span]:

@@ -91,7 +91,8 @@ class DesiredPlacement:
     def misplaced(self, member: Member) -> tuple[Group, tuple[Span, ...]] | None:
         """Return another group that should own some of a member's ranges, and those ranges.
 
-        If there are several such groups, this is the one with the lowest id; if none, None.
+        If there are several such groups, this is the one with the lowest id; if none, None. A group
+        that could not open them for now is left out.
         """
         own = member.log.ownership.owned
         if self._in_place.get(member.group.id) is own:
@@ -105,7 +106,10 @@ class DesiredPlacement:
         if not misplaced:
             self._in_place[member.group.id] = own
             return None
-        group, spans = misplaced[min(misplaced)]
+        ready = [id_ for id_, (to, _) in misplaced.items() if not _needs_laggard(to, member)]
+        if not ready:
+            return None
+        group, spans = misplaced[min(ready)]
         return group, _joined(spans)
 
     def group_at(self, leaf: int) -> int | None:
@@ -234,6 +238,19 @@ def spans_by_group(assignments: Iterable[Assignment]) -> list[tuple[Group, tuple
     for first, last, group in assignments:
         found.setdefault(group.id, (group, []))[1].append((first, last))
     return [(group, _joined(spans)) for group, spans in found.values()]
+
+
+def _needs_laggard(to: Group, source: Member) -> bool:
+    """Return whether a target has no quorum without a node that takes no entries of the source.
+
+    That node would not get the seal, so nobody would serve the ranges until it has room.
+    """
+    room, members = source.host.room, source.group.members
+    aside = [
+        node for node in members if node in to.members and room.stands_aside(node, members)
+    ]
+    able = sum(node not in aside and node not in room.dead for node in to.members)
+    return bool(aside) and able < to.majority
 
 
 def _joined(spans: Iterable[Span]) -> tuple[Span, ...]:
