@@ -27,6 +27,7 @@ from anel.ring.next_members import (
     removed,
     restored,
     returned,
+    undone,
 )
 from anel.ring.placement import grown, spread_anew
 from anel.ring.ring_view import Change, Member, Placed, RingView, in_order
@@ -136,11 +137,12 @@ class Draft:
             self._members = restored(self._members, present, node, is_chain=self._is_chain)
             self._out.remove(node)
         for node in coming_in(self._view):
-            self._members = left(self._members, node, is_chain=self._is_chain)
+            rest = undone(self._members, self._view.members, node, is_chain=self._is_chain)
+            self._members = (*rest, find(self._view.members, node))
             self._out.append(node)
         names = [short(member.node) for member in self._members]
-        undone = [text.format(name) for text in (_GOES_OUT, _COMES_IN) for name in names]
-        self._former_what = [each for each in self._former_what if each not in undone]
+        phrases = [text.format(name) for text in (_GOES_OUT, _COMES_IN) for name in names]
+        self._former_what = [each for each in self._former_what if each not in phrases]
 
     def remove(self, node: bytes) -> None:
         """Remove a dead node from the ring."""

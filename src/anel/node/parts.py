@@ -86,7 +86,7 @@ from anel.ring.admission import Joining
 from anel.ring.first_disks import FirstDisks
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
-from anel.ring.ring_view import RingView
+from anel.ring.ring_view import PASSING_FORMAT, RingView, format_of
 from anel.storage.store import Store
 from anel.storage.syncer import Syncer
 
@@ -584,8 +584,12 @@ class NodeParts:
     def _complete_view(self, following: RingView) -> RingView:
         """Record the built-in keyspaces in the next view, and nothing that a member cannot read."""
         view = self.schema.record_built_in(following)
-        is_readable = self.history.all_support(Feature.RELEASE_0_7)
-        return view if is_readable else view.for_previous_release()
+        is_new = (
+            format_of(self.ring.view) == PASSING_FORMAT
+        )  # What it has must not be forgotten.
+        if is_new or self.history.all_support(Feature.RELEASE_0_7):
+            return view
+        return view.for_previous_release()
 
     def _is_moving(self, *, only_serial: bool = False) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""

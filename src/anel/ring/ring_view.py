@@ -221,7 +221,7 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             self,
             epoch=self.epoch + 1,
             change=change,
-            taken=self._taken_after(change),
+            taken=self._taken_after(change, known=self.next_members),
             vacated=tuple(node for node in self.vacated if node in change.out),
         )
 
@@ -250,9 +250,18 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
             vacated=out,
         )
 
-    def _taken_after(self, change: Change) -> tuple[tuple[str, int], ...]:
-        """Return `taken` for the next epoch, at which a change is under way or has just ended."""
-        heirs = {member.place: member.node for member in change.members if member.place}
+    def _taken_after(
+        self, change: Change, known: Iterable[Member] = ()
+    ) -> tuple[tuple[str, int], ...]:
+        """Return `taken` for the next epoch, at which a change is under way or has just ended.
+
+        Args:
+            known: The members that keep the epoch at which they took their places.
+        """
+        earlier = {member.node for member in known}
+        heirs = {
+            it.place: it.node for it in change.members if it.place and it.node not in earlier
+        }
         new = [it.place for it in self.members if heirs.get(it.place, it.node) != it.node]
         taken = [each for each in self.taken if each[0] not in new]
         taken += [(place, self.epoch + 1) for place in new]
@@ -447,12 +456,13 @@ def encode(view: RingView) -> bytes:
 
     A view has the earliest format that can hold it, so that a node of an earlier release can read it.
     """
-    number = _format_of(view)
+    number = format_of(view)
     fields = view if number == PASSING_FORMAT else fields_in(number, view)
     return bytes((number,)) + _encoder.encode(fields)
 
 
-def _format_of(view: RingView) -> int:
+def format_of(view: RingView) -> int:
+    """Return the earliest format that can hold a view."""
     sides = view, view.change or view
     has_home = any(each.home for side in sides for each in side.placed)
     if view.passed is not None or view.taken or view.vacated or has_home:

@@ -123,4 +123,6 @@ def test_a_ring_that_would_lose_copies_moves_nothing_and_says_why(tmp_path):
         ring.anel("add")
         ring.members.append(3)
         ring.anel("keyspace", "create", "single", "--replication", 1)
+        with ring.clients() as clients:
+            clients.cql.execute("CREATE TABLE single.t (k int PRIMARY KEY)")
         stays(ring, 3, "only node 3 may have some writes at QUORUM to keyspace single")

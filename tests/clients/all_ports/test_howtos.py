@@ -347,6 +347,7 @@ def grow_a_ring(reader: Reader) -> None:
     reader.run("anel keyspace alter")
     # The removal of a node with the only replica of some rows waits, so it can be cancelled.
     reader.shell("anel keyspace create single --replication 1")
+    reader.shell(f'cqlsh {HOST} 9042 -e "CREATE TABLE single.t (k int PRIMARY KEY)"')
     remove = reader.take("anel remove ID", contact | {"ID": dying})
     reader.shell("anel kill 5")
     wait_until_dead(reader)
