@@ -19,6 +19,17 @@ resources:
 # The chart refuses those that it sets itself: identities, addresses, folders and security.
 settings: {}
 
+# What should exist, in the form of docs/reference/declaration.md. A change restarts the pods in turn.
+#   buckets: [photos]
+#   role:
+#     app:
+#       password_file: /secrets/app-login/password
+#       grants: {"s3-bucket:photos": [SELECT, MODIFY]}
+# With `enabled: false` nothing is created, as a restore needs.
+declare: {}
+# The secrets that hold its passwords and keys. Each appears at /secrets/NAME.
+declareSecrets: []
+
 backup:
   # "s3://BUCKET/PREFIX", or a folder below /backups if `claim` is set. Empty: no schedule.
   target: ""

@@ -15,7 +15,7 @@ import yaml
 from anel import __version__
 from anel.client.tls import context_of
 from anel.config import Tls
-from anel.config.loading import check
+from anel.config.loading import check, check_declaration
 from anel.registry import base_ports
 from anel.runtime.net.certificates import read_credentials
 from tests.process.kit.waiting import HANG_SECONDS
@@ -40,6 +40,13 @@ EVERYTHING = OWN_TLS | {
         "intervalSeconds": 3600,
         **dict.fromkeys(("credentialsSecret", "keySecret", "caSecret"), "own-backup"),
     },
+    "declare": {
+        "buckets": ["photos"],
+        "cql": "CREATE TABLE a.b (c int PRIMARY KEY)\n  WITH comment = '<d>';",
+        "kafka_topic": {"clicks": {"partitions": 3, "settings": {"retention.ms": 86_400_000}}},
+        "role": {"app": {"password_file": "/secrets/login/password"}},
+    },
+    "declareSecrets": ["login"],
     "passwords": {"existingSecret": "own-passwords"},
     "encryptionKeys": {"existingSecret": "own-keys"},
     "prometheus": {
@@ -122,6 +129,26 @@ def test_a_node_has_seeds_passwords_tls_and_every_port(default, address, anywher
     everywhere = {door: f"{anywhere}:{port}" for door, port in base_ports().items()}
     assert settings.listen == everywhere | {"internode": f"[{address}]:7000"}
     assert settings.advertised == (address, 7000)
+
+
+def test_a_declaration_reaches_the_nodes_with_its_secrets_unless_it_is_off(default, everything):
+    name = settings_of(everything).declare.file
+    found = json.loads(everything["ConfigMap", "shop-anel"]["data"][name])
+    assert check_declaration(found) == check_declaration(EVERYTHING["declare"])
+    spec = pod_of(everything)["spec"]
+    mounts = {each["mountPath"]: each["name"] for each in spec["containers"][0]["volumeMounts"]}
+    volumes = {each["name"]: each for each in spec["volumes"]}
+    assert volumes[mounts["/secrets/login"]]["secret"]["secretName"] == "login"
+    more = render(EVERYTHING | {"declare": EVERYTHING["declare"] | {"queues": ["jobs"]}})
+    assert pod_of(more)["metadata"] != pod_of(everything)["metadata"]
+    off = render(OWN_TLS | {"declare": {"buckets": ["photos"], "enabled": False}})
+    assert off["ConfigMap", "shop-anel"] == default["ConfigMap", "shop-anel"]
+
+
+@pytest.mark.parametrize("role", [{"password": "p"}, {"access_key": {"K": {"secret": "s"}}}])
+def test_a_declared_secret_is_kept_out_of_the_config_map(role):
+    done = helm("template", "shop", values=OWN_TLS | {"declare": {"role": {"app": role}}})
+    assert "declare.role.app has a secret" in done.stderr
 
 
 def test_a_node_accepts_the_generated_certificate(default, tmp_path):

@@ -59,6 +59,7 @@ def found_ring() -> None:
     """Run a node without seeds until it has the roles. It listens on loopback, so nobody joins."""
     print("Founding the ring.")
     variables = os.environ | {"ANEL_SEEDS": "", "ANEL_BACKUP_TARGET": ""}
+    variables["ANEL_DECLARE_ENABLED"] = "false"  # Declared roles may be members of the chart's.
     for key, value in os.environ.items():
         if key.startswith("ANEL_LISTEN_"):
             variables[key] = "127.0.0.1:" + value.rpartition(":")[2]

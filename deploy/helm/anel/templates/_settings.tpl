@@ -1,7 +1,7 @@
 {{/* The nodes' anel.toml. It does not depend on `replicas`, so that scaling restarts no pod. */}}
 {{- define "anel.settings" -}}
 {{- $name := include "anel.name" . -}}
-{{- range list "advertise" "backup" "cluster_name" "data" "encryption_keys" "has_served" "initial_ring" "listen" "node_id" "number" "passwords" "place" "processes" "replaces" "seeds" "tls" "tokens" -}}
+{{- range list "advertise" "backup" "cluster_name" "data" "declare" "encryption_keys" "has_served" "initial_ring" "listen" "node_id" "number" "passwords" "place" "processes" "replaces" "seeds" "tls" "tokens" -}}
   {{- if hasKey $.Values.settings . -}}
     {{- fail (printf "settings.%s cannot be set: the chart decides it, or has a value of its own for it" .) -}}
   {{- end -}}
@@ -24,7 +24,26 @@
   {{- end -}}
 {{- end -}}
 
+{{- if include "anel.declaration" . -}}
+  {{- $_ = set $own "declare" (dict "file" "declaration.json") -}}
+{{- end -}}
+
 {{- include "anel.toml" (list "" (merge $own .Values.settings)) -}}
+{{- end -}}
+
+{{/* The nodes' declaration as JSON; nothing if it is empty or turned off. */}}
+{{- define "anel.declaration" -}}
+{{- $declaration := omit .Values.declare "enabled" -}}
+{{- range $name, $role := $declaration.role -}}
+  {{- $isPlain := $role.password -}}
+  {{- range $role.access_key }}{{ $isPlain = or $isPlain .secret }}{{ end -}}
+  {{- if $isPlain -}}
+    {{- fail (printf "declare.role.%s has a secret that a ConfigMap would show: use declareSecrets, with password_file and secret_file" $name) -}}
+  {{- end -}}
+{{- end -}}
+{{- if and $declaration (dig "enabled" true .Values.declare) -}}
+  {{- toJson $declaration -}}
+{{- end -}}
 {{- end -}}
 
 {{/*

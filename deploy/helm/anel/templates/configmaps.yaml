@@ -6,6 +6,10 @@ data:
   replicas: {{ int .Values.replicas | quote }}
   anel.toml: |
     {{- include "anel.settings" . | trim | nindent 4 }}
+  {{- with include "anel.declaration" . }}
+  declaration.json: |
+    {{ . }}
+  {{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap

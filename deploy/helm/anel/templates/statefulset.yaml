@@ -62,6 +62,9 @@ preferredDuringSchedulingIgnoredDuringExecution:
 {{- if .Values.backup.claim }}
 - {name: backups, mountPath: /backups}
 {{- end }}
+{{- range $number, $secret := .Values.declareSecrets }}
+- {name: declared-{{ $number }}, mountPath: /secrets/{{ $secret }}}
+{{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}
@@ -104,7 +107,7 @@ spec:
         {{- include "anel.selector" . | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: anel
-        anel/settings: {{ include "anel.settings" . | sha256sum | quote }}
+        anel/settings: {{ print (include "anel.settings" .) (include "anel.declaration" .) | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -215,6 +218,10 @@ spec:
         {{- with .Values.backup.claim }}
         - name: backups
           persistentVolumeClaim: {claimName: {{ quote . }}}
+        {{- end }}
+        {{- range $number, $secret := .Values.declareSecrets }}
+        - name: declared-{{ $number }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
