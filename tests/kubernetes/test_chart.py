@@ -42,6 +42,7 @@ def test_one_command_gives_a_ring_and_says_how_to_connect(shop, clients, tmp_pat
     commands.remove(forwarding)
     told = run("sh", "-ec", "\n".join([f"cd {tmp_path}", *commands])).stdout
     assert "3 of 3 nodes" in told
+    assert "two copies on one machine, such as machine" in told
     assert "AWS_SECRET_ACCESS_KEY=" in told
     login = ("--ca", tmp_path / "ca.crt", "--user", "admin", "--password-file")
     outside = (ANEL, *login, tmp_path / "admin.password")

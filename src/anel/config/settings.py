@@ -44,6 +44,7 @@ OPERATOR_SOCKET = "operator.sock"  # In a node's folder: takes orders of who can
 ANYWHERE = ("0.0.0.0", "::")  # Listened on, never reached at.
 REPLICATION_DEFAULT_MAX = 3  # Dynamo's and Cassandra's usual N: survives the loss of one node.
 NUMBER_MAX = 999_999  # Of a node: people say it, and it stands in tables.
+_HOST_NAME_CHARS_MAX = 253  # The longest name in DNS.
 _ADVICE_CHARS_MAX = 500  # A few lines of `anel status`.
 NODE_ID = r"[0-9a-f]{32}"
 
@@ -212,6 +213,7 @@ class NodeConfig(Strict, frozen=True):
     rack: str = "rack1"
     leader_datacenter: str = ""
     machine: str = ""
+    runs_on: Annotated[str, msgspec.Meta(max_length=_HOST_NAME_CHARS_MAX)] = ""
     place: str = ""
     tokens: list[int] = []
     token_layout: Literal["auto", "chain", "vnodes"] = "auto"

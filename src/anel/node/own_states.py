@@ -11,6 +11,7 @@ from anel.node.settings import NodeSettings
 from anel.storage.store import Store
 
 DAMAGE_CHARS_MAX = 500
+RUNS_ON = "runs_on"  # Between nodes: never change.
 _ENCRYPTION_KEYS = "encryption_keys"  # Between nodes: never change.
 
 
@@ -47,13 +48,15 @@ def nodes_without_key(
 def states_of(settings: NodeSettings, store: Store) -> dict[str, str | int]:
     """Return the gossip entries for this node's release, doors, keys and store health."""
     number = {} if settings.number is None else {"number": settings.number}
+    runs_on = {RUNS_ON: settings.runs_on} if settings.runs_on else {}
     keys = settings.encryption_keys
     # `anel up` repeats in `tokens` what it has listed in the initial ring; nobody chose those.
     has_own_tokens = settings.tokens and settings.initial_ring is None
     return {
         "release": settings.release,
         **number,
-        **({MACHINE: settings.machine} if settings.machine else {}),
+        # Never both, since peers accept few states.
+        **({MACHINE: settings.machine} if settings.machine else runs_on),
         **({HAS_OWN_TOKENS: 1} if has_own_tokens else {}),
         **({"host": settings.host} if settings.host else {}),
         **({} if settings.process is None else {"process": settings.process}),

@@ -36,6 +36,7 @@ class NodeSettings:
         replaces_machine: The name of a dead machine, if this node replaces one of that machine's
             nodes; otherwise empty.
         machine: The name of the machine that it shares with other nodes, or empty.
+        runs_on: The machine on which it runs for now, published through gossip; or empty.
         place: A name that outlives its disk, by which a node finds the dead member to replace; or
             empty.
         token_layout: Whether a ring that it founds lays its tokens out as a chain or as vnodes.
@@ -77,6 +78,7 @@ class NodeSettings:
     replaces: bytes = b""
     replaces_machine: str = ""
     machine: str = ""
+    runs_on: str = ""
     place: str = ""
     token_layout: TokenLayout = "vnodes"
     capacity: float = 1.0

@@ -67,6 +67,7 @@ def settings_of(
         replaces=b"" if config.replaced_machine else bytes.fromhex(config.replaces),
         replaces_machine=config.replaced_machine,
         machine=config.machine,
+        runs_on=config.runs_on,
         place=config.place,
         token_layout=config.new_token_layout,
         capacity=config.capacity,

@@ -5,22 +5,22 @@ from ipaddress import ip_address
 
 from anel.data.replication import Replication
 from anel.node.node import Node
+from anel.node.own_states import RUNS_ON
+from anel.printable import printable
+from anel.ring.ring_view import Member
 from anel.ring.token_map import TokenMap
 
 
 def shared_machine_warnings(node: Node) -> list[str]:
     """Return a warning if any keyspace has two replicas of a row on one machine.
 
-    A machine without a name is identified by its address. A ring that runs entirely on one
-    loopback address is taken to be for development, and gets no warning.
+    A ring that runs entirely on one loopback address is taken to be for development, and gets no
+    warning.
     """
     if not node.ring.is_formed:
         return []
-    hosts = tuple(
-        (each.node, each.machine or (node.membership.endpoint(each.node) or each).address[0])
-        for each in node.ring.view.members
-        if each.tokens
-    )
+    holders = [each for each in node.ring.view.members if each.tokens]
+    hosts = tuple((each.node, _machine_of(node, each)) for each in holders)
     names = [host for _, host in hosts]
     if len(set(names)) == len(names) or (len(set(names)) == 1 and _is_loopback(names[0])):
         return []
@@ -34,16 +34,26 @@ def shared_machine_warnings(node: Node) -> list[str]:
     copies = max(
         each.replication_factor for each in node.schema.keyspaces() if each.name in exposed
     )
-    remedy = (
-        f"add machines until there are {copies}"
-        if len(set(names)) < copies
-        else "give the nodes of each machine the same `machine`, then run `anel ring "
-        "--token-layout chain`"
-    )
+    if node.settings.runs_on:
+        remedy = "let the scheduler put each node on a machine of its own"
+    elif len(set(names)) < copies:
+        remedy = f"add machines until there are {copies}"
+    else:
+        remedy = (
+            "give the nodes of each machine the same `machine`, then run `anel ring "
+            "--token-layout chain`"
+        )
     return [
         f"some rows of {', '.join(exposed)} have two copies on one machine, such as "
         f"{min(exposed.values())}: {remedy}"
     ]
+
+
+def _machine_of(node: Node, member: Member) -> str:
+    """Return the name of a member's machine, or its address if it has told none."""
+    endpoint = node.membership.endpoint(member.node)
+    runs_on = printable(str(endpoint.states.get(RUNS_ON, ""))) if endpoint else ""
+    return member.machine or runs_on or (endpoint or member).address[0]
 
 
 @lru_cache(maxsize=16)  # /status is polled, and a token map never changes.

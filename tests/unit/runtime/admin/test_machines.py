@@ -1,4 +1,4 @@
-"""A ring warns exactly when some row has two copies at one address."""
+"""A ring warns exactly when some row has two copies on one machine."""
 
 from types import SimpleNamespace
 
@@ -15,7 +15,7 @@ BY_RACK = by_datacenter({"dc": 3})
 THREE = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
 
-def warnings(hosts, racks, replication):
+def warnings(hosts, racks, replication, runs_on=""):
     members = tuple(
         Member(bytes([at]) * 16, (host, 7000 + at), Location("dc", rack), tuple(tokens))
         for at, (host, rack, tokens) in enumerate(
@@ -23,10 +23,15 @@ def warnings(hosts, racks, replication):
         )
     )
     view = RingView(b"r" * 16, 1, members)
+    endpoints = {
+        member.node: SimpleNamespace(address=member.address, states={"runs_on": name})
+        for member, name in zip(members, runs_on, strict=False)
+    }
     return shared_machine_warnings(
         SimpleNamespace(
             ring=SimpleNamespace(is_formed=True, view=view, token_map=TokenMap(view)),
-            membership=SimpleNamespace(endpoint=lambda _: None),
+            membership=SimpleNamespace(endpoint=endpoints.get),
+            settings=SimpleNamespace(runs_on=runs_on[:1]),
             schema=SimpleNamespace(keyspaces=lambda: [Keyspace("shop", replication)]),
         )
     )
@@ -60,3 +65,9 @@ def test_the_warning_names_the_keyspace_and_the_remedy(
     (text,) = warnings(hosts, racks, replication)
     assert text.startswith("some rows of shop have two copies on one machine, such as 10.0.0.")
     assert remedy in text
+
+
+def test_pods_with_addresses_of_their_own_are_judged_by_where_they_run() -> None:
+    assert warnings(THREE, "aaa", simple(3), runs_on="xyz") == []
+    (text,) = warnings(THREE, "aaa", simple(3), runs_on="xyy")
+    assert "such as y: let the scheduler" in text
