@@ -9,6 +9,7 @@ from anel.doors.cql.statements.ddl import declared as cql
 from anel.doors.kafka import declared as kafka
 from anel.errors import ConfigurationError
 from anel.runtime.declared.creator import Creator
+from tools.source import ROOT
 
 SETTINGS = """encryption_keys = "keys"
 listen = {aws = "127.0.0.1:0", kafka = "127.0.0.1:0"}
@@ -114,3 +115,11 @@ def test_each_thing_comes_after_those_that_it_needs(config_of):
         ["queue c", "queue b", "queue a", "SNS topic news", "subscription of a to news"],
         ["Kafka topic clicks"],
     ]
+
+
+def test_the_example_of_the_manual_is_accepted(config_of, tmp_path):
+    page = (ROOT / "docs/reference/declaration.md").read_text("utf-8")
+    (tmp_path / "example.toml").write_text(page.partition("```toml")[2].partition("```")[0])
+    for name in ("app.password", "app.secret"):
+        (tmp_path / name).write_text("secret\n")
+    assert Creator(config_of('file = "example.toml"')).lacks
