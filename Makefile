@@ -135,9 +135,10 @@ hosts: $(VENV)/.test  ## Three hosts with networks of their own, as root: cut, l
 	$(PYTEST) -s tests/hosts
 
 image:  ## Build the container image: IMAGE=anel, on Debian's own image or on BASE=another
-	$(PODMAN) build $(if $(BASE),--build-arg BASE=$(BASE)) $(BUILD_OPTIONS) --tag $(IMAGE) --file deploy/Containerfile .
+	@# Podman's own format has no place for the health check.
+	BUILDAH_FORMAT=docker $(PODMAN) build $(if $(BASE),--build-arg BASE=$(BASE)) $(BUILD_OPTIONS) --tag $(IMAGE) --file deploy/Containerfile .
 
-containers: image $(VENV)/.test  ## Three containers of that image as a ring, with a client of every port, as root
+containers: image $(VENV)/.test  ## That image as a ring of three and in podman-compose, with a client of every port, as root
 	PODMAN='$(PODMAN)' RUN_OPTIONS='$(RUN_OPTIONS)' IMAGE='$(IMAGE)' $(PYTEST) -s tests/containers
 
 kubernetes: $(VENV)/.test  ## The Helm chart on a Kubernetes of its own, with a client of every port, as root; needs micromamba

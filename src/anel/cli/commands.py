@@ -274,9 +274,14 @@ _order("resume", "Resume paused node NODE.")
 @click.option(
     "--config",
     "path",
-    required=True,
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="The node's configuration file; `anel config` prints a commented default.",
+)
+@click.option(
+    "--config-if-present",
+    "optional_path",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="Like --config, but run a standalone node if there is no such file.",
 )
 @click.option(
     "--processes",
@@ -290,11 +295,35 @@ _order("resume", "Resume paused node NODE.")
     help="Run no node, but empty its folder if the seeds confirm that it has left or was removed, "
     "so that it can join anew. A member's folder stays as it is.",
 )
-def node(*, path: Path, processes: str | None, reset_if_left: bool) -> int:
-    """Run this machine's node in the foreground until Ctrl-C."""
-    from anel.cli.machine.start import reset_machine, run_machine
+def node(
+    *, path: Path | None, optional_path: Path | None, processes: str | None, reset_if_left: bool
+) -> int:
+    """Run this machine's node in the foreground until Ctrl-C.
 
-    return reset_machine(path) if reset_if_left else run_machine(path, processes)
+    Without a file it runs a standalone node, which has no peers and opens its ports to other
+    hosts. The variables ANEL_PASSWORD, ANEL_ACCESS_KEY_ID and ANEL_SECRET_ACCESS_KEY give its login.
+    """
+    from anel.cli.machine.start import if_present, reset_machine, run_machine
+
+    if path := path or (optional_path and if_present(optional_path)):
+        return reset_machine(path) if reset_if_left else run_machine(path, processes)
+    if processes or reset_if_left:
+        raise click.UsageError("--processes and --reset-if-left need --config")
+    from anel.cli.machine.standalone import run_standalone
+
+    return run_standalone()
+
+
+@cli.command()
+@data_option
+def ready(*, data: str) -> int:
+    """Exit with 0 if the node in a folder is ready, as /readyz has it; otherwise say why not.
+
+    It needs no address, login or certificate, and is the health check of the image.
+    """
+    from anel.cli.ready import ready as ask
+
+    return ask(Path(data))
 
 
 @cli.command()

@@ -44,7 +44,8 @@ GROUPS = {
     },
     "Run in production": {
         "init": "Write the settings, certificates and units of machines.",
-        "node": "Run one node from a configuration file.",
+        "node": "Run one node from a configuration file, or from variables.",
+        "ready": "Check that a node is ready, as a container's health check.",
         "config": "Print a commented default configuration.",
         "doctor": "Check a node's settings, machine and network.",
         "certs": "Create and inspect TLS certificates.",

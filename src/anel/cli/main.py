@@ -4,6 +4,7 @@ A well-formed `anel up` bypasses click, because the ring should answer within 0.
 else goes to `anel.cli.commands`, whose click tree also contains `up`.
 """
 
+import signal
 import sys
 import time
 
@@ -21,6 +22,10 @@ def main() -> None:
             from anel.cli.local.up import run_or_tell
 
             sys.exit(run_or_tell(options, started_at))
+    if sys.argv[1:2] == ["node"]:
+        # The first process of a container ignores a signal that has no handler. This one serves
+        # until the node has its own.
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     from anel.cli.commands import run
 
     sys.exit(run())

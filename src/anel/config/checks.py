@@ -1,6 +1,7 @@
 """What settings must obey beyond their types: ranges, and rules between several of them."""
 
 import re
+from functools import partial
 
 import msgspec
 
@@ -32,11 +33,15 @@ from anel.limits import (
 from anel.registry import INTERNODE, base_ports
 
 
-def check_together(config: NodeConfig) -> None:
-    """Raise ConfigurationError if a value is out of range or contradicts another."""
+def check_together(config: NodeConfig, *, is_standalone: bool = False) -> None:
+    """Raise ConfigurationError if a value is out of range or contradicts another.
+
+    Args:
+        is_standalone: The node has no peers, and `anel.runtime.standalone` decides who may reach it.
+    """
     _check_faults(config)
     _check_tls(config.tls)
-    _check_addresses(config)
+    _check_addresses(config, is_standalone=is_standalone)
     _check_host_names(config)
     _check_replaces(config)
     _check_layout(config)
@@ -44,13 +49,14 @@ def check_together(config: NodeConfig) -> None:
     _check_values(config)
 
 
-def _check_addresses(config: NodeConfig) -> None:
+def _check_addresses(config: NodeConfig, *, is_standalone: bool) -> None:
+    checked = _address_at if is_standalone else partial(_checked_address, config)
     taken: dict[Address, str] = {}
     for door, text in config.listen.items():
         path = f"listen.{door}"
         if text == OFF and door != INTERNODE:
             continue
-        address = _checked_address(config, path, text)
+        address = checked(path, text)
         if address[1] and address in taken:
             raise ConfigurationError(f"{path} and {taken[address]} are both {text}")
         taken[address] = path
@@ -68,7 +74,7 @@ def _check_addresses(config: NodeConfig) -> None:
         for index, member in enumerate(config.initial_ring)
     ]
     for path, text in others:
-        _checked_address(config, path, text)
+        checked(path, text)
 
 
 def _check_host_names(config: NodeConfig) -> None:

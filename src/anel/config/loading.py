@@ -152,7 +152,9 @@ def read_settings(path: Path, advice: str = "") -> dict[str, Any]:
         raise ConfigurationError(f"{path} is not valid TOML: {error}") from error
 
 
-def check(settings: dict[str, Any], variables: Mapping[str, str]) -> NodeConfig:
+def check(
+    settings: dict[str, Any], variables: Mapping[str, str], *, is_standalone: bool = False
+) -> NodeConfig:
     """Turn settings as TOML gives them, overridden by variables, into a checked NodeConfig."""
     if isinstance(internode := settings.get("advertise"), str):
         settings["advertise"] = {INTERNODE: internode}
@@ -180,7 +182,7 @@ def check(settings: dict[str, Any], variables: Mapping[str, str]) -> NodeConfig:
         raise ConfigurationError(_reason(str(error))) from error
     for door, address in default_listen().items():
         config.listen.setdefault(door, address)
-    check_together(config)
+    check_together(config, is_standalone=is_standalone)
     return config
 
 

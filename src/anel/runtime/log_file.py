@@ -50,6 +50,13 @@ def start_log(machine: NodeConfig, process: int | None = None) -> None:
         root.addHandler(handler)
 
 
+def warn_loudly(config: NodeConfig, log: logging.Logger, text: str) -> None:
+    """Log a warning, and show it on stderr even if the log does not go there."""
+    log.warning("%s", text)
+    if config.log_to == "file":
+        tell(text)
+
+
 def tell(text: str) -> None:
     """Write a line to stderr."""
     with contextlib.suppress(OSError):  # stderr is closed.

@@ -65,9 +65,13 @@ class NodeProcess:
         loop: asyncio.AbstractEventLoop,
         settings: Path | None = None,
         siblings: Siblings | None = None,
+        *,
+        kind: Callable[..., NodeServer] = NodeServer,
+        drain_s: float = DRAIN_S,
     ) -> None:
+        self._drain_s = drain_s
         self._loop = loop
-        self.server = self._make_server(config, settings, siblings)
+        self.server = self._make_server(config, settings, siblings, kind)
         self._fault_listener: asyncio.Server | None = None
         self._manager = ServiceManager(os.environ)
         self.stopping = asyncio.Event()
@@ -76,9 +80,12 @@ class NodeProcess:
         self._exit = EXIT_WELL
 
     def _make_server(
-        self, config: NodeConfig, settings: Path | None, siblings: Siblings | None
+        self,
+        config: NodeConfig,
+        settings: Path | None,
+        siblings: Siblings | None,
+        kind: Callable[..., NodeServer],
     ) -> NodeServer:
-        kind: type[NodeServer] = NodeServer
         if config.faults:
             from anel.runtime.net.faults import FaultyServer
 
@@ -181,14 +188,15 @@ class NodeProcess:
         self._fault_listener = await take_faults(self._loop, self.server)
 
     async def _drain(self) -> None:
-        drained = self._loop.create_task(self.server.drain(DRAIN_S))
+        drained = self._loop.create_task(self.server.drain(self._drain_s))
         while not drained.done() and not self._is_hurried:
             await asyncio.wait({drained}, timeout=0.05)
         if self._is_hurried:
             drained.cancel()
         elif not drained.result():
             log.warning(
-                "shutdown timeout: unfinished requests were dropped after seconds=%.1f", DRAIN_S
+                "shutdown timeout: unfinished requests were dropped after seconds=%.1f",
+                self._drain_s,
             )
 
     def _cannot_go_on(self, error: BaseException) -> None:
@@ -229,9 +237,6 @@ def main(argv: Sequence[str], after_leaving: Callable[[], int] | None = None) ->
         argv: The arguments, without the program's name.
         after_leaving: Runs once the node has left its ring, and returns the exit code instead.
     """
-    if not __debug__:
-        tell("python -O removes the checks that keep data safe: run without it")
-        return EXIT_USAGE
     options = _options(argv)
     path = options.get("--config")
     if path is None:
@@ -239,10 +244,9 @@ def main(argv: Sequence[str], after_leaving: Callable[[], int] | None = None) ->
             "usage: python -m anel.runtime.process --config FILE [--watch-fd N] [--parent PID]"
         )
         return EXIT_USAGE
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Otherwise numpy spins on every core.
-    gc.disable()  # Until startup is over, since it creates little garbage.
     index = int(options["--process"]) if "--process" in options else None
     try:
+        prepare_process()
         config = machine = load(Path(path), os.environ)
         if index is not None:
             config = settings_of_process(config, index)
@@ -252,7 +256,6 @@ def main(argv: Sequence[str], after_leaving: Callable[[], int] | None = None) ->
             )
         if "--watch-fd" not in options and not may_start_with_functions(config):
             return EXIT_USAGE  # A supervisor passes that option, and checks the handlers.
-        raise_limit()
         start_log(machine, index)
     except (AnelError, OSError) as error:
         tell(str(error))
@@ -264,16 +267,36 @@ def main(argv: Sequence[str], after_leaving: Callable[[], int] | None = None) ->
         process.watch_descriptor(int(options["--watch-fd"]))
     if "--parent" in options:
         process.watch_parent(int(options["--parent"]))
+    code = run_to_end(process, loop)
+    has_left = process.server.departure is not None and not process.was_told_to_stop
+    return after_leaving() if after_leaving and has_left else code
+
+
+def prepare_process() -> None:
+    """Set up the interpreter for running a node.
+
+    Raises:
+        ConfigurationError: Assertions are off.
+    """
+    if not __debug__:
+        raise ConfigurationError(
+            "python -O removes the checks that keep data safe: run without it"
+        )
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # Otherwise numpy spins on every core.
+    gc.disable()  # Until startup is over, since it creates little garbage.
+    raise_limit()
+
+
+def run_to_end(process: NodeProcess, loop: asyncio.AbstractEventLoop) -> int:
+    """Run a node's process, close its loop and its log, and return the exit code."""
     try:
-        code = loop.run_until_complete(process.run())
+        return loop.run_until_complete(process.run())
     except Exception:  # Log the cause; the exit code only shows the failure.
         log.critical("internal error", exc_info=True)
         raise
     finally:
         loop.close()
         logging.shutdown()
-    has_left = process.server.departure is not None and not process.was_told_to_stop
-    return after_leaving() if after_leaving and has_left else code
 
 
 def may_start_with_functions(config: NodeConfig) -> bool:

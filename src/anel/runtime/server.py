@@ -51,13 +51,14 @@ from anel.runtime.host.door_host import DoorHost
 from anel.runtime.host.languages import teach, teach_scripts
 from anel.runtime.identity import STORE, Identity, begin_life, is_first_start, next_life
 from anel.runtime.leaving import Departure, epoch_without, leave
+from anel.runtime.log_file import warn_loudly
 from anel.runtime.lua.processes import LuaProcesses
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard
 from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.listener import Listener
 from anel.runtime.net.ports import Ports, vital_task
-from anel.runtime.net.reached import reached
+from anel.runtime.net.reached import reached, sent_to_loopback
 from anel.runtime.net.seeds import find_members
 from anel.runtime.net.transport import Transport
 from anel.runtime.net.wiretap import Wiretap
@@ -238,6 +239,7 @@ class NodeServer:
                 self._creator = Creator(self.config)
             await self.ports.bind(self.config, self._machine)
             self.reached = await reached(self._loop, self.config, self.addresses)
+            self._warn_of_loopback()
             node = self._build()
             assert self.transport is not None
             internode = self.ports.bound.pop(INTERNODE)
@@ -412,6 +414,10 @@ class NodeServer:
         )
         return node
 
+    def _warn_of_loopback(self) -> None:
+        for text in sent_to_loopback(self.config, self.reached):
+            warn_loudly(self.config, log, text)
+
     def _begin_life(self) -> Identity:
         config, draw = self.config, self._machine.draw
         if self._store_kind == "memory":
@@ -556,9 +562,8 @@ class NodeServer:
             await earlier
         self.ports.queue_clients()
         if self._store_kind == "rocks" and HAS_UNIX_SOCKETS:
-            assert self._checkpoints is not None
             self._orders = await self._role_orders().serve(
-                self._loop, self._data, self._checkpoints.take_order
+                self._loop, self._data, self._take_order
             )
         if self._creator is not None:
             assert self._logins is not None
@@ -577,6 +582,13 @@ class NodeServer:
             f"{name}={address_text(address)}" for name, address in self.addresses.items()
         )
         log.info("node ready seconds=%.3f %s", self._uptime_s, ports)
+
+    def _take_order(self, line: bytes, answer: Callable[[bytes], None]) -> bool:
+        assert self._readiness is not None
+        assert self._checkpoints is not None
+        return any(
+            each.take_order(line, answer) for each in (self._readiness, self._checkpoints)
+        )
 
     async def function_runner(self, functions: Iterable[FunctionConfig]) -> "Runner":
         """Open the doors that `functions` need, and return the node's function runner."""

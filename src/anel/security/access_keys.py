@@ -5,6 +5,7 @@ log or to a node's disk is not enough to sign requests without the `encryption_k
 """
 
 import logging
+import re
 from base64 import b32encode, urlsafe_b64encode
 from collections.abc import Callable
 from typing import NamedTuple
@@ -40,6 +41,22 @@ def new_key(draw: Callable[[int], bytes]) -> AccessKey:
 def ids_of(role: Role) -> list[str]:
     """List the ids of a role's access keys."""
     return [name.removeprefix(_SCHEME) for name in role.secrets if name.startswith(_SCHEME)]
+
+
+def check_id(key_id: str) -> None:
+    """Raise `InvalidRequest` unless a given id can stand unescaped in headers and in SCRAM."""
+    if not re.fullmatch(r"[A-Za-z0-9_.@-]{1,128}", key_id):
+        raise InvalidRequest(
+            f"invalid access key id {key_id!r}: use 1 to 128 letters, digits and . _ - @"
+        )
+
+
+def secrets_of_only(key: AccessKey, role: Role, keys: EncryptionKeys) -> dict[str, bytes]:
+    """Return the `secrets` of a role with just this key; its ciphertext stays if it is right."""
+    name, secret = _SCHEME + key.id, key.secret.encode()
+    if name in role.secrets and keys.decrypt(role.secrets[name]) == secret:
+        return {name: role.secrets[name]}
+    return {name: keys.encrypt(secret, keys.fingerprints[-1])}
 
 
 def add(roles: Roles, name: str, key_id: str, encrypted: bytes) -> Changes:

@@ -145,10 +145,10 @@ class StoreFolder:
         sync_folder(self.root)
 
 
-def write_durably(path: Path, text: str) -> None:
-    """Write a small file atomically and durably."""
+def write_durably(path: Path, text: str, *, mode: int = 0o666) -> None:
+    """Write a small file atomically and durably; it has `mode`, less the umask, from the start."""
     new = path.with_name(path.name + ".new")
-    with new.open("w") as file:
+    with open(new, "w", opener=lambda name, flags: os.open(name, flags, mode)) as file:
         file.write(text)
         file.flush()
         os.fsync(file.fileno())

@@ -57,6 +57,7 @@ NOT_RUN = [
     (".*", r"\s*(struck|problem|warning|healing) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
+    ("compose", "", "it needs containers: tests/containers"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
     (
         "backup-and-restore",

@@ -69,7 +69,7 @@ def test_a_scenario(save: Save, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_certificates_with_the_mark_of_utf_8(tmp_path: Path) -> None:
     files = certs.make_authority(tmp_path)
-    files += certs.make_certificate(tmp_path, "db1", ["db1"], is_node=True)
+    files += certs.make_certificate(tmp_path, "db1", ["10.0.0.1"], is_node=True)
     for file in files:
         file.write_text(file.read_text(), "utf-8-sig", newline="\r\n")
     ca, _, certificate, key = map(str, files)

@@ -108,7 +108,9 @@ def make_certificate(
     if not re.fullmatch(r"[\w.@-]+", name) or name == CA:
         raise CommandFailed(f"invalid name {name!r}: use letters, digits, and . _ @ -")
     certificate, private = folder / f"{name}.crt", folder / f"{name}.key"
-    names = [_name(each) for each in dict.fromkeys((*addresses, *(_LOCAL if is_node else ())))]
+    is_host_name = _HOST.fullmatch(name) and name.lower() != NODE_NAME
+    implied = [*([name] if is_host_name else []), *_LOCAL] if is_node else []
+    names = [_name(each) for each in dict.fromkeys((*addresses, *implied))]
     if renew:
         former = _read(certificate)[0]
         if _is_node(former) != is_node:

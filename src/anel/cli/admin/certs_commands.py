@@ -66,7 +66,8 @@ def node(
 ) -> None:
     """Create NAME.crt and NAME.key for a node.
 
-    ADDRESSES: every IP address and host name at which nodes or clients reach it.
+    ADDRESSES: every IP address and host name at which nodes or clients reach it. NAME, if it is
+    a host name, and those of loopback are added.
     """
     from anel.cli.admin.certs import make_certificate
 

@@ -20,7 +20,7 @@ from anel.internode.releases import is_too_old, upgrade_advice
 from anel.limits import CLOCK_DRIFT_MS_MAX
 from anel.runtime.identity import node_of
 from anel.runtime.net.asking import ask_hello
-from anel.runtime.net.reached import reached
+from anel.runtime.net.reached import reached, sent_to_loopback
 from anel.runtime.net.sockets import bind
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.ports import holder
@@ -42,7 +42,8 @@ def look_at_network(config: NodeConfig) -> Iterator[Finding]:
     else:
         yield from _ports(config)
     try:
-        asyncio.run(_look_up_advertised(config))
+        for text in sent_to_loopback(config, asyncio.run(_look_up_advertised(config))):
+            yield Finding("warning", "network", text)
     except ConfigurationError as error:
         yield Finding("problem", "network", f"{error.text}; the node will not start")
     for seed in config.seed_addresses:
@@ -50,9 +51,9 @@ def look_at_network(config: NodeConfig) -> Iterator[Finding]:
             yield from _seed(config, seed)
 
 
-async def _look_up_advertised(config: NodeConfig) -> None:
+async def _look_up_advertised(config: NodeConfig) -> dict[str, Address]:
     addresses = {door: address for door in config.listen if (address := config.address(door))}
-    await reached(asyncio.get_running_loop(), config, addresses)
+    return await reached(asyncio.get_running_loop(), config, addresses)
 
 
 def _ask_own(config: NodeConfig) -> Heard | None:

@@ -15,10 +15,22 @@ from anel.errors import AnelError, ConfigurationError
 from anel.runtime.identity import have_all_left
 from anel.runtime.log_file import start_log, tell
 from anel.runtime.net.sockets import bind
+from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD
 from anel.storage.folder import write_durably
 
 _PROCESSES = variable_of("processes")
 _HOST_NAME_CHARS_MAX = 40
+# ANEL_PASSWORD_FILE is missing, since commands log in with it.
+_OF_STANDALONE = (PASSWORD, KEY_ID, f"{KEY_ID}_FILE", NO_LOGIN)
+
+
+def if_present(path: Path) -> Path | None:
+    """Return `path` unless the file is known not to exist; one that cannot be read is present."""
+    try:
+        path.lstat()
+    except OSError as error:
+        return None if isinstance(error, FileNotFoundError) else path
+    return path
 
 
 def run_machine(path: Path, processes: str | None) -> int:
@@ -36,6 +48,8 @@ def run_machine(path: Path, processes: str | None) -> int:
     except AnelError as error:
         tell(str(error))
         return EXIT_USAGE
+    for name in filter(os.environ.get, _OF_STANDALONE):
+        tell(f"{name} is ignored, since there is a settings file: {path}")
     os.environ[_PROCESSES] = str(count)  # Every process reads the settings for itself.
     wait = partial(_stand_by, path, config) if config.after_leaving == "wait" else None
     if wait and have_all_left(Path(config.data)):

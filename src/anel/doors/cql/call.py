@@ -15,7 +15,7 @@ from typing import Literal as OneOf
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.types.cql_type import CqlType
-from anel.env import Callback
+from anel.env import Address, Callback
 from anel.errors import AnelError
 from anel.security.audit import THE_NODE, Actor
 from anel.security.roles import ANYONE, Principal
@@ -145,6 +145,11 @@ class Call:
     def principal(self) -> Principal:
         """The principal that runs the statement."""
         return ANYONE
+
+    @property
+    def node_address(self) -> Address | None:
+        """Where the client reaches this node, if not at its advertised address."""
+        return None
 
     @property
     def actor(self) -> Actor:

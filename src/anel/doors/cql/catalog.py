@@ -18,6 +18,7 @@ from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.cql.tracing import Traces
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
+from anel.env import Address
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import CQL_PREPARED_BYTES_MAX, CQL_PREPARED_MAX
 from anel.security.roles import Principal
@@ -53,7 +54,12 @@ class OwnTables(Protocol):
     def shape(self, keyspace: str, name: str) -> TableShape | None:
         """Return a system table's shape, or None if the keyspace is not a system keyspace."""
 
-    def source(self, shape: TableShape, reader: Principal | None = None) -> RowSource | None:
+    def source(
+        self,
+        shape: TableShape,
+        reader: Principal | None = None,
+        node_address: Address | None = None,
+    ) -> RowSource | None:
         """Return the row source of a system table, or None for any other table."""
 
 
@@ -141,6 +147,7 @@ class Catalog:
         shape: TableShape,
         level: ConsistencyLevel | None = None,
         reader: Principal | None = None,
+        node_address: Address | None = None,
     ) -> RowSource:
         """Return the row source for reads of a table: the ring, or a system table.
 
@@ -148,12 +155,13 @@ class Catalog:
             level: The read's level, if known. At SERIAL, plain tables are read through
                 programs.
             reader: The principal that reads; without one, `system_traces` is empty.
+            node_address: What `system.local` shows in place of the advertised address.
         """
         if is_redis_data(shape.table):
             return self._redis_rows
         if is_dynamodb_table(shape.table):
             return self._dynamodb_rows
-        of_system = self.system.source(shape, reader)
+        of_system = self.system.source(shape, reader, node_address)
         if of_system is not None:
             return of_system
         if level in SERIAL_LEVELS or shape.table.is_serial:

@@ -9,6 +9,7 @@ from anel.doors.cql.failure import failure
 from anel.doors.cql.protocol.wire import ERROR, envelope
 from anel.doors.cql.session import CqlSession
 from anel.doors.kit.door import Connection, Host, Measure, OpenDoor
+from anel.env import Address
 from anel.errors import Overloaded
 from anel.limits import CQL_CONNECTIONS_MAX
 
@@ -30,7 +31,7 @@ def open_door(host: CqlHost) -> OpenDoor:
     """Create a node's CQL door."""
     door = CqlDoor(host.ring_backend, host.activity.meter("cql"))
 
-    def session(connection: Connection) -> CqlSession:
+    def session(connection: Connection, node_address: Address | None = None) -> CqlSession:
         return CqlSession(
             door,
             connection.write,
@@ -39,6 +40,7 @@ def open_door(host: CqlHost) -> OpenDoor:
             address=connection.client,
             is_secure=connection.is_secure,
             has_client_left=connection.has_client_left,
+            node_address=node_address,
         )
 
     def measures() -> Iterator[Measure]:
@@ -49,6 +51,7 @@ def open_door(host: CqlHost) -> OpenDoor:
 
     return OpenDoor(
         session=session,
+        session_at=session,
         connections_max=CQL_CONNECTIONS_MAX,
         refusal=envelope(_ANY_VERSION, 0, ERROR, failure(_FULL, _ANY_VERSION)),
         admissions=(door.admission,),

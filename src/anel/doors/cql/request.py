@@ -43,7 +43,7 @@ from anel.doors.cql.scans import Scans
 from anel.doors.cql.tracing import Tracer
 from anel.doors.kit.admission import NO_SEAT, Sender
 from anel.doors.kit.meter import Measurement
-from anel.env import Callback
+from anel.env import Address, Callback
 from anel.errors import AnelError, InvalidRequest, NotReady, RemoteProtocolError
 from anel.limits import CQL_ELEMENTS_MAX
 from anel.security.audit import Actor, Origin
@@ -83,6 +83,7 @@ class Connection(Protocol):
     """The session that a request came from (`anel.doors.cql.session`)."""
 
     address: str
+    node_address: Address | None
     principal: Principal
     is_logging_in: bool
     version: int
@@ -428,6 +429,10 @@ class Request(Call):
     @property
     def principal(self) -> Principal:
         return self.session.principal
+
+    @property
+    def node_address(self) -> Address | None:
+        return self.session.node_address
 
     def allow(self, statement: Statement) -> None:
         """Check the client's permissions for a statement; cached until a role changes.

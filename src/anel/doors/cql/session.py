@@ -41,6 +41,7 @@ from anel.doors.cql.request import Request
 from anel.doors.cql.scans import Scans
 from anel.doors.kit.admission import ABANDONED, NOT_ADMITTED, Ruling
 from anel.doors.kit.session import PacedSession
+from anel.env import Address
 from anel.errors import AnelError, Overloaded, RemoteProtocolError
 from anel.limits import (
     ADMISSION_PARSED_UNIT_BYTES,
@@ -74,6 +75,7 @@ class CqlSession(PacedSession):
         address: The client's HOST:PORT.
         is_secure: Returns whether the client uses TLS.
         has_client_left: Returns whether the client has closed its side of the connection.
+        node_address: Where this client reaches the node, if not at its advertised address.
 
     Attributes:
         is_logging_in: Whether the client's password is being checked.
@@ -107,6 +109,7 @@ class CqlSession(PacedSession):
         "is_logging_in",
         "is_secure",
         "keyspace",
+        "node_address",
         "options",
         "paused",
         "principal",
@@ -130,10 +133,12 @@ class CqlSession(PacedSession):
         address: str = "?:0",
         is_secure: Callable[[], bool] = bool,
         has_client_left: Callable[[], bool] = bool,
+        node_address: Address | None = None,
     ) -> None:
         super().__init__(write, close, door.backend.post, client=address)
         self.door = door
         self.address = address
+        self.node_address = node_address
         self.is_secure = is_secure
         self.principal: Principal = ANYONE
         self.is_logging_in = False

@@ -23,7 +23,7 @@ from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.doors.kit.admission import Admission
 from anel.doors.kit.door import Host
 from anel.doors.kit.ring import Ring
-from anel.env import Callback
+from anel.env import Address, Callback
 from anel.errors import InvalidRequest, NotReady
 from anel.security.audit import Origin
 from anel.security.permissions import Kind, Permission, keyspace_path, shown
@@ -81,8 +81,8 @@ class Broker:
         self.handlers: dict[int, Handler] = {}
         self._last_refusal = ""
 
-    def cluster(self) -> Cluster:
-        return Cluster(self.backend, self._address)
+    def cluster(self, told: Address | None = None) -> Cluster:
+        return Cluster(self.backend, self._address, told)
 
     def new_producer_id(self) -> int:
         """Return a random producer id of 53 bits, so that it fits a JavaScript number."""
@@ -109,6 +109,7 @@ class Client:
     Attributes:
         address: HOST:PORT.
         principal: None until a client that must log in has done so.
+        node_address: Where this client reaches the node, if not at its advertised address.
         login: Takes the next message of a SASL exchange that is under way, and returns the reply.
         is_login_unframed: Those messages come without a request around them (SaslHandshake 0).
         must_close: The connection ends after the current response.
@@ -116,6 +117,7 @@ class Client:
 
     address: str
     principal: Principal | None
+    node_address: Address | None = None
     login: Callable[[bytes], Awaitable[bytes]] | None = None
     is_login_unframed: bool = False
     must_close: bool = False
@@ -142,6 +144,10 @@ class Call:
     let_next_begin: Callback
     is_gone: bool = False
     _on_gone: Callback | None = None
+
+    def cluster(self) -> Cluster:
+        """Return the brokers at the addresses that this client is told."""
+        return self.broker.cluster(self.client.node_address)
 
     @property
     def client_host(self) -> str:

@@ -49,13 +49,18 @@ class Replicas(NamedTuple):
 class Cluster:
     """A snapshot of the nodes whose Kafka port is open; take a new one for each request.
 
+    Args:
+        told: Replaces `own_address`, the advertised one, for a client that came another way.
+
     Attributes:
         brokers: The live brokers, in order of id.
         own: This node.
         lookups: How often `replicas` was called.
     """
 
-    def __init__(self, backend: Backend, own_address: Address) -> None:
+    def __init__(
+        self, backend: Backend, own_address: Address, told: Address | None = None
+    ) -> None:
         self._backend = backend
         self.lookups = 0
         self._is_up = backend.liveness()
@@ -63,13 +68,14 @@ class Cluster:
         numbers = Counter(place.number for place in places)
         self._by_node: dict[NodeId, BrokerPlace] = {}
         # A node that is joining or leaving owns no tokens, but it still answers its clients.
-        self.own = BrokerPlace(2 * _HASHED_IDS, *own_address, is_up=True)
+        self.own = BrokerPlace(2 * _HASHED_IDS, *(told or own_address), is_up=True)
         for place in places:
             number = place.number
             if number is None or numbers[number] > 1:
                 number = _HASHED_IDS + murmur3_token(place.node) % _HASHED_IDS
+            address = told if told and place.is_self else place.address
             self._by_node[place.node] = BrokerPlace(
-                number, *place.address, place.is_up, place.down_ms
+                number, *address, place.is_up, place.down_ms
             )
             if place.is_self:
                 self.own = self._by_node[place.node]

@@ -54,6 +54,7 @@ def open_door(host: Host) -> OpenDoor:
     broker.handlers = {handler.api.key: handler for handler in HANDLERS}
     return OpenDoor(
         session=partial(KafkaSession, broker),
+        session_at=partial(KafkaSession, broker),
         connections_max=KAFKA_CONNECTIONS_MAX,
         admissions=(broker.admission,),
         measures=lambda: [(name, "", broker.counts[name]) for name in DOORS[DOOR].metrics],

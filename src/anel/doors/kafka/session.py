@@ -24,6 +24,7 @@ from anel.doors.kafka.topics.topic import NameOrId
 from anel.doors.kit.admission import NO_SEAT, Ruling, Seat
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
+from anel.env import Address
 from anel.flow import Flow
 from anel.limits import (
     ADMISSION_UNIT_BYTES,
@@ -73,11 +74,13 @@ class KafkaSession(PacedSession):
         "_slots",
     )
 
-    def __init__(self, broker: Broker, connection: Connection) -> None:
+    def __init__(
+        self, broker: Broker, connection: Connection, node_address: Address | None = None
+    ) -> None:
         super().__init__(connection.write, connection.close, client=connection.client)
         self._broker = broker
         self._connection = connection
-        self._client = Client(connection.client, broker.backend.logins.at_first)
+        self._client = Client(connection.client, broker.backend.logins.at_first, node_address)
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
@@ -288,7 +291,7 @@ async def _run(handler: Handler, call: Call, request: Message) -> Message | None
             response = handler.refuse(call, request, error)
     if code in (handler.retriable, Code.NOT_LEADER_OR_FOLLOWER):
         # A client keeps asking the broker that it is connected to for the way to the others.
-        call.client.must_close |= call.broker.cluster().is_cut_off
+        call.client.must_close |= call.cluster().is_cut_off
     measured.is_waiting = call.is_waiting
     measured.end("" if code in _ROUTINE else f"{Code(code).name} {message or ''}".rstrip())
     return response

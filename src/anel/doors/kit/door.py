@@ -137,6 +137,8 @@ class OpenDoor:
 
     Attributes:
         session: Creates the session of a new connection.
+        session_at: Like `session`, for a client that is told another address of this node than the
+            advertised one. None if the protocol tells its clients no addresses.
         connections_max: At this limit a new client gets `refusal` and is closed, unless an idle
             connection can be evicted instead.
         refusal: The protocol's error for too many connections.
@@ -155,6 +157,7 @@ class OpenDoor:
 
     session: Callable[[Connection], Session]
     connections_max: int
+    session_at: Callable[[Connection, Address], Session] | None = None
     refusal: bytes = b""
     idle_s_max: float = 0
     serves_half_closed: bool = False

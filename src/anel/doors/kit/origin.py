@@ -17,7 +17,7 @@ class Gate:
 
     Args:
         names: The node's host names; *.NAME matches any name directly below NAME, as in
-            certificates.
+            certificates. * alone matches any name without a dot, such as a compose service's.
     """
 
     def __init__(self, names: Iterable[str]) -> None:
@@ -29,7 +29,8 @@ class Gate:
         if host is None:
             return ""  # HTTP/1.0: perhaps a load balancer's health check, but not a browser.
         name = _name_of(host)
-        any_beside = f"*.{name.partition('.')[2]}"
+        first, dot, rest = name.partition(".")
+        any_beside = f"*{dot}{rest}" if first else name
         if name in self._own or any_beside in self._own or _is_address(name):
             return ""
         shown = host[:100] or "empty"

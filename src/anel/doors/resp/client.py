@@ -28,6 +28,7 @@ from anel.doors.resp.state.leases import Leases
 from anel.doors.resp.state.pause import Pause
 from anel.doors.resp.state.sentinel import Sentinel
 from anel.doors.resp.state.statistics import Statistics
+from anel.env import Address
 from anel.errors import AnelError
 from anel.security.logins import Logins
 from anel.security.roles import ANYONE, Anyone, Principal
@@ -267,6 +268,7 @@ class Client:
     Attributes:
         id: Counts up from 1, and is never reused while the node runs.
         address: The client's address, as text.
+        node_address: Where this client reaches the node, if not at its advertised address.
         table: `redis.data` as the schema had it when the current run of commands began.
         database: The database chosen by SELECT.
         protocol: 2, or 3 after HELLO 3.
@@ -313,6 +315,7 @@ class Client:
         "library_version",
         "muted",
         "name",
+        "node_address",
         "null",
         "principal",
         "protocol",
@@ -332,8 +335,10 @@ class Client:
         end: Callable[[], None],
         push: "Push",
         has_left: Callable[[], bool] = bool,
+        node_address: Address | None = None,
     ) -> None:
         self.has_left = has_left
+        self.node_address = node_address
         self.door = door
         self.end = end
         self.push = push

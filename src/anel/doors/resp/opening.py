@@ -75,6 +75,7 @@ def open_door(host: RespHost) -> OpenDoor:
     )
     return OpenDoor(
         session=partial(RespSession, door),
+        session_at=partial(RespSession, door),
         connections_max=RESP_CONNECTIONS_MAX,
         refusal=_FULL,
         serves_half_closed=True,

@@ -39,6 +39,7 @@ from anel.doors.resp.server.slow_commands import count_queued, measure, note_key
 from anel.doors.resp.server.tracking_commands import note_read
 from anel.doors.resp.state.sentinel import NO_REPLICAS
 from anel.doors.resp.transaction import exec_wrongly, keep
+from anel.env import Address
 from anel.errors import AnelError, NotReady, UnknownTable
 from anel.limits import (
     ADMISSION_UNIT_BYTES,
@@ -99,14 +100,21 @@ class RespSession(PacedSession):
     paused: bool
     unfinished_bytes: int
 
-    def __init__(self, door: RespDoor, connection: Connection) -> None:
+    def __init__(
+        self, door: RespDoor, connection: Connection, node_address: Address | None = None
+    ) -> None:
         super().__init__(
             connection.write, connection.close, door.backend.post, client=connection.client
         )
         self._door = door
         self._connection = connection
         self._client = Client(
-            door, connection.client, self._hang_up, self._push, connection.has_client_left
+            door,
+            connection.client,
+            self._hang_up,
+            self._push,
+            connection.has_client_left,
+            node_address,
         )
         self._parser = RequestParser()
         # Unparsed input: read ahead, or following a login, whose result decides its size

@@ -11,10 +11,12 @@ out of service too. The exception is a problem that needs an operator
 (`anel.node.health.causes`).
 """
 
+import json
 from collections.abc import Callable
 
 from anel.env import short
 from anel.node.node import Node
+from anel.runtime.net.local_socket import READY_ORDER
 
 # cassandra-driver reconnects up to 2 s after it learns of a start, which itself takes a second.
 CLIENTS_RETURN_MS = 5_000
@@ -40,6 +42,12 @@ class Readiness:
     def opened(self) -> None:
         """Record the time at which the doors opened."""
         self._opened_ns = self._node.env.now_ns()
+
+    def take_order(self, line: bytes, answer: Callable[[bytes], None]) -> bool:
+        """Answer `anel ready` on the local socket; return False for other lines."""
+        if is_asked := line.strip() == READY_ORDER:
+            answer(json.dumps({"waits_for": self.lacks()}).encode())
+        return is_asked
 
     def lacks(self) -> str:
         """Return why the node is not ready, or "" if it is."""

@@ -6,7 +6,6 @@ log, so neither a crash nor another node can come between them.
 """
 
 import logging
-import re
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
@@ -32,9 +31,6 @@ log = logging.getLogger("anel.security")
 
 RECORD = "anel_declared"  # On disk, as are the names of the items: never change.
 _ROLE, _PASSWORD, _SUPERUSER = "role", "password", "superuser"
-_KEY_ID = re.compile(
-    r"[A-Za-z0-9_.@-]{1,128}"
-)  # What stands unescaped in headers and in SCRAM.
 
 
 class Item(NamedTuple):
@@ -71,10 +67,7 @@ def _check(name: str, role: DeclaredRole, owners: dict[str, str]) -> None:
     if len(role.access_key) > access_keys.KEYS_MAX:
         raise InvalidRequest(f"a role has at most {access_keys.KEYS_MAX} access keys")
     for key_id in role.access_key:
-        if not _KEY_ID.fullmatch(key_id):
-            raise InvalidRequest(
-                f"invalid access key id {key_id!r}: use 1 to 128 letters, digits and . _ - @"
-            )
+        access_keys.check_id(key_id)
         if owners.setdefault(key_id, name) != name:
             raise InvalidRequest(
                 f"the access key {key_id} is declared for {owners[key_id]} too"

@@ -12,10 +12,11 @@ not read its replies pauses its session.
 import asyncio
 import logging
 import socket
+from ipaddress import IPv6Address
 from typing import cast
 
 from anel.doors.kit.door import OpenDoor, Session
-from anel.env import address_text
+from anel.env import Address, address_text
 from anel.errors import AnelError, TlsNeeded
 from anel.limits import CLIENT_UPLOAD_BYTES
 from anel.runtime.log_lines import Complaints
@@ -75,6 +76,14 @@ class Connection(asyncio.Protocol):
         """The client's address as text."""
         name = self._transport.get_extra_info("peername") if self._transport else None
         return address_text(name[:2]) if name else "?"
+
+    @property
+    def own_address(self) -> Address:
+        """The address of this machine to which the client has connected."""
+        assert self._transport is not None
+        host, port, *_ = self._transport.get_extra_info("sockname")
+        # A socket on [::] also takes the clients of IPv4.
+        return str((":" in host and IPv6Address(host).ipv4_mapped) or host), port
 
     def is_secure(self) -> bool:
         """Return whether the client uses TLS."""

@@ -13,6 +13,7 @@ from typing import TypeAlias, cast
 from anel.system.sockets import short_path, unix_socket
 
 LINE_BYTES_MAX = 65_536  # Enough for a thousand node ids.
+READY_ORDER = b'{"do": "ready"}'  # The answer's `waits_for` is empty if the node is ready.
 
 Take: TypeAlias = Callable[[bytes, Callable[[bytes], None]], None]
 """Takes a request line, and a callback to call once with the reply."""

@@ -30,6 +30,7 @@ class Ports:
 
     Attributes:
         bound: The sockets that nothing serves yet.
+        second: A further socket of some doors. Whoever puts it here also closes it.
     """
 
     def __init__(
@@ -41,6 +42,7 @@ class Ports:
     ) -> None:
         self.addresses: dict[str, Address] = {}
         self.bound: dict[str, socket.socket] = {}
+        self.second: dict[str, socket.socket] = {}
         self.listeners: dict[str, Listener] = {}
         self.is_draining = False
         self._loop = loop
@@ -68,7 +70,7 @@ class Ports:
 
         A node counts as ready once its first door answers, so they must not be refused.
         """
-        for taken in list(self.bound.values())[1:]:
+        for taken in (*list(self.bound.values())[1:], *self.second.values()):
             taken.listen()
 
     async def open_all(self) -> None:
@@ -93,6 +95,8 @@ class Ports:
         listener = await self.build(name)
         try:
             await listener.start(self.bound.pop(name, taken), self._guard_of(name))
+            if name in self.second:
+                await listener.start(self.second[name].dup(), self._guard_of(name))
         except OSError as error:
             self._fatal(error)
 

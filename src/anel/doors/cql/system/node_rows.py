@@ -32,9 +32,10 @@ _RING = 1 << 64
 _LOCALHOST = "127.0.0.1"
 
 
-def local_rows(catalog: Catalog) -> Iterator[Row]:
-    """Yield the row of `system.local`."""
+def local_rows(catalog: Catalog, told: Address | None = None) -> Iterator[Row]:
+    """Yield the row of `system.local`; `told` replaces the advertised address of the CQL port."""
     facts = catalog.backend.self_facts()
+    cql = told or facts.cql
     address, port = _inet(facts.address), facts.address[1]
     yield {
         "key": "local",
@@ -52,8 +53,8 @@ def local_rows(catalog: Catalog) -> Iterator[Row]:
         "partitioner": PARTITIONER,
         "rack": facts.rack,
         "release_version": RELEASE,
-        "rpc_address": _inet(facts.cql),
-        "rpc_port": None if facts.cql is None else facts.cql[1],
+        "rpc_address": _inet(cql),
+        "rpc_port": None if cql is None else cql[1],
         "schema_version": _version(catalog.backend.schema.digest),
         "tokens": [str(token) for token in facts.tokens],
     }

@@ -12,6 +12,7 @@ from anel.doors.cql.system.estimates import estimate_chunks
 from anel.doors.cql.system.schema_rows import RowsOf, SchemaChunks
 from anel.doors.cql.system.source import Chunk, SystemSource
 from anel.doors.cql.system.system_table import Row, SystemTable, system_keyspaces, system_tables
+from anel.env import Address
 from anel.errors import InvalidRequest
 from anel.security.permissions import Permission, table_path
 from anel.security.roles import Principal
@@ -19,6 +20,7 @@ from anel.security.roles import Principal
 _RowsOfNode: TypeAlias = "Callable[[Catalog], Iterable[Row]]"
 _ChunksOfNode: TypeAlias = "Callable[[Catalog, SystemTable], list[Chunk]]"
 
+LOCAL: Final = ("system", "local")
 _OF_NODE: Final[dict[str, _RowsOfNode]] = {
     "system.local": node_rows.local_rows,
     "system.peers": node_rows.peer_rows,
@@ -89,12 +91,21 @@ class SystemTables:
             raise InvalidRequest(f"table {name} does not exist")
         return None
 
-    def source(self, shape: TableShape, reader: Principal | None = None) -> SystemSource | None:
+    def source(
+        self,
+        shape: TableShape,
+        reader: Principal | None = None,
+        node_address: Address | None = None,
+    ) -> SystemSource | None:
         """Return the row source of a system table, or None for any other table."""
         name = (shape.keyspace, shape.name)
         if name in _OF_TRACES:
             return SystemSource(
                 partial(self._trace_chunks, name, reader), self._catalog.backend
+            )
+        if node_address and name == LOCAL:
+            return SystemSource(
+                partial(self._local_chunks, node_address), self._catalog.backend
             )
         found = self._sources.get(name)
         if found is None:
@@ -105,6 +116,10 @@ class SystemTables:
                 self._chunks(target), self._catalog.backend
             )
         return found
+
+    def _local_chunks(self, node_address: Address) -> Sequence[Chunk]:
+        rows = node_rows.local_rows(self._catalog, node_address)
+        return node_rows.all_in_one(system_tables()[LOCAL], rows)
 
     def _trace_chunks(self, name: tuple[str, str], reader: Principal | None) -> list[Chunk]:
         """Return the chunks of the traces that `reader` may see.

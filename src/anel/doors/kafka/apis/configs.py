@@ -201,7 +201,7 @@ def _topic_name(resource: Message) -> str:
 
 
 def _broker_settings(call: Call, name: str) -> list[Message]:
-    cluster, config = call.broker.cluster(), call.broker.config
+    cluster, config = call.cluster(), call.broker.config
     if not name:  # The dynamic defaults of all brokers.
         return []
     broker = next((each for each in cluster.known if str(each.id) == name), None)

@@ -211,7 +211,7 @@ async def describe_cluster(call: Call, request: Message) -> Message:
             Code.INVALID_REQUEST, "every node is a broker; there are no controllers"
         )
     await _learn_brokers(call)
-    return _describe(call, request, call.broker.cluster())
+    return _describe(call, request, call.cluster())
 
 
 async def _learn_brokers(call: Call) -> None:
@@ -226,7 +226,7 @@ async def metadata(call: Call, request: Message) -> Message | None:
     asked = None if call.version == 0 and not request["topics"] else request["topics"]
     await _learn_brokers(call)
     found, has_catalog = await _look_up(call, asked, request["allow_auto_topic_creation"])
-    cluster = call.broker.cluster()
+    cluster = call.cluster()
     epoch = await _leader_epoch(call, cluster, found) if has_catalog else _NO_EPOCH
     if not has_catalog and cluster.is_cut_off and cluster.known == cluster.brokers:
         call.client.must_close = True
@@ -248,7 +248,7 @@ def _refuse_metadata(call: Call, request: Message, error: KafkaError) -> Message
         call.client.must_close = True  # An empty list would say that all topics are deleted.
         return None
     topics = [each | {"error_code": error.code} for each in request["topics"]]
-    return _describe(call, request, call.broker.cluster()) | {"topics": topics}
+    return _describe(call, request, call.cluster()) | {"topics": topics}
 
 
 async def describe_topic_partitions(call: Call, request: Message) -> Message:
@@ -259,7 +259,7 @@ async def describe_topic_partitions(call: Call, request: Message) -> Message:
         raise KafkaError(Code.INVALID_REQUEST)
     asked = [{"name": name} for name in names if name >= cursor["name"]]
     found, has_catalog = await _look_up(call, asked or None, may_create=False)
-    cluster = call.broker.cluster()
+    cluster = call.cluster()
     epoch = await _leader_epoch(call, cluster, found) if has_catalog else _NO_EPOCH
     room = max(1, min(request["partitions_max"], KAFKA_DESCRIBED_PARTITIONS_MAX))
     topics = []

@@ -116,7 +116,7 @@ async def _create_topic(call: Call, is_dry_run: bool, asked: Message) -> Message
     return {
         "topic_id": topic.id,
         "partitions": topic.partitions,
-        "replication_factor": len(call.broker.cluster().replicas(topic.log_key(0)).all),
+        "replication_factor": len(call.cluster().replicas(topic.log_key(0)).all),
         "configs": describe_settings(topic),
     }
 
@@ -137,7 +137,7 @@ def _partitions_of(call: Call, asked: Message) -> int:
             )
         _check_assignments(call, assignments)
         return _checked_count(len(assignments))
-    brokers = call.broker.cluster().size
+    brokers = call.cluster().size
     if copies != -1 and not 1 <= copies <= brokers:
         raise KafkaError(
             Code.INVALID_REPLICATION_FACTOR,
@@ -156,7 +156,7 @@ def _checked_count(partitions: int) -> int:
 
 
 def _check_assignments(call: Call, assignments: list[Message]) -> None:
-    known = [broker.id for broker in call.broker.cluster().known]
+    known = [broker.id for broker in call.cluster().known]
     for ids in (each["broker_ids"] for each in assignments):
         if not ids or len(set(ids)) < len(ids) or not all(id_ in known for id_ in ids):
             raise KafkaError(

@@ -22,7 +22,7 @@ async def list_groups(call: Call, request: Message) -> Message:
     """List the groups whose coordinator this node is; clients ask every broker."""
     call.require_some(Permission.DESCRIBE, Kind.GROUP, Code.GROUP_AUTHORIZATION_FAILED)
     own_table(call.broker.backend, GROUPS)  # Other nodes may have groups already.
-    cluster = call.broker.cluster()
+    cluster = call.cluster()
     states = [state.strip().lower() for state in request["states_filter"]]
     types = [each.lower() for each in request["types_filter"]]
     listed = []

@@ -45,7 +45,7 @@ def require_reader(call: Call, group_id: str) -> None:
 async def find_coordinator(call: Call, request: Message) -> Message:
     if request["key_type"] not in (_GROUP, _TRANSACTION):
         raise KafkaError(Code.INVALID_REQUEST, "only groups and transactions have coordinators")
-    cluster = call.broker.cluster()
+    cluster = call.cluster()
 
     def coordinator(key: str) -> Message:
         leader = cluster.leader(key.encode())

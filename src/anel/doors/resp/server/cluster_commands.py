@@ -20,7 +20,7 @@ from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, bulks, encode, error
 from anel.doors.resp.server.scan import count_keys, list_keys
-from anel.doors.resp.state.primaries import machines, ranked, redis_id
+from anel.doors.resp.state.primaries import as_told, machines, ranked, redis_id
 
 SLOTS = 16_384
 _DISABLED = error(
@@ -53,7 +53,7 @@ def slot_of(key: bytes) -> int:
 
 def _places(client: Client) -> list[NodePlace]:
     """List the live nodes, starting with this client's primary, and then the dead ones."""
-    places = machines(client.backend)
+    places = as_told(machines(client.backend), client.node_address)
     if not client.backend.is_cut_off:
         return ranked(places, client.host)
     places = ranked((place._replace(is_up=True) for place in places), client.host)

@@ -12,7 +12,7 @@ from anel.doors.resp.declarations.command import Command, subcommand
 from anel.doors.resp.declarations.later import refuse
 from anel.doors.resp.declarations.subcommand import refused, run_subcommand
 from anel.doors.resp.protocol.reply import NULL_ARRAYS, Status, Value, encode, error
-from anel.doors.resp.state.primaries import machines, redis_id
+from anel.doors.resp.state.primaries import as_told, machines, redis_id
 
 _NO_MASTER = error("ERR No such master with that name")
 _NO_QUORUM = error("NOQUORUM this node cannot reach most of its ring: ask another node")
@@ -35,7 +35,7 @@ _MANAGEMENT = (  # Name, arity, and the version of Redis that brought it.
 
 def _nodes(client: Client) -> list[NodePlace]:
     client.door.sentinel.announce(client.host)
-    return client.door.sentinel.nodes_for(client.host)
+    return as_told(client.door.sentinel.nodes_for(client.host), client.node_address)
 
 
 def _is_ours(client: Client, name: bytes) -> bool:

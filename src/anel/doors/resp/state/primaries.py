@@ -26,6 +26,11 @@ def machines(backend: Backend) -> list[NodePlace]:
     return list(by_address.values())
 
 
+def as_told(places: list[NodePlace], own: Address | None) -> list[NodePlace]:
+    """Show this node at `own`, where one client reaches it; None keeps its advertised address."""
+    return [each._replace(address=own) if own and each.is_self else each for each in places]
+
+
 def ranked(places: Iterable[NodePlace], host: str) -> list[NodePlace]:
     """List the live nodes, starting with a host's primary, and then the others.
 

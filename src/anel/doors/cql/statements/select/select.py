@@ -221,7 +221,9 @@ class SelectPlan:
         filters: list[Filter] = [
             make_filter(each, slots, call, context) for each, slots in query.filters
         ]
-        source = query.catalog.source(query.shape, call.consistency, call.principal)
+        source = query.catalog.source(
+            query.shape, call.consistency, call.principal, call.node_address
+        )
         if query.view is not None:
             source = ViewRows(query.view, call, now_ms)
         elif lookup is not None:

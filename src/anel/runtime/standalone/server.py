@@ -1,0 +1,84 @@
+"""The server of a standalone node: its one given login, and an address for each of its clients."""
+
+import asyncio
+import logging
+from dataclasses import replace
+from typing import Any, cast
+
+from anel.doors.kit.door import Connection, OpenDoor, Session
+from anel.env import Address, address_text
+from anel.internode.handshake import Hello
+from anel.runtime.net import listener
+from anel.runtime.net.reached import resolved
+from anel.runtime.net.sockets import address_of, bind
+from anel.runtime.server import NodeServer
+from anel.runtime.standalone.given_login import set_login
+from anel.runtime.standalone.variables import Standalone, second_port_variable
+
+log = logging.getLogger("anel.server")
+
+# A container does not know the name of its service, so it takes any name without a dot: nobody
+# can register one, as DNS rebinding would need. The others are the container's host.
+_HOST_NAMES = ("*", "host.docker.internal", "host.containers.internal")
+
+
+class StandaloneServer(NodeServer):
+    """A node that has no peers, and so can tell each client another address of itself.
+
+    A client of a door's first port is told the address to which it connected, which is right on
+    every network of the container. Behind a published port that address is the container's, which
+    the host may not reach. Such clients use the door's second port, and are told the host's.
+    """
+
+    def __init__(self, standalone: Standalone, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        self._standalone = standalone
+        self._published: dict[int, Address] = {}  # What clients are told, by second port.
+
+    async def start(self) -> None:
+        for door, port in self._standalone.second_ports.items():
+            if door not in self.ports.second:  # They outlast a restart after damage.
+                taken = bind(second_port_variable("listen", door), port.listen)
+                self.ports.second[door] = taken
+                name = second_port_variable("advertise", door)
+                host = await resolved(self._loop, name, door, port.advertise[0])
+                own = address_of(taken)
+                self._published[own[1]] = told = host, port.advertise[1] or own[1]
+                log.info(
+                    "second port door=%s listen=%s advertise=%s",
+                    *(door, address_text(own), address_text(told)),
+                )
+        await super().start()
+
+    def stop(self) -> None:
+        while self.ports.second:
+            self.ports.second.popitem()[1].close()
+        super().stop()
+
+    def adapt_door(self, name: str, door: OpenDoor) -> OpenDoor:
+        if (session_at := door.session_at) is None:
+            return door
+        advertised = self.reached[name] if name in self.config.advertise else None
+
+        def session(connection: Connection) -> Session:
+            own = cast("listener.Connection", connection).own_address
+            return session_at(connection, self._published.get(own[1]) or advertised or own)
+
+        return replace(door, session=session)
+
+    def _admits(self, hello: Hello) -> bool:
+        return False  # With a peer, the node could not start again.
+
+    def _names(self) -> list[str]:
+        return [*super()._names(), *_HOST_NAMES]
+
+    def _warn_of_loopback(self) -> None:
+        pass  # Clients are not told the advertised addresses unless variables give them.
+
+    async def _open_each_door(self, earlier: asyncio.Task[None] | None) -> None:
+        # First, so that credentials which the variables have replaced open no door.
+        await set_login(self._standalone, self.node.roles, self._encryption)
+        await super()._open_each_door(earlier)
+        await self.ports.open_now(
+            self.ports.second
+        )  # Only a first port opens its door on demand.

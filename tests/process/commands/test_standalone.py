@@ -1,0 +1,126 @@
+"""Under test: `anel node` without a settings file, as a process on loopback."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+import redis
+import yaml
+
+from anel.registry import base_ports
+from anel.runtime.net.reached import TELLING_DOORS
+from tests.clients.kit.compose_clients import clients_of, fetch
+from tests.process.kit.node_process import free_ports
+from tests.process.kit.waiting import HANG_SECONDS, wait_until
+from tools.source import ROOT
+
+ANEL = str(Path(sys.executable).with_name("anel"))
+FIRST = {
+    "ANEL_PASSWORD": "first-password",
+    "ANEL_ACCESS_KEY_ID": "shop",
+    "ANEL_SECRET_ACCESS_KEY": "first/secret",
+}
+SECOND = FIRST | {"ANEL_PASSWORD": "second-password", "ANEL_SECRET_ACCESS_KEY": "second/secret"}
+
+
+class Node:
+    """The folder and the ports of a standalone node; `second` are its second ports."""
+
+    def __init__(self, folder, ports):
+        self.folder = folder
+        self.ports = {door: ports.pop() for door in base_ports()}
+        self.second = {door: ports.pop() for door in TELLING_DOORS}
+        self.variables = {**os.environ, "ANEL_DATA": str(folder / "node")}
+        for door, port in self.ports.items():
+            self.variables[f"ANEL_LISTEN_{door.upper()}"] = f"127.0.0.1:{port}"
+        for door, port in self.second.items():
+            self.variables[f"ANEL_LISTEN_{door.upper()}_PUBLISHED"] = f"127.0.0.1:{port}"
+
+    @property
+    def said(self):
+        return (self.folder / "voice").read_text()
+
+    def anel(self, *words, **variables):
+        return subprocess.run(
+            [ANEL, *words],
+            cwd=self.folder,
+            env=self.variables | variables,
+            capture_output=True,
+            text=True,
+            timeout=HANG_SECONDS,
+        )
+
+    @contextmanager
+    def running(self, variables):
+        command = [ANEL, "node", "--config-if-present", "anel.toml"]
+        with (self.folder / "voice").open("w") as voice:
+            process = subprocess.Popen(
+                command, cwd=self.folder, env=self.variables | variables, stderr=voice
+            )
+        try:
+            wait_until(lambda: "serves" in self.said or process.poll() is not None)
+            assert process.poll() is None, self.said
+            yield
+            process.send_signal(signal.SIGTERM)
+            assert process.wait(HANG_SECONDS) == 0, self.said
+        finally:
+            process.kill()
+            process.wait()
+
+
+@pytest.fixture
+def node(tmp_path):
+    with free_ports(len(base_ports()) + len(TELLING_DOORS)) as ports:
+        yield Node(tmp_path, list(ports))
+
+
+def test_variables_alone_give_a_login_on_every_port_and_replace_it_at_a_restart(node):
+    service = yaml.safe_load((ROOT / "deploy/compose.yaml").read_text())["services"]["anel"]
+    published = {
+        "ANEL_ADVERTISE_RESP_PUBLISHED": "127.0.0.1:0",
+        "ANEL_ADVERTISE_CQL_PUBLISHED": "127.0.0.1:0",
+        "ANEL_ADVERTISE_KAFKA_PUBLISHED": "localhost:0",
+    }
+    variables = service["environment"] | published
+    first = clients_of("127.0.0.1", FIRST, node.ports)
+    with node.running(variables | FIRST):
+        wait_until(lambda: node.anel("ready").returncode == 0)
+        first.write()
+        assert first.told() == {door: ("127.0.0.1", node.ports[door]) for door in node.second}
+        assert first._replace(ports=node.second).told() == {
+            door: ("localhost" if door == "kafka" else "127.0.0.1", port)
+            for door, port in node.second.items()
+        }
+        assert "backups lack this node's encryption keys" in node.said
+    assert node.anel("ready").returncode == 1
+
+    with node.running(variables | SECOND):
+        first.fail_to_log_in()
+        clients_of("127.0.0.1", SECOND, node.ports | node.second).read()
+    log = (node.folder / "node/anel.log").read_text()
+    assert not re.search("(first|second).(password|secret)", log.replace("second port", ""))
+
+
+def test_a_node_without_logins_says_so_and_takes_the_name_of_any_service(node):
+    with node.running({"ANEL_INSECURE_NO_LOGIN": "true"}):
+        assert "NO LOGIN IS REQUIRED" in node.said
+        with redis.Redis("127.0.0.1", node.ports["resp"]) as client:
+            assert client.set("order", "lamp")
+        url = f"http://127.0.0.1:{node.ports['http']}/status"
+        assert fetch(url, {"Host": "my_store:8500"})
+        with pytest.raises(OSError, match="421") as refusal:
+            fetch(url, {"Host": "store.example:8500"})
+        refusal.value.close()
+
+
+def test_a_settings_file_turns_the_mode_off(node):
+    node.variables = {n: text for n, text in node.variables.items() if "PUBLISHED" not in n}
+    (node.folder / "anel.toml").write_text('advertise.kafka = "store:9092"\n')
+    done = node.anel("node", "--config-if-present", "anel.toml", **FIRST)
+    assert done.returncode == 2
+    assert "without passwords and TLS between nodes" in done.stderr
