@@ -66,6 +66,8 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
     assert view.change is not None
     if obstacle := node.fitting.crowding(node.ring.view, view.change) or objection:
         return obstacle
+    if obstacle := _exhaustion(node, dead):
+        return obstacle
     # A driver of release 0.6 waits for the replicas of a keyspace without tables too.
     older = _older_members(node, dead)
     if older and (obstacle := harm_to(_keyspaces(node, view, is_empty=True))):
@@ -93,7 +95,8 @@ def blockage(node: Judged) -> Obstacle | None:
     """Return why the change in progress could not begin now, with the nodes that are down."""
     view, dead = node.ring.view, node.membership.dead
     keyspaces = _keyspaces(node, view, is_empty=False)
-    return harm(view, keyspaces, dead=dead, recovering=_recovering(node)) or outage(view, dead)
+    obstacle = harm(view, keyspaces, dead=dead, recovering=_recovering(node))
+    return obstacle or outage(view, dead) or _exhaustion(node, dead)
 
 
 def is_suspended(node: Judged) -> bool:
@@ -111,6 +114,18 @@ def _reason_to_wait(node: Judged) -> Obstacle | None:
         remedy = "run `anel ring --use-groups`"
         return Obstacle(Cause.PAXOS_ROUNDS, "the ring agrees by Paxos rounds", remedy)
     return None
+
+
+def _exhaustion(node: Judged, dead: Collection[NodeId]) -> Obstacle | None:
+    """Name a node without room, beside which a dead one may leave a group unable to hand over.
+
+    The view does not show which groups those are: after a rollback, former ones still hold ranges.
+    """
+    full = tuple(each for each in node.groups.room.exhausted if each not in dead)
+    if not full or all(each in node.ring.view.vacated for each in dead):
+        return None
+    text = f"node {short(full[0])} has no room, so its groups could not hand their ranges over"
+    return Obstacle(Cause.NO_ROOM, text, "delete data, or give it more disk space", nodes=full)
 
 
 def _recovering(node: Judged) -> list[NodeId]:

@@ -311,6 +311,8 @@ class EndingStorm(ServiceStorm):
 
     def _overfilled(self) -> list[str]:
         """List the nodes that are full although the storm has left them room."""
+        if len(self._dead) > 1:
+            return []  # Leftovers stay until a majority of their replicas has them (CORRECTNESS 31).
         return [
             f"healing has filled the disk of node {machine.index}"
             for machine in self.ring.living()
