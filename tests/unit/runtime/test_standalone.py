@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from anel.config import check
+from anel.doors.resp.acl.user_change import is_open
 from anel.errors import ConfigurationError
 from anel.internode.handshake import Hello
 from anel.runtime.net.reached import sent_to_loopback
@@ -82,13 +83,21 @@ def test_each_credential_may_come_from_a_file_that_is_not_empty(tmp_path):
 def test_the_node_makes_its_encryption_keys_once_unless_it_is_given_some(tmp_path):
     given = PASSWORD | {"ANEL_DATA": str(tmp_path)}
     prepare_folder(read_standalone(given | {"ANEL_ENCRYPTION_KEYS": "given.keys"}))
-    assert not list(tmp_path.iterdir())
+    assert not (tmp_path / variables.OWN_KEYS).exists()
     prepare_folder(standalone := read_standalone(given))
     file = Path(standalone.config.encryption_keys)
     first = file.read_text()
     prepare_folder(standalone)
     assert file.read_text() == first
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
+
+
+def test_the_folder_of_a_node_that_has_lost_its_settings_file_is_refused(tmp_path):
+    standalone = read_standalone(PASSWORD | {"ANEL_DATA": str(tmp_path)})
+    (tmp_path / "node.json").write_text("{}")
+    with pytest.raises(ConfigurationError, match="had a settings file"):
+        prepare_folder(standalone)
+    assert [each.name for each in tmp_path.iterdir()] == ["node.json"]
 
 
 def test_the_folder_of_a_ring_is_refused_and_left_as_it_is(tmp_path, monkeypatch):
@@ -112,6 +121,14 @@ def test_the_role_follows_the_variables_and_is_not_written_while_they_stay():
     role = start(roles, KEY | {"ANEL_ACCESS_KEY_ID": "other"})
     assert (role.passwords, access_keys.ids_of(role)) == ((), ["other"])
     assert access_keys.ids_of(start(roles, PASSWORD)) == []
+
+
+def test_an_earlier_nopass_does_not_open_the_redis_port():
+    roles = Roles()
+    role = Role("default", can_login=True, redis="nopass ~* +@all")
+    roles.change("", lambda: {"default": role}, lambda _: None)
+    assert is_open(roles.get("default"))
+    assert not is_open(start(roles, KEY))
 
 
 def test_the_given_key_survives_the_loss_of_the_encryption_keys():

@@ -33,7 +33,7 @@
 
 {{/* The nodes' declaration as JSON; nothing if it is empty or turned off. */}}
 {{- define "anel.declaration" -}}
-{{- $declaration := omit .Values.declare "enabled" -}}
+{{- $declaration := omit (.Values.declare | default dict) "enabled" -}}
 {{- range $name, $role := $declaration.role -}}
   {{- $isPlain := $role.password -}}
   {{- range $role.access_key }}{{ $isPlain = or $isPlain .secret }}{{ end -}}

@@ -37,6 +37,7 @@ async def set_login(standalone: Standalone, roles: Roles, encryption: Encryption
         former,
         is_superuser=True,
         can_login=True,
+        redis="",  # Its rules may include `nopass`.
         passwords=await asyncio.to_thread(_hashes, standalone.password, former.passwords),
         secrets=access_keys.secrets_of_only(key, former, encryption) if key else {},
     )

@@ -75,6 +75,9 @@ class StandaloneServer(NodeServer):
     def _warn_of_loopback(self) -> None:
         pass  # Clients are not told the advertised addresses unless variables give them.
 
+    def _tell_that_it_waits(self) -> None:
+        pass  # The console would take a password that the variables have replaced.
+
     async def _open_each_door(self, earlier: asyncio.Task[None] | None) -> None:
         # First, so that credentials which the variables have replaced open no door.
         await set_login(self._standalone, self.node.roles, self._encryption)

@@ -22,6 +22,7 @@ from anel.storage.folder import write_durably
 
 ROLE = "default"  # Redis's clients log in as this role if they are given only a password.
 OWN_KEYS = "encryption.keys"  # In the node's folder.
+MARK = "standalone"  # An empty file there, from the first start on.
 _SECOND_PORT_OFFSET = 10_000
 _OF_RINGS = ("seeds", "replaces", "advertise", "advertise.internode", "faults", "passwords")
 _WHAT_TO_SET = f"""there is no settings file, and no variable says who may log in. Set these:
@@ -86,10 +87,10 @@ def read_standalone(variables: Mapping[str, str]) -> Standalone:
 
 
 def prepare_folder(standalone: Standalone) -> None:
-    """Refuse the folder of a ring's member, and create the node's own encryption keys.
+    """Refuse the folder of any other kind of node, and create the node's own encryption keys.
 
     Raises:
-        ConfigurationError: The folder's node has peers.
+        ConfigurationError: The folder's node has peers, or had a settings file.
         OSError: The keys cannot be written.
     """
     data = Path(standalone.config.data)
@@ -100,8 +101,15 @@ def prepare_folder(standalone: Standalone) -> None:
             "settings file runs alone: give it its settings, or use another folder. Nothing "
             "was changed"
         )
-    if standalone.has_own_keys and not (data / OWN_KEYS).exists():
+    if not (data / MARK).exists():
+        if (data / "node.json").exists():  # Its settings may have kept its ports closed.
+            raise ConfigurationError(
+                f"{data} belongs to a node that had a settings file: give it its settings, or use "
+                "another folder. Nothing was changed"
+            )
         data.mkdir(parents=True, exist_ok=True)
+        write_durably(data / MARK, "")
+    if standalone.has_own_keys and not (data / OWN_KEYS).exists():
         write_durably(data / OWN_KEYS, b64encode(os.urandom(32)).decode() + "\n", mode=0o600)
 
 
