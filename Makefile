@@ -1,5 +1,5 @@
 # Everything a developer runs. Two commands are enough to start: `make run` and `make test`.
-# Needs git, make and Python 3.11 or newer with venv; everything else goes into .venv.
+# Needs git, make and Python 3.11 to 3.14 with venv; everything else goes into .venv.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/sh

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 
 from tests.kubernetes.clients import Clients
 from tests.kubernetes.release import ANEL, CHART, NEW, OLD, Release, Ring, eventually, run
@@ -12,6 +13,8 @@ def test_a_release_is_updated_and_then_heals_a_lost_volume(tmp_path):
     release = Release("former", "anel", "anel")
     run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "be06431f:deploy/helm")
     run("tar", "-xf", tmp_path / "chart.tar", "-C", tmp_path)
+    # On the image's Python, the script of 0.6 rejects this cluster's authority.
+    shutil.copy(CHART / "scripts/kubernetes_api.py", tmp_path / "anel/scripts")
     try:
         release.chart = tmp_path / "anel"
         release.install(image=OLD)
