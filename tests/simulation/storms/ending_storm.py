@@ -17,6 +17,7 @@ from random import Random
 from typing import Any
 
 from anel.data.token import murmur3_token
+from anel.env import NodeId
 from anel.node.disk_space import Level
 from anel.node.node import Node
 from anel.node.own_states import PREVIOUS_LEVEL
@@ -320,6 +321,10 @@ class EndingStorm(ServiceStorm):
             if machine not in self._filled
         ]
 
+    def _exhausted(self) -> set[NodeId]:
+        nodes = map(node_of, self.ring.living())
+        return {node.settings.node for node in nodes if node.replica.room.is_exhausted}
+
     def _into_healing(self) -> None:
         self._until(lambda: is_healing(self.rules.view) or self._is_at_rest(), CALM_MS, 50)
 
@@ -331,10 +336,12 @@ class EndingStorm(ServiceStorm):
         victim = self._any()
         lost = victim.settings.node
         is_lone = not self._dead and rules.view.change is None and not self.plan.old_nodes
-        forecasts = rules.forecasts(lost)
+        forecasts, exhausted = rules.forecasts(lost), self._exhausted() - {lost}
         rules.note_survival()
         self._kill_one(victim)
         self._into_healing()
+        # A node that has found room by itself has removed the forecast's reason.
+        is_lone &= True in forecasts or exhausted <= self._exhausted()
         is_lone &= not self._trouble_at(Moment.GOING_OUT)
         self._calm_down()
         if is_lone:
