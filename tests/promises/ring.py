@@ -219,4 +219,5 @@ class Survival:
         self._after = after
 
     def check(self, sample: Sample) -> None:
-        assert self._after[sample.name] == {self._before[sample.name]}
+        before, after = self._before[sample.name], self._after[sample.name]
+        assert after == {before}, f"before: {before}\nafter: {after - {before}}"
