@@ -40,7 +40,6 @@ from anel.limits import (
 )
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
-from anel.programs.growth import CrowdedError
 from anel.programs.partitions import HeldError
 from anel.programs.program import (
     CROSS_PARTITION,
@@ -423,10 +422,6 @@ class Leader:
         host, program = self._host, request.program
         if isinstance(error, UnsureError):
             host.route_at(error.until_ms, peer, request)
-        elif isinstance(error, CrowdedError) and error.may_wait(
-            stamp - request.id[0], host.write_timeout_ms
-        ):
-            host.put_off(error.RETRY_MS, peer, request)
         elif isinstance(error, UnreadyError):
             if not self._waits_for_holder((program.scope,), peer, request):
                 host.slow_across_partitions += program.language in CROSS_PARTITION

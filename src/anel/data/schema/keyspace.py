@@ -18,7 +18,6 @@ from anel.data.schema.schema_state import Column, DroppedColumn, Fields, IndexPa
 COUNTER = "counter"  # CQL's name of the type.
 COMPACT_STORAGE = "compact_storage"  # The table option that records COMPACT STORAGE.
 CLAIM_OPTION = "restore:claim"  # On disk: never change. Clients see no option with a colon.
-LIMIT_OPTIONS = "limit:"  # Likewise: how those of `anel.data.size_limits` begin.
 
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*+", re.ASCII)
 _NAMES = re.compile(r'"(?>[^"]|"")*+"|[A-Za-z_][A-Za-z0-9_]*+|\'(?>[^\']|\'\')*+\'', re.ASCII)
@@ -104,7 +103,6 @@ class Table(msgspec.Struct, frozen=True):
         masks: The masks of its masked columns, by column name.
         base: For a view, the name of its base table.
         claim: Not empty while a restore is filling it (`anel.data.schema.table_claims`).
-        limits: The options that hold size limits (`anel.data.size_limits`).
     """
 
     id: bytes
@@ -121,7 +119,6 @@ class Table(msgspec.Struct, frozen=True):
     masks: dict[str, Mask] = {}
     base: str = ""
     claim: str = ""
-    limits: dict[str, OptionValue] = {}
 
     @property
     def is_counter(self) -> bool:

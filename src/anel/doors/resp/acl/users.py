@@ -125,6 +125,4 @@ def _permitted(principal: Principal) -> Selector:
     if principal.may(Permission.MODIFY, _KEYS):
         commands += ("+@write", "+publish", "+spublish", "+@scripting")
         access |= WRITE
-    if principal.may(Permission.ALTER, _KEYS):
-        commands += ("+config|get", "+config|set")
     return Selector({"*": access} if access else {}, ("*",) if access else (), commands)
