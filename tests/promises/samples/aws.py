@@ -5,6 +5,7 @@ import time
 from contextlib import contextmanager
 from functools import cache
 from hashlib import sha256
+from itertools import cycle, islice
 from types import MappingProxyType
 from uuid import uuid4
 
@@ -233,16 +234,19 @@ def peek(sqs, name):
     """Return a queue's settings and all its waiting messages, and leave them there."""
     url = sqs.get_queue_url(QueueName=name)["QueueUrl"]
     attributes = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["All"])["Attributes"]
-    messages = {}
-    for _ in range(int(attributes["ApproximateNumberOfMessages"]) // 10 + 1):
+    waiting, messages = int(attributes["ApproximateNumberOfMessages"]), {}
+    # Batches of one size may cut a FIFO group at the same message every time.
+    for size in islice(cycle(range(10, 0, -1)), waiting + 1):
         answer = sqs.receive_message(
             QueueUrl=url,
-            MaxNumberOfMessages=10,
+            MaxNumberOfMessages=size,
             VisibilityTimeout=0,
             MessageAttributeNames=["All"],
         )
         for message in answer.get("Messages", ()):
             messages[message["MessageId"]] = message["Body"], message.get("MessageAttributes")
+        if len(messages) >= waiting:
+            break
     return attributes, sqs.list_queue_tags(QueueUrl=url).get("Tags"), sorted(messages.items())
 
 
