@@ -2,11 +2,13 @@
 
 import os
 from contextlib import contextmanager
+from functools import cache
 from itertools import count
 from unittest import mock
 from urllib.parse import urlsplit
 
 import boto3
+import botocore.session
 import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
@@ -23,12 +25,23 @@ CONFIG = Config(
 _numbers = count()
 
 
+@cache
+def _models():
+    return botocore.session.get_session().get_component("data_loader")
+
+
+def new_session(key=("dummy", "dummy")):
+    """Return a session that shares the models of the services, which are slow to read."""
+    core = botocore.session.get_session()
+    core.register_component("data_loader", _models())
+    return boto3.Session(*key, region_name="us-east-1", botocore_session=core)
+
+
 def connect(url, service="dynamodb", *, kind="client", key=("dummy", "dummy"), **options):
     """Return a client or a resource; `key` is an access key's id and secret."""
     assert urlsplit(url).hostname in ("127.0.0.1", "localhost")
     with mock.patch.dict(os.environ, ISOLATED):
-        session = boto3.Session(*key, region_name="us-east-1")
-        return getattr(session, kind)(
+        return getattr(new_session(key), kind)(
             service, endpoint_url=url, **{"config": CONFIG, **options}
         )
 
