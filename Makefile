@@ -184,7 +184,7 @@ ageing: $(VENV)/.test  ## A year at constant live data on RocksDB, in which no c
 docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, settings
 	$(PYTEST) tests/docs
 
-readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of HEAD: a quarter of an hour
+readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of HEAD: half an hour
 	@$(BIN)/python -m tools.try_readmes $(ARGS)
 
 howtos: $(VENV)/.test  ## Follow every how-to on real rings: some minutes
@@ -201,7 +201,7 @@ windows: $(VENV)/.test  ## The fixtures' tests on a Windows Python under Wine; n
 macos: $(VENV)/.test  ## The fixtures' tests and anel up on Linux, without the facilities that macOS lacks
 	$(BIN)/python -m tools.systems macos $(ARGS)
 
-ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, compare, clients, browser, sim
+ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, compare, clients, howtos, browser, sim
 	@$(BIN)/python -m tools.ci $(PARTS)
 
 clean:  ## Remove the environments, the caches and what was built; never ./data

@@ -1,4 +1,4 @@
-"""What all tests share: programs that may be absent, slow tests, Hypothesis's profile, `--no-skips`."""
+"""What all tests share: programs that may be absent, slow tests, Hypothesis's profile, options."""
 
 import shutil
 from collections.abc import Iterator
@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
+
+from tests.costs import Costs
 
 PROGRAMS = {
     "redis_server": ("redis-server",),
@@ -36,6 +38,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--no-skips", action="store_true", help="fail the run when any test was skipped"
     )
+    parser.addoption("--costs", type=Path, help="add the time of each test file to this file")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if record := config.getoption("--costs"):
+        config.pluginmanager.register(Costs(record))
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -4,18 +4,19 @@ The parts run in turn, but the linters and the simulation run beside them at the
 they read no real clock, and take the processor time that tests of real processes leave while they
 wait.
 
-Each part has a share of the time on a machine of two cores. A slow machine may take
-longer: a part is stopped, with everything it started, only when it has said nothing for
-SILENT_S, or when the whole has taken WHOLE_S. A part that fails does not keep the later ones
-from running: one run tells all that is wrong. A build machine may keep only the end of the
-log, so the end names every failed test again, and then gives the times of the parts. The closing
-line is pytest's own, of the first pytest part that failed, or else of the last one.
+A part is stopped, with everything it started, only when it has said nothing for SILENT_S, or when
+the whole has taken WHOLE_S. A part that fails does not keep the later ones from running: one run
+tells all that is wrong. A build machine may keep only the end of the log, so the end names every
+failed test again, and then gives the times of the parts. The closing line is pytest's own, of the
+first pytest part that failed, or else of the last one. The folder RECORDS keeps the times of the
+parts, and those of each part's test files.
 """
 
 import argparse
 import contextlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -33,15 +34,14 @@ LOOK_S = 0.2
 TAIL_BYTES = 1 << 20  # Enough for pytest's summary, which may quote long messages.
 FAILURE_CHARS = 300
 LOWEST_PRIORITY = 19
-AIM_S = 35 * 60
-NO_SKIPS = "ARGS=--no-skips --color=no"
+RECORDS = Path("build/ci")
 CLOSING = re.compile(r"(\d+ (passed|failed|errors?|skipped)\b.*|no tests ran) in \d")
 FAILURE = re.compile(r"(FAILED|ERROR) \S")
 
 
 @dataclass(frozen=True)
 class Part:
-    """One make target and the seconds it should take on the build machine.
+    """One make target.
 
     Attributes:
         is_background: It starts first, and its output is shown in its turn.
@@ -49,7 +49,6 @@ class Part:
     """
 
     name: str
-    share_s: int
     is_pytest: bool = True
     is_background: bool = False
     variables: tuple[str, ...] = ()
@@ -57,22 +56,24 @@ class Part:
     @property
     def command(self) -> list[str]:
         """The command that runs this part, as a person would type it."""
-        flags = [NO_SKIPS] if self.is_pytest else []
+        options = f"ARGS=--no-skips --color=no --costs={RECORDS / self.name}.txt"
+        flags = [options] if self.is_pytest else []
         return ["make", "--no-print-directory", self.name, *flags, *self.variables]
 
 
 PARTS = (
-    Part("test-all", 240, variables=("PORTS=",)),  # Later parts run those files.
-    Part("pythons", 90),
-    Part("process", 480),
-    Part("promises", 240),
-    Part("compare", 300, is_pytest=False),
-    Part("clients", 480),
-    Part("ledger", 30, is_pytest=False),
-    Part("shop-test", 20, is_pytest=False),
-    Part("browser", 110),
-    Part("check", 1_800, is_pytest=False, is_background=True),
-    Part("sim", 1_800, is_background=True),
+    Part("test-all", variables=("PORTS=",)),  # Later parts run those files.
+    Part("pythons"),
+    Part("process"),
+    Part("promises"),
+    Part("compare", is_pytest=False),
+    Part("clients"),
+    Part("howtos"),
+    Part("ledger", is_pytest=False),
+    Part("shop-test", is_pytest=False),
+    Part("browser"),
+    Part("check", is_pytest=False, is_background=True),
+    Part("sim", is_background=True),
 )
 
 
@@ -83,6 +84,7 @@ class Outcome:
     part: Part
     ok: bool
     took_s: float
+    cpu_s: float
     note: str
     closing: str | None
     failures: Sequence[str] = ()
@@ -90,8 +92,18 @@ class Outcome:
     def line(self) -> str:
         """Say it in one line of the table."""
         state = "ok" if self.ok else "FAILED"
-        times = f"{self.took_s:6.1f} s of {self.part.share_s} s"
+        times = _times(self.took_s, self.cpu_s)
         return f"{self.part.name:10} {state:7} {times}  {self.note}".rstrip()
+
+
+def _times(took_s: float, cpu_s: float) -> str:
+    return f"{took_s:6.1f} s, {cpu_s:6.1f} s of CPU"
+
+
+def _cpu_of_children_s() -> float:
+    """Return the CPU time of all processes that have been waited for, and of their own."""
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 class Run:
@@ -125,6 +137,7 @@ class Run:
 
     def finish(self, ends: float) -> Outcome:
         """Show the part's output until it ends, or until the monotonic second `ends`."""
+        others_s = _cpu_of_children_s()
         was_over = self._child.poll() is not None
         note = self._wait(ends)
         self._show()
@@ -132,7 +145,8 @@ class Run:
         lines = self._tail.decode(errors="replace").splitlines()
         closing = next((line for line in reversed(lines) if CLOSING.search(line)), None)
         failures = [line[:FAILURE_CHARS] for line in lines if note and FAILURE.match(line)]
-        return Outcome(self._part, not note, ended - self._started, note, closing, failures)
+        took_s, cpu_s = ended - self._started, _cpu_of_children_s() - others_s
+        return Outcome(self._part, not note, took_s, cpu_s, note, closing, failures)
 
     def _wait(self, ends: float) -> str:
         """Wait for the part's end; return what was wrong with it, "" for nothing."""
@@ -203,15 +217,19 @@ def main() -> int:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     # A job in the background ignores SIGINT, and so would every program that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    if RECORDS.exists():
+        shutil.rmtree(RECORDS)
+    RECORDS.mkdir(parents=True)
     began = time.monotonic()
     outcomes = run_all([part for part in PARTS if part.name in wanted], began + WHOLE_S)
     print()
     for outcome in outcomes:
         for failure in outcome.failures:
             print(f"{outcome.part.name}: {failure}")
-    for outcome in outcomes:
-        print(outcome.line())
-    print(f"{'all':10} {'':7} {time.monotonic() - began:6.1f} s of {AIM_S} s")
+    whole = _times(time.monotonic() - began, sum(outcome.cpu_s for outcome in outcomes))
+    table = "\n".join([*(outcome.line() for outcome in outcomes), f"{'all':18} {whole}\n"])
+    (RECORDS / "parts.txt").write_text(table, "utf-8")
+    print(table, end="")
     if closing := closing_line(outcomes):
         print(closing)
     return 0 if all(outcome.ok for outcome in outcomes) else 1

@@ -14,6 +14,15 @@ concurrency:
 
 jobs:
   linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        parts:
+          - test-all pythons check
+          - process
+          - promises howtos
+          - compare clients ledger shop-test browser
+          - sim
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -37,7 +46,12 @@ jobs:
           sudo apt-get -qq install --no-install-recommends \
             redis-server redis-tools kcat strace haproxy
           sudo systemctl stop redis-server haproxy
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.parts }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: times of ${{ matrix.parts }}
+          path: build/ci
 
   wheel:
     runs-on: ubuntu-24.04

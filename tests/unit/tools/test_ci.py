@@ -2,13 +2,15 @@
 
 import math
 import os
+import re
 import sys
 
 import pytest
 
 from tools import ci
+from tools.source import ROOT
 
-QUICK = ci.Part("quick", 30)
+QUICK = ci.Part("quick")
 NEVER = math.inf
 FOR_EVER = "import signal; signal.pause()"
 
@@ -30,7 +32,10 @@ def test_a_part_that_ends_well_is_ok_and_its_closing_line_is_kept() -> None:
 
 def test_a_skip_fails_a_part_of_pytest() -> None:
     commands = {part.name: part.command[2:] for part in ci.PARTS}
-    assert commands["process"] == ["process", "ARGS=--no-skips --color=no"]
+    assert commands["process"] == [
+        "process",
+        "ARGS=--no-skips --color=no --costs=build/ci/process.txt",
+    ]
 
 
 def test_a_background_part_runs_beside_the_others_and_is_shown_in_its_turn(
@@ -42,7 +47,7 @@ def test_a_background_part_runs_beside_the_others_and_is_shown_in_its_turn(
         "back": f"import os; print('back', 'spoke'); open({str(pipe)!r}, 'w').write(str(os.nice(0)))",
     }
     monkeypatch.setattr(ci.Part, "command", property(lambda part: python(scripts[part.name])))
-    parts = [ci.Part("front", 1), ci.Part("back", 1, is_background=True)]
+    parts = [ci.Part("front"), ci.Part("back", is_background=True)]
     assert [outcome.ok for outcome in ci.run_all(parts, NEVER)] == [True, True]
     shown = capfd.readouterr().out
     assert shown.index("front heard 19") < shown.index("back spoke")
@@ -55,20 +60,37 @@ def test_an_unknown_part_is_refused(monkeypatch, capfd) -> None:
     assert "unknown part 'tests'" in capfd.readouterr().err
 
 
+def test_the_jobs_of_the_workflow_run_each_part_once() -> None:
+    workflow = (ROOT / ".github/workflows/ci.yml").read_text("utf-8")
+    jobs = re.search(r"parts:\n((?: +- .*\n)+)", workflow)[1]
+    assert sorted(jobs.replace(" - ", " ").split()) == sorted(part.name for part in ci.PARTS)
+
+
+def test_a_part_is_charged_the_cpu_of_what_it_started() -> None:
+    busy = python("import time\nwhile time.process_time() < 0.2: pass")
+    outcome = run(QUICK, NEVER, python(f"import subprocess; subprocess.run({busy!r})"))
+    assert outcome.cpu_s > 0.15
+
+
 def test_a_part_that_fails_is_not_ok() -> None:
     outcome = run(QUICK, NEVER, python("raise SystemExit(3)"))
     assert not outcome.ok
     assert "exit 3" in outcome.line()
 
 
-def test_the_end_of_the_log_names_the_failed_tests_of_every_part(monkeypatch, capfd) -> None:
+def test_the_end_of_the_log_names_the_failed_tests_of_every_part(
+    monkeypatch, capfd, tmp_path
+) -> None:
     script = "print('FAILED tests/{}.py::test_it - boom'); print('x' * 20_000); exit(1)"
     command = property(lambda part: python(script.format(part.name)))
     monkeypatch.setattr(ci.Part, "command", command)
     monkeypatch.setattr(sys, "argv", ["ci", "process", "clients"])
     monkeypatch.setattr(os, "environ", dict(os.environ))
+    monkeypatch.setattr(ci, "RECORDS", tmp_path / "records")
     assert ci.main() == 1
-    assert capfd.readouterr().out.splitlines()[-5:-3] == [
+    shown = capfd.readouterr().out.splitlines()
+    assert (tmp_path / "records" / "parts.txt").read_text().splitlines() == shown[-3:]
+    assert shown[-5:-3] == [
         "process: FAILED tests/process.py::test_it - boom",
         "clients: FAILED tests/clients.py::test_it - boom",
     ]
@@ -90,7 +112,7 @@ def test_a_part_that_says_nothing_for_long_is_stopped(monkeypatch: pytest.Monkey
 
 def test_the_closing_line_is_that_of_the_first_failure() -> None:
     lines = ["3 passed in 1s", "1 failed in 2s", "9 failed in 3s", "4 passed in 4s"]
-    outcomes = [ci.Outcome(QUICK, "passed" in text, 1.0, "", text) for text in lines]
+    outcomes = [ci.Outcome(QUICK, "passed" in text, 1.0, 1.0, "", text) for text in lines]
     assert ci.closing_line(outcomes) == "1 failed in 2s"
     assert ci.closing_line([outcomes[0], outcomes[3]]) == "4 passed in 4s"
     assert ci.closing_line([]) is None
