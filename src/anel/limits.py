@@ -65,9 +65,8 @@ PROGRAM_CHANGE_BYTES_MAX = 17 * MIB  # Of one program: a row of the greatest siz
 PAXOS_VALUE_BYTES_MAX = 18 * MIB  # Two of them and the rows read fit one frame.
 PROGRAM_ROWS_BYTES_MAX = 24 * MIB  # Read by one program in a Paxos round; see above.
 PROGRAM_ROWS_MAX = 4_096  # Rows that one program reads: about 10 ms of the loop.
-PROGRAM_STEPS_MAX = (
-    12_000  # Elements handled in one go, about 70 ms; a longer program is sliced.
-)
+# Elements handled in one go, about 70 ms; a longer program is sliced.
+PROGRAM_STEPS_MAX = 12_000
 PROGRAM_SHARING_MS = 100  # Scripts that commit together admit no further one after so long.
 PROGRAM_SLICE_STEPS = 1_000  # Elements in each of its slices, or rows applied: about 7 ms.
 PAXOS_BATCH_MAX = 63  # Programs in one round: one microsecond each, below the next step.
@@ -92,9 +91,8 @@ PAXOS_STATES_BYTES = 1 * MIB  # The same in bytes, but at least one state.
 
 # Groups that agree on the rows of the ranges with the same replicas.
 GROUP_ATTEMPTS_MS = 3_000  # A write that others forward is known again for so long, or twice.
-GROUP_LOG_MS = (
-    10_000  # An applied entry is kept so long: a program sent again meets its answer.
-)
+# An applied entry is kept so long: a program sent again meets its answer.
+GROUP_LOG_MS = 10_000
 GROUP_LOG_BYTES_MAX = 16 * MIB  # Of one group's log; then the oldest entries go sooner.
 GROUP_ENTRY_BYTES_MAX = 1 * MIB  # Past it an entry takes no further program.
 GROUP_ENTRY_PROGRAMS_MAX = 256  # Of one entry: about 3 ms of the leader's loop.
@@ -110,9 +108,8 @@ TALLY_TIMES_MAX = 1_000_000  # Distinct expiry times in a node's counts of keys:
 
 # Work that programs leave behind.
 DUE_ROWS_RUNNING_MAX = 64  # Handlers of due rows on one node: a quarter of GROUP_RUNNING_MAX.
-LOCK_WAIT_MS = (
-    100  # At a leader, well before its silence is noticed; then the sender asks again.
-)
+# At a leader, well before its silence is noticed; then the sender asks again.
+LOCK_WAIT_MS = 100
 TRANSACTION_PARTITIONS_MAX = 4_096  # Each costs two programs, and a place in the record.
 BUNDLE_BYTES_MAX = 5 * MIB  # Of its payload: DynamoDB's largest transaction. More takes locks,
 BUNDLE_ANSWER_BYTES_MAX = 16 * MIB  # as does one whose answers are larger than this.
@@ -158,12 +155,10 @@ LEAF_BITS = 14  # 16,384 leaves of token space per table: 2**14 * 16 B is small,
 LEAVES = 1 << LEAF_BITS
 VNODES_PER_NODE = 16  # Cassandra's default: balance within a few percent when allocated.
 CAPACITY_MIN, CAPACITY_MAX = 0.05, 10.0  # Of a node, beside 1: it has 1 to 160 vnodes then.
-CHAIN_TOKENS_MAX = (
-    1_024  # About; a datacenter that would need more follows capacities less finely.
-)
-CHAIN_TRIALS_MAX = (
-    20_000  # Places tried for a change's new tokens; beyond, a new order is quicker.
-)
+# About; a datacenter that would need more follows capacities less finely.
+CHAIN_TOKENS_MAX = 1_024
+# Places tried for a change's new tokens; beyond, a new order is quicker.
+CHAIN_TRIALS_MAX = 20_000
 DATACENTER_NAME_CHARS_MAX = 64  # In `anel init`, and in `leader_datacenter`, which is gossiped.
 MACHINE_NAME_CHARS_MAX = 64  # A host name fits, and the ring's view holds it for each node.
 NODES_MAX = 512  # LEAVES / VNODES_PER_NODE, halved: each vnode spans at least two leaves.
@@ -208,23 +203,19 @@ FILE_UNNAMED_MS = 3 * 60_000  # From a version's mark to its deletion; more than
 FILE_SWEEP_PERIOD_MS = 20_000  # The least pause between sweeps, which read all names and lists,
 FILE_SWEEP_PERIOD_MS_MAX = 15 * 60_000  # and the longest.
 FILES_SWEPT_PARTS_MAX = 100_000  # Of versions swept in one batch: 40 MB of memory at most.
-VERSION_FILTER_BYTES = (
-    8 * MIB
-)  # With ten million versions in use, a sweep misses 7% of the others.
+# With ten million versions in use, a sweep misses 7% of the others.
+VERSION_FILTER_BYTES = 8 * MIB
 FILES_LISTED_MAX = 1_000  # In one answer.
 
 # The store of S3's objects.
 OBJECT_BUCKETS_MAX = 10_000  # S3's default quota.
-OBJECT_EXTENTS_MAX = (
-    40_000  # Of an object or upload: four for each part, and a row of 3 MB at most.
-)
-OBJECT_ROWS_SCANNED_MAX = (
-    1_001  # By one program of a listing or of expiry: a full page, and one.
-)
+# Of an object or upload: four for each part, and a row of 3 MB at most.
+OBJECT_EXTENTS_MAX = 40_000
+# By one program of a listing or of expiry: a full page, and one.
+OBJECT_ROWS_SCANNED_MAX = 1_001
 OBJECT_EXPIRY_PERIOD_MS = 60 * 60_000  # Between two passes of a bucket's lifecycle rules.
-OBJECT_UPLOAD_ROWS_DROPPED_MAX = (
-    1_000  # Uploads and parts in one shard that go with their bucket.
-)
+# Uploads and parts in one shard that go with their bucket.
+OBJECT_UPLOAD_ROWS_DROPPED_MAX = 1_000
 OBJECT_UPLOAD_IDLE_MS = 7 * 24 * 3_600_000  # A multipart upload without a new part is aborted.
 SWARM_PEERS_MAX = 200  # Told to one client; it asks for 50, and passes on what it learns.
 PEER_BLOCK_BYTES_MAX = 128 * KIB  # Of one request; clients ask for 16 KiB.
@@ -294,13 +285,11 @@ RESP_OUTPUT_BYTES_PER_SLICE = 1 * MIB  # And gives the shell a chance to hold it
 RESP_SCAN_BYTES_MAX = 4 * MIB  # Read for one SCAN, values too: then it ends before its COUNT.
 RESP_SCAN_KEYS_MAX = 100_000  # Of one SCAN, whatever its COUNT: about a second.
 RESP_SCAN_DELETED_MAX = 10_000  # Passed over by one SCAN: then it ends before its COUNT.
-RESP_RANDOM_MAX = (
-    100_000  # Members by one negative count, which may name each any number of times.
-)
+# Members by one negative count, which may name each any number of times.
+RESP_RANDOM_MAX = 100_000
 RESP_SUBSCRIPTION_BYTES_MAX = 256 * MIB  # Of a node: 800,000 channels with short names.
-RESP_UNREAD_BYTES_MAX = (
-    32 * MIB
-)  # A subscriber that reads no faster is cut off: Redis's default.
+# A subscriber that reads no faster is cut off: Redis's default.
+RESP_UNREAD_BYTES_MAX = 32 * MIB
 RESP_TRACKED_KEYS_MAX = 1_000_000  # That clients cache: Redis's default. The oldest is let go.
 RESP_EXPIRIES_MAX = 1_000_000  # Cached keys whose end is told: 200 MB. Of more, it is not.
 RESP_EXPIRY_EVENTS_MAX = 250_000  # Keys that await `expired`: 50 MB. A scan finds later ones.
@@ -309,9 +298,8 @@ RESP_SCRIPT_COMPILED_BYTES_MAX = MIB  # Of source, in one interpreter: 30 of Bul
 RESP_SCRIPT_QUESTION_ROUNDS_MAX = 16  # Runs of a script that each ask the server something new.
 RESP_SCRIPT_CALLS_MAX = 250_000  # Of one run: about a minute, for which its keys are held.
 RESP_SCRIPT_WORDS_MAX = 4_000_000  # Of those calls. Each takes 50 bytes, however short it is.
-RESP_SCRIPT_USED_KEYS_MAX = (
-    500_000  # Each takes up to 2 KB at the leader, even if it is absent.
-)
+# Each takes up to 2 KB at the leader, even if it is absent.
+RESP_SCRIPT_USED_KEYS_MAX = 500_000
 RESP_SCRIPT_SLOW_MS = 500  # SCRIPT KILL spares a script that has run for less.
 RESP_SCRIPTS_WAITING_MAX = 4_096  # Of one node, for one of its interpreters.
 RESP_SCRIPTS_BYTES_MAX = 64 * MIB  # Texts that EVALSHA finds; past it the oldest are forgotten.
@@ -324,18 +312,16 @@ RESP_KEY_COUNT_REST_MS = 2_000  # Between two counts of keys for INFO, at least,
 RESP_KEY_COUNT_REST_FACTOR = 10  # so many times as long as the last took: a tenth of the time.
 RESP_KEY_COUNT_WAIT_MS = 250  # Of a plain INFO for a count: clients send it as they connect.
 RESP_SENTINEL_TICK_MS = 500  # Between two looks at the ring; a death takes seconds to detect.
-RESP_SENTINEL_REPLICA_MS = (
-    10_000  # A listed replica says that it is one; clients check at once.
-)
+# A listed replica says that it is one; clients check at once.
+RESP_SENTINEL_REPLICA_MS = 10_000
 RESP_SENTINEL_HOSTS_MAX = 50_000  # The latest hosts known to use Sentinel: about 5 MiB.
 RESP_CURSORS_MAX = 256  # Whose places a node remembers: 50 MiB with the longest keys.
 
 # The schema. All of it goes in one message to every node at each change.
 KEYSPACES_MAX = 1_000
 TABLES_MAX = 2_000  # Each keeps a summary in memory: 40 kB with few rows, 1 MB with many.
-DROPPED_TABLES_REMEMBERED = (
-    64  # Tables created after so many drops leave no trace when dropped.
-)
+# Tables created after so many drops leave no trace when dropped.
+DROPPED_TABLES_REMEMBERED = 64
 SCHEMA_NAMES_MAX = 50_000  # Remembered names, as of dropped keyspaces: about 3 MB.
 KEYSPACE_NAME_MAX = 48  # Characters; of tables too. As in Cassandra.
 TYPE_NAME_MAX = 400  # Characters, any of them: each mention of a type in the schema has them.
@@ -355,9 +341,8 @@ TABLE_VIEWS_MAX = 32  # Likewise.
 VECTOR_LIMIT_MAX = 1_000  # Rows of one vector search, as in Cassandra.
 VECTOR_CANDIDATES_MAX = 65_536  # Rows that it may read to find them: some seconds.
 VECTOR_CANDIDATE_BYTES_MAX = 8 * MIB  # Of their keys, in one node's answer.
-VECTOR_SEARCHES_AT_ONCE = (
-    32  # In one matrix product, whose result has 4 bytes for each and row.
-)
+# In one matrix product, whose result has 4 bytes for each and row.
+VECTOR_SEARCHES_AT_ONCE = 32
 VECTOR_SEARCHES_WAITING_MAX = 1_024  # For one index of one node.
 TYPE_FIELDS_MAX = 1_000  # Of a user type, whose values are read whole.
 
@@ -446,9 +431,8 @@ S3_LINE_BYTES_MAX = 4 * KIB  # Of a chunk's size, a trailer, or a header in a fo
 S3_FORM_FIELDS_BYTES_MAX = 20 * KIB  # What a form has before its file, as at AWS.
 S3_DOCUMENT_BYTES_MAX = 4 * MIB  # An XML body; a list of 10,000 parts has up to 2.5 MB.
 S3_DOCUMENT_DEPTH_MAX = 8  # The deepest of S3's documents has 6 levels.
-S3_SETTING_BYTES_MAX = (
-    64 * KIB
-)  # Of a bucket's CORS rules, as at AWS; also of its other settings.
+# Of a bucket's CORS rules, as at AWS; also of its other settings.
+S3_SETTING_BYTES_MAX = 64 * KIB
 S3_ELEMENT_MEMBERS_MAX = 32  # With different names; the largest of S3's elements has 12.
 S3_POLICY_BYTES_MAX = 20 * KIB  # As at AWS.
 S3_CHANGE_TRIES_MAX = 16  # Of a bucket's setting; Terraform changes up to ten at once.
@@ -485,9 +469,8 @@ SNS_FILTER_STEPS_MAX = 20_000  # Comparisons of one policy with one message: abo
 
 # DynamoDB. A number without a reason is AWS's own quota.
 DYNAMODB_ITEM_BYTES_MAX = 400 * KIB
-DYNAMODB_JSON_VALUES_MAX = (
-    830_000  # Of an item, two for each byte, and of the rest of a request.
-)
+# Of an item, two for each byte, and of the rest of a request.
+DYNAMODB_JSON_VALUES_MAX = 830_000
 DYNAMODB_PARTITION_KEY_BYTES_MAX = 2 * KIB
 DYNAMODB_SORT_KEY_BYTES_MAX = 1 * KIB
 DYNAMODB_NAME_BYTES_MAX = 65_535  # Of an attribute.
@@ -523,9 +506,8 @@ KAFKA_DEAD_BROKER_LISTED_MS = 9_000  # As Kafka's broker.session.timeout.ms.
 KAFKA_FRAME_BYTES_MAX = 32 * MIB  # One request: two batches of the greatest size.
 KAFKA_GUEST_FRAME_BYTES_MAX = 16 * KIB  # Before a login; a SASL message has about 200 bytes.
 KAFKA_REQUEST_ITEMS_MAX = 100_000  # Array elements in one request: about 0.1 s of parsing.
-KAFKA_REQUEST_NAMES_MAX = (
-    10_000  # Topics, groups or keys in one request: all of a ring's topics.
-)
+# Topics, groups or keys in one request: all of a ring's topics.
+KAFKA_REQUEST_NAMES_MAX = 10_000
 KAFKA_GOSSIP_WAIT_MS = 2_000  # Of Metadata for unknown brokers; clients wait 10 s or more.
 KAFKA_IN_FLIGHT_MAX = 128  # Produce requests of one connection; more wait, unread, in order.
 KAFKA_BYTES_IN_FLIGHT_MAX = 2 * MIB  # The same in bytes; one request alone may be larger.
@@ -606,9 +588,8 @@ FUNCTION_LOG_REPLY_CHARS_MAX = 256 * KIB  # One node's lines go to another in on
 # Backups.
 BACKUP_PAUSE_MS_MAX = 400  # A round trip between continents fits, and no request times out.
 CHECKPOINT_WORK_MS_MAX = 300_000  # To link or to sync a node's files.
-CHECKPOINT_KEPT_MS = (
-    86_400_000  # A slow upload has a day; meanwhile old files take up the disk.
-)
+# A slow upload has a day; meanwhile old files take up the disk.
+CHECKPOINT_KEPT_MS = 86_400_000
 CHECKPOINTS_MAX = 4  # On one node; a further one replaces the oldest.
 
 # Backups to a target (decision 0077).

@@ -143,9 +143,8 @@ class Door(NamedTuple):
 
 # For learning: imported when a setting or a keyspace asks for it.
 CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
-FIRST_COPY = (
-    "anel.lab.modes.first_copy:FirstCopyWrite"  # As `anel.coordinator.write.WriteOperation`.
-)
+# As `anel.coordinator.write.WriteOperation`.
+FIRST_COPY = "anel.lab.modes.first_copy:FirstCopyWrite"
 
 DOORS: dict[str, Door] = {}  # In the order in which they open, and stand in tables.
 

@@ -15,9 +15,8 @@ from anel.env import Callback
 from anel.storage.store import Record
 
 DUE = b"\0due"  # On disk: never change. No CQL column can have this name.
-DOOR_DUE = (
-    b"\0due-door"  # The same for a door's work in a static row, where a lock may use DUE.
-)
+# The same for a door's work in a static row, where a lock may use DUE.
+DOOR_DUE = b"\0due-door"
 DUE_INDEX_ID = b"\0\0\0\0\0due"
 TIME_SIZE = 8
 NEVER_MS = 1 << 62

@@ -27,9 +27,8 @@ It must be pure and raise nothing but `Overloaded`, and no sort key may be a pro
 another. It is also called for deleted and static rows.
 """
 
-_FIRST_PAGE_FACTOR = (
-    4  # With three copies, a node leads about a third of the rows that it holds.
-)
+# With three copies, a node leads about a third of the rows that it holds.
+_FIRST_PAGE_FACTOR = 4
 _SCANNED_MAX = 4 * RANGE_RECORDS_MAX
 
 

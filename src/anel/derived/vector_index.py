@@ -41,9 +41,8 @@ _RECORDS = 128  # In one step: about a millisecond.
 _BYTES = 512 * 1024
 _ENTRIES = 500  # Likewise.
 _GATHER_MS = 50  # Without searches, changes wait so long for others to share a job.
-_LISTED_PER_WANTED = (
-    64  # With more matches than this for each row wanted, a filter is not used.
-)
+# With more matches than this for each row wanted, a filter is not used.
+_LISTED_PER_WANTED = 64
 
 _log = logging.getLogger("anel.indexes")
 

@@ -84,9 +84,8 @@ class ShardLease(Poller):
         self._node_id = finder.balancer.node_id
         self._seen_owner = self._heir = ""
         self._documents = Collection(function.ring, CHECKPOINTS, partition=function.name)
-        self._written: Document | None = (
-            None  # Our last write, if it is known to be the latest.
-        )
+        # Our last write, if it is known to be the latest.
+        self._written: Document | None = None
         self._seen_version = self._seen_ns = 0
         self._poller: ShardPoller | None = None
         self._expiry: Timer | None = None

@@ -12,9 +12,8 @@ Source: Brakmo and Peterson, "TCP Vegas" (1995); decision 0114.
 from anel.internode.round_trips import FAR_MS
 from anel.limits import MIB
 
-WINDOW_BYTES_MAX = (
-    8 * MIB
-)  # Repair's default rate for half a second, an eighth of a lane's queue.
+# Repair's default rate for half a second, an eighth of a lane's queue.
+WINDOW_BYTES_MAX = 8 * MIB
 _MS = 1_000_000
 _QUEUEING_NS_MAX = 300 * _MS  # Other users of the bulk lane wait for as long.
 

@@ -11,9 +11,8 @@ PROBES_KEPT = 8
 CUT_AFTER_PROBES = 3  # One or two are lost whenever a peer pauses.
 # In a large ring a peer's turn comes once a minute, so one that has lost probes gets more.
 _AGAIN_NS = 3_000_000_000
-_FLAPPING_NS = (
-    20_000_000_000  # A peer flaps if it has refuted its death twice within this time.
-)
+# A peer flaps if it has refuted its death twice within this time.
+_FLAPPING_NS = 20_000_000_000
 
 
 class Link:

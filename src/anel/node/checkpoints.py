@@ -44,9 +44,8 @@ from anel.ring.ring import Ring
 from anel.storage.store import Store
 from anel.storage.syncer import Done
 
-ATTEMPTS = (
-    6  # With the waits between them they outlast a restart, or the spreading of a schema.
-)
+# With the waits between them they outlast a restart, or the spreading of a schema.
+ATTEMPTS = 6
 _RETRY_MS = 300
 _ANSWER_MS = 1_000
 _ASKED_MAX = 3  # A node that misses so many questions in a row is taken for absent.

@@ -175,9 +175,8 @@ class Fitting:
         found: dict[Replication, float] = {}
         for keyspace in filter(may_hold_rows, services.schema().keyspaces()):
             now = keyspace.replication
-            rows = (
-                1.0  # A node without tokens has no sample, and takes all keyspaces to be alike.
-            )
+            # A node without tokens has no sample, and takes all keyspaces to be alike.
+            rows = 1.0
             if services.node in present.owners:
                 share = present.share(services.node, now)
                 held = sum(services.store.summary(each.id).rows for each in keyspace.tables)

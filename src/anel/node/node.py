@@ -182,9 +182,8 @@ class Node(NodeParts):
         self.programs.engine = self._raft_engine
         self.proposers.groups = self.groups
         if view.is_switching or self.acceptor.has_table_states():
-            _ = (
-                self.rounds
-            )  # Loaded to migrate the ranges, and then to delete the Paxos states.
+            # Loaded to migrate the ranges, and then to delete the Paxos states.
+            _ = self.rounds
 
     def _start_groups(self) -> None:
         if self.groups.is_on:

@@ -584,9 +584,8 @@ class NodeParts:
     def _complete_view(self, following: RingView) -> RingView:
         """Record the built-in keyspaces in the next view, and nothing that a member cannot read."""
         view = self.schema.record_built_in(following)
-        is_new = (
-            format_of(self.ring.view) == PASSING_FORMAT
-        )  # What it has must not be forgotten.
+        # What it has must not be forgotten.
+        is_new = format_of(self.ring.view) == PASSING_FORMAT
         if is_new or self.history.all_support(Feature.RELEASE_0_7):
             return view
         return view.for_previous_release()

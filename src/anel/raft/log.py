@@ -50,9 +50,8 @@ _U64 = Struct(">Q")
 _NOBODY = NodeId(bytes(16))
 _NS = 1_000_000
 _LARGE_BYTES = 4 * MIB  # The last entry above this size does not count towards the log's bound.
-_SHORT_BYTES = (
-    16 * PROGRAM_ROWS_MAX
-)  # A shorter entry cannot be long: its rows need no counting.
+# A shorter entry cannot be long: its rows need no counting.
+_SHORT_BYTES = 16 * PROGRAM_ROWS_MAX
 
 
 class GroupLog:

@@ -34,9 +34,8 @@ from anel.raft.member import Member
 from anel.raft.messages import ClientRequest, Item, ProgramId, pack_item
 
 _RESERVING_FROM_MS = 200  # A shorter program builds its rows too quickly for anybody to notice.
-_BUILDING_SHARE = (
-    0.75  # Of the time that its commands took; building the rows usually takes less.
-)
+# Of the time that its commands took; building the rows usually takes less.
+_BUILDING_SHARE = 0.75
 
 
 class Evaluated(NamedTuple):

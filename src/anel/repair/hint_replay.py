@@ -33,7 +33,8 @@ from anel.repair.services import RepairServices, Slices, mutate_status
 _log = logging.getLogger("anel.repair")
 
 PAUSE_MS = 1000  # Between checks for returned nodes, and before a failed hint is retried.
-_PAGE_BYTES = 512 * KIB  # What HINT_REPLAY_IN_FLIGHT hints count as in a window, at least.
+# A page of hints takes at least this much of the window, so that small hints cannot flood a peer.
+_PAGE_BYTES = 512 * KIB
 
 
 class HintReplay:

@@ -70,9 +70,8 @@ class Machine:
     skew_us: int = 0
     generation: int = 0
     sync_ms: float = 0.0  # Overrides the ring's `sync_ms_max` if it is greater.
-    hung_syncs: list[Callable[[], object]] | None = (
-        None  # While its disk hangs, those that wait.
-    )
+    # While its disk hangs, those that wait.
+    hung_syncs: list[Callable[[], object]] | None = None
     stamp_us: int = 0  # The greatest timestamp that its node has sent, across restarts.
     is_gone: bool = False  # It has left the ring or was removed, permanently.
     env: SimEnv | None = None

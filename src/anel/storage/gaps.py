@@ -108,9 +108,8 @@ class Gaps:
     def __init__(self) -> None:
         self.bounds: list[bytes] = []
         self.size_bytes = 0
-        self._by_start: OrderedDict[bytes, Gap] = (
-            OrderedDict()
-        )  # The least recently used first.
+        # The least recently used first.
+        self._by_start: OrderedDict[bytes, Gap] = OrderedDict()
 
     def learn(
         self,

@@ -77,9 +77,8 @@ _GARBAGE_BYTES_MIN = 8 * MIB
 # drop the share is just above the tenth at which RocksDB stops by itself.
 _GARBAGE_SHARE = 1 / 2
 _RECLAIMED_GARBAGE_SHARE = 1 / 8
-_BULK_BYTES_MIN = (
-    8 * KIB
-)  # Smaller values spread over all leaves, which no checkpoint keeps clean.
+# Smaller values spread over all leaves, which no checkpoint keeps clean.
+_BULK_BYTES_MIN = 8 * KIB
 _COMPACTED_BYTES = 32 * MIB  # Per compaction: half a second, for which `close` waits.
 # A backward step that passes more deletion markers first looks where its range begins. That seek
 # costs about as much as these steps did.

@@ -116,9 +116,8 @@ _OPTIONS = """[Version]
   enable_write_thread_adaptive_yield=false
 """
 
-_CONFIG = (
-    '{"raw_mode":true,"prefix_extractors":{}}'  # rocksdict's own file: keys are plain bytes.
-)
+# rocksdict's own file: keys are plain bytes.
+_CONFIG = '{"raw_mode":true,"prefix_extractors":{}}'
 
 
 def write_options(

@@ -39,9 +39,8 @@ SCAN_BYTES = 256 * 1024
 SCRUB_RECORDS_PER_S = 2_000  # 10**7 records in 83 minutes, at 0.3 % of a core.
 SCRUB_LEAF_RECORDS = 4  # The most that starting a leaf costs, in records: 20 us.
 SCRUB_RUN_LEAVES = 256  # Neighbouring leaves that hold few records are read with one seek.
-SCRUB_LEAF_STEPS = (
-    64  # Then a leaf's scrub is urgent, or a growing log would outrun it forever.
-)
+# Then a leaf's scrub is urgent, or a growing log would outrun it forever.
+SCRUB_LEAF_STEPS = 64
 SCRUB_RECORD_BYTES = 1_024  # This many bytes cost as much as one record: 2 MB a second.
 SCRUB_PERIOD_S_MAX = 86_400  # More than 1.7 * 10**8 records are read faster, to end in a day.
 SCRUB_BURST_NS = 200_000_000  # The most unused time that the scrub may catch up on at once.

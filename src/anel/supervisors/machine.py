@@ -26,9 +26,8 @@ from anel.supervisors.supervision import Supervision
 
 RESTART_SECONDS_MIN = 1.0  # Doubled for each start in a row that does not become ready,
 RESTART_SECONDS_MAX = 30.0  # up to this.
-SILENT_BEATS_MAX = (
-    120  # As WatchdogSec in the unit. Beats are not counted while the machine sleeps.
-)
+# As WatchdogSec in the unit. Beats are not counted while the machine sleeps.
+SILENT_BEATS_MAX = 120
 _CREDENTIALS = struct.Struct("iII")  # struct ucred, unix(7).
 _REPORT_BYTES_MAX = 4096
 

@@ -24,9 +24,8 @@ from anel.runtime.functions.launch import arn_of
 
 Handler: TypeAlias = Callable[[Any, Any], object]
 
-_call = (
-    threading.local()
-)  # Has `request_id` and `client_context` in a thread that runs a handler.
+# Has `request_id` and `client_context` in a thread that runs a handler.
+_call = threading.local()
 
 
 def _add_request_id(record: logging.LogRecord) -> bool:

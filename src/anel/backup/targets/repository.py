@@ -109,7 +109,10 @@ class _Lease:
 
 
 def not_encrypted(place: object) -> CommandFailed:
-    """Refuse a key for what is not encrypted. Leaving the key out could restore a forgery."""
+    """Return the error for a key that is given with an unencrypted target.
+
+    It does not advise leaving the key out, because the target may have been replaced by a forgery.
+    """
     return CommandFailed(
         f"{place} is not encrypted, so the key cannot vouch for it; if it should be, somebody may "
         "have replaced it, and you must not restore from it; to begin encrypting, choose a new "

@@ -42,9 +42,8 @@ from anel.limits import RANGE_BYTES_MAX, RANGE_RECORDS_MAX, VECTOR_CANDIDATE_BYT
 T = TypeVar("T")
 
 _REREAD_AT_ONCE = 16
-_SEARCH_PATIENCE_MS = (
-    1_000  # Asking more nodes early would add load just when searches queue up.
-)
+# Asking more nodes early would add load just when searches queue up.
+_SEARCH_PATIENCE_MS = 1_000
 
 
 class RingWideReads:

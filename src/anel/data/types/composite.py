@@ -280,9 +280,8 @@ class VectorType(CqlType):
         self.name = f"vector<{element.name}, {dimension}>"
         self.java_class = f"{MARSHAL}VectorType({element.java_class} , {dimension})"
         self.size = _vector_size(element)
-        self._is_of_floats = (
-            element.name == "float"
-        )  # Floats need no check, which matters for long embeddings.
+        # Floats need no check, which matters for long embeddings.
+        self._is_of_floats = element.name == "float"
 
     def pack(self, components: Sequence[bytes]) -> bytes:
         """Encode exactly `dimension` components as a vector value."""

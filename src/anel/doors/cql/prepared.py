@@ -114,9 +114,8 @@ class Statement:
         """Install the plan for a schema epoch, and reset what depends on the plan."""
         self.plan = plan
         self.epoch = epoch
-        self.needs: tuple[Need, ...] | None = (
-            None  # A name may now refer to a view of another table.
-        )
+        # A name may now refer to a view of another table.
+        self.needs: tuple[Need, ...] | None = None
         self.allowed_to: Principal | None = None
         self.markers = Metadata(plan.markers) if plan.markers else _NO_MARKERS
         self.collections = [

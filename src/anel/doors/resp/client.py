@@ -393,9 +393,8 @@ class Client:
         if not is_changed:
             return
         if self.transaction is not None:
-            self.transaction.is_aborted = (
-                True  # Its commands were checked against the old rights.
-            )
+            # Its commands were checked against the old rights.
+            self.transaction.is_aborted = True
         if self.blocked is not None:
             self.blocked.check_rights()
         self.check_listening()

@@ -1,4 +1,4 @@
-"""A leader's entries of programs that have not been applied, and when another may follow them.
+"""Tracks a leader's unapplied entries, and decides when it may append the next one.
 
 On a fast network one entry is in flight, so the programs that arrive meanwhile fill the next one;
 that is what makes writes cheap. Where the majority is far, further entries follow at short

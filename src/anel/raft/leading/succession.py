@@ -23,9 +23,8 @@ from anel.raft.messages import DISTANCE, TIMEOUT_NOW
 from anel.raft.progress import ProgressTracker
 
 _MS = 1_000_000
-_PAUSE_MS = (
-    20  # No entry is appended for this long and two round trips, so the target catches up.
-)
+# No entry is appended for this long and two round trips, so the target catches up.
+_PAUSE_MS = 20
 _RETRY_MS = 1_000  # Doubled after each failed transfer,
 _DOUBLINGS_MAX = 6  # up to about a minute.
 _ASK_EVERY_MS = 1_000

@@ -16,9 +16,8 @@ from anel.raft.member import Member
 from anel.raft.messages import items_in, step_in
 
 _PAST_ROWS = b"\xff"
-_UNAPPLIED_MAX = (
-    64  # Entries that are parsed in one go; a log that is further behind is in doubt.
-)
+# Entries that are parsed in one go; a log that is further behind is in doubt.
+_UNAPPLIED_MAX = 64
 
 
 def members_if_empty(groups: Groups, prefixes: Sequence[bytes]) -> MemberStates | None:

@@ -83,7 +83,7 @@ def _library_tail_calls(
         if operation == _TAILCALL and registers.get(target):
             yield function, at
         if operation == _SETLIST:
-            if not block:  # Its number fills the next word.
+            if not block:  # A large block number takes the next word, which is no instruction.
                 next(code)
         elif operation not in _WRITE_NO_REGISTER:
             registers[target] = loads_library(instruction)

@@ -80,9 +80,8 @@ class ConsumerStorm(KafkaStorm):
                         member, producer, partition, partial(self._dawdle, random, 0.2)
                     )
                     continue
-                producer.name = (
-                    ""  # It begins again with a new epoch, which ends the transaction.
-                )
+                # It begins again with a new epoch, which ends the transaction.
+                producer.name = ""
         if random.random() < 0.9:
             await member.leave()
 

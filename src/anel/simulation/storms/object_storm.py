@@ -52,9 +52,8 @@ BUCKET = "storm"
 LEASE_MS, AGE_MS = 1_500, 1_600
 RECLAIMED_MS = 300  # Time for a reclaimer's round, and too little for the renewal of a lease.
 _SWEEP_EVERY_MS = 400
-_SWEEPS_AFTERWARDS_MS = (
-    3_000  # The sweeper goes on for so long after the last client has begun.
-)
+# The sweeper goes on for so long after the last client has begun.
+_SWEEPS_AFTERWARDS_MS = 3_000
 _UNMET = ("PreconditionFailed", "NoSuchKey")
 
 

@@ -15,9 +15,8 @@ from anel.testing.explore.faults import Accepted, Fault, Plan, family
 from anel.testing.explore.origins import Line
 from anel.testing.explore.trial import Request, Trial
 
-UNKNOWN_SITES = (
-    3  # Without origins, this many requests of an operation and target are explored.
-)
+# Without origins, this many requests of an operation and target are explored.
+UNKNOWN_SITES = 3
 REPLAY_TIMEOUT_S = 120.0  # A replay has no clean run to go by.
 _CONFIRMATIONS_MAX = 2
 _PATIENCE_S = 20.0

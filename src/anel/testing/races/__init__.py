@@ -17,6 +17,5 @@ Replays, markers and the baseline are those of `anel.testing.explore`. docs/howt
 the manual, and decision 0113 gives the reasons.
 """
 
-RUNS_DEFAULT = (
-    15  # With the first two runs and the end of the last pair, a test takes about 20.
-)
+# With the first two runs and the end of the last pair, a test takes about 20.
+RUNS_DEFAULT = 15

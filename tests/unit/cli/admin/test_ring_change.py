@@ -86,7 +86,7 @@ def test_the_only_node_of_a_ring_cannot_leave_it(
 ) -> None:
     only = {"id": "id0", "node": 0, "state": "up", "doors": {"http": "h:0"}}
     monkeypatch.setattr(ring_change, "gather", lambda *_: {"nodes": [only]})
-    monkeypatch.setattr(ring_change, "SILENCE_SECONDS_MAX", 0)  # What it used to wait for.
+    monkeypatch.setattr(ring_change, "SILENCE_SECONDS_MAX", 0)  # Any wait would fail at once.
     with pytest.raises(CommandFailed, match="add another first"):
         ring_change.have_leave(Contact([], ""), ring.folder, "0")
 

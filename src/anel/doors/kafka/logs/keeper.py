@@ -14,9 +14,8 @@ from anel.doors.kit.ring import Ring
 from anel.errors import AnelError, NotReady
 from anel.limits import KAFKA_MOVERS_MAX, KAFKA_MOVERS_WAITING_MAX, KAFKA_SLICE_BYTES
 
-_SYNCED_MS = (
-    2_000  # For all of a log's replicas to get an entry, and to sync it under `periodic`.
-)
+# For all of a log's replicas to get an entry, and to sync it under `periodic`.
+_SYNCED_MS = 2_000
 _TURN_MS = 5
 # Each node's line of logs that move: the partitions of a topic all grow long at the same moment.
 _MOVERS: WeakKeyDictionary[Backend, list[object]] = WeakKeyDictionary()

@@ -33,9 +33,8 @@ from anel.programs.rows import Rows
 
 RECORD = suffix_of(b"t")  # On disk, like the types below: add fields only at the end.
 _EPOCH_MAX = 32_766  # One below the greatest, which is left for fencing.
-_TAKEOVER_MS = (
-    1_000  # The node that decided has so long to finish, before the sweeper joins in.
-)
+# The node that decided has so long to finish, before the sweeper joins in.
+_TAKEOVER_MS = 1_000
 
 
 class Producer(NamedTuple):

@@ -105,9 +105,8 @@ TXN_OFFSET_COMMIT = Api(
     """,
 )
 _ABORTABLE_SINCE = 4  # Of TxnOffsetCommit: a producer is told that an abort lets it go on.
-_EPOCHS_SINCE = (
-    5  # Of EndTxn and TxnOffsetCommit: each transaction has its own epoch (KIP-890).
-)
+# Of EndTxn and TxnOffsetCommit: each transaction has its own epoch (KIP-890).
+_EPOCHS_SINCE = 5
 
 
 def _require_writer(call: Call, request: Message) -> None:

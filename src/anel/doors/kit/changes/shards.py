@@ -45,9 +45,8 @@ STREAMS = "streams"
 _COLUMNS = (Column("shard", "blob", "partition"), Column("entry", "blob", "clustering"))
 _CELL = b"\0entry"  # On disk, like the three kinds of row: never change.
 HEAD, _MARK, _RECORD = suffix_of(b"h"), b"m", b"r"
-_MARKS_LAST_MS = (
-    RETENTION_MS + 3_600_000
-)  # Longer than any change that could still be appended.
+# Longer than any change that could still be appended.
+_MARKS_LAST_MS = RETENTION_MS + 3_600_000
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):

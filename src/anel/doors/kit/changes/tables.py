@@ -11,9 +11,8 @@ from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.changes.outbox import Stream, ViewType
 
-CHANGE_TOPIC = (
-    "change_topic"  # A CQL table's option; it is stored as its latest stream, in JSON.
-)
+# A CQL table's option; it is stored as its latest stream, in JSON.
+CHANGE_TOPIC = "change_topic"
 _NODES_PER_SHARD = 3
 _TABLES_CACHED = 1_024
 

@@ -303,9 +303,8 @@ class FetchedRows(Rows):
         known = self._keys[key]
         count = min(_PAGE_FIRST * _PAGE_GROWTH**known.rounds, max(_PAGE_MAX, len(known.rows)))
         known.rounds += 1
-        expected = (
-            self._expected + 1 if self._expected > _PAGE_MAX else 0
-        )  # One extra row finds the end of the range.
+        # One extra row finds the end of the range.
+        expected = self._expected + 1 if self._expected > _PAGE_MAX else 0
         pages = [
             each._replace(rows_max=max(count, expected))
             for each in dict.fromkeys(missing.ranges)

@@ -327,9 +327,8 @@ def integer(word: bytes) -> int:
 
 def score_range(low: bytes, high: bytes) -> ScoreRange:
     """Parse a range of scores, or raise `RefusalError`."""
-    texts = (
-        word.removeprefix(b"(") or b"0" for word in (low, high)
-    )  # As C's strtod reads them.
+    # As C's strtod reads them.
+    texts = (word.removeprefix(b"(") or b"0" for word in (low, high))
     scores = [double_of(text.lstrip(), clips=True) for text in texts]
     if scores[0] is None or scores[1] is None:
         raise RefusalError(_NOT_A_SCORE)
