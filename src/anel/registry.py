@@ -141,6 +141,11 @@ class Door(NamedTuple):
         return f"{self.scheme or self.name}://{address}"
 
 
+# What only a door can do with a backup's data: imported when a restore asks for it.
+NAMED_REDIS_KEY = "anel.doors.resp.restored:named_key"
+SOME_REDIS_KEYS = "anel.doors.resp.restored:SomeKeys"
+RENAMED_DYNAMODB_OPTIONS = "anel.doors.aws.dynamodb.table:renamed_options"
+
 # For learning: imported when a setting or a keyspace asks for it.
 CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
 # As `anel.coordinator.write.WriteOperation`.

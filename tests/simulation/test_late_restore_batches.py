@@ -4,7 +4,7 @@ import pytest
 
 from anel.backup.node.restore_service import Restoring
 from anel.data.mutation import TABLE_SIZE
-from anel.doors.http.restore import Begin, ChangeClaims, Outcome, Put
+from anel.doors.kit.backups.restore_orders import Begin, ChangeClaims, Outcome, Put
 from anel.doors.kit.ring import spawn
 from anel.storage.summary import after
 from tests.kit.shop import Shop

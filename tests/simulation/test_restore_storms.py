@@ -14,8 +14,8 @@ from anel.backup.reading import copies
 from anel.backup.restoring import claims, plain_rows, tables
 from anel.backup.restoring.plan import Plan
 from anel.data import row
-from anel.doors.http.restore import Begun
 from anel.doors.kit.backups.objects import Attempt
+from anel.doors.kit.backups.restore_orders import Begun
 from anel.programs import claims as swaps
 from tests.simulation.storms import table_restore_storm
 from tests.simulation.storms.restore_storm import backups, restore_storm

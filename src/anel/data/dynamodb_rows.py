@@ -11,17 +11,21 @@ copies its bytes into the response. Cells whose names start with NUL are bookkee
 the item, so a row holds an item exactly when its `item` cell is live.
 """
 
+import re
+from hashlib import blake2b
 from typing import Any, NamedTuple
 
 import msgspec
 
 from anel.data import row
 from anel.data.schema.keyspace import Table
+from anel.limits import KEYSPACE_NAME_MAX
 
 KEYSPACE = "dynamodb"
 SETTINGS_OPTION = "dynamodb"  # The table option that holds what CreateTable said, as JSON.
 ITEM, SIZE = b"item", b"size"
 
+_NOT_IN_CQL_NAMES = re.compile(r"\W", re.ASCII)
 _SHAPE = row.shape_of(row.encode([row.cell(ITEM, b"", 0), row.cell(SIZE, b"", 0)]))
 
 
@@ -32,6 +36,20 @@ class StoredItem(NamedTuple):
 
 def is_dynamodb_table(table: Table) -> bool:
     return table.keyspace == KEYSPACE and SETTINGS_OPTION in table.options
+
+
+def stored_name(name: str) -> str:
+    """Return a table's name in the ring's schema; one that CQL forbids gets a hash suffix."""
+    plain = _NOT_IN_CQL_NAMES.sub("_", name)
+    if plain == name and len(name) <= KEYSPACE_NAME_MAX:
+        return name
+    digest = blake2b(name.encode(), digest_size=8).hexdigest()
+    return f"{plain[: KEYSPACE_NAME_MAX - len(digest) - 1]}_{digest}"
+
+
+def stored_index_name(table_name: str, index_name: str) -> str:
+    """Return an index's name in the ring's schema, where it must be unique in the keyspace."""
+    return stored_name(f"{table_name}/{index_name}")
 
 
 def key_attributes_of(table: Table) -> object:

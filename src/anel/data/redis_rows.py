@@ -13,6 +13,8 @@ their own times to live; the key then expires with the earlier of them.
 Source: Redis Cluster's rule of hash tags.
 """
 
+from hashlib import sha1
+
 from anel.data import row
 from anel.data.row_expiry import RowExpiry
 
@@ -26,6 +28,11 @@ _LIFE_SIZE = 8
 _PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
     row.SHAPE_AT : -4
 ]
+
+
+def digest_of(script: bytes) -> bytes:
+    """Return a script's SHA-1 in hexadecimal, which is its name in Redis."""
+    return sha1(script, usedforsecurity=False).hexdigest().encode()
 
 
 def is_plain_string(head: bytes) -> bool:

@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from anel.doors.aws.dynamodb.table import stored_name
+from anel.data.dynamodb_rows import stored_name
 from anel.security.permissions import table_path
 from anel.security.role import Role
 from tests.kit import aws

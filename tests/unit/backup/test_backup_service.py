@@ -3,7 +3,7 @@
 import pytest
 
 from anel.backup.node.backup_service import BackupService
-from anel.doors.http.backup import Drop, ListFiles, Read, Take
+from anel.doors.kit.backups.backup_orders import Drop, ListFiles, Read, Take
 from anel.doors.kit.ring import spawn
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until

@@ -12,7 +12,7 @@ from anel.data.replication import simple
 from anel.data.schema.schema import Schema, Stamp, encode
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import Begin, Begun, Outcome, Put, TableFacts
+from anel.doors.kit.backups.restore_orders import Begin, Begun, Outcome, Put, TableFacts
 from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start

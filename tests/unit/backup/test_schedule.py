@@ -7,7 +7,7 @@ import pytest
 from anel.backup.node import job
 from anel.backup.node.schedule import Schedule
 from anel.config import Backup, check
-from anel.doors.http.backup import GoodBackup, backup_text
+from anel.doors.kit.backups.backup_orders import GoodBackup, backup_text
 from anel.errors import ConfigurationError
 from tests.kit.ring import WholeRing
 

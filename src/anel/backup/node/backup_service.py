@@ -13,7 +13,16 @@ from anel.backup.node.job import BackupProcess
 from anel.backup.node.reader import CheckpointReader
 from anel.backup.node.schedule import Schedule
 from anel.config import NodeConfig
-from anel.doors.http.backup import Data, Drop, GoodBackup, ListFiles, Listing, Order, Read, Take
+from anel.doors.kit.backups.backup_orders import (
+    Data,
+    Drop,
+    GoodBackup,
+    ListFiles,
+    Listing,
+    Order,
+    Read,
+    Take,
+)
 from anel.doors.kit.ring import call
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, RequestFailed
@@ -25,7 +34,7 @@ _Answer: TypeAlias = Listing | Data | str  # A string is an error message.
 
 
 class BackupService:
-    """Implements `anel.doors.http.backup.BackupPort`."""
+    """Implements `anel.doors.kit.backups.backup_orders.BackupPort`."""
 
     def __init__(self, node: Node, config: NodeConfig) -> None:
         self._node = node

@@ -42,7 +42,7 @@ from anel.data.mutation import (
 from anel.data.schema.schema import FILES, Table
 from anel.data.schema.table_claims import life_of
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import Outcome, Put, Staged
+from anel.doors.kit.backups.restore_orders import Outcome, Put, Staged
 from anel.doors.kit.backups.rows import key_of, name_of, partition_of
 from anel.doors.kit.parts.sweeper import MARK
 from anel.doors.kit.ring import call

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.node.chunking import chunk_sizes
-from anel.doors.http.backup import Data, ListFiles, Listing, Read
+from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_FILES_MAX, BACKUP_LISTINGS_MAX
 
 

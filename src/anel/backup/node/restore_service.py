@@ -1,4 +1,4 @@
-"""Answers the requests that `anel restore` sends to a node (`anel.doors.http.restore`).
+"""Answers the requests that `anel restore` sends to a node (`kit.backups.restore_orders`).
 
 The command leads a restore, and a node keeps nothing between two requests. `anel.backup.node.loading`
 writes the rows.
@@ -21,11 +21,12 @@ from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.element_lives import head_suffix
 from anel.data.mutation import ROW, STATIC, TABLE_SIZE, prefix_of, prefix_of_key, suffix_in
+from anel.data.redis_rows import digest_of
 from anel.data.schema import table_claims
 from anel.data.schema.schema import OWNERS, RESTORES, Schema, Stamp, Table, decode, encode
 from anel.data.schema.table_claims import life_of
 from anel.data.token import murmur3_token
-from anel.doors.http.restore import (
+from anel.doors.kit.backups.restore_orders import (
     Begin,
     Begun,
     ChangeClaims,
@@ -49,7 +50,6 @@ from anel.doors.http.restore import (
 from anel.doors.kit.backups.rows import name_of
 from anel.doors.kit.peer_calls import SELF
 from anel.doors.kit.ring import call
-from anel.doors.resp.programs.known_scripts import digest_of
 from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, UnknownTable
 from anel.flow import gather
 from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
@@ -64,7 +64,7 @@ from anel.storage.summary import after
 
 
 class Restoring:
-    """Implements `anel.doors.http.restore.RestorePort`."""
+    """Implements `anel.doors.kit.backups.restore_orders.RestorePort`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node

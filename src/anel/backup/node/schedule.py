@@ -17,7 +17,7 @@ from zlib import crc32
 import msgspec
 
 from anel.config import Backup
-from anel.doors.http.backup import BackupReport, GoodBackup
+from anel.doors.kit.backups.backup_orders import BackupReport, GoodBackup
 from anel.env import NodeId, Timer
 from anel.errors import DiskFailed, Overloaded
 from anel.limits import BACKUP_RETRY_S

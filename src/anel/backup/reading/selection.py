@@ -16,23 +16,27 @@ from anel.backup.reading.copies import Copies
 from anel.backup.unfinished import TABLE, Omitted
 from anel.data import row
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
-from anel.data.dynamodb_rows import SETTINGS_OPTION, is_dynamodb_table
+from anel.data.dynamodb_rows import (
+    SETTINGS_OPTION,
+    is_dynamodb_table,
+    stored_index_name,
+    stored_name,
+)
 from anel.data.mutation import TABLE_SIZE
+from anel.data.schema.keyspace import ID_OPTION
 from anel.data.schema.schema import OWNERS, Schema, Table
 from anel.data.schema.schema_state import OptionValue, TableState
 from anel.data.schema.table_shape import shape_of
 from anel.data.schema.views import VIEW
 from anel.data.types.json_text import parse_json
 from anel.derived.due_index import due_cell
-from anel.doors.aws.dynamodb.table import ItemTable, stored_index_name, stored_name
-from anel.doors.cql.system.table_defaults import ID
 from anel.doors.kit.backups.objects import Missing, Reader, Source, Wanted, kinds
 from anel.doors.kit.backups.rows import living, partition_of
 from anel.doors.kit.changes.outbox import OUTBOX
 from anel.doors.kit.changes.tables import CHANGE_TOPIC, own_name
-from anel.doors.resp.restored import SomeKeys, named_key
 from anel.errors import CommandFailed, InvalidRequest
 from anel.limits import KEYSPACE_NAME_MAX
+from anel.registry import NAMED_REDIS_KEY, RENAMED_DYNAMODB_OPTIONS, SOME_REDIS_KEYS, load
 from anel.storage.store import Record
 
 _CQL_NAME = re.compile(rf"\w{{1,{KEYSPACE_NAME_MAX}}}", re.ASCII)
@@ -82,7 +86,7 @@ def selected(backup: Copies, selection: Selection, now_ms: int) -> Source:
                 raise Missing(f"the backup has no keyspace {', '.join(unknown)}")
             return backup
         case Keys(names, patterns, database, new_name):
-            keys = SomeKeys(
+            keys: Source = load(SOME_REDIS_KEYS)(
                 backup,
                 database,
                 list(map(os.fsencode, names)),
@@ -145,6 +149,12 @@ def omissions(backup: Copies, keyspaces: Keyspaces) -> list[str]:
             if not keyspaces.names or keyspace in keyspaces.names:
                 names.append(f"{each.noun} {each.name}")
     return names
+
+
+def named_key(record_key: bytes) -> tuple[int, bytes] | None:
+    """Return the database and the name of the Redis key whose head row this is; else None."""
+    named: tuple[int, bytes] | None = load(NAMED_REDIS_KEY)(record_key)
+    return named
 
 
 def _living(source: Source, now_ms: int) -> Iterator[Record]:
@@ -247,11 +257,9 @@ def _renamed(schema: Schema, table: Table, name: str) -> tuple[tuple[str, str], 
     if is_dynamodb_table(table):
         if not _DYNAMODB_NAME.fullmatch(name):
             raise Wanted("table", name).invalid("3 to 255 letters, digits, '_', '-' and '.'")
-        settings = replace(ItemTable(table).settings, name=name, streams=())
+        options = load(RENAMED_DYNAMODB_OPTIONS)(table, name)
         indexes = {stored_index_name(name, old): each for old, each in state.indexes.items()}
-        state = replace(
-            _with_options(state, {SETTINGS_OPTION}, settings.options()), indexes=indexes
-        )
+        state = replace(_with_options(state, {SETTINGS_OPTION}, options), indexes=indexes)
         return (DYNAMODB, stored_name(name)), state
     keyspace, bare_name = name.split(".", 1) if "." in name else (table.keyspace, name)
     if not _CQL_NAME.fullmatch(bare_name) or keyspace in (*OWNERS, DYNAMODB):
@@ -262,7 +270,11 @@ def _renamed(schema: Schema, table: Table, name: str) -> tuple[tuple[str, str], 
     stamp, definition = keyspace_state.creation
     Schema().create_keyspace(keyspace, definition, stamp)  # It checks the name.
     indexes = {old: each for old, each in state.indexes.items() if not old.startswith(VIEW)}
-    dropped = {ID, CHANGE_TOPIC, *(each for each in state.options if each.startswith(VIEW))}
+    dropped = {
+        ID_OPTION,
+        CHANGE_TOPIC,
+        *(each for each in state.options if each.startswith(VIEW)),
+    }
     return (keyspace, bare_name), replace(_with_options(state, dropped, {}), indexes=indexes)
 
 

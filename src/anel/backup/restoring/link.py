@@ -1,4 +1,4 @@
-"""A restore's requests to a ring, which `anel.doors.http.restore` answers.
+"""A restore's requests to a ring, as `anel.doors.kit.backups.restore_orders` defines them.
 
 An unanswered request may have taken effect. A link sends it again, which is harmless.
 """

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from itertools import islice
 
+from anel.backup.reading.selection import named_key
 from anel.backup.restoring.link import Link
 from anel.data import row
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.schema.schema import Table
 from anel.doors.kit.backups.objects import Finding, Source, Verdict
 from anel.doors.kit.backups.rows import living, name_of
-from anel.doors.resp.restored import named_key
 from anel.errors import CommandFailed
 from anel.limits import RESTORE_GETS_MAX
 

@@ -7,6 +7,7 @@ from functools import cached_property
 from itertools import chain, groupby, islice
 from typing import Any
 
+from anel.backup.reading.selection import named_key
 from anel.backup.restoring import plain_rows
 from anel.backup.restoring.left_out import OTHER_ROW, Reason, other_state
 from anel.backup.restoring.writer import OUTCOMES, Writer
@@ -27,7 +28,6 @@ from anel.doors.kit.backups.rows import (
     size_of,
 )
 from anel.doors.kit.changes.tables import own_name
-from anel.doors.resp.restored import named_key
 from anel.limits import RANGE_RECORDS_MAX, RESTORE_TRIES_MAX
 from anel.programs.restore import content
 from anel.programs.restore_keys import is_same

@@ -25,7 +25,7 @@ from anel.cli.screen import (
     share_text,
     table_text,
 )
-from anel.doors.http.backup import BackupReport, backup_text
+from anel.doors.kit.backups.backup_orders import BackupReport, backup_text
 from anel.printable import duration_text, printable
 from anel.supervisors.data_folder import DataFolder
 

@@ -16,6 +16,7 @@ from anel.data.row_expiry import RowExpiry
 from anel.data.schema.schema_state import Column, DroppedColumn, Fields, IndexPart, OptionValue
 
 COUNTER = "counter"  # CQL's name of the type.
+ID_OPTION = "id"  # The table option that holds what WITH ID gave.
 COMPACT_STORAGE = "compact_storage"  # The table option that records COMPACT STORAGE.
 CLAIM_OPTION = "restore:claim"  # On disk: never change. Clients see no option with a colon.
 

@@ -7,13 +7,13 @@ from typing import TypeVar
 import msgspec
 
 from anel.data.consistency import ConsistencyLevel
-from anel.data.dynamodb_rows import KEYSPACE, plain_json, read_item
+from anel.data.dynamodb_rows import KEYSPACE, plain_json, read_item, stored_name
 from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import Collection, Document
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.dynamodb.partiql import parser
-from anel.doors.aws.dynamodb.table import ItemTable, stored_name
+from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Value, item_size
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.service import Caller

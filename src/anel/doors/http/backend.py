@@ -12,12 +12,12 @@ from typing import Annotated, Any, Literal, NamedTuple, Protocol, TypeAlias
 import msgspec
 
 from anel.data.schema.table_shape import TableShape
-from anel.doors.http.backup import BackupPort, BackupReport
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.forecast import ForecastReport
 from anel.doors.http.functions import Functions
-from anel.doors.http.restore import RestorePort, RestoreReport
+from anel.doors.kit.backups.backup_orders import BackupPort, BackupReport
+from anel.doors.kit.backups.restore_orders import RestorePort, RestoreReport
 from anel.doors.kit.door import Host
 from anel.errors import RequestFailed, RequestRefused
 from anel.limits import CAPACITY_MAX, CAPACITY_MIN, FAULT_DELAY_MS_MAX, NODES_MAX

@@ -31,12 +31,12 @@ from anel.doors.http.backend import (
     Suspended,
     name_nodes,
 )
-from anel.doors.http.backup import BackupPort, backup_measures
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.files.store import FileStore
 from anel.doors.http.functions import Functions
-from anel.doors.http.restore import RestorePort
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.backups.backup_orders import BackupPort, backup_measures
+from anel.doors.kit.backups.restore_orders import RestorePort
 from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.parts.store import PartStore, VersionFilter

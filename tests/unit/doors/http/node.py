@@ -26,7 +26,7 @@ from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.entrance import Entrance
 from anel.doors.http.files.store import FileStore
-from anel.doors.http.restore import Begun, Outcome, Put, RestorePort, TableFacts
+from anel.doors.kit.backups.restore_orders import Begun, Outcome, Put, RestorePort, TableFacts
 from anel.doors.kit.http_session import HttpSession
 from anel.errors import InvalidRequest, NotReady, UnknownTable
 from anel.security.audit import Actor

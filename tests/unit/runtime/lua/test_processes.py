@@ -9,7 +9,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from anel.doors.resp.programs.known_scripts import digest_of
+from anel.data.redis_rows import digest_of
 from anel.doors.resp.scripts.runs import KilledError, Script
 from anel.errors import AnelError, InvalidRequest, Overloaded
 from anel.limits import MIB, RESP_REQUEST_BYTES_MAX

@@ -6,16 +6,11 @@ from contextlib import suppress
 from functools import partial
 from typing import TypeAlias
 
-from anel.data.dynamodb_rows import KEYSPACE, is_dynamodb_table
+from anel.data.dynamodb_rows import KEYSPACE, is_dynamodb_table, stored_index_name, stored_name
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import Schema, Stamp
 from anel.doors.aws.dynamodb.indexes import IndexSettings
-from anel.doors.aws.dynamodb.table import (
-    ItemTable,
-    TableSettings,
-    stored_index_name,
-    stored_name,
-)
+from anel.doors.aws.dynamodb.table import ItemTable, TableSettings
 from anel.doors.aws.errors import AwsError, shown
 from anel.doors.kit.ring import Ring, call
 from anel.errors import AlreadyExists, AnelError

@@ -3,10 +3,10 @@
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
-from anel.data.dynamodb_rows import KEYSPACE
+from anel.data.dynamodb_rows import KEYSPACE, stored_name
 from anel.doors.aws.dynamodb.catalog import Catalog, UnknownHereError, not_found, table_name
 from anel.doors.aws.dynamodb.statistics import Statistics
-from anel.doors.aws.dynamodb.table import ItemTable, stored_name
+from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure

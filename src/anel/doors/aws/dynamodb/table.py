@@ -1,8 +1,5 @@
 """A DynamoDB table: its settings, and how they map to a table of the ring's schema."""
 
-import re
-from hashlib import blake2b
-
 import msgspec
 
 from anel.data.dynamodb_rows import ITEM, SETTINGS_OPTION, SIZE
@@ -16,9 +13,6 @@ from anel.doors.aws.dynamodb.keys import CQL_TYPES, KeyAttribute, KeySchema, sor
 from anel.doors.aws.dynamodb.values import Item
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.changes.outbox import Stream
-from anel.limits import KEYSPACE_NAME_MAX
-
-_NOT_IN_CQL_NAMES = re.compile(r"\W", re.ASCII)
 
 
 class TableSettings(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -125,15 +119,6 @@ class ItemTable:
         return item if names is None else {name: item[name] for name in names if name in item}
 
 
-def stored_name(name: str) -> str:
-    """Return a table's name in the ring's schema; one that CQL forbids gets a hash suffix."""
-    plain = _NOT_IN_CQL_NAMES.sub("_", name)
-    if plain == name and len(name) <= KEYSPACE_NAME_MAX:
-        return name
-    digest = blake2b(name.encode(), digest_size=8).hexdigest()
-    return f"{plain[: KEYSPACE_NAME_MAX - len(digest) - 1]}_{digest}"
-
-
-def stored_index_name(table_name: str, index_name: str) -> str:
-    """Return an index's name in the ring's schema, where it must be unique in the keyspace."""
-    return stored_name(f"{table_name}/{index_name}")
+def renamed_options(table: Table, name: str) -> dict[str, OptionValue]:
+    """Return the options of a table that is restored under another name, without its streams."""
+    return msgspec.structs.replace(ItemTable(table).settings, name=name, streams=()).options()

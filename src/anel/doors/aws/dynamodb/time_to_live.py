@@ -8,7 +8,7 @@ from contextlib import suppress
 from decimal import Decimal
 from math import ceil
 
-from anel.data.dynamodb_rows import ITEM, KEYSPACE, read_item
+from anel.data.dynamodb_rows import ITEM, KEYSPACE, read_item, stored_index_name
 from anel.data.schema.keyspace import Index, Table
 from anel.data.schema.schema import IndexDefinition, Schema, Stamp
 from anel.derived.due_index import time_key
@@ -18,7 +18,7 @@ from anel.doors.aws.dynamodb.context import Context, Operation
 from anel.doors.aws.dynamodb.evaluator import Delete, attributes_of, decode_result
 from anel.doors.aws.dynamodb.expressions.request import CONDITION, read_expressions
 from anel.doors.aws.dynamodb.operations import members
-from anel.doors.aws.dynamodb.table import ItemTable, stored_index_name
+from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.errors import ValidationError
 from anel.doors.aws.shapes import Boolean, Json, Structure, Text
 from anel.doors.kit.backend import Backend

@@ -7,13 +7,12 @@ Source: Cassandra 5.0's `TableParams`.
 
 from typing import Final
 
-from anel.data.schema.keyspace import COMPACT_STORAGE, Table
+from anel.data.schema.keyspace import COMPACT_STORAGE, ID_OPTION, Table
 from anel.data.schema.schema_state import OptionValue
 from anel.data.types.identity import uuid_text
 from anel.data.types.text import is_hex
 from anel.doors.kit.changes.tables import CHANGE_TOPIC, cql_stream
 
-ID: Final = "id"  # The option that holds what WITH ID gave.
 DEFAULTS: Final[dict[str, OptionValue]] = {
     "additional_write_policy": "99p",
     "allow_auto_snapshot": True,
@@ -49,7 +48,7 @@ def options_of(table: Table) -> dict[str, OptionValue]:
     own: dict[str, OptionValue] = {"serial": True} if table.serial else {}
     options = {**DEFAULTS, **table.options, **own}
     options.pop(COMPACT_STORAGE, None)  # Shown as a separate clause.
-    options.pop(ID, None)  # Likewise.
+    options.pop(ID_OPTION, None)  # Likewise.
     if options.pop(CHANGE_TOPIC, None) and cql_stream(table):
         options[CHANGE_TOPIC] = True
     return options
@@ -57,7 +56,7 @@ def options_of(table: Table) -> dict[str, OptionValue]:
 
 def id_of(table: Table) -> str:
     """Return the id that clients see. Rows are stored under `Table.id`, which is never reused."""
-    return str(table.options.get(ID) or uuid_text(table.id))
+    return str(table.options.get(ID_OPTION) or uuid_text(table.id))
 
 
 def extension_hex(value: str) -> str:

@@ -1,1 +1,1 @@
-"""What a door needs to declare its objects to `anel.backup`."""
+"""What the doors and `anel.backup` share: how a door declares its objects, and a node's orders."""

@@ -11,10 +11,10 @@ Source: redis-py's documentation of `Lock`, django-redis's of `incr`, and what t
 import math
 from collections.abc import Callable
 from functools import partial
-from hashlib import sha1
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 
+from anel.data.redis_rows import digest_of
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.options import instant_ms
 from anel.doors.resp.programs.types import counters, sets, sorted_sets
@@ -159,11 +159,6 @@ def run(view: KeyView, words: list[bytes]) -> bytes:
     if script is None:
         raise RefusalError(_UNKNOWN)
     return script.run(view, words[3], words[4:])
-
-
-def digest_of(script: bytes) -> bytes:
-    """Return a script's SHA-1 in hexadecimal, which is its name in Redis."""
-    return sha1(script, usedforsecurity=False).hexdigest().encode()
 
 
 def called_by(name: str, words: list[bytes]) -> tuple[str, ...]:

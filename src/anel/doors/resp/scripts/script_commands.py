@@ -4,6 +4,7 @@ from functools import partial
 from struct import Struct
 
 from anel.coordinator.fanout import Done
+from anel.data.redis_rows import digest_of
 from anel.doors.kit.peer_calls import broadcast
 from anel.doors.kit.ring import call
 from anel.doors.resp.client import Client, Lane, Operation, Transaction
@@ -13,7 +14,7 @@ from anel.doors.resp.declarations.subcommand import run_subcommand
 from anel.doors.resp.execution.flows import in_flow
 from anel.doors.resp.execution.running import PartRun, check_plan
 from anel.doors.resp.plan import Part, Plan, Spread, plan_of
-from anel.doors.resp.programs.known_scripts import SCRIPTS, digest_of
+from anel.doors.resp.programs.known_scripts import SCRIPTS
 from anel.doors.resp.programs.payload import SCRIPT as RUN_LUA
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.inline import split_words

@@ -5,8 +5,7 @@ are in backups. Scripts from EVAL stay in memory only, because some clients gene
 each call.
 """
 
-from anel.data.redis_rows import SCRIPTS_META
-from anel.doors.resp.programs.known_scripts import digest_of
+from anel.data.redis_rows import SCRIPTS_META, digest_of
 from anel.env import NodeId
 from anel.limits import RESP_SCRIPTS_BYTES_MAX
 from anel.storage.store import Store

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable
 
+from anel.data.redis_rows import digest_of
 from anel.doors.resp.client import NO_TABLE, REDIS_VERSION, Client, Operation
 from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.declarations.subcommand import refused, run_subcommand
-from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.doors.resp.protocol.numbers import integer_of

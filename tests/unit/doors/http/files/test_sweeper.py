@@ -2,7 +2,7 @@
 
 from anel.backup.node.restore_service import Restoring
 from anel.data.mutation import TABLE_SIZE
-from anel.doors.http.restore import Put
+from anel.doors.kit.backups.restore_orders import Put
 from anel.doors.kit.parts.sweeper import MARK, Sweeper
 from anel.doors.kit.ring import spawn
 from anel.errors import AnelError

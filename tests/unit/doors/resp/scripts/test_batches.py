@@ -2,9 +2,9 @@
 
 import pytest
 
+from anel.data.redis_rows import digest_of
 from anel.doors.resp.execution import write_effects
 from anel.doors.resp.programs import execution
-from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.scripts import runner
 from anel.doors.resp.scripts import runs as scripts
 from anel.errors import InvalidRequest

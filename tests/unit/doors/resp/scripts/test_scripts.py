@@ -2,11 +2,11 @@
 
 import pytest
 
+from anel.data.redis_rows import digest_of
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.databases import SPREAD
 from anel.doors.resp.layout import ordered_key
 from anel.doors.resp.programs import key_view
-from anel.doors.resp.programs.known_scripts import digest_of
 from tests.unit.doors.resp.acl.people import Superuser
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection

@@ -1,7 +1,7 @@
 """Loaded scripts outlast a restart; those that were flushed, evicted or only run do not."""
 
+from anel.data.redis_rows import digest_of
 from anel.doors.kit.peer_calls import SELF
-from anel.doors.resp.programs.known_scripts import digest_of
 from anel.doors.resp.scripts import texts as script_texts
 from anel.doors.resp.scripts.texts import ScriptTexts
 from tests.unit.storage.rows import open_store

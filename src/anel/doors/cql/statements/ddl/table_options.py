@@ -13,10 +13,11 @@ from collections.abc import Callable
 from typing import TypeAlias
 from uuid import UUID
 
+from anel.data.schema.keyspace import ID_OPTION
 from anel.data.schema.schema import OptionValue
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.grammar.syntax import Option
-from anel.doors.cql.system.table_defaults import ID, id_of
+from anel.doors.cql.system.table_defaults import id_of
 from anel.doors.kit.changes.tables import CHANGE_TOPIC
 from anel.errors import InvalidRequest, InvalidSetting, InvalidStatement
 from anel.limits import CQL_TTL_SECONDS_MAX
@@ -117,22 +118,22 @@ def check_new_id(
     options: dict[str, OptionValue], catalog: Catalog, warnings: list[str]
 ) -> None:
     """Drop a new table's `id` option, with a warning, if it is taken or a node is too old."""
-    if ID not in options:
+    if ID_OPTION not in options:
         return
     owners = [
         f"{table.keyspace}.{table.name}"
         for keyspace in catalog.backend.schema.keyspaces()
         for table in (*keyspace.tables, *(view.table for view in keyspace.views))
-        if id_of(table) == options[ID]
+        if id_of(table) == options[ID_OPTION]
     ]
     if owners:
         warnings.append(f"The table gets a new id instead of the given one: {owners[0]} has it")
-        del options[ID]
+        del options[ID_OPTION]
 
 
 def check_same_id(options: dict[str, OptionValue]) -> None:
     """Refuse an id among the options of an ALTER."""
-    if ID in options:
+    if ID_OPTION in options:
         raise InvalidSetting("Cannot alter table id.")
 
 
@@ -385,7 +386,7 @@ _CHECKS: dict[str, Check] = {
     "default_time_to_live": _ttl,
     "extensions": map_of,
     "gc_grace_seconds": _at_least(0),
-    ID: _id,
+    ID_OPTION: _id,
     "incremental_backups": truth,
     "max_index_interval": _at_least(1),
     "memtable": _memtable,

@@ -1,0 +1,141 @@
+"""The orders of POST /backup, by which `anel backup --target` gets all nodes' files through one.
+
+::
+
+    {"do": "take"}                                                    -> {"id", "nodes", ...}
+    {"do": "list", "node": ID, "instant": NAME, "skip": 0}            -> Listing
+    {"do": "read", "node": ID, "instant": NAME, "path": "db/000009.sst", "offset": 0} -> Data
+    {"do": "drop", "instant": NAME}                                   -> {}
+    {"do": "record", "name": NAME, "target": "s3://b/p", "taken_s": 1798350000.5} -> {}
+
+`list` and `read` are forwarded to their node in the same form, as MessagePack, so new fields must
+have defaults.
+"""
+
+import math
+from collections.abc import Iterator
+from typing import Annotated, Protocol, TypeAlias
+
+import msgspec
+
+from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_TEXT_CHARS_MAX
+from anel.printable import duration_text
+
+_NodeId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{32}\Z")]
+_Name = Annotated[str, msgspec.Meta(pattern=r"^[0-9][0-9A-Za-z-]{0,63}\Z")]
+_Path = Annotated[str, msgspec.Meta(pattern=r"^(db/)?[0-9A-Za-z][0-9A-Za-z._-]{0,127}\Z")]
+_Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
+
+
+class Take(msgspec.Struct, tag_field="do", tag="take"):
+    """Asks every live node to take a checkpoint of the same instant."""
+
+
+class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
+    """Asks for the checkpoint files that a node has hashed so far, skipping the first `skip`.
+
+    Attributes:
+        knows_encryption, knows_sizes: Whether the command would recognise an encrypted target, and
+            names the size in each `Read`. The command of release 0.4 does neither, and is refused.
+    """
+
+    node: _NodeId
+    instant: _Name
+    skip: _Count = 0
+    knows_encryption: bool = False
+    knows_sizes: bool = False
+
+
+class Read(msgspec.Struct, tag_field="do", tag="read"):
+    """Asks for one chunk of a file.
+
+    Attributes:
+        is_raw: Answer with the bytes themselves, and not with JSON.
+    """
+
+    node: _NodeId
+    instant: _Name
+    path: _Path
+    offset: _Count
+    size: Annotated[int, msgspec.Meta(gt=0, lt=2 * BACKUP_CHUNK_BYTES)] = BACKUP_CHUNK_BYTES
+    is_raw: bool = False
+
+
+class Drop(msgspec.Struct, tag_field="do", tag="drop"):
+    """Asks all nodes to delete a checkpoint."""
+
+    instant: _Name
+
+
+class GoodBackup(msgspec.Struct, frozen=True, tag_field="do", tag="record"):
+    """A backup that is complete in its target. Nodes store and gossip the latest one."""
+
+    name: _Name
+    target: Annotated[str, msgspec.Meta(max_length=BACKUP_TEXT_CHARS_MAX)]
+    taken_s: Annotated[float, msgspec.Meta(ge=0)]
+
+
+Order: TypeAlias = Take | ListFiles | Read | Drop | GoodBackup
+
+
+class Listing(msgspec.Struct, tag=True):
+    """A page of files, with each chunk's SHA-256 and size; `total_bytes` covers all files."""
+
+    files: dict[str, list[tuple[str, int]]]
+    total_bytes: int
+    is_complete: bool
+
+
+class Data(msgspec.Struct, tag=True):
+    data: bytes
+
+
+class BackupReport(msgspec.Struct):
+    """The ring's backups to a target, as /status shows them.
+
+    Attributes:
+        name, age_seconds: The last good backup; empty and null if there is none.
+        interval_seconds: The time between scheduled backups; 0 without a schedule.
+        error: Why the latest scheduled try failed, unless a backup has succeeded since.
+        is_overdue: The schedule has missed a whole interval, or has only failed so far.
+    """
+
+    name: str
+    target: str
+    age_seconds: float | None
+    interval_seconds: int
+    is_running: bool
+    error: str
+    is_overdue: bool
+
+
+def backup_text(report: BackupReport) -> str:
+    """Describe the ring's backups in one line."""
+    age = (
+        "none yet" if report.age_seconds is None else f"{duration_text(report.age_seconds)} old"
+    )
+    parts = [f"{age} in {report.target}"]
+    if report.interval_seconds:
+        parts.append(f"every {duration_text(report.interval_seconds)}")
+    if report.is_running:
+        parts.append("one is running")
+    if report.error:
+        parts.append(f"the latest try failed: {report.error}")
+    return "; ".join(parts)
+
+
+def backup_measures(report: BackupReport | None) -> Iterator[tuple[str, str, float]]:
+    age_s = report.age_seconds if report else None
+    yield "anel_backup_age_seconds", "", math.inf if age_s is None else age_s
+    yield "anel_backup_interval_seconds", "", report.interval_seconds if report else 0
+    yield "anel_backup_failing", "", int(bool(report and report.error))
+
+
+class BackupPort(Protocol):
+    """A node's part in backups (`anel.backup.node.backup_service`)."""
+
+    async def carry_out(self, order: Order) -> object:
+        """Carry out a backup request, and return a reply that can be encoded as JSON."""
+
+    def report(self) -> BackupReport | None:
+        """Return the state of backups, or None if there is no schedule and no backup yet."""
