@@ -20,8 +20,8 @@ from types import CodeType, FrameType
 import anel
 from anel.config import InitialMember, NodeConfig
 from anel.ring.allocation import initial_tokens
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.server import NodeServer
-from anel.testing.loop_thread import LoopThread
 from bench import cql_load
 from bench.servers import free_port
 

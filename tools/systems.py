@@ -17,6 +17,7 @@ from tools.source import ROOT
 TESTS = (
     "tests/unit/system",
     "tests/unit/client",
+    "tests/unit/runtime/in_process",
     "tests/unit/testing",
     "tests/process/systems",
     "tests/process/testing",

@@ -604,6 +604,9 @@ PRUNE_LEASE_S = 300  # So long backups wait for a prune whose command has died.
 BACKUP_RETRY_S = 300  # After a scheduled backup has failed, unless the interval is shorter.
 BACKUP_TEXT_CHARS_MAX = 1_000  # Of a target's name.
 
+# `anel explore` and `pytest --anel-explore`.
+EXPLORE_PAIRS_DEFAULT = 10  # For each test; about as many runs as three writes' single faults.
+
 # Chord machines (overlays and the lab; no node of a ring uses them for ownership).
 CHORD_CALLS_MAX = 1_024  # Questions of one machine that wait for answers.
 CHORD_LOST_MAX = 16  # Contacts remembered that did not answer; the oldest go first.

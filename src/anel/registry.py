@@ -146,8 +146,9 @@ NAMED_REDIS_KEY = "anel.doors.resp.restored:named_key"
 SOME_REDIS_KEYS = "anel.doors.resp.restored:SomeKeys"
 RENAMED_DYNAMODB_OPTIONS = "anel.doors.aws.dynamodb.table:renamed_options"
 
-# For learning: imported when a setting or a keyspace asks for it.
+# For learning: imported when a setting, a keyspace or a person asks for it.
 CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
+FINGER_TABLES = "anel.lab.chord.rules:tables"  # For `anel ring`, on a ring with few bits.
 # As `anel.coordinator.write.WriteOperation`.
 FIRST_COPY = "anel.lab.modes.first_copy:FirstCopyWrite"
 

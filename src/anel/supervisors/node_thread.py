@@ -9,10 +9,10 @@ from typing import Any, TextIO
 
 from anel.config import load
 from anel.errors import AnelError
+from anel.runtime.in_process.log_tap import LogTap
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.server import NodeServer
 from anel.supervisors.node_process import variables_for_nodes
-from anel.testing.log_tap import LogTap
-from anel.testing.loop_thread import LoopThread
 
 DRAIN_SECONDS = 3.0
 

@@ -11,11 +11,11 @@ from anel.config import NodeConfig
 from anel.env import Address, NodeId
 from anel.errors import AnelError, NotReady
 from anel.registry import DOORS, INTERNODE
+from anel.runtime.in_process.log_tap import LogTap
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.machine import Machine
 from anel.runtime.net.faults import NO_FAULTS
 from anel.testing.between import WatchedServer
-from anel.testing.log_tap import LogTap
-from anel.testing.loop_thread import LoopThread
 
 SERVING_SECONDS_MAX = 30.0
 DRAIN_SECONDS_MAX = 3.0  # The same as for a node's own process.

@@ -30,6 +30,8 @@ from anel.metadata.schema_changes import Done
 from anel.node.node import Node
 from anel.registry import INTERNODE, base_ports
 from anel.ring.allocation import initial_tokens
+from anel.runtime.in_process.log_tap import LogTap
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.leaving import Departure
 from anel.runtime.machine import Machine, RealMachine
 from anel.security.password import SALT_SIZE, digest_of, hashed
@@ -38,8 +40,6 @@ from anel.testing import clock
 from anel.testing.collector import collector
 from anel.testing.free_ports import HOST, FreePorts
 from anel.testing.local_node import CHANGE_SECONDS_MAX, LocalNode
-from anel.testing.log_tap import LogTap
-from anel.testing.loop_thread import LoopThread
 from anel.testing.recording import Recording
 from anel.testing.rules import Doing, Key, Rule, Rules
 from anel.testing.verdict import Judge, Verdict

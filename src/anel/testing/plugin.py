@@ -34,9 +34,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 import anel.testing.clock  # noqa: F401 - It reads the real time before a test can freeze it.
+from anel.limits import EXPLORE_PAIRS_DEFAULT
 from anel.testing import races
 from anel.testing.aws.environment import exported, variables_for
-from anel.testing.explore import PAIRS_DEFAULT
 from anel.testing.free_ports import HOST, FreePorts
 
 if TYPE_CHECKING:
@@ -183,8 +183,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "run the tests with a fault or a race that --anel-explore or --anel-races has printed"
     )
     group.addoption("--anel-replay", metavar="FAULT", default="", help=text)
-    text = f"how many pairs of faults to try for each test; by default {PAIRS_DEFAULT}"
-    group.addoption("--anel-pairs", metavar="N", type=int, default=PAIRS_DEFAULT, help=text)
+    text = f"how many pairs of faults to try for each test; by default {EXPLORE_PAIRS_DEFAULT}"
+    group.addoption(
+        "--anel-pairs", metavar="N", type=int, default=EXPLORE_PAIRS_DEFAULT, help=text
+    )
     text = "chooses the pairs of faults; by default 0"
     group.addoption("--anel-seed", metavar="N", type=int, default=0, help=text)
     text = "when a run with faults counts as hung; by default 20 plus ten times a clean run"

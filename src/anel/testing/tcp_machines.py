@@ -17,10 +17,10 @@ from typing import Generic, NamedTuple, Protocol, Self, TypeVar
 from anel.env import Address, Env, NodeId
 from anel.internode.handshake import Hello
 from anel.runtime.env import RuntimeEnv
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.net.transport import Transport
 from anel.testing.free_ports import HOST
-from anel.testing.loop_thread import LoopThread
 
 
 class Machine(Protocol):

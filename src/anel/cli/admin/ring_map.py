@@ -5,7 +5,7 @@ from typing import Any
 from anel.cli.contact import Contact
 from anel.cli.node_numbers import node_names
 from anel.cli.screen import emit, table_text
-from anel.lab.chord import rules
+from anel.registry import FINGER_TABLES, load
 from anel.ring.partitioner import arc_of
 from anel.supervisors.data_folder import DataFolder
 
@@ -51,5 +51,5 @@ def _identifiers(ranges: list[dict[str, Any]], bits: int) -> list[tuple[str, ...
     nodes = [arc_of(int(piece["token"]), bits) for piece in ranges]
     return [
         (str(known.predecessor), str(known.node), " ".join(map(str, known.fingers)))
-        for known in rules.tables(nodes, bits).values()
+        for known in load(FINGER_TABLES)(nodes, bits).values()
     ]

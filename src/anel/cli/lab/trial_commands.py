@@ -6,9 +6,9 @@ from typing import IO, Any, BinaryIO
 import click
 
 from anel.cli.options import json_option
+from anel.limits import EXPLORE_PAIRS_DEFAULT
 from anel.printable import decode_text
 from anel.supervisors.up_options import NODES_MAX, ROUTINGS
-from anel.testing.explore import PAIRS_DEFAULT
 
 SIM_NODES_MAX = 100
 SIM_MINUTES_MAX = 1440
@@ -291,7 +291,7 @@ def scenario(file: BinaryIO) -> None:
 @click.option(
     "--pairs",
     type=click.IntRange(0),
-    default=PAIRS_DEFAULT,
+    default=EXPLORE_PAIRS_DEFAULT,
     show_default=True,
     help="How many pairs of faults to try.",
 )

@@ -21,6 +21,4 @@
 docs/howto/find-retry-bugs.md is the manual, and decisions 0090, 0098 and 0107 give the reasons.
 """
 
-# For each test; about as many runs as the single faults of three writes take.
-PAIRS_DEFAULT = 10
 RACE = "race:"  # Starts the replays, patterns and baseline entries of `anel.testing.races`.

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Literal, NamedTuple
 
-from anel.testing.explore import PAIRS_DEFAULT
+from anel.limits import EXPLORE_PAIRS_DEFAULT
 from anel.testing.explore.faults import Accepted, Fault, Plan, family
 from anel.testing.explore.origins import Line
 from anel.testing.explore.trial import Request, Trial
@@ -91,7 +91,7 @@ class Settings(NamedTuple):
     """
 
     accepted: Accepted
-    pairs: int = PAIRS_DEFAULT
+    pairs: int = EXPLORE_PAIRS_DEFAULT
     seed: int = 0
     timeout_s: float = 0
 

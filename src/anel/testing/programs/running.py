@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Protocol, Self
 
 from anel.errors import NotReady
+from anel.runtime.in_process.loop_thread import LoopThread
 from anel.system.watched_groups import WatchedGroups
 from anel.testing.collector import collector
 from anel.testing.free_ports import FreePorts
-from anel.testing.loop_thread import LoopThread
 from anel.testing.programs.plan import RING, Plan, Service, arguments, environment, variables
 from anel.testing.programs.program import Program, is_answering
 from anel.testing.programs.proxy import HOST, Front, Route

@@ -13,10 +13,10 @@ from typing import Any, BinaryIO
 
 from anel.doors.resp.protocol.reply import bulks
 from anel.errors import ConfigurationError, RequestFailed
+from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS
 from anel.runtime.net.sockets import bind
 from anel.testing.free_ports import FreePorts
 from anel.testing.local_ring import LocalRing
-from anel.testing.loop_thread import PATIENCE_SECONDS
 
 _DATABASES = 16
 

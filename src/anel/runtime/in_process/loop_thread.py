@@ -7,11 +7,11 @@ from contextvars import Context
 from typing import Any, TypeVar
 
 from anel.runtime.loop import new_event_loop
+from anel.system import clocks
 from anel.system.open_files import make_room_for_rings
-from anel.testing import clock
 
 T = TypeVar("T")
-PATIENCE_SECONDS = 60.0  # A longer step is taken to hang, and fails the test.
+PATIENCE_SECONDS = 60.0  # A longer step is taken to hang.
 LOOK_SECONDS = 0.05
 
 
@@ -22,7 +22,7 @@ class LoopThread:
         make_room_for_rings()
         self.loop = new_event_loop()
         if isinstance(self.loop, asyncio.BaseEventLoop):  # uvloop has a clock of its own.
-            self.loop.time = clock.monotonic  # type: ignore[method-assign]
+            self.loop.time = clocks.monotonic  # type: ignore[method-assign]
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 

@@ -1,4 +1,4 @@
-"""Captures the last log lines of each node in this process, apart from the test's logging.
+"""Captures the last log lines of each node in this process, apart from the process's own logging.
 
 A node's callbacks run in the context in which it was started, so a context variable identifies
 the node of each line. These lines go only to the node's ring, and reach none of the process's

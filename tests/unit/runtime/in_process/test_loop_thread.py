@@ -1,11 +1,11 @@
-"""Under test: anel.testing.loop_thread: what is waited for on a loop in a thread of its own."""
+"""Under test: anel.runtime.in_process.loop_thread: what is waited for on a loop in a thread of its own."""
 
 from collections.abc import Iterator
 from concurrent.futures import Future
 
 import pytest
 
-from anel.testing.loop_thread import PATIENCE_SECONDS, LoopThread
+from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS, LoopThread
 
 
 @pytest.fixture
