@@ -61,7 +61,8 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
     """Yield the aims of all parts that were measured."""
     for each in run.get("peers", []):
         if peer := each["peer"]:
-            least, ratio = PEER_RATIOS[each["copies"], each["operation"]], peer["ratio"]
+            least = PEER_RATIOS[each["copies"], each["operation"]]
+            ratio = peer["cpu_us"] / each["cpu_us"]
             what = f"{each['operation']}, RF {each['copies']}: to {peer['name']}"
             yield what, f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
     for each in run.get("counted", []):

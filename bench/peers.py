@@ -104,14 +104,13 @@ def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]
                     for server, load in ((ours, work), (peer, theirs), (redis, work)):
                         if server:
                             turns[server.name].append(measure(server, load))
-                own = turns[ours.name]
                 yield {
                     "copies": copies,
                     "durability": durability,
                     "operation": operation,
-                    **_medians(own),
-                    "peer": peer and _compared(peer.name, turns[peer.name], own),
-                    "in_memory": redis and _compared(redis.name, turns[redis.name], own),
+                    **_medians(turns[ours.name]),
+                    "peer": peer and _named(peer.name, turns),
+                    "in_memory": redis and _named(redis.name, turns),
                 }
 
 
@@ -119,20 +118,14 @@ def _medians(turns: list[dict[str, float]]) -> dict[str, float]:
     return {name: median(turn[name] for turn in turns) for name in turns[0]}
 
 
-def _compared(
-    name: str, turns: list[dict[str, float]], own: list[dict[str, float]]
-) -> dict[str, Any]:
-    """Return a peer's medians, and that of its CPU divided by the ring's in the same round."""
-    ratios = (
-        theirs["cpu_us"] / ours["cpu_us"] for theirs, ours in zip(turns, own, strict=True)
-    )
-    return {"name": name, **_medians(turns), "ratio": median(ratios)}
+def _named(name: str, turns: dict[str, list[dict[str, float]]]) -> dict[str, Any]:
+    return {"name": name, **_medians(turns[name])}
 
 
 def peers_line(result: dict[str, Any]) -> str:
     """Return one line: what an operation costs, and its ratio to the peer."""
     peer = result["peer"]
-    ratio = f", {peer['ratio']:.2f} of {peer['name']}" if peer else ""
+    ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of {peer['name']}" if peer else ""
     return (
         f"{ring_name(result):15}{result['operation']}"
         f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"

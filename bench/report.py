@@ -107,7 +107,7 @@ def summary_table(results: list[dict[str, Any]]) -> str:
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.0f}",
             f"{peer['name']}: {peer['cpu_us']:.0f}" if (peer := each["peer"]) else "-",
-            f"{peer['ratio']:.2f}" if peer else "-",
+            f"{peer['cpu_us'] / each['cpu_us']:.2f}" if peer else "-",
         ]
         for each in sorted(results, key=lambda each: -each["copies"])
     ]

@@ -188,16 +188,16 @@ def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
     for name in ("SUMMARY_PAGE", "HEADLINE_PAGE"):
         monkeypatch.setattr(report, name, page.with_name(name))
         page.with_name(name).write_text(report.SUMMARY_BEGIN + report.SUMMARY_END)
-    peer = {"name": "etcd", "ops_per_s": 4_000.0, "cpu_us": 450.0, "ratio": 1.49}
+    peer = {"name": "etcd", "ops_per_s": 4_000.0, "cpu_us": 447.0}
     run["peers"] = [load(3, "group", "SET", 300.0) | {"peer": peer, "in_memory": None}]
     report.keep(run)
     report.write_page(report.latest(["peers", *report.TABLES]))
     summary, rest = report.SUMMARY_PAGE.read_text(), page.read_text()
-    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 450 | 1.49 |" in summary
+    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 |" in summary
     assert "c0ffee" in summary
     assert rest.count("c0ffee") == 1
     headline = report.HEADLINE_PAGE.read_text("utf-8")
     assert "| `SET`s a second | 10,000 | 4,000 | - |" in headline
-    assert "| Server CPU for a `SET` | 300 µs | 450 µs | - |" in headline
+    assert "| Server CPU for a `SET` | 300 µs | 447 µs | - |" in headline
     assert "c0ffee" in headline
     assert missed(run) == ["SET, RF 3: to etcd"]
