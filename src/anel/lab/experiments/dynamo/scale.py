@@ -3,8 +3,8 @@
 The chapter wants a DHT that "adds up the capacities of several hosts" and scales linearly. Two
 things could prevent that: an operation could cost more on a larger ring, or one node could
 carry more than its share. The experiment simulates rings of 3 to 100 complete nodes with three
-copies. Clients write and read at QUORUM through random nodes, and all messages between nodes
-are counted.
+copies. Clients write and read a plain table at QUORUM through random nodes, as in Dynamo and
+Cassandra, and all messages between nodes are counted. No Raft group is at work.
 
 A coordinator sends a write to all r replicas, and a read to R of them, or to one more if one is
 slow. It needs no message for a copy of its own, so r + R - 2 r/n messages are expected on
@@ -179,9 +179,14 @@ EXPERIMENT = Experiment(
     run,
     about=__doc__,
     answer="""
-Yes, up to the sizes tried. An operation costs at most r + R messages for any n, and no node
-holds noticeably more than 1/n of the keys. What a node must *know* grows with the ring
+For plain tables yes, up to the sizes tried. An operation costs at most r + R messages for any n,
+and no node holds noticeably more than 1/n of the keys. What a node must *know* grows with the ring
 ([onehop](onehop.md)), but its work for a request does not. An idle node sends the same few
 messages a second at any size.
+
+Redis, DynamoDB and conditional writes go through Raft groups, and scale less well. Most of their
+requests must be forwarded in a large ring. With virtual nodes, fewer writes share a log entry,
+and an idle node has more groups to keep alive. The benchmarks
+[count that path](../../../bench/README.md#counted-work-by-the-size-of-the-ring) for 3 to 48 nodes.
 """,
 )
