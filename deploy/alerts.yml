@@ -302,6 +302,15 @@ groups:
           summary: "The lag of the group {{ $labels.group }} on {{ $labels.topic }} has only grown for half an hour"
           description: "Start its consumers again, or delete the group if nobody needs it."
 
+      # A cache that evicts is meant to be full, so only the bytes that it cannot evict count.
+      - alert: AnelSizeLimitNear
+        expr: max by (kind, name) (anel_size_lasting_bytes / anel_size_limit_bytes) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} is at {{ $value | humanizePercentage }} of its size limit"
+          description: "At the limit it refuses to grow. Delete data, or raise the limit with `anel limit`."
+
       - alert: AnelBacklogUnknown
         expr: |
           max(anel_backlog_unmeasured) > 0

@@ -126,6 +126,10 @@ tests:
     input_series:
       - series: 'anel_ready{instance="a:1"}'
         values: '1x30'
+      - series: 'anel_size_limit_bytes{instance="a:1",kind="bucket",name="photos"}'
+        values: '100x30'
+      - series: 'anel_size_lasting_bytes{instance="a:1",kind="bucket",name="photos"}'
+        values: '95x30'
       - series: 'anel_backlog_hidden{instance="a:1"}'
         values: '1x30'
       - series: 'anel_client_requests_total{instance="a:1",door="kafka"}'
@@ -154,6 +158,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="AnelBacklogUnknown"}', value: 1}
           - {labels: '{alertname="AnelBacklogHidden"}', value: 1}
+          - {labels: '{alertname="AnelSizeLimitNear"}', value: 1}
           - {labels: '{alertname="AnelPortSlow", door="kafka"}', value: 1}
           - {labels: '{alertname="AnelPortErrors", door="aws"}', value: 1}
           - {labels: '{alertname="AnelLoginsFail"}', value: 1}

@@ -148,6 +148,10 @@ class NoSpace(RequestRefused, code="Q12"):
         )
 
 
+class OverLimit(NoSpace, code="Q13"):
+    """The write would add data to a Redis database or a bucket that is at its size limit."""
+
+
 class FunctionFailed(RequestRefused, code="Q9"):
     """A function or an operator is not defined for the values it was given: 1 / 0.
 

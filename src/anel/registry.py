@@ -36,6 +36,18 @@ class IndexClass(NamedTuple):
     on_due: str = ""
 
 
+class Sized(NamedTuple):
+    """How a kind of thing with a size limit is measured (`anel.node.size_limits`).
+
+    Attributes:
+        counter: MODULE:CLASS of its `anel.derived.live_bytes.LiveBytes`.
+        evictor: MODULE:CLASS of what evicts from it, if it can have a policy for that.
+    """
+
+    counter: str
+    evictor: str = ""
+
+
 class View(NamedTuple):
     """A kind of data that the console can browse; `browse` is MODULE:FUNCTION (`doors.kit.views`)."""
 
@@ -98,6 +110,7 @@ class Door(NamedTuple):
             `anel top` (`anel.doors.kit.usage`), if they are not simply tables.
         declared: MODULE:FUNCTION that takes a declaration and the node's settings, and yields the
             door's things in order (`anel.doors.kit.door.Wanted`), or raises `ConfigurationError`.
+        size_limits: By the value of an `anel.data.size_limits.Limitable`, how it is measured.
         views, query_languages: What it adds to the console, by names that are unique among
             doors.
     """
@@ -126,6 +139,7 @@ class Door(NamedTuple):
     replacing_rows: tuple[str, ...] = ()
     usage: Mapping[str, str] = MappingProxyType({})
     declared: str = ""
+    size_limits: Mapping[str, Sized] = MappingProxyType({})
 
     @property
     def modules(self) -> list[str]:
@@ -214,6 +228,13 @@ register(
         due_rows={"redis.data": "anel.doors.resp.state.leases:sweep_due"},
         merged_by_row=("anel_redis.functions",),
         usage={"redis": "anel.doors.resp.console.usage:RedisUsage"},
+        declared="anel.doors.resp.declared:wanted",
+        size_limits={
+            "database": Sized(
+                "anel.doors.resp.state.sizes:DatabaseBytes",
+                evictor="anel.doors.resp.state.eviction:Evictor",
+            )
+        },
         views={
             "redis": View(
                 "Redis keys",
@@ -326,6 +347,7 @@ register(
                 on_due="anel.doors.aws.dynamodb.time_to_live:delete_expired",
             ),
         },
+        size_limits={"bucket": Sized("anel.doors.kit.objects.sizes:BucketBytes")},
         backlogs={"anel_aws.queues": "anel.doors.aws.sqs.backlog:measure"},
         usage={
             "dynamodb": "anel.doors.aws.usage:TableUsage",

@@ -18,6 +18,7 @@ from anel.cli.admin import (
     certs_commands,
     dht_commands,
     function_commands,
+    limit_command,
     ring_commands,
     role_commands,
 )
@@ -496,6 +497,7 @@ for _command in (
     file_commands.files,
     file_commands.seed,
     function_commands.functions,
+    limit_command.limit,
     role_commands.role,
     completion,
 ):

@@ -52,6 +52,7 @@ GROUPS = {
         "role": "Manage who may log in, and their permissions.",
         "backup": "Back up a running ring.",
         "restore": "Restore a backup into a running ring.",
+        "limit": "List or set the size limits of Redis databases and buckets.",
         "reclaim": "Free the disk space of deleted data now.",
         "accept-loss": "Let a damaged node serve without the data it lost.",
     },

@@ -23,7 +23,16 @@ class _Table(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
 
 
 class DeclaredBucket(_Table, frozen=True):
-    """An S3 bucket."""
+    """An S3 bucket; `limit` is its size limit, in bytes or with a unit."""
+
+    limit: int | str = 0
+
+
+class DeclaredDatabase(_Table, frozen=True):
+    """The size limit of a Redis database, and its `maxmemory-policy`."""
+
+    limit: int | str
+    policy: str = "noeviction"
 
 
 class DeclaredQueue(_Table, frozen=True):
@@ -98,6 +107,7 @@ class Declaration(_Table, frozen=True):
     cql_file: str = ""
     region: Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9-]{0,64}\Z")] = ""
     bucket: dict[str, DeclaredBucket] = {}
+    database: dict[str, DeclaredDatabase] = {}
     queue: dict[str, DeclaredQueue] = {}
     sns_topic: dict[str, DeclaredSnsTopic] = {}
     kafka_topic: dict[str, DeclaredKafkaTopic] = {}
@@ -108,6 +118,7 @@ class Declaration(_Table, frozen=True):
     def doors(self) -> list[str]:
         """The doors that create its things, once `read_declaration` has read it."""
         things = {
+            "resp": self.database,
             "cql": self.cql,
             "aws": self.bucket or self.queue or self.sns_topic or self.dynamodb_table,
             "kafka": self.kafka_topic,
@@ -122,6 +133,7 @@ class Declaration(_Table, frozen=True):
 
 DETAILS: dict[str, type] = {
     "bucket": DeclaredBucket,
+    "database": DeclaredDatabase,
     "queue": DeclaredQueue,
     "sns_topic": DeclaredSnsTopic,
     "kafka_topic": DeclaredKafkaTopic,

@@ -12,6 +12,7 @@ from itertools import groupby
 from anel.coordinator.ports import RingPort, SchemaPort
 from anel.data import mutation
 from anel.data.growth import only_deletes, taking_no_room
+from anel.derived.limited import Limited, LimitedTable
 from anel.env import NodeId
 from anel.registry import DOORS
 from anel.storage.store import Record, Store
@@ -27,6 +28,7 @@ class Room:
         dead: The nodes that are down.
         lacks_room: Whether this node is full or exhausted.
         is_exhausted: Whether it is exhausted.
+        limits: The tables in which something has a size limit, by id (`anel.node.size_limits`).
     """
 
     def __init__(self, ring: RingPort, schema: SchemaPort, store: Store) -> None:
@@ -40,6 +42,12 @@ class Room:
         self.exhausted: list[NodeId] = []
         self.dead: list[NodeId] = []
         self.lacks_room = self.is_exhausted = False
+        self.limits: dict[bytes, LimitedTable] = {}
+
+    def limited(self, prefix: bytes) -> Limited | None:
+        """Return the database or bucket to which a partition belongs, if it has a size limit."""
+        table = self.limits.get(prefix[: mutation.TABLE_SIZE])
+        return None if table is None else table.holding(prefix)
 
     def are_full(self, replicas: Sequence[NodeId]) -> bool:
         """Return whether full disks leave these replicas without a majority that has room."""

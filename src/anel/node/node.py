@@ -150,6 +150,7 @@ class Node(NodeParts):
             return
         self.is_ready = True
         self.schema.found_redis(self.settings.replication)
+        self.size_limits.start()
         self._start_groups()
         self._follow_releases()
         self._tell_figures()
@@ -246,6 +247,7 @@ class Node(NodeParts):
             self.serial_purging,
             self.passed_node,
             self.disk_space,
+            self.size_limits,
             self.sweeper,
             self.membership,
         ):

@@ -53,6 +53,7 @@ from anel.node.place import Place
 from anel.node.purge_barrier import PurgeBarrier, SerialBarrier
 from anel.node.ring_history import RingHistory
 from anel.node.settings import NodeSettings
+from anel.node.size_limits import SizeLimits
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_move import AcceptorMove
 from anel.paxos.acceptor_refill import AcceptorRefill
@@ -387,6 +388,9 @@ class NodeParts:
             self.coordinator.counters,
         )
         self.disk_space.when_urgent.append(self.hint_replay.sift)
+        self.size_limits = SizeLimits(
+            repair, self.schema, self.door_calls, self._raft_engine, self.replica.room.limits
+        )
         self.debt = DebtGauge(
             env,
             self.store,

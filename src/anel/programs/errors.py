@@ -47,7 +47,7 @@ def unpack_failure(data: bytes) -> AnelError:
         made = kind(level, told.required, told.received)
     elif issubclass(kind, Failed):
         made = kind(told.text, level, told.required, told.received)
-    elif kind is NoSpace or kind.__init__ in (AnelError.__init__, Exception.__init__):
+    elif issubclass(kind, NoSpace) or kind.__init__ in (AnelError.__init__, Exception.__init__):
         made = kind(told.text)
     else:
         made = RequestFailed(told.text)

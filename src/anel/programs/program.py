@@ -150,6 +150,7 @@ class Moment(NamedTuple):
             program's writes are applied, no read may find that one of them has passed.
         restamp: Set for a long program that other writes pass. The evaluator calls it with
             `timestamp` just before it builds its records, and stamps them with the result.
+        over_limit: The text of the refusal, if `is_full` stands for a size limit and not for disks.
     """
 
     timestamp: int
@@ -158,6 +159,7 @@ class Moment(NamedTuple):
     is_full: bool = False
     relied_on: list[int] | None = None
     restamp: Callable[[int], int] | None = None
+    over_limit: str = ""
 
     def has_passed(self, expire_at_ms: int) -> bool:
         """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).

@@ -61,6 +61,7 @@ class SingleCopy:
         self._table_by_id = services.schema.table_by_id
         self._ring = services.ring
         self._replica = services.replica
+        self._room = services.replica.room
         self._clock = services.clock
         self._locked = services.replica.locked
         self._overwrites = Overwrites(services)
@@ -122,7 +123,7 @@ class SingleCopy:
             not self.is_free(table, prefix)
             or prefix in self.preparing.waiting
             or prefix in self._locked
-            or self._replica.room.full
+            or (self._room.full or (self._room.limits and self._room.limited(prefix)))
         ):
             return False
         store, tracer = self._replica.store, self._tracer

@@ -15,9 +15,11 @@ Source: CORRECTNESS 19; decision 0071.
 
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from functools import partial
+from itertools import starmap
 from typing import NamedTuple
 
 from anel.data.mutation import TABLE_SIZE, prefix_of_key
+from anel.derived.limited import Limited
 from anel.env import Callback, NodeId
 from anel.errors import InvalidRequest
 from anel.limits import (
@@ -26,12 +28,11 @@ from anel.limits import (
     LOCK_WAIT_MS,
     PROGRAM_CHANGE_BYTES_MAX,
 )
-from anel.programs.growth import judged
+from anel.programs.growth import judged, within_limit
 from anel.programs.partitions import REFUSED, ElsewhereError, HeldError, Partitions
 from anel.programs.program import (
     CROSS_PARTITION,
     Language,
-    Moment,
     Outcome,
     Program,
     UnreadyError,
@@ -93,7 +94,9 @@ class GroupEvaluation(Evaluation):
         other._written, other.draft = dict(self._written), self.draft
         return other
 
-    def run_across(self, request: ClientRequest, stamp: int) -> Changes:
+    def run_across(
+        self, request: ClientRequest, stamp: int, over_limit: str | None = None
+    ) -> Changes:
         """Evaluate a cross-partition program.
 
         Raises:
@@ -102,13 +105,15 @@ class GroupEvaluation(Evaluation):
             UnsureError, UnreadyError, TooLongError: As in `run`.
         """
         program = request.program
+        is_full = bool(over_limit) or self._lacks_room(program)
+        if over_limit is None and not is_full and (limited := self._limited(program)):
+            return self._run_across_within(limited, request, stamp)
         self.partitions = partitions = Partitions(
             program.scope, partial(self._open, program.language), self._pause
         )
         try:
-            is_full = self._lacks_room(program)
             while True:
-                outcome, stamp = self._settle(program, partitions, stamp, is_full)
+                outcome, stamp = self._settle(program, partitions, stamp, is_full, over_limit)
                 by_partition, size_bytes = _by_partition(program.language, outcome, partitions)
                 if is_full or not (is_full := self._outgrows_room(size_bytes)):
                     break
@@ -132,13 +137,27 @@ class GroupEvaluation(Evaluation):
             return Changes(outcome.answer, by_partition)
         return Changes(REFUSED, {})
 
+    def _run_across_within(
+        self, limited: Limited, request: ClientRequest, stamp: int
+    ) -> Changes:
+        def size_of(changes: Changes) -> int:
+            return sum(starmap(limited.size_of, changes.by_partition.items()))
+
+        run = partial(self.run_across, request, stamp)
+        return within_limit(limited, run, size_of)
+
     def read_across(self, request: ClientRequest) -> bytes:
         """Evaluate a read-only cross-partition program, with its own stamp as in `read`."""
         self._read_us += 1
         return self.run_across(request, self._read_us).result
 
     def _settle(
-        self, program: Program, partitions: Partitions, stamp: int, is_full: bool
+        self,
+        program: Program,
+        partitions: Partitions,
+        stamp: int,
+        is_full: bool,
+        over_limit: str | None,
     ) -> tuple[Outcome, int]:
         """Evaluate a program, and return its outcome and the stamp that it used.
 
@@ -149,7 +168,7 @@ class GroupEvaluation(Evaluation):
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
-            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
+            moment = self._moment(stamp, skew_ms, is_full, over_limit)
             try:
                 outcome = judged(evaluator, program.payload, partitions, moment)
             except (UnsureError, UnreadyError):

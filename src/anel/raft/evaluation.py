@@ -2,6 +2,7 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Any
@@ -17,6 +18,7 @@ from anel.data.mutation import (
     merge_record,
 )
 from anel.data.row_expiry import expiries_in
+from anel.derived.limited import Limited
 from anel.derived.tally import Keys, Tally
 from anel.env import Callback
 from anel.errors import InvalidRequest
@@ -27,7 +29,7 @@ from anel.limits import (
     PROGRAM_CHANGE_BYTES_MAX,
     ROW_BYTES_MAX,
 )
-from anel.programs.growth import judged
+from anel.programs.growth import judged, within_limit
 from anel.programs.program import (
     RESTAMPING,
     Language,
@@ -278,10 +280,15 @@ class Evaluation:
         self._written: dict[bytes, bytes] = {}  # By store key.
         self.relied_on: list[int] = []
 
-    def run(self, program: Program, stamp: int) -> tuple[Outcome, AppliedRows | OneRow]:
+    def run(
+        self, program: Program, stamp: int, over_limit: str | None = None
+    ) -> tuple[Outcome, AppliedRows | OneRow]:
         """Evaluate a program; return its outcome and the rows that it read.
 
         Its writes get `stamp`, or a later one if it read a row that is newer than that.
+
+        Args:
+            over_limit: `Moment.over_limit`, once its size limit has been looked at.
 
         Raises:
             UnsureError: A row's expiry is so close that the nodes' clocks may disagree.
@@ -294,8 +301,11 @@ class Evaluation:
         is_step = language is Language.TRANSACTION
         if not is_step:
             self._require_unlocked(prefix)
-        may_be_full = host.room.full or len(payload) > GROUP_ENTRY_BYTES_MAX
-        is_full = self._lacks_room(program) if may_be_full else False
+        is_full = False
+        if host.room.full or host.room.limits or len(payload) > GROUP_ENTRY_BYTES_MAX:
+            is_full = bool(over_limit) or self._lacks_room(program)
+            if over_limit is None and not is_full and (limited := self._limited(program)):
+                return self._run_within(limited, program, stamp)
         if not is_full and (short := self._run_on_one_row(program, stamp)) is not None:
             return short
         rows = AppliedRows(host, program, self._written, self._pause)
@@ -313,7 +323,7 @@ class Evaluation:
             # A row may be stamped in the future, by a restore or by a client's own timestamp.
             if rows.newest >= stamp:
                 stamp = rows.newest + 1
-            moment = Moment(stamp, self._now_ms, skew_ms, is_full, self.relied_on, self.restamp)
+            moment = self._moment(stamp, skew_ms, is_full, over_limit)
             outcome = judged(evaluator, payload, rows, moment)
             # It may have read further rows, such as the keys that a script computes.
             if (
@@ -332,6 +342,30 @@ class Evaluation:
         if is_step and takes_lock(outcome.records):
             host.locked[prefix] = stamp
         return outcome, rows
+
+    def _moment(
+        self, stamp: int, skew_ms: int, is_full: bool, over_limit: str | None
+    ) -> Moment:
+        return Moment(
+            stamp,
+            self._now_ms,
+            skew_ms,
+            is_full,
+            self.relied_on,
+            self.restamp,
+            over_limit or "",
+        )
+
+    def _limited(self, program: Program) -> Limited | None:
+        return self._host.room.limited(program.prefix) if program.writes else None
+
+    def _run_within(
+        self, limited: Limited, program: Program, stamp: int
+    ) -> tuple[Outcome, AppliedRows | OneRow]:
+        def size_of(result: tuple[Outcome, object]) -> int:
+            return limited.size_of(program.prefix, result[0].records)
+
+        return within_limit(limited, partial(self.run, program, stamp), size_of)
 
     def _has_unsure_expiry(self, rows: Iterable[bytes], own_since: int) -> bool:
         """Return whether one of the rows has only just expired, at a time that another clock set.

@@ -40,6 +40,7 @@ from anel.limits import (
 )
 from anel.programs.convoys import Convoys
 from anel.programs.errors import pack_failure
+from anel.programs.growth import CrowdedError
 from anel.programs.partitions import HeldError
 from anel.programs.program import (
     CROSS_PARTITION,
@@ -422,6 +423,8 @@ class Leader:
         host, program = self._host, request.program
         if isinstance(error, UnsureError):
             host.route_at(error.until_ms, peer, request)
+        elif isinstance(error, CrowdedError) and host.has_time_for(request, stamp):
+            host.put_off(error.RETRY_MS, peer, request)
         elif isinstance(error, UnreadyError):
             if not self._waits_for_holder((program.scope,), peer, request):
                 host.slow_across_partitions += program.language in CROSS_PARTITION

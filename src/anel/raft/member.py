@@ -174,6 +174,15 @@ class GroupHost(ABC):
     def route(self, peer: NodeId, request: ClientRequest) -> None:
         """Submit a request to its group's leader if that is on this node, or else redirect it."""
 
+    def has_time_for(self, request: ClientRequest, now_us: int) -> bool:
+        """Return whether a request that is put off could still be answered before its timeout."""
+        return now_us - request.id[0] < self._services.write_timeout_ms * 1_000 * 3 // 4
+
+    def put_off(self, delay_ms: int, peer: NodeId, request: ClientRequest) -> None:
+        """Route a request again later. Its node must not resend it, or would trust no refusal."""
+        self.respond(peer, request, Reply.BUSY, b"")
+        self.env.set_timer(delay_ms, partial(self.route, peer, request))
+
     def route_at(self, wall_ms: int, peer: NodeId, request: ClientRequest) -> None:
         """Route a request again at `wall_ms`, when all clocks agree that a row has expired."""
         wait_ms = min(max(wall_ms - self.env.wall_us() // 1000, 1), CLOCK_DRIFT_MS_MAX)

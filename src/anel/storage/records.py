@@ -402,7 +402,7 @@ class RecordStore(KeySpaces):
                     observer.on_change(key[len(prefix) :], old, new)
 
     def _drop_observers(self, start: bytes, end: bytes) -> None:
-        for prefix in [prefix for prefix in self.observers if start <= prefix < end]:
+        for prefix in [it for it in self.observers if start[: len(it)] <= it < end]:
             del self.observers[prefix]
         self.gaps.forget(start, end)
         self.tombstones.forget_between(start, end)
@@ -598,6 +598,7 @@ class RecordStore(KeySpaces):
             states += as_states(derive(key, (), new))
         self.write((), states, is_patient=False)
         self.observers.pop(prefix_of_key(key), None)
+        self.observers.pop(key[:TABLE_SIZE], None)
         self.gaps.note_unknown_write(key)
         self.tombstones.note([(key, old, new)])
         self.large.took(name, new, old)

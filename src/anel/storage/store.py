@@ -111,7 +111,7 @@ class Purge(Protocol):
 
 
 class Observer(Protocol):
-    """Is notified of changes to the records of one partition."""
+    """Is notified of changes to the records of one partition, or of one table."""
 
     def on_change(self, suffix: bytes, old: bytes, new: bytes) -> None:
         """Handle a change that has just been written; b"" stands for no record."""
@@ -149,7 +149,7 @@ class Store(Protocol):
 
     Attributes:
         found_corrupt: Damage was found. The node restarts at once, which sets the store aside.
-        observers: By partition prefix. The store removes an observer when its partition changes in
+        observers: By partition prefix or table id. The store removes one when its rows change in
             a way that it cannot report record by record, as in a truncation.
         gaps: The runs of deleted rows that scans have found. The store keeps them true.
     """

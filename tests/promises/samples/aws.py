@@ -567,6 +567,35 @@ class OpenUpload(Sample):
         return {**self.place, "UploadId": listed["Uploads"][0]["UploadId"]}
 
 
+class LimitedBucket(Sample):
+    """A bucket that holds more than its size limit allows, since that was lowered."""
+
+    name = "s3-limit"
+    place = MappingProxyType({"Bucket": "promised-limit", "Key": SECRET})
+    since = (0, 7)
+
+    def write(self, clients):
+        s3 = client(clients, "s3")
+        s3.create_bucket(Bucket=self.place["Bucket"])
+        s3.put_object(**self.place, Body=SECRET * 20_000)
+        self.change(clients, -1)
+
+    def change(self, clients, number):
+        tags = {"TagSet": [{"Key": SECRET, "Value": str(number)}]}
+        client(clients, "s3").put_object_tagging(**self.place, Tagging=tags)
+        order = {"kind": "bucket", "name": self.place["Bucket"], "limit_bytes": 1_000 + number}
+        clients.http(
+            "POST", "/limits", json.dumps(order).encode(), {"Content-Type": "application/json"}
+        )
+
+    def read(self, clients):
+        s3 = client(clients, "s3")
+        tags = s3.get_object_tagging(**self.place)["TagSet"]
+        limits = json.loads(clients.http("GET", "/limits").body)
+        own = [each["limit_bytes"] for each in limits if each["name"] == self.place["Bucket"]]
+        return tags, s3.head_object(**self.place)["ContentLength"], own
+
+
 class Notifications(Sample):
     """A bucket's notification configuration, and the events that it has sent to a queue.
 
@@ -624,6 +653,7 @@ SAMPLES = [
     Objects(),
     PublicObjects(),
     OpenUpload(),
+    LimitedBucket(),
     Notifications(),
 ]
 

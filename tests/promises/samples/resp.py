@@ -264,6 +264,25 @@ class Scripts(Sample):
         return door.evalsha(first, 1, f"{SECRET}:script"), known
 
 
+class Limited(Sample):
+    """A database's size limit and its policy, with a key under them."""
+
+    name = "redis-limit"
+    since = (0, 7)
+
+    def write(self, clients: Clients) -> None:
+        clients.redis(5).config_set("maxmemory-policy", "volatile-lru")
+        self.change(clients, -1)
+
+    def change(self, clients: Clients, number: int) -> None:
+        clients.redis(5).set(SECRET, f"{SECRET} {number}")
+        clients.redis(5).config_set("maxmemory", 1_000_000 + number)
+
+    def read(self, clients: Clients) -> object:
+        door = clients.redis(5)
+        return door.get(SECRET), sorted(door.config_get("maxmemory*").items())
+
+
 class Functions(Sample):
     """Libraries of functions; a change replaces one and deletes another."""
 
@@ -349,6 +368,7 @@ SAMPLES = [
     *(kind(database) for database in (0, 1) for kind in _TYPES),
     Scripts(),
     Functions(),
+    Limited(),
     Roles(),
 ]
 

@@ -21,6 +21,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from anel.backup.reading.selection import Keyspaces
 from anel.backup.restoring.claims import Claims, overtaken
 from anel.backup.restoring.left_out import other_state
 from anel.backup.restoring.link import ALL_TABLES, Link
@@ -32,6 +33,7 @@ from anel.backup.restoring.writer import OUTCOMES, Writer
 from anel.backup.unfinished import claimed_tables
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Schema, Table
 from anel.data.schema.table_claims import life_of
+from anel.data.size_limits import Limitable, with_only
 from anel.doors.kit.backups.objects import (
     Attempt,
     Finding,
@@ -261,7 +263,7 @@ class Restore:
         names = set(map(name_of, self.tables))
         if any(kind.logs for kind in self._kinds):
             names |= self._positions
-        return _with_tables(self._backup.schema, names)
+        return _with_limits(_with_tables(self._backup.schema, names), self._plan)
 
     def _empty_tables(self) -> None:
         # This fails if a table's definition differs.
@@ -510,6 +512,19 @@ def _with_tables(schema: Schema, names: set[str]) -> Schema:
         )
     }
     return Schema(states, schema.created_until)
+
+
+def _with_limits(schema: Schema, plan: Plan) -> Schema:
+    """Return a schema with only the size limits of what is restored.
+
+    A merge brings none for a database, since it could evict the keys that the ring has.
+    """
+    if plan.only is not None and plan.only.kind == Limitable.BUCKET and not plan.is_part:
+        return with_only(schema, Limitable.BUCKET, {plan.only.name: plan.only.target})
+    if plan.only is not None or plan.is_part:
+        schema = with_only(schema, Limitable.BUCKET, {})
+    is_whole = not plan.is_merge and isinstance(plan.selection, Keyspaces)
+    return schema if is_whole else with_only(schema, Limitable.DATABASE, {})
 
 
 def _count_kept(writer: Writer, found: Small | Large, verdict: Verdict) -> None:

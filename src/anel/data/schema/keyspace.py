@@ -19,6 +19,7 @@ COUNTER = "counter"  # CQL's name of the type.
 ID_OPTION = "id"  # The table option that holds what WITH ID gave.
 COMPACT_STORAGE = "compact_storage"  # The table option that records COMPACT STORAGE.
 CLAIM_OPTION = "restore:claim"  # On disk: never change. Clients see no option with a colon.
+LIMIT_OPTIONS = "limit:"  # Likewise: how those of `anel.data.size_limits` begin.
 
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*+", re.ASCII)
 _NAMES = re.compile(r'"(?>[^"]|"")*+"|[A-Za-z_][A-Za-z0-9_]*+|\'(?>[^\']|\'\')*+\'', re.ASCII)
@@ -104,6 +105,7 @@ class Table(msgspec.Struct, frozen=True):
         masks: The masks of its masked columns, by column name.
         base: For a view, the name of its base table.
         claim: Not empty while a restore is filling it (`anel.data.schema.table_claims`).
+        limits: The options that hold size limits (`anel.data.size_limits`).
     """
 
     id: bytes
@@ -120,6 +122,7 @@ class Table(msgspec.Struct, frozen=True):
     masks: dict[str, Mask] = {}
     base: str = ""
     claim: str = ""
+    limits: dict[str, OptionValue] = {}
 
     @property
     def is_counter(self) -> bool:

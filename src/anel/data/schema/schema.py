@@ -17,6 +17,7 @@ from anel.data.replication import Replication
 from anel.data.schema import index_changes, table_changes, type_changes, views
 from anel.data.schema.comparing import changed_names, keyspace_difference
 from anel.data.schema.keyspace import (
+    LIMIT_OPTIONS,
     Keyspace,
     Mask,
     Table,
@@ -395,12 +396,16 @@ class Schema(msgspec.Struct, frozen=True, array_like=True):
     def set_options(
         self, keyspace: str, name: str, options: Mapping[str, OptionValue], stamp: Stamp
     ) -> "Schema":
-        """Change a table's options.
+        """Change a table's options. Of a built-in table, only the size limits can change.
 
         Raises:
             UnknownTable: There is no such table.
         """
-        _, state = self._living_table(keyspace, name)
+        are_limits = options and all(key.startswith(LIMIT_OPTIONS) for key in options)
+        if are_limits and self.table(keyspace, name) is not None:
+            state = self.states[keyspace].tables[name]
+        else:
+            _, state = self._living_table(keyspace, name)
         changed = {**state.options, **{key: (stamp, value) for key, value in options.items()}}
         return self._with_table(keyspace, name, msgspec.structs.replace(state, options=changed))
 

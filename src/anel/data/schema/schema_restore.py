@@ -2,7 +2,8 @@
 
 What the ring already has is left unchanged. Missing tables are created as they were, including
 their dropped columns, whose cells must stay void; they get new ids if their names were used
-before. An index whose name is taken by then gets a number appended.
+before. An index whose name is taken by then gets a number appended. A table that exists
+gets the size limits that it has never had.
 """
 
 from collections.abc import Callable, Mapping
@@ -12,7 +13,7 @@ import msgspec
 from anel.data.dynamodb_rows import key_attributes_of
 from anel.data.replication import Replication
 from anel.data.schema.index_changes import free_name
-from anel.data.schema.keyspace import CLAIM_OPTION, Keyspace, Table
+from anel.data.schema.keyspace import CLAIM_OPTION, LIMIT_OPTIONS, Keyspace, Table
 from anel.data.schema.schema import OWNERS, Schema
 from anel.data.schema.schema_state import (
     Column,
@@ -68,6 +69,14 @@ def with_missing(
                     was, truncated_at=0, indexes=indexes, options=options
                 )
                 present = present.with_new_table(name, table, made, stamp.at)
+            elif was.creation is not None:
+                limits = {
+                    key: value
+                    for key, (_, value) in was.options.items()
+                    if key.startswith(LIMIT_OPTIONS) and key not in tables[table].options
+                }
+                if limits:
+                    present = present.set_options(name, table, limits, stamp)
     return present
 
 

@@ -17,7 +17,15 @@ from collections.abc import Mapping
 import msgspec
 from msgspec.structs import replace
 
-from anel.data.schema.keyspace import CLAIM_OPTION, Index, Mask, Table, View, ViewCondition
+from anel.data.schema.keyspace import (
+    CLAIM_OPTION,
+    LIMIT_OPTIONS,
+    Index,
+    Mask,
+    Table,
+    View,
+    ViewCondition,
+)
 from anel.data.schema.schema_state import (
     KEY_KINDS,
     Column,
@@ -112,8 +120,9 @@ def unpack(table: Table, state: TableState) -> Table:
         if (text := table.options.get(MASK + column.name))
     }
     table = replace(table, masks=masks, claim=str(table.options.get(CLAIM_OPTION, "")))
+    limits = {key: it for key, it in table.options.items() if key.startswith(LIMIT_OPTIONS)}
     views = tuple(_view(table, state, index) for index in table.indexes if index not in indexes)
-    return replace(table, options=options, indexes=indexes, views=views)
+    return replace(table, options=options, indexes=indexes, views=views, limits=limits)
 
 
 def _view(table: Table, state: TableState, index: Index) -> View:

@@ -6,6 +6,7 @@ from functools import partial
 
 from anel.config import NodeConfig
 from anel.config.declaration import Declaration, DeclaredQueue, Value, as_texts
+from anel.data.size_limits import Limitable, LimitChange, declared_change
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.operations import tables
 from anel.doors.aws.errors import AwsError
@@ -28,12 +29,15 @@ def wanted(declaration: Declaration, config: NodeConfig) -> Iterator[Wanted]:
     """Implement `anel.registry.Door.declared`."""
     is_lenient = config.aws.accept_unenforced_settings
     caller = Caller(OWNER, declaration.region, "", accepts_unenforced=is_lenient)
-    for name in declaration.bucket:
+    for name, bucket in declaration.bucket.items():
         if not BUCKET_NAME.fullmatch(name):
             raise _invalid(
                 "bucket", name, "3 to 63 lower-case letters, digits, dots and hyphens"
             )
         yield Wanted(f"bucket {name}", partial(_create_bucket, caller, name))
+        if bucket.limit:
+            change = declared_change(Limitable.BUCKET, name, bucket.limit)
+            yield Wanted(f"size limit of bucket {name}", partial(_set_limit, change))
     for name, queue in _dead_letter_queues_first(declaration.queue).items():
         if not is_queue_name(name):
             raise _invalid("queue", name, f"up to 80 {_WORD}")
@@ -110,6 +114,10 @@ async def _create_bucket(caller: Caller, name: str, door: AwsDoor) -> bool:
             raise
         return False
     return True
+
+
+async def _set_limit(change: LimitChange, door: AwsDoor) -> bool:
+    return await door.objects.change_limit(change)
 
 
 async def _create_queue(caller: Caller, name: str, queue: DeclaredQueue, door: AwsDoor) -> bool:

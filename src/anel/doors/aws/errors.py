@@ -9,6 +9,7 @@ from anel.errors import (
     NotAuthorised,
     NotReady,
     OutcomeUnknown,
+    OverLimit,
     Overloaded,
     RequestRefused,
     Unavailable,
@@ -74,6 +75,8 @@ def from_ring_error(error: AnelError) -> AwsError:
         return AwsError("ResourceNotFoundException", "Requested resource not found")
     if isinstance(error, NotAuthorised):
         return AwsError("AccessDeniedException", error.text)
+    if isinstance(error, OverLimit):  # As in Ceph, since Amazon's buckets have no quota.
+        return AwsError("QuotaExceeded", str(error), status=403)
     if isinstance(error, NoSpace):  # SDKs do not retry this status.
         return AwsError("InsufficientStorage", str(error), status=507)
     if isinstance(error, RequestRefused):

@@ -23,7 +23,13 @@ _EXPORTED_BOUNDS_NS = [
     for bound in BOUNDS_NS
     if 10**4 <= bound <= 10**10 and str(bound).rstrip("0") in ("1", "25", "5")
 ]
-_SOMETIMES_EMPTY = ("anel_function_", "anel_queue_", "anel_consumer_", "anel_backlog_")
+_SOMETIMES_EMPTY = (
+    "anel_function_",
+    "anel_queue_",
+    "anel_consumer_",
+    "anel_backlog_",
+    "anel_size_",
+)
 
 
 class Histogram(float):
@@ -101,6 +107,9 @@ _TABLE: Final = {
     "anel_backlog_staleness_seconds": "Seconds since the queues and groups were measured; only on the node that reports them.",
     "anel_backlog_unmeasured": "Queues and groups whose figures are missing because they could not be measured.",
     "anel_backlog_hidden": "1 if queues or groups are left out because the role that asks may not see them.",
+    "anel_size_limit_bytes{kind,name}": "The size limit of a Redis database or a bucket.",
+    "anel_size_used_bytes{kind,name}": "Live bytes of a database or bucket that has a size limit, in the whole ring.",
+    "anel_size_lasting_bytes{kind,name}": "Those of its live bytes that cannot be evicted; growth is refused when they reach the limit.",
     "anel_requests_in_flight": "Client requests waiting for replicas or disk.",
     "anel_differing_reads_total": "Reads for which replicas returned different data.",
     "anel_read_repairs_total": "Rows sent to stale replicas by read repair.",

@@ -16,6 +16,7 @@ from anel.coordinator.merged_page import MergedPage as Page
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.derived.index_search import Lookup
+from anel.derived.limited import LimitedTable
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.peer_calls import DoorCalls
 from anel.doors.kit.schema_port import SchemaPort
@@ -155,6 +156,10 @@ class Backend(Protocol):
             spared: The prefixes of partitions that must lose nothing. Unless all are certainly
                 empty, nothing is done and the error is `NotReady`. Needs "RELEASE_0_7".
         """
+
+    @property
+    def size_limits(self) -> Mapping[bytes, LimitedTable]:
+        """The tables in which a database or a bucket has a size limit, by id; always this object."""
 
     @property
     def waits_for_fsync(self) -> bool:

@@ -9,6 +9,8 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.row import is_deleted
 from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Schema, Stamp, TableDefinition
+from anel.data.size_limits import LimitChange, was_ever_limited
+from anel.derived.limited import Limited
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.backend import Backend, Page, Table
 from anel.doors.kit.schema_port import Change
@@ -146,6 +148,24 @@ class Ring:
         except InvalidRequest as refusal:
             raise (failures[-1] if failures else refusal) from None
 
+    async def change_limit(self, change: LimitChange) -> bool:
+        """Set a size limit, or its policy. The table of its kind must exist.
+
+        Returns:
+            False if it was only to be the first, and this node knows of an earlier one.
+        """
+        change.check()
+        table = self.backend.table(*change.kind.table)
+        if change.is_first and table is not None and was_ever_limited(table, change.name):
+            return False
+        self.require_groups("a size limit", has_tables=True)
+        if not self.backend.all_nodes_support("RELEASE_0_7"):
+            raise InvalidRequest("size limits need release 0.7: upgrade all nodes first")
+        await self.change_schema(
+            f"change the limit of {change.kind} {change.name}", change.apply
+        )
+        return True
+
     async def judge_change(
         self, attempt: Callable[[], Awaitable[T]], needless: T, warnings: list[str]
     ) -> T:
@@ -241,6 +261,12 @@ class _AtOnce:
 
     def post(self, callback: Callback) -> None:
         callback()
+
+
+def limited_of(backend: Backend, table: bytes, name: str) -> Limited | None:
+    """Return a database or a bucket of a table, if it has a size limit."""
+    limits = backend.size_limits.get(table)
+    return None if limits is None else limits.named(name)
 
 
 def is_first_alive(backend: Backend) -> bool:

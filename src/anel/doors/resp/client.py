@@ -103,6 +103,9 @@ class Users(Protocol):
     def guard(self, principal: Principal | None) -> Guard | None:
         """Return the guard that checks a principal's commands, or None if all are allowed."""
 
+    def may_configure(self, principal: Principal) -> bool:
+        """Return whether a principal may change other settings than size limits."""
+
     def refuse_login(self, client: "Client", command: str, name: str) -> None:
         """Record a failed login in the ACL log."""
 

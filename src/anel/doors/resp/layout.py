@@ -206,6 +206,13 @@ def deletion_row(timestamp: int) -> bytes:
     return row.restamp(_DELETION, timestamp)
 
 
+def erasing_row(timestamp: int) -> bytes:
+    """Return a deletion that also takes the place of the value, which would stay until the purge."""
+    return row.encode(
+        [row.row_deletion(timestamp, timestamp), row.tombstone(VALUE, timestamp, timestamp)]
+    )
+
+
 def plain_value(raw: bytes) -> bytes | None:
     """Return a string's value if its row has never held an expiry or a tombstone.
 

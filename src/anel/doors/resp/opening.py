@@ -13,7 +13,7 @@ from anel.doors.kit.backend import Backend
 from anel.doors.kit.door import Host, OpenDoor
 from anel.doors.kit.key_batcher import KeyBatcher
 from anel.doors.kit.meter import Meter
-from anel.doors.kit.peer_calls import PeerCalls
+from anel.doors.kit.peer_calls import SELF, PeerCalls
 from anel.doors.kit.watches import Watches
 from anel.doors.resp.acl.users import AclUsers
 from anel.doors.resp.client import Client, ProcessFacts, RespDoor, Usage, Users
@@ -32,7 +32,7 @@ from anel.doors.resp.state.leases import Leases
 from anel.doors.resp.state.pause import Pause
 from anel.doors.resp.state.sentinel import Sentinel
 from anel.doors.resp.state.statistics import Statistics
-from anel.env import address_text
+from anel.env import NodeId, address_text
 from anel.limits import RESP_CONNECTIONS_MAX
 
 _FULL = b"-ERR max number of clients reached\r\n"
@@ -132,6 +132,17 @@ def build_door(
     def requeued(database: Database, event: bytes, key: bytes) -> None:
         watches.notify([database.name(key)])
         events.changed(database.number, event, key)
+
+    def evicted(
+        peer: NodeId, number: int, keys: list[bytes], doubtful: list[bytes], has_door: bool
+    ) -> None:
+        door.statistics.evicted[number] += len(keys)
+        # The evicting node's door publishes them like any change, so that a lost one is noticed.
+        if peer == SELF or not has_door:
+            watches.notify([databases[number].name(key) for key in keys])
+            events.evicted(number, keys, doubtful, is_local=not has_door)
+
+    calls.functions["evicted"] = evicted
 
     def batcher(what: str) -> KeyBatcher[Any, Any]:
         return KeyBatcher(backend.post, f"too many {what}: nothing was done", meter.tracer)

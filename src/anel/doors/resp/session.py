@@ -34,6 +34,7 @@ from anel.doors.resp.plan import Plan
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.parser import RequestParser
 from anel.doors.resp.protocol.reply import error
+from anel.doors.resp.server.max_memory import note_use
 from anel.doors.resp.server.monitoring import show
 from anel.doors.resp.server.slow_commands import count_queued, measure, note_key, reject
 from anel.doors.resp.server.tracking_commands import note_read
@@ -284,8 +285,8 @@ class RespSession(PacedSession):
                 continue
             started += 1
             client.last_command = command.name
-            if monitors:
-                show(client, command, words)
+            if monitors or client.backend.size_limits:
+                self._observe(command, words, is_allowed=refused is None)
             if refused is not None:
                 reply: bytes | Operation = reject(client, command, words, refused)
                 if client.transaction is not None:
@@ -312,6 +313,12 @@ class RespSession(PacedSession):
                 self._post()
                 break
         self._door.statistics.command_count += started
+
+    def _observe(self, command: Command, words: list[bytes], *, is_allowed: bool) -> None:
+        if self._door.monitors:
+            show(self._client, command, words)
+        if is_allowed:
+            note_use(self._client, command, words)
 
     def _is_admitted(self, command: Command) -> bool:
         """Return whether the next command may start. One turn admits a whole burst."""

@@ -62,7 +62,7 @@ from anel.node.node import Node
 from anel.registry import DOORS
 from anel.ring.partitioner import Murmur3Partitioner, arc_end
 from anel.runtime.admin.copies import read_copies
-from anel.runtime.admin.disks import disk_warnings
+from anel.runtime.admin.disks import disk_warnings, limit_warnings
 from anel.runtime.admin.fault_relay import FaultRelay
 from anel.runtime.admin.healing import healing_report, suspend_healing
 from anel.runtime.admin.health import health_measures, health_report, measurements_report
@@ -132,6 +132,7 @@ class NodeAdmin:
     ) -> None:
         self._advice_when_down = advice_when_down
         self._role_orders = role_orders
+        self._logins = backend.logins
         self._node = node
         self._cluster_name = cluster_name
         self._is_ready = is_ready
@@ -201,6 +202,7 @@ class NodeAdmin:
                 *shared_machine_warnings(node),
                 *datacenter_warnings(node),
                 *disk_warnings(node),
+                *limit_warnings(node, names_buckets=self._logins.at_first is not None),
             ],
             survives=survivals(node, verdict.absent),
             led_groups=node.groups.led,

@@ -1,13 +1,16 @@
-"""What the status and the metrics say about disk space (`anel.node.disk_space`)."""
+"""What the status and the metrics say about disk space and size limits."""
 
 from collections.abc import Iterator
 from math import inf
 
+from anel.data.size_limits import Limitable
 from anel.env import NodeId, short
 from anel.limits import DISK_FULL_SOON_S
 from anel.node.disk_space import Level, Space
 from anel.node.node import Node
-from anel.printable import duration_text
+from anel.printable import bytes_text, duration_text
+
+_LIMITS_NAMED_MAX = 5
 
 
 def disk_warnings(node: Node) -> list[str]:
@@ -33,3 +36,24 @@ def disk_measures(node: Node) -> Iterator[tuple[str, str, float]]:
 def live_spaces(node: Node) -> list[tuple[NodeId, Space]]:
     live = (each.node for each in node.membership.endpoints() if each.is_alive)
     return [(each, space) for each in live if (space := node.disk_space.of(each))]
+
+
+def limit_warnings(node: Node, *, names_buckets: bool) -> list[str]:
+    """Return warnings for what is near its size limit.
+
+    Args:
+        names_buckets: Whoever may read the status may also know the names of all buckets.
+    """
+    near = [each for each in node.size_limits.all() if each.is_near]
+    named = [each for each in near if names_buckets or each.kind is Limitable.DATABASE]
+    del named[_LIMITS_NAMED_MAX:]
+    warnings = [
+        f"{each.kind} {each.name} has {bytes_text(each.used_bytes)}, and refuses to grow beyond "
+        f"{bytes_text(each.limit.size_bytes)}: delete data, or raise the limit with `anel limit`"
+        for each in named
+    ]
+    if others := len(near) - len(named):
+        warnings.append(
+            f"{others} of the size limits that `anel limit` lists will soon refuse writes"
+        )
+    return warnings

@@ -71,6 +71,7 @@ class DoorBackend:
         self.transactions = node.transactions
         self.read_sorted: Callable[..., None] = node.sorted_reads.read
         self.door_calls = node.door_calls
+        self.size_limits = node.replica.room.limits
 
     def round_trip_ns(self) -> int:
         return self._node.requests.round_trips.longest_ns
@@ -189,7 +190,7 @@ class DoorBackend:
 
 
 def sweep_when_ready(node: Node, env: DoorWorld, logins: Logins) -> None:
-    """Start the node's sweeper once the node is ready.
+    """Start the node's sweeper and its evictions once the node is ready.
 
     The sweeper passes rows that have become due to the doors' handlers, including those of
     doors that are turned off on this node.
@@ -198,6 +199,7 @@ def sweep_when_ready(node: Node, env: DoorWorld, logins: Logins) -> None:
     def start() -> None:
         backend = DoorBackend(node, env, logins)
         node.sweeper.start(lambda handler: partial(load(handler), backend))
+        node.size_limits.evictor_of = lambda evictor: partial(load(evictor), backend)
 
     node.when_ready(start)
 

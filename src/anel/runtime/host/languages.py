@@ -25,6 +25,7 @@ from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Callback
 from anel.node.node import Node
 from anel.programs import claims, restore, restore_keys
+from anel.programs.growth import beyond_limits
 from anel.programs.program import Evaluator, Language, Moment, Outcome, WithShortPath
 from anel.registry import DOORS
 
@@ -54,9 +55,10 @@ def teach(
         evaluator: Evaluator = getattr(imported[module], name)
         return evaluator(payload, rows, moment)
 
-    register(Language.RESTORE, restore.evaluate)
-    register(Language.RESTORE_KEYS, restore_keys.evaluate)
-    register(Language.RESTORE_SWAP, claims.evaluate)
+    # A backup may hold more than a size limit allows, and a restore must not lose that.
+    register(Language.RESTORE, beyond_limits(restore.evaluate))
+    register(Language.RESTORE_KEYS, beyond_limits(restore_keys.evaluate))
+    register(Language.RESTORE_SWAP, beyond_limits(claims.evaluate))
     for door in DOORS.values():
         for name, place in door.evaluators.items():
             module, _, function = place.partition(":")

@@ -110,7 +110,9 @@ class FakeNode:
         self.schema = SimpleNamespace(
             keyspace={"redis": SimpleNamespace(replication_factor=3)}.get,
             found_tables=self._found_tables,
+            change=lambda what, change, done: done(None),
         )
+        self.size_limits: dict[bytes, object] = {}
         self.founded: dict[str, schema.Table] = {}
         self.is_database_0_single = self.is_upgraded = False
         self.uses_raft = True

@@ -53,6 +53,9 @@ class Reader:
         self._arrived_bytes = self._lines = 0
         self.is_streamed = request.incoming is not None
         self.has_framing = self.is_streamed or "content-length" in request.headers
+        lengths = map(request.headers.get, ("x-amz-decoded-content-length", "content-length"))
+        length = next(filter(None, lengths), "").strip()
+        self.announced_bytes = int(length) if re.fullmatch("[0-9]{1,20}", length) else 0
         self.valve = Incoming(None, self.end, self.end)
 
     async def some(self, size_max: int = S3_READ_AHEAD_BYTES) -> bytes:

@@ -24,6 +24,8 @@ async def receive(call: Call, algorithm: str = "") -> tuple[Content, str, Checks
     if algorithm not in ("", body.algorithm):
         message = f"Checksum Type mismatch occurred, expected checksum Type: {algorithm}"
         raise S3Error("InvalidRequest", f"{message}, actual checksum Type: {body.algorithm}")
+    if store.backend.size_limits:
+        await store.require_room(call.bucket_name, reader.announced_bytes)
     if not reader.is_streamed:
         pieces = []
         while data := await body.read():

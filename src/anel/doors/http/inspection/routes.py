@@ -9,6 +9,7 @@ import msgspec
 from anel.data.schema.schema import AWS, REDIS, REDIS_TABLE
 from anel.doors.http.backend import InspectedHost, node_names
 from anel.doors.http.failure import failure, respond_with
+from anel.doors.http.inspection import size_limits
 from anel.doors.http.inspection.diagram import diagram
 from anel.doors.http.metrics import Sample
 from anel.doors.kit.http import JSON, Request, Respond, Response
@@ -32,6 +33,7 @@ ROUTES = {
     "/backlog": "charts of the deepest queues and of the consumers that lag most",
     "/top": "the hottest keys and partitions",
     "/space": "the tables, queues, topics and buckets that take most space",
+    "/limits": "the size limits of Redis databases and buckets; a POST sets one",
     "/why": "each replica's copy of a key, and which write wins",
     "/data": "one page of a view of the data",
     "/query": "run a CQL statement, a Redis command or PartiQL",
@@ -51,6 +53,8 @@ class Inspection:
             ("GET", "/backlog"): lambda who, _: self._backlog.report(who),
             ("GET", "/top"): self._hottest,
             ("GET", "/space"): lambda who, _: self._top(who).space(),
+            ("GET", "/limits"): self._limits,
+            ("POST", "/limits"): self._change_limit,
             ("GET", "/why"): self._why,
             ("GET", "/data"): lambda who, request: self._data.browse(who, request),
             ("GET", "/query"): lambda *_: self._data.languages(),
@@ -79,10 +83,12 @@ class Inspection:
         render: Callable[[list[Sample]], Generator[None, None, Response]],
         respond: Respond,
     ) -> None:
-        """Answer /metrics by passing the backlog samples that a role may see to `render`."""
+        """Answer /metrics by passing the samples of backlog and limits that a role may see to `render`."""
 
         async def metrics() -> Response:
-            return await in_turns(self._host.backend, render(await self._backlog.samples(who)))
+            samples = await self._backlog.samples(who)
+            samples += size_limits.samples(self._host.backend, who)
+            return await in_turns(self._host.backend, render(samples))
 
         respond_with(metrics, respond, scheduler=self._host.backend)
 
@@ -121,6 +127,15 @@ class Inspection:
             )
         return await self._top(who).hottest(int(text))
 
+    async def _limits(self, who: Principal, _: Request) -> object:
+        return size_limits.reports(self._host.backend, who)
+
+    async def _change_limit(self, who: Principal, request: Request) -> object:
+        if refusal := _refusal_of_post(request):
+            return refusal
+        await size_limits.change(self._host.backend, who, request.body)
+        return size_limits.reports(self._host.backend, who)
+
     async def _why(self, who: Principal, request: Request) -> object:
         from anel.doors.http.inspection.why import explain
 
@@ -157,11 +172,15 @@ class Inspection:
         return Data(self._host)
 
     async def _query(self, who: Principal, request: Request) -> object:
-        if refusal := refusal_of_origin(request.headers):
-            return failure(InvalidRequest(refusal), 403)
-        if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
-            return failure(InvalidRequest(f"the body must be {JSON}; nothing was done"), 415)
-        return await self._data.query(who, request)
+        return _refusal_of_post(request) or await self._data.query(who, request)
+
+
+def _refusal_of_post(request: Request) -> Response | None:
+    if refusal := refusal_of_origin(request.headers):
+        return failure(InvalidRequest(refusal), 403)
+    if request.headers.get("content-type", "").partition(";")[0].strip().lower() != JSON:
+        return failure(InvalidRequest(f"the body must be {JSON}; nothing was done"), 415)
+    return None
 
 
 async def _response_of(handler: Callable[[], Awaitable[object]]) -> Response:

@@ -15,6 +15,7 @@ from msgspec import Raw, msgpack
 from msgspec.structs import replace
 
 from anel.data.schema.schema import S3
+from anel.data.size_limits import LimitChange
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.body import Incoming
 from anel.doors.kit.objects import commands
@@ -57,11 +58,16 @@ from anel.doors.kit.parts.reader import PartReader
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.parts.writer import PartWriter
-from anel.doors.kit.ring import call
-from anel.errors import AnelError
+from anel.doors.kit.ring import call, limited_of
+from anel.errors import AnelError, OverLimit
 from anel.files.rows import PART_BYTES, Extent, cut, prefix_of
 from anel.flow import gather
-from anel.limits import OBJECT_ROWS_SCANNED_MAX, PROGRAM_RUNNING_MAX, S3_PARTS_MAX
+from anel.limits import (
+    OBJECT_ROWS_SCANNED_MAX,
+    PROGRAM_RUNNING_MAX,
+    S3_PARTS_MAX,
+    SIZE_REPORT_MS,
+)
 from anel.programs.program import Language, Program
 
 T = TypeVar("T")
@@ -69,6 +75,7 @@ T = TypeVar("T")
 _ALWAYS, _NO_CAUSE, _NO_METADATA = Condition(), Cause(), Metadata()
 _UPLOAD_ID_LENGTH = 32
 _MANY_EXTENTS = 500  # Decoding them and their parts takes half a millisecond.
+_ROW_BYTES = 512  # More than the row of most objects.
 _SHARE_TRIES = 3  # A source that is replaced so often within milliseconds is small.
 
 
@@ -161,6 +168,27 @@ class ObjectStore:
             public,
         )
         return await self._transact((shards[0], change), *((shard, new) for shard in shards))
+
+    async def change_limit(self, change: LimitChange) -> bool:
+        """Set the size limit of a bucket that exists, or remove that of any."""
+        self._table()
+        if change.size_bytes:
+            await self.get_bucket(change.name)
+        return await self.ring.change_limit(change)
+
+    async def require_room(self, bucket: str, size_bytes: int) -> None:
+        """Refuse an upload that its bucket's limit would refuse, before its bytes take up space.
+
+        This node's count may lack a deletion that was just acknowledged, so it looks twice.
+        """
+        for is_last in (False, True):
+            limited = limited_of(self.backend, self._table().id, bucket)
+            refusal = limited and limited.refusal(size_bytes + _ROW_BYTES)
+            if not refusal or refusal.is_brief:
+                return
+            if is_last:
+                raise OverLimit(refusal.text)
+            await self.ring.sleep(2 * SIZE_REPORT_MS)
 
     # Bytes.
 

@@ -4,7 +4,7 @@ A role that has Redis rules is bound by them. A role without any, as created by 
 role`, gets the rules of the roles that it belongs to, plus those implied by its permissions on
 the table `redis.data`. SELECT allows reading, subscribing and tracking keys. MODIFY allows
 writing, publishing, flushing and killing scripts, and changing functions. Either allows running
-scripts and functions. A superuser may do everything.
+scripts and functions. ALTER allows changing size limits. A superuser may do everything.
 """
 
 from collections.abc import Callable, Mapping
@@ -73,6 +73,14 @@ class AclUsers:
             return None
         return self.guard_of(principal.name)
 
+    def may_configure(self, principal: Principal) -> bool:
+        """Return whether Redis rules allow CONFIG SET; ALTER allows it only for size limits."""
+        if self.guard(principal) is None:
+            return True
+        selectors = self.selectors(principal.name)
+        ruled = [each for each in selectors if each != _permitted(principal)]
+        return any("config|set" in self.names.allowed(each.commands) for each in ruled)
+
     def refuse_login(self, client: Client, command: str, name: str) -> None:
         """Record a failed login in the ACL log."""
         self.log.add(client, Denial("auth", command.encode()), name)
@@ -125,4 +133,6 @@ def _permitted(principal: Principal) -> Selector:
     if principal.may(Permission.MODIFY, _KEYS):
         commands += ("+@write", "+publish", "+spublish", "+@scripting")
         access |= WRITE
+    if principal.may(Permission.ALTER, _KEYS):
+        commands += ("+config|get", "+config|set")
     return Selector({"*": access} if access else {}, ("*",) if access else (), commands)

@@ -52,7 +52,7 @@ _RESTORE = data_command(
     "2.6.0",
     "Create a key from a value that DUMP serialized.",
     ONE_KEY,
-    "`IDLETIME` and `FREQ` are checked and have no effect, since no key is evicted.",
+    "`IDLETIME` and `FREQ` are checked and have no effect.",
     _PER_VALUE_BYTE,
 )
 

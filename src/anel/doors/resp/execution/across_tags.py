@@ -22,7 +22,7 @@ from anel.data.clustering import encode_bytes
 from anel.data.mutation import ROW
 from anel.data.redis_rows import tag_of
 from anel.doors.kit.backend import Backend
-from anel.doors.kit.ring import Ring
+from anel.doors.kit.ring import Ring, limited_of
 from anel.doors.resp.databases import SPREAD
 from anel.doors.resp.layout import Head, head_of, prefix_of_tag
 from anel.doors.resp.programs.fetching import FetchedRows, key_in
@@ -32,7 +32,7 @@ from anel.doors.resp.pubsub.script_messages import take_messages
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.flow import Signal
-from anel.limits import RANGE_RECORDS_MAX, RESP_SCRIPT_KEYS_MAX
+from anel.limits import RANGE_RECORDS_MAX, RESP_SCRIPT_KEYS_MAX, SIZE_REPORT_MS
 from anel.programs.growth import judged
 from anel.programs.program import Language, Outcome, Program, UnreadyError
 from anel.programs.rows import TooLongError, too_long
@@ -89,6 +89,11 @@ async def _attempt(
                 rows.add(answer, elapsed_ms)
             fetches = rows.next_pages()
         rows.is_full = locks.is_full
+        if not rows.is_full and (limited := limited_of(backend, table, str(SPREAD.number))):
+            if (refusal := limited.refusal(0)) and refusal.is_brief:
+                await Ring(backend).sleep(2 * SIZE_REPORT_MS)  # Only once: it holds locks.
+                refusal = limited.refusal(0)
+            rows.over_limit = "" if refusal is None else refusal.text
         result = await _evaluate(backend, payload, rows)
         if not rows.is_complete:
             continue

@@ -208,6 +208,7 @@ class FetchedRows(Rows):
 
     Attributes:
         is_full: Whether a partition of the transaction has no room for new data.
+        over_limit: As in `Moment`.
         lacks_listing: Whether the last run needed the list of all keys before it was fetched;
             see `add_listing`.
     """
@@ -223,6 +224,7 @@ class FetchedRows(Rows):
         "_unfinished",
         "is_full",
         "lacks_listing",
+        "over_limit",
     )
 
     def __init__(self, keys: Iterable[bytes], timestamp: int, now_ms: int) -> None:
@@ -235,11 +237,13 @@ class FetchedRows(Rows):
         self._unfinished: list[Range] = []  # The ranges that need more than one page.
         self._listing: dict[bytes, Head] | None = None
         self.lacks_listing = self.is_full = False
+        self.over_limit = ""
 
     @property
     def moment(self) -> Moment:
         """The transaction's time. It advances only if it must, so reruns behave alike."""
-        return Moment(self._timestamp, self._now_ms, 0, self.is_full)
+        is_full = self.is_full or bool(self.over_limit)
+        return Moment(self._timestamp, self._now_ms, 0, is_full, over_limit=self.over_limit)
 
     @property
     def is_complete(self) -> bool:

@@ -32,6 +32,7 @@ from anel.doors.resp.layout import (
     Head,
     KeyType,
     deletion_row,
+    erasing_row,
     head_row,
     lasting_head_of,
     later_expiry_row,
@@ -118,9 +119,10 @@ class KeyView:
         reads_stamps: Whether a reply or a decision has depended on a row's timestamp.
         null, null_array: The null replies of the current RESP version.
         is_last_command: Whether no further command can undo what the present one writes.
+        erases_values: Whether deleted values give up their space at once, and not at the purge.
     """
 
-    is_last_command = False
+    is_last_command = erases_values = False
 
     def __init__(
         self,
@@ -381,6 +383,11 @@ class KeyView:
         """Return whether this program has overwritten or deleted a key's whole head row."""
         return self._known(key).change is _Change.ALL
 
+    def stamp_of(self, key: bytes) -> int:
+        """Return the timestamp of the last write to a key before this program, or 0."""
+        raw = self._known(key).raw
+        return row.stamp_of(raw) if raw else 0
+
     def version(self, key: bytes) -> bytes:
         """Return a key's version, which WATCH compares; `payload` describes its format."""
         self.reads_stamps = True
@@ -465,7 +472,7 @@ class KeyView:
         """Return the row to write for a key that has changed."""
         timestamp, head = self._moment.timestamp, known.head
         if head is None:  # Even if the program created the key, so that WATCH sees a change.
-            return deletion_row(timestamp)
+            return erasing_row(timestamp) if self.erases_values else deletion_row(timestamp)
         if known.change is _Change.EXPIRY:
             value_stamp = self._restamped.get(head.timestamp, head.timestamp)
             return _expiry_row(head, value_stamp, timestamp)

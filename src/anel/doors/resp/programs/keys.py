@@ -10,7 +10,7 @@ from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import copy_replaces
 from anel.doors.resp.programs.types.sorted_set import SortedSet
 from anel.doors.resp.protocol.failure import wrong_arity
-from anel.doors.resp.protocol.reply import OK, ONE, ZERO, error
+from anel.doors.resp.protocol.reply import OK, ONE, ZERO, array, error
 
 SAME_KEY = error("ERR source and destination objects are the same")
 _NO_SUCH_KEY = error("ERR no such key")
@@ -25,6 +25,15 @@ _NO_TYPE = b"+none\r\n"
 def delete(view: KeyView, words: list[bytes]) -> bytes:
     """DEL key [key ...]; UNLINK is the same."""
     return b":%d\r\n" % sum(view.delete(key) for key in words[1:])
+
+
+def evict(view: KeyView, words: list[bytes]) -> bytes:
+    """ANEL.EVICT key stamp [key stamp ...]: delete each key that was last written at its stamp."""
+    view.erases_values = True
+    pairs = zip(words[1::2], map(int, words[2::2]), strict=True)
+    return array(
+        [ONE if view.stamp_of(key) == at and view.delete(key) else ZERO for key, at in pairs]
+    )
 
 
 def exists(view: KeyView, words: list[bytes]) -> bytes:

@@ -113,6 +113,7 @@ _WRITES: dict[bytes, Run] = {
     b"incrbyfloat": counters.incrbyfloat,
     b"del": keys.delete,
     b"unlink": keys.delete,
+    b"anel.evict": keys.evict,
     b"copy": keys.copy,
     b"restore": dump_and_restore.restore,
     b"rename": keys.rename,

@@ -129,6 +129,21 @@ class KeyspaceEvents:
             self.changed(0, b"", key)
             self.expires(database, key, UNKNOWN)
 
+    def evicted(
+        self, database: int, keys: Iterable[bytes], doubtful: Iterable[bytes], *, is_local: bool
+    ) -> None:
+        """Publish evictions, and invalidate the keys whose eviction has an unknown outcome.
+
+        Args:
+            is_local: Tell only this node's clients, since all other nodes were told too.
+        """
+        for event, some in ((b"evicted", keys), (b"", doubtful)):
+            for key in some:
+                if is_local:
+                    self._deliver(database, event, key, None)
+                else:
+                    self.changed(database, event, key)
+
     def expires(self, database: int, key: bytes, ends_ms: int) -> None:
         """Publish `expired` when a key expires, unless it is written before that."""
         if self._expiries is not None:

@@ -1,18 +1,23 @@
 """Commands about the node: INFO, CONFIG GET, TIME."""
 
 from collections.abc import Iterable
+from functools import partial
 
 from anel.data.redis_rows import digest_of
+from anel.data.size_limits import Policy, size_in
 from anel.doors.resp.client import NO_TABLE, REDIS_VERSION, Client, Operation
 from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.declarations.subcommand import refused, run_subcommand
+from anel.doors.resp.execution.flows import in_flow
 from anel.doors.resp.protocol.failure import failure, wrong_arity
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error, time_reply
 from anel.doors.resp.pubsub.event_classes import read_classes
 from anel.doors.resp.pubsub.subscriptions import Kind
+from anel.doors.resp.server import max_memory
 from anel.errors import NotReady
+from anel.flow import Signal
 from anel.limits import (
     REQUESTS_KEPT_MAX,
     RESP_BULK_BYTES_MAX,
@@ -22,14 +27,16 @@ from anel.limits import (
 
 _SLOWER_THAN = "slowlog-log-slower-than"
 _EVENTS = "notify-keyspace-events"
+_SIZE, _POLICY = "maxmemory", "maxmemory-policy"
+_CHANGEABLE = (_EVENTS, _SLOWER_THAN, _SIZE, _POLICY)
 _KEYSPACE = b"keyspace"
 _ALL = (b"all", b"everything")
 _DEFAULTS = (b"default", *_ALL)
 _ON_REQUEST = ("Commandstats", "Latencystats")
+_POLICIES = {policy.value: policy for policy in Policy}
 _WHY_FIXED = {
     name: reason
     for names, reason in {
-        "maxmemory maxmemory-policy": "keys are kept on disk and never evicted: let them expire",
         "appendonly save": "every write is logged: the node's setting durability says how",
         "bind port": "change listen.resp in the node's settings file",
         "requirepass": "passwords belong to roles: use ACL SETUSER or `anel role`",
@@ -99,6 +106,8 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     usage, statistics = door.process.usage(), door.statistics
     clients = door.clients.values()
     counts = door.subscriptions.counts_by_kind()
+    limit, limited = max_memory.limit(client), max_memory.limited(client)
+    used_bytes = usage.resident_bytes if limited is None else limited.used_bytes
     yield (
         "Server",
         {
@@ -129,15 +138,15 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     yield (
         "Memory",
         {
-            "used_memory": usage.resident_bytes,
-            "used_memory_human": _human(usage.resident_bytes),
+            "used_memory": used_bytes,
+            "used_memory_human": _human(used_bytes),
             "used_memory_rss": usage.resident_bytes,
             "used_memory_rss_human": _human(usage.resident_bytes),
             "used_memory_peak": usage.peak_bytes,
             "used_memory_peak_human": _human(usage.peak_bytes),
-            "maxmemory": 0,
-            "maxmemory_human": "0B",
-            "maxmemory_policy": "noeviction",
+            "maxmemory": limit.size_bytes,
+            "maxmemory_human": _human(limit.size_bytes),
+            "maxmemory_policy": limit.policy,
         }.items(),
     )
     yield "Persistence", {"loading": int(not client.backend.ready), "aof_enabled": 1}.items()
@@ -148,7 +157,7 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "total_commands_processed": statistics.command_count,
             **dict(statistics.totals()),
             "expired_keys": door.key_counts.expired,
-            "evicted_keys": 0,  # No key is ever evicted.
+            "evicted_keys": statistics.evicted[client.database.number],
             "protocol_errors": statistics.protocol_errors,
             "pubsub_channels": counts[Kind.CHANNEL],
             "pubsub_patterns": counts[Kind.PATTERN],
@@ -214,14 +223,8 @@ def resetstat(client: Client, words: list[bytes]) -> bytes:
     return OK
 
 
-class _Configuring(Operation):
-    """A CONFIG SET that waits for all nodes."""
-
-    def done(self) -> None:
-        self.finish(OK)
-
-
-def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
+@in_flow
+async def config_set(client: Client, words: list[bytes]) -> bytes:
     """CONFIG SET parameter value [parameter value ...]."""
     if len(words) % 2:
         return wrong_arity("config|set")
@@ -229,11 +232,16 @@ def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
         name.decode("latin-1").lower(): value.decode("latin-1")
         for name, value in zip(words[2::2], words[3::2], strict=True)
     }
+    assert client.principal is not None
+    if wanted.keys() - {_SIZE, _POLICY} and not client.door.users.may_configure(
+        client.principal
+    ):
+        return error(f"NOPERM this user may set only {_SIZE} and {_POLICY}")
     settings = _settings(client)
     for name, value in wanted.items():
         if name not in settings:
             return error(f"ERR Unknown option or number of arguments for CONFIG SET - '{name}'")
-        if name not in (_EVENTS, _SLOWER_THAN) and value != settings[name]:
+        if name not in _CHANGEABLE and value != settings[name]:
             return _refuse_setting(name, _WHY_FIXED.get(name, f"it is always {settings[name]}"))
     slow_us = integer_of(wanted.get(_SLOWER_THAN, settings[_SLOWER_THAN]).encode("latin-1"))
     if slow_us is None or slow_us < -1:
@@ -243,12 +251,21 @@ def config_set(client: Client, words: list[bytes]) -> bytes | Operation:
     classes = read_classes(wanted.get(_EVENTS, ""))
     if classes is None:
         return _refuse_setting(_EVENTS, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+    size_bytes = size_in(wanted[_SIZE]) if _SIZE in wanted else None
+    if _SIZE in wanted and size_bytes is None:
+        return _refuse_setting(_SIZE, "argument must be a memory value")
+    policy = _POLICIES.get(wanted.get(_POLICY, "").lower())
+    if _POLICY in wanted and policy is None:
+        known = ", ".join(_POLICIES)
+        return _refuse_setting(_POLICY, f"argument(s) must be one of the following: {known}")
+    if refusal := await max_memory.change(client, size_bytes, policy):
+        return refusal
     client.door.meter.slow_us = slow_us
-    if _EVENTS not in wanted:
-        return OK
-    operation = _Configuring(client)
-    client.door.events.configure(classes, operation.done)
-    return operation.reply or operation
+    if _EVENTS in wanted:
+        told: Signal[None] = Signal()
+        client.door.events.configure(classes, partial(told.fire, None))
+        await told
+    return OK
 
 
 def _refuse_setting(name: str, reason: str) -> bytes:
@@ -257,14 +274,15 @@ def _refuse_setting(name: str, reason: str) -> bytes:
 
 def _settings(client: Client) -> dict[str, str]:
     """Return the Redis settings that clients look up, with values that describe this node."""
+    limit = max_memory.limit(client)
     return {
         "appendonly": "yes",
         "bind": "127.0.0.1",
         "cluster-enabled": "no",
         "databases": str(len(client.door.databases)),
         "maxclients": str(RESP_CONNECTIONS_MAX),
-        "maxmemory": "0",
-        "maxmemory-policy": "noeviction",
+        _SIZE: str(limit.size_bytes),
+        _POLICY: limit.policy.value,
         _EVENTS: client.door.events.classes,
         "port": str(client.door.process.port),
         "proto-max-bulk-len": str(RESP_BULK_BYTES_MAX),
@@ -311,7 +329,7 @@ CONFIG = Command(
             -4,
             config_set,
             "2.0.0",
-            "Set the keyspace events of all nodes, or the threshold of this node's slow log.",
+            "Set the database's size limit, the keyspace events, or the threshold of the slow log.",
             flags=ADMIN,
         ),
         subcommand(
@@ -327,8 +345,9 @@ CONFIG = Command(
             "config|rewrite", 2, "2.8.0", "would change the settings file; edit that instead"
         ),
     ),
+    is_barrier=True,
     complexity="Depends on the subcommand",
-    note="`CONFIG SET` changes `notify-keyspace-events`, for all nodes, and `slowlog-log-slower-than`, for this one; it accepts other settings only with the value that `CONFIG GET` shows.",
+    note="`CONFIG SET` changes `maxmemory` and `maxmemory-policy`, [for the selected database](size-limits.md), `notify-keyspace-events`, for all nodes, and `slowlog-log-slower-than`, for this one; it accepts other settings only with the value that `CONFIG GET` shows.",
 )
 COMMANDS = (
     CONFIG,

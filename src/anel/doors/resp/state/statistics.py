@@ -4,6 +4,7 @@ Commands are counted by the door's `Meter`, which also feeds Prometheus and so i
 CONFIG RESETSTAT remembers a baseline instead.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from copy import deepcopy
 from operator import sub
@@ -29,6 +30,7 @@ class Statistics:
 
     Attributes:
         traffic: The byte and connection counters, which the listener updates.
+        evicted: By database, how many evictions of the whole ring this node has heard of.
         hits, misses: Reads of keys that found something, and that found nothing.
         protocol_errors: How many connections were closed because framing was lost.
         slow_subscribers: How many subscribers were disconnected because they did not read.
@@ -43,6 +45,7 @@ class Statistics:
         self._sample = (meter.now_ns(), 0)
         self._rate = 0
         self.traffic = Traffic()
+        self.evicted = Counter[int]()
         self.hits = self.misses = self.connections = self.command_count = 0
         self.protocol_errors = self.slow_subscribers = 0
         self.non_atomic = dict.fromkeys(
@@ -68,6 +71,7 @@ class Statistics:
         """Reset the counters, for CONFIG RESETSTAT."""
         self._base_operations = deepcopy(dict(self._meter.operations))
         self._base_errors = dict(self._meter.errors)
+        self.evicted.clear()
         traffic = self.traffic
         traffic.input_bytes = traffic.output_bytes = traffic.refused = 0
         self.hits = self.misses = self.command_count = self.protocol_errors = (

@@ -58,5 +58,6 @@ def test_time_is_the_nodes() -> None:
 
 def test_config_set_says_why_a_setting_cannot_change(client: FakeConnection) -> None:
     assert client.send(b"CONFIG SET maxmemory-policy noeviction") == b"+OK\r\n"
-    assert b"never evicted" in client.send(b"CONFIG SET maxmemory-policy allkeys-lru")
+    assert b"allkeys-lru" in client.send(b"CONFIG SET maxmemory-policy allkeys-lfu")
+    assert b"a memory value" in client.send(b"CONFIG SET maxmemory 1.5gb")
     assert client.send(b"CONFIG SET databases 1").endswith(b" - it is always 16\r\n")

@@ -6,6 +6,7 @@ import { chart, legendEntry } from "./chart.js";
 import { cluster, machineOf, nodeById, ownNode } from "./cluster.js";
 import { h } from "./dom.js";
 import { bytes, capitalized, clock, duration, listed, milliseconds, number, percent } from "./format.js";
+import { limitsView } from "./limits.js";
 import { band, describeRing, links, nodeDiscs, ringPicture } from "./ring-picture.js";
 import {
   card,
@@ -32,6 +33,7 @@ export function open(page) {
   const stats = page.poll("/stats", { window: period }, STATS_PAUSE_MS);
   const traffic = trafficView(page, stats);
   const backlog = backlogView(page);
+  const limits = limitsView(page);
   return () => [
     heading(
       "Overview",
@@ -43,6 +45,7 @@ export function open(page) {
     movementCard(),
     h("div.columns", ringCard(), traffic()),
     backlog(),
+    limits(),
     nodesCard(stats.data),
     h("div.columns", replicationCard(lastBackup()), levelsCard()),
   ];

@@ -148,7 +148,7 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def _options(words: list[bytes]) -> list[bytes]:
-    """Return the options' names. IDLETIME and FREQ are only checked: no key is ever evicted."""
+    """Return the options' names. IDLETIME and FREQ are only checked."""
     names: list[bytes] = []
     rest = iter(words)
     for word in rest:

@@ -1,0 +1,47 @@
+"""An operator declares and changes size limits, and sees what is near them."""
+
+import json
+from contextlib import closing
+
+import pytest
+from redis import OutOfMemoryError, Redis
+
+from tests.kit import aws
+from tests.process.kit.live_ring import addresses, get, metric, started
+from tests.process.kit.up_process import anel
+from tests.process.kit.waiting import wait_until
+
+SETTINGS = """
+[declare]
+bucket.photos.limit = "100k"
+database.1 = {limit = "1MiB", policy = "allkeys-lru"}
+"""
+
+
+def test_declared_limits_are_set_once_and_the_status_warns_of_a_full_bucket(tmp_path):
+    (settings := tmp_path / "settings.toml").write_text(SETTINGS)
+    with (
+        started(tmp_path / "data", 1, "--config", str(settings)) as up,
+        Redis(*addresses(up)[0], db=1) as cache,
+        closing(aws.connect(f"http://127.0.0.1:{up.port(0, 'aws')}", "s3")) as s3,
+    ):
+        assert cache.config_get("maxmemory*") == {
+            "maxmemory": "1048576",
+            "maxmemory-policy": "allkeys-lru",
+        }
+        script = "return redis.call('SET', KEYS[1], string.rep('v', ARGV[1]))"
+        assert cache.eval(script, 1, "small", 1_000) == b"OK"
+        with pytest.raises(OutOfMemoryError, match="Q13"):
+            cache.eval(script, 1, "huge", 2_000_000)
+        assert cache.keys() == [b"small"]
+        s3.put_object(Bucket="photos", Key="first", Body=bytes(95_000))
+        with aws.refused("size limit", "QuotaExceeded"):
+            s3.put_object(Bucket="photos", Key="second", Body=bytes(10_000))
+        wait_until(lambda: "bucket photos has" in "".join(get(up, 0, "/status")["warnings"]))
+        assert metric(up, 0, "anel_size_lasting_bytes") > 95_000
+        removed = anel("limit", "database", "1", "0", "--data", str(up.data), "--json")
+        assert [each["name"] for each in json.loads(removed.stdout)] == ["photos"]
+    with started(tmp_path / "data", 1, "--config", str(settings)) as up:
+        assert [(it["name"], it["is_near"]) for it in get(up, 0, "/limits")] == [
+            ("photos", True)
+        ]
