@@ -399,7 +399,7 @@ register(
             "KAFKA_TRANSACTION": "anel.doors.kafka.transactions.record:evaluate",
         },
         due_rows={
-            "anel_kafka.logs": "anel.doors.kafka.logs.upkeep:clean_overdue",
+            "anel_kafka.logs": "anel.doors.kafka.upkeep:clean_overdue",
             "anel_kafka.topics": "anel.doors.kafka.topics.catalog:finish_overdue",
             "anel_kafka.groups": "anel.doors.kafka.transactions.upkeep:clean_group",
             "anel_kafka.transactions": "anel.doors.kafka.transactions.upkeep:recover_transaction",

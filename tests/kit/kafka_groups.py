@@ -1,11 +1,11 @@
 """A member of a group and a transactional producer, on a bare connection of `tests.kit.kafka`."""
 
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
+from anel.doors.kafka.apis.transactions import requests
+from anel.doors.kafka.apis.transactions.admin_requests import DESCRIBE_TRANSACTIONS
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis
 from anel.doors.kafka.logs.batches import TRANSACTIONAL
-from anel.doors.kafka.transactions import requests
-from anel.doors.kafka.transactions.admin_requests import DESCRIBE_TRANSACTIONS
 from anel.simulation.workloads.kafka_wire import consume
 from tests.kit.kafka import batch, checked, first_partition
 

@@ -30,11 +30,14 @@ from anel.doors.kafka.apis.inventory import DESCRIBE_LOG_DIRS
 from anel.doors.kafka.apis.metadata import DESCRIBE_TOPIC_PARTITIONS, METADATA
 from anel.doors.kafka.apis.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from anel.doors.kafka.apis.topics import DELETE_TOPICS
+from anel.doors.kafka.apis.transactions.admin_requests import (
+    LIST_TRANSACTIONS,
+    WRITE_TXN_MARKERS,
+)
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.apis import LIST_GROUPS
 from anel.doors.kafka.logs.batches import TRANSACTIONAL
 from anel.doors.kafka.opening import HANDLERS
-from anel.doors.kafka.transactions.admin_requests import LIST_TRANSACTIONS, WRITE_TXN_MARKERS
 from anel.registry import DOORS
 from tests.kit import aws
 from tests.kit.kafka import PATIENCE_S, Wire, batch, checked

@@ -10,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from anel.data.schema.schema import KAFKA
-from anel.doors.kafka.logs import appends, keeper, moving, parts, upkeep
+from anel.doors.kafka import upkeep
+from anel.doors.kafka.logs import appends, keeper, moving, parts
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
 from anel.errors import Overloaded

@@ -6,9 +6,10 @@ from concurrent.futures import Future
 
 import pytest
 
+from anel.doors.kafka.apis.groups import offset_requests
 from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.groups import apis, lag, offset_requests, offsets, store
+from anel.doors.kafka.groups import apis, lag, offsets, store
 from anel.doors.kafka.logs.access import run_command
 from anel.doors.kafka.topics import catalog
 from anel.doors.kit.ring import Ring

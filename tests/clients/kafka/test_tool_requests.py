@@ -12,13 +12,13 @@ from anel.doors.kafka.apis.metadata import (
     DESCRIBE_TOPIC_PARTITIONS,
 )
 from anel.doors.kafka.apis.offsets import LIST_OFFSETS
-from anel.doors.kafka.errors import Code, KafkaError
-from anel.doors.kafka.transactions import admin_requests
-from anel.doors.kafka.transactions.admin_requests import (
+from anel.doors.kafka.apis.transactions import admin_requests
+from anel.doors.kafka.apis.transactions.admin_requests import (
     DESCRIBE_PRODUCERS,
     LIST_TRANSACTIONS,
     WRITE_TXN_MARKERS,
 )
+from anel.doors.kafka.errors import Code, KafkaError
 from tests.kit.kafka import Wire, checked, first_partition, on_partition, request_frame
 from tests.kit.kafka_groups import Member, Producer, read_committed
 from tests.process.kit.waiting import wait_until

@@ -6,9 +6,9 @@ import pytest
 
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
+from anel.doors.kafka.apis.transactions import requests
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches, records
-from anel.doors.kafka.transactions import requests
 from tests.kit.kafka import batch, checked, first_partition, on_partition
 from tests.kit.kafka_groups import Member, Producer, position, read_committed
 from tests.process.kit.waiting import wait_until

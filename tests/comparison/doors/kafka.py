@@ -19,10 +19,10 @@ from anel.doors.kafka.apis.offsets import (
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
+from anel.doors.kafka.apis.transactions import requests as transactions
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups.apis import OFFSET_COMMIT, OFFSET_FETCH
 from anel.doors.kafka.logs.batches import TRANSACTIONAL
-from anel.doors.kafka.transactions import requests as transactions
 from anel.simulation.workloads.kafka_wire import consume
 from tests.comparison.modelled import ModelledClient, compare_clients
 from tests.comparison.rings import Kind

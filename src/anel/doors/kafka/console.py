@@ -12,9 +12,9 @@ from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.groups.lag import Lag, describe_logs, lag_of
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import records
+from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Describe, Reply
 from anel.doors.kafka.logs.tail import Tail, newest, read_from
-from anel.doors.kafka.topics.table_topics import is_table_key
 from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.views import (

@@ -14,17 +14,17 @@ from anel.doors.kafka.apis import (
     sasl,
     topics,
 )
-from anel.doors.kafka.broker import Broker
-from anel.doors.kafka.cluster import DOOR
-from anel.doors.kafka.groups import (
+from anel.doors.kafka.apis.groups import (
     admin_requests,
     consumer_requests,
     member_requests,
     offset_requests,
 )
+from anel.doors.kafka.apis.transactions import admin_requests as transaction_admin_requests
+from anel.doors.kafka.apis.transactions import requests as transaction_requests
+from anel.doors.kafka.broker import Broker
+from anel.doors.kafka.cluster import DOOR
 from anel.doors.kafka.session import KafkaSession
-from anel.doors.kafka.transactions import admin_requests as transaction_admin_requests
-from anel.doors.kafka.transactions import requests as transaction_requests
 from anel.doors.kit.door import Host, OpenDoor
 from anel.limits import KAFKA_CONNECTIONS_MAX
 from anel.registry import DOORS

@@ -27,13 +27,13 @@ from anel.doors.kafka.logs import rows as log_rows
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part, PartName
 from anel.doors.kafka.logs.parts import LOG_PARTS, partitions_of, place_of
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kafka.topics.catalog import CATALOG_KEY, TOPICS
 from anel.doors.kafka.topics.evaluator import TOTALS, change_row, topic_in, topic_row
 from anel.doors.kafka.topics.table_topics import is_table_name, table_topic_id
 from anel.doors.kafka.topics.topic import LINEAGE_SIZE, Topic, is_valid_name
 from anel.doors.kafka.transactions import record as transactions
 from anel.doors.kafka.transactions.coordinator import TRANSACTIONS
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.doors.kit.backups.objects import (
     Attempt,
     Contents,

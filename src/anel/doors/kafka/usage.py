@@ -5,8 +5,7 @@ from collections.abc import Mapping
 from anel.data.schema.keyspace import Table
 from anel.doors.kafka.broker import Broker
 from anel.doors.kafka.groups.lag import describe_logs
-from anel.doors.kafka.logs.access import LOGS
-from anel.doors.kafka.topics.table_topics import is_table_key
+from anel.doors.kafka.logs.access import LOGS, is_table_key
 from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.usage import Place, Size, Usage, sizes_or_unknown

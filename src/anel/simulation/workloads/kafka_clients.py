@@ -7,10 +7,10 @@ from itertools import count
 from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
+from anel.doors.kafka.apis.transactions import requests
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis
-from anel.doors.kafka.transactions import requests
 from anel.flow import gather
 from anel.limits import KAFKA_SESSION_MS_MIN
 from anel.simulation.checkers.kafka import (

@@ -13,9 +13,9 @@ from random import Random
 from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
+from anel.doors.kafka.apis.transactions import admin_requests, requests
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis
-from anel.doors.kafka.transactions import admin_requests, requests
 from anel.doors.kafka.transactions.record import State
 from anel.simulation.workloads.kafka_wire import consume, error_in
 from tests.clients.kafka.kit.random_requests import Diverged, mostly

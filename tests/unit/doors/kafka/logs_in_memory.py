@@ -5,7 +5,8 @@ from functools import partial
 from types import SimpleNamespace
 
 from anel.data import mutation, row
-from anel.doors.kafka.logs import commands, keeper, moving, rows, upkeep
+from anel.doors.kafka import upkeep
+from anel.doors.kafka.logs import commands, keeper, moving, rows
 from anel.doors.kafka.logs.commands import Append, Read
 from anel.doors.kafka.logs.evaluator import evaluate
 from anel.doors.kafka.logs.parts import LogParts

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import commands, compaction, records, rows
 from anel.doors.kafka.logs.commands import Append, Configure, Policy, Read, Search, Truncate
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_PRODUCER_EXPIRY_MS
 from tests.kit.kafka import batch, records_in
 from tests.unit.doors.kafka.logs_in_memory import EAGER, HOUR_MS, Log

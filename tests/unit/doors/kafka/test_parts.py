@@ -11,8 +11,8 @@ from anel.doors.kafka.logs import batches, commands, compaction, keeper, rows
 from anel.doors.kafka.logs.access import committed_records
 from anel.doors.kafka.logs.commands import Configure, Describe, Policy, Read, Search, Truncate
 from anel.doors.kafka.logs.parts import LogParts, describe
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kafka.tables import partition_prefix
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.doors.kit.object_rows import object_in
 from anel.errors import RequestFailed
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_UNUSED_PARTS_MAX, MIB

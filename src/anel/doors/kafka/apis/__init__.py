@@ -1,1 +1,1 @@
-"""The requests on logs, topics and the cluster: their layouts and their handlers."""
+"""Kafka's requests: their layouts and their handlers."""

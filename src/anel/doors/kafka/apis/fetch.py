@@ -18,8 +18,8 @@ from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.fetch_sessions import FetchSession, Subscription
 from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Read, Reply
-from anel.doors.kafka.topics.table_topics import is_table_key
 from anel.doors.kafka.topics.topic import NameOrId, Topic
 from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_PARTITIONS_AT_ONCE, KAFKA_SLICE_BYTES
 from anel.security.permissions import Permission

@@ -7,10 +7,11 @@ from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import RETRIABLE_CODES, Code, KafkaError, kafka_error
 from anel.doors.kafka.logs import batches, records
+from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Append, Reply
 from anel.doors.kafka.logs.validation import ANY_TIME, Validator, timestamp_problem
-from anel.doors.kafka.topics.table_topics import is_table_key, read_only
+from anel.doors.kafka.topics.table_topics import read_only
 from anel.doors.kafka.topics.topic import BatchRules, NameOrId, Topic
 from anel.doors.kafka.transactions.coordinator import RETRY
 from anel.doors.kafka.transactions.record import Producer

@@ -1,9 +1,9 @@
 """InitProducerId. An id is drawn at random, so no node keeps a counter."""
 
+from anel.doors.kafka.apis.transactions.requests import fencing_handler, init_transactional
 from anel.doors.kafka.broker import Call
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.transactions.requests import fencing_handler, init_transactional
 from anel.security.permissions import Kind, Permission
 
 INIT_PRODUCER_ID = Api(

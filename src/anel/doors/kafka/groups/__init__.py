@@ -2,9 +2,8 @@
 
 ::
 
-    *_requests    turn the requests of `apis` into commands
+    apis          the layouts of the requests, which `kafka.apis.groups` turns into commands
     store, lag    run commands and read groups, on any node
-    lookup        finds the topics that a group subscribes to
     commands      what a program is asked, and what it replies
     evaluator     a program, on the `rows` of one group:
       membership, rebalance    the classic protocol

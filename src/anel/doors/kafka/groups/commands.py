@@ -10,7 +10,7 @@ from typing import NamedTuple
 import msgspec
 
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 
 
 class State(IntEnum):

@@ -8,9 +8,9 @@ from typing import NamedTuple
 from anel.doors.kafka.groups.commands import Offset
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import commands
-from anel.doors.kafka.logs.access import run_command
+from anel.doors.kafka.logs.access import is_table_key, run_command
 from anel.doors.kafka.topics.catalog import read_topics
-from anel.doors.kafka.topics.table_topics import TableTopics, is_table_key
+from anel.doors.kafka.topics.table_topics import TableTopics
 from anel.doors.kit.backlog import Figure
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.ring import Ring

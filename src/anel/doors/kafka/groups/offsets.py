@@ -7,7 +7,7 @@ from anel.doors.kafka.groups import commands
 from anel.doors.kafka.groups.commands import Identity, Offset, Reply, State, TopicPartition
 from anel.doors.kafka.groups.membership import Membership
 from anel.doors.kafka.groups.rows import OFFSETS, STAGING, Producer, offset_row, producer_row
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kit.object_rows import ObjectRows
 from anel.limits import (
     KAFKA_OFFSETS_SLICE,

@@ -20,7 +20,7 @@ from enum import IntEnum
 import msgspec
 
 from anel.doors.kafka.groups.commands import Offset, Partition, State, TopicPartition
-from anel.doors.kafka.transactions.participant import TransactionRef
+from anel.doors.kafka.participant import TransactionRef
 from anel.doors.kit.object_rows import suffix_of
 
 HEAD = suffix_of(b"a")

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import Protocol
 
 from anel.doors.kafka.logs import batches, commands, records
 from anel.doors.kafka.logs.commands import Command, Read, Reply
@@ -9,14 +10,27 @@ from anel.doors.kafka.logs.parts import LogParts
 from anel.doors.kafka.logs.rows import HEAD
 from anel.doors.kafka.news import News
 from anel.doors.kafka.tables import own_table, partition_prefix
-from anel.doors.kafka.topics.table_topics import TableTopics, is_table_key
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
 from anel.limits import KAFKA_PART_CACHE_BYTES, KAFKA_PARTITIONS_MAX
 from anel.programs.program import Language, Program
 
 LOGS = "logs"
+TABLE_MARK = (
+    b"\0table\0\0"  # The first half of the id of a table's topic; other ids are random.
+)
 _END_KEPT_NS = 500_000_000  # The longest that a lost notification hides an append.
+
+
+class TableLogs(Protocol):
+    """Runs commands on the logs that show a table's changes (`topics.table_topics`)."""
+
+    async def run(self, key: bytes, command: Command) -> Reply: ...
+
+
+def is_table_key(key: bytes) -> bool:
+    """Return whether a topic's id, or the key of a log, is that of a table."""
+    return key.startswith(TABLE_MARK)
 
 
 def log_program(
@@ -60,7 +74,7 @@ def committed_records(reply: Reply, offset: int) -> Iterator[tuple[records.Recor
 class Logs:
     """Runs this node's commands on logs, except appends. A log's key is `Topic.log_key`."""
 
-    def __init__(self, ring: Ring, news: News, tables: TableTopics) -> None:
+    def __init__(self, ring: Ring, news: News, tables: TableLogs) -> None:
         self._tables = tables
         self._ring = ring
         self._news = news

@@ -10,7 +10,7 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 
 from anel.doors.kafka.errors import KafkaError
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 
 
 class Policy(msgspec.Struct, frozen=True, array_like=True):

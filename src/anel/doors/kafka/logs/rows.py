@@ -25,7 +25,7 @@ from anel.data import row
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Part, PartName, Policy
-from anel.doors.kafka.transactions.participant import TransactionRef
+from anel.doors.kafka.participant import TransactionRef
 from anel.doors.kit.object_rows import ObjectRows, object_in, suffix_of
 from anel.limits import KAFKA_SKIPPED_ROWS_MAX
 from anel.programs.program import Moment

@@ -12,7 +12,7 @@ from anel.doors.kafka.logs import batches, commands
 from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.log import Log
 from anel.doors.kafka.logs.rows import Abort, OpenTransaction, Writer, abort_row, writer_row
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.limits import KAFKA_OPEN_TRANSACTIONS_MAX, KAFKA_PRODUCER_EXPIRY_MS
 from anel.programs.rows import ManyDeletedError
 

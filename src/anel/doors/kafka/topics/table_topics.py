@@ -12,6 +12,7 @@ import msgspec
 from anel.data.dynamodb_rows import StoredItem, is_dynamodb_table, plain_json
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches, commands, records
+from anel.doors.kafka.logs.access import TABLE_MARK, is_table_key
 from anel.doors.kafka.logs.commands import Command, Reply
 from anel.doors.kafka.news import News
 from anel.doors.kafka.topics.topic import Topic, is_valid_name
@@ -24,7 +25,6 @@ from anel.limits import KAFKA_SLICE_BATCHES
 from anel.security.permissions import Permission, table_path
 
 _PREFIX = "table."
-_MARK = b"\0table\0\0"  # The first half of the ids of these topics; the others' ids are random.
 _ID_SIZE = 16
 _SETTINGS = {"retention.ms": str(RETENTION_MS)}
 _OPERATIONS = {"INSERT": "c", "MODIFY": "u", "REMOVE": "d"}
@@ -33,11 +33,6 @@ _OPERATIONS = {"INSERT": "c", "MODIFY": "u", "REMOVE": "d"}
 def is_table_name(name: str) -> bool:
     """Return whether a topic's name is reserved for a table."""
     return name.startswith(_PREFIX) and "." in name[len(_PREFIX) :]
-
-
-def is_table_key(key: bytes) -> bool:
-    """Return whether a topic's id, or the key of a log, is that of a table."""
-    return key.startswith(_MARK)
 
 
 def read_only() -> KafkaError:
@@ -190,7 +185,10 @@ def _wake(news: News, key: bytes) -> None:
 
 
 def table_topic_id(stream_id: str) -> bytes:
-    return _MARK + blake2b(stream_id.encode(), digest_size=_ID_SIZE - len(_MARK)).digest()
+    return (
+        TABLE_MARK
+        + blake2b(stream_id.encode(), digest_size=_ID_SIZE - len(TABLE_MARK)).digest()
+    )
 
 
 def _event(table: StreamedTable, change: ItemChange) -> tuple[bytes, bytes]:

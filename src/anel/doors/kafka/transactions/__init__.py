@@ -2,9 +2,9 @@
 
 ::
 
-    requests         a producer's requests
-    admin_requests   those of tools
     coordinator      the steps across partitions, run by whichever node is asked or sweeps
     record           a program: the state of one transactional id, where the decision is taken
-    participant      what logs and groups are told about a transaction
+    upkeep           what the sweeper does with overdue transactions and groups
+
+The requests are in `kafka.apis.transactions`; `kafka.participant` is what logs and groups are told.
 """

@@ -20,9 +20,9 @@ from anel.doors.kafka.groups.store import Groups
 from anel.doors.kafka.logs import commands as log_commands
 from anel.doors.kafka.logs.access import run_command
 from anel.doors.kafka.news import announce
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kafka.transactions import record
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
 from anel.doors.kafka.transactions.record import RECORD, Producer, Record
 from anel.doors.kit.ring import Ring
 from anel.flow import gather

@@ -20,7 +20,7 @@ from typing import NamedTuple
 import msgspec
 
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kit.object_rows import ObjectRows, suffix_of
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,

@@ -13,7 +13,7 @@ from anel.doors.kafka.groups.commands import (
 )
 from anel.doors.kafka.groups.evaluator import evaluate
 from anel.doors.kafka.groups.rows import HEAD, producer_row
-from anel.doors.kafka.transactions.participant import Decision, TransactionRef
+from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.limits import KAFKA_GROUP_KEPT_MS
 from tests.kit.partition import Partition
 

@@ -3,8 +3,8 @@
 import pytest
 
 from anel.doors.kafka.errors import Code
+from anel.doors.kafka.participant import Decision
 from anel.doors.kafka.transactions import record
-from anel.doors.kafka.transactions.participant import Decision
 from anel.doors.kafka.transactions.record import (
     RECORD,
     Abort,

@@ -2,14 +2,14 @@
 
 from collections.abc import Awaitable, Callable
 
+from anel.doors.kafka.apis.groups.member_requests import require_reader
+from anel.doors.kafka.apis.groups.offset_requests import offset_commit
 from anel.doors.kafka.apis.partitions import absence_code, named_topics, with_indexes
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
 from anel.doors.kafka.errors import Code, KafkaError
-from anel.doors.kafka.groups.member_requests import require_reader
-from anel.doors.kafka.groups.offset_requests import offset_commit
 from anel.doors.kafka.groups.store import check_group_id
-from anel.doors.kafka.topics.table_topics import is_table_key
+from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.transactions.coordinator import RETRY
 from anel.doors.kafka.transactions.record import EndEpoch, Init, Producer
 from anel.limits import KAFKA_TRANSACTION_MS_MAX

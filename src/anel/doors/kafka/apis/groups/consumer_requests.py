@@ -3,11 +3,13 @@
 from collections.abc import Iterable
 from uuid import UUID
 
+from anel.doors.kafka.apis.groups.admin_requests import describe_each
+from anel.doors.kafka.apis.groups.lookup import role_of, run_with_topics
+from anel.doors.kafka.apis.groups.member_requests import RETRY, require_reader
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups import apis, commands
-from anel.doors.kafka.groups.admin_requests import describe_each
 from anel.doors.kafka.groups.assignors import ASSIGNORS
 from anel.doors.kafka.groups.commands import (
     AWAY_EPOCH,
@@ -16,8 +18,6 @@ from anel.doors.kafka.groups.commands import (
     Partition,
     Subscription,
 )
-from anel.doors.kafka.groups.lookup import role_of, run_with_topics
-from anel.doors.kafka.groups.member_requests import RETRY, require_reader
 from anel.doors.kafka.patterns import check_pattern
 from anel.limits import KAFKA_GROUP_BYTES_MAX, KAFKA_GROUP_NAME_CHARS_MAX
 from anel.security.permissions import Kind, Permission

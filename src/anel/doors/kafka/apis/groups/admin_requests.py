@@ -2,12 +2,12 @@
 
 from collections.abc import Awaitable, Callable
 
+from anel.doors.kafka.apis.groups.member_requests import RETRY
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.groups import apis, commands
 from anel.doors.kafka.groups.commands import State
-from anel.doors.kafka.groups.member_requests import RETRY
 from anel.doors.kafka.groups.store import GROUPS
 from anel.doors.kafka.tables import own_table
 from anel.limits import KAFKA_SLICE_BATCHES

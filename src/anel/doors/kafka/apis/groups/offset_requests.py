@@ -2,16 +2,16 @@
 
 from collections.abc import Iterator, Mapping
 
+from anel.doors.kafka.apis.groups.member_requests import RETRY, identity_in, require_reader
 from anel.doors.kafka.apis.partitions import absence_code, named_topics
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.groups import apis, commands
 from anel.doors.kafka.groups.commands import Identity, Offset, TopicPartition
-from anel.doors.kafka.groups.member_requests import RETRY, identity_in, require_reader
 from anel.doors.kafka.groups.store import Committed, check_group_id
+from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Describe
-from anel.doors.kafka.topics.table_topics import is_table_key
 from anel.doors.kafka.topics.topic import Topic
 from anel.limits import KAFKA_OFFSET_METADATA_BYTES_MAX, KAFKA_OFFSETS_SLICE
 from anel.security.permissions import Kind, Permission

@@ -2,6 +2,7 @@
 
 from uuid import UUID
 
+from anel.doors.kafka.apis.groups.lookup import role_of, run_with_topics
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError
@@ -14,7 +15,6 @@ from anel.doors.kafka.groups.commands import (
     State,
     Subscription,
 )
-from anel.doors.kafka.groups.lookup import role_of, run_with_topics
 from anel.doors.kafka.groups.store import news_key
 from anel.limits import (
     KAFKA_GROUP_BYTES_MAX,

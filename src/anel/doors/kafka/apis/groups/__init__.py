@@ -1,0 +1,1 @@
+"""The requests on consumer groups, whose layouts are in `anel.doors.kafka.groups.apis`."""

@@ -1,0 +1,1 @@
+"""The requests on transactions: a producer's, and those of tools."""
