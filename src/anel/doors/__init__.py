@@ -1,1 +1,1 @@
-"""The protocols that clients speak: bytes in, requests and bytes out."""
+"""The protocols that clients speak, and the programs that they run at the leaders of partitions."""

@@ -1,5 +1,7 @@
 """The program language AWS_DOCUMENT: small versioned documents, listed by name.
 
+Part of this module runs at the leader.
+
 A collection is one partition of a table, and a document is one row. A deleted document keeps
 its version for an hour, so that a late write of an older version cannot bring it back.
 """

@@ -1,4 +1,7 @@
-"""Errors in AWS's form: the code that SDKs raise and retry by, and a message."""
+"""Errors in AWS's form: the code that SDKs raise and retry by, and a message.
+
+Code that runs at the leader uses this module.
+"""
 
 from itertools import islice
 from typing import Any

@@ -1,5 +1,7 @@
 """Decodes the JSON body of a request, once its values have been counted.
 
+Code that runs at the leader uses this module.
+
 Decoding costs by the value rather than by the byte: 16 MiB of `{},` would become five million
 dictionaries. Counting them first takes a few passes over the bytes, all in C.
 """

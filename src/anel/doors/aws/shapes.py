@@ -1,5 +1,7 @@
 """Shapes of requests: the types and constraints of their members, as in AWS's service models.
 
+Code that runs at the leader uses this module.
+
 AWS checks a request against its shape before anything else. A wrong JSON type ends the check at
 once; violated constraints are collected and reported together.
 """

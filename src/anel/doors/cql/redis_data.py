@@ -1,5 +1,7 @@
 """Reads and writes the table `redis.data` through CQL, by the Redis door's rules.
 
+Part of this module runs at the leader.
+
 A read shows an expiring key as expiring cells, and hides the Redis door's internal cells. In a
 write, `tag` must be the key's hash tag (the part in braces, or else the whole key), `element`
 must be empty and `type` must be 0.

@@ -1,5 +1,7 @@
 """Reads and writes Kafka's messages, as dictionaries, from layouts that are written as text.
 
+Code that runs at the leader uses this module.
+
 A layout has one field on each line, and indents the fields of an array's elements::
 
     group_id string

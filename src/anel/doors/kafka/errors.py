@@ -1,4 +1,7 @@
-"""Kafka's error codes, and which of them stands for each error of the ring."""
+"""Kafka's error codes, and which of them stands for each error of the ring.
+
+Code that runs at the leader uses this module.
+"""
 
 from enum import IntEnum
 

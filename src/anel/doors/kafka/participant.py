@@ -1,5 +1,7 @@
 """What a transaction's participants, logs and groups, are told about it.
 
+Code that runs at the leader uses this module.
+
 A participant takes a producer's batches or offsets only between a `TransactionRef` that opens the
 transaction there and the `Decision` that closes it. It remembers the last number that it closed,
 so a late opening or a repeated decision does nothing.

@@ -1,5 +1,7 @@
 """A program's partition as typed objects: each row holds one value in MessagePack.
 
+Code that runs at the leader uses this module.
+
 The table has one clustering column of type blob. An evaluator gets and puts objects, and returns
 `ObjectRows.records` in its outcome.
 

@@ -1,5 +1,7 @@
 """Where the keys of each database are stored in `redis.data`.
 
+Code that runs at the leader uses this module.
+
 ::
 
     database 0, spread     tag = the key's hash tag                   key = the key

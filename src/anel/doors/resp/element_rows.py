@@ -1,5 +1,7 @@
 r"""The storage format of lists, hashes, sets, sorted sets and streams: one row per element.
 
+Code that runs at the leader uses this module.
+
 They follow the key's head row (`layout`) in the same partition::
 
     head      element = empty        type, value = life(8) first(8) length(8) rest

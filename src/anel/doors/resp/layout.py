@@ -1,5 +1,7 @@
 r"""The storage format of a Redis key in `redis.data`: its head row, cells and expiry.
 
+Code that runs at the leader uses this module.
+
 ::
 
     partition key    the tag: what the key has in braces, else the whole key

@@ -1,5 +1,7 @@
 """Splits a command into programs, one for each hash tag, and merges their replies.
 
+Code that runs at the leader uses this module.
+
 A program's size is limited, so a tag with very many keys gets several parts if the command can be
 split. They still run as one program wherever that is possible (`execution.running`).
 

@@ -1,5 +1,7 @@
 """The program language DYNAMODB: reads or conditionally writes one item, at its leader.
 
+Part of this module runs at the leader.
+
 The door has validated the request, and the payload carries all that is needed of the table, so
 the evaluator knows no schema. Payloads and answers travel between nodes: only append fields.
 """

@@ -1,4 +1,7 @@
-"""Key schemas of tables and indexes: which values they accept, and how those sort as bytes."""
+"""Key schemas of tables and indexes: which values they accept, and how those sort as bytes.
+
+Code that runs at the leader uses this module.
+"""
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterable

@@ -1,5 +1,7 @@
 """DynamoDB's numbers: decimals of up to 38 significant digits, between 1E-130 and 1E+126.
 
+Code that runs at the leader uses this module.
+
 A number is kept as its canonical text, without an exponent or needless zeros, so two numbers are
 equal exactly when their texts are.
 """

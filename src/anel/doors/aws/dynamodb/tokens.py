@@ -1,5 +1,7 @@
 r"""Idempotency tokens of transactions, and the language DYNAMODB_TOKEN that checks them.
 
+Part of this module runs at the leader.
+
 A token is a row of `anel_aws.transactions`. It takes part in its transaction like an item, so it is
 stored exactly when the writes are. The same partition holds the records of the attempts.
 

@@ -1,5 +1,7 @@
 """Attribute values and items, kept in DynamoDB's own JSON form: `{"N": "1.5"}`.
 
+Code that runs at the leader uses this module.
+
 Whatever a client sends is made canonical first: numbers and base64 have one spelling, and sets are
 sorted. After that, equal values compare equal with `==`, and equal items encode to equal bytes.
 

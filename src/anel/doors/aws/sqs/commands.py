@@ -1,5 +1,7 @@
 """The program language QUEUE: the commands on one queue, and their replies.
 
+Code that runs at the leader uses this module.
+
 These types travel between nodes, and some are stored: add fields only at the end, with
 defaults.
 """

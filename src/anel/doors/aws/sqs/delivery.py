@@ -1,4 +1,7 @@
-"""Evaluates the commands on messages: send, receive, delete and change of visibility."""
+"""Evaluates the commands on messages: send, receive, delete and change of visibility.
+
+This module runs at the leader.
+"""
 
 from hashlib import blake2b, sha256
 from uuid import UUID

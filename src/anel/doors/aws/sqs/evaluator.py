@@ -1,4 +1,7 @@
-"""Evaluates the language QUEUE: a list of commands on one queue, each with its own reply."""
+"""Evaluates the language QUEUE: a list of commands on one queue, each with its own reply.
+
+This module runs at the leader.
+"""
 
 from collections.abc import Mapping
 

@@ -1,5 +1,7 @@
 """The source's side of moving messages to another queue: dead letters, and their redrive.
 
+This module runs at the leader.
+
 ::
 
     begin    the source marks the message as moving, and due

@@ -1,5 +1,7 @@
 """The life of a queue's messages, within one program.
 
+This module runs at the leader.
+
 ::
 
     DELAYED -> WAITING <-> IN_FLIGHT        any of them -> removed

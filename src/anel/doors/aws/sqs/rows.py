@@ -1,5 +1,7 @@
 """How a queue is stored: the rows of its partition, each with one value in MessagePack.
 
+Code that runs at the leader uses this module.
+
 ::
 
     body, number       a message; written once

@@ -1,1 +1,4 @@
-"""CQL's conditional requests: the format of their programs, and their evaluation."""
+"""CQL's conditional requests: the format of their programs, and their evaluation.
+
+This package runs at the leader.
+"""

@@ -1,5 +1,7 @@
 """Operators: + - * / % on numbers, + and - of a time and a duration, and + on texts.
 
+Code that runs at the leader uses this module.
+
 The result is an integer if both operands are, and has the width of the wider operand: int +
 bigint is bigint, bigint + float is double, varint + float is decimal.
 

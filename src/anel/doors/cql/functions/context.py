@@ -1,5 +1,7 @@
 """What functions need from their node: the time and unique identifiers.
 
+Code that runs at the leader uses this module.
+
 Both kinds of uuid are derived from the node's id and from its clock, which never returns the
 same time twice. So they are unique in the ring without relying on randomness.
 

@@ -1,5 +1,7 @@
 """Function signatures, and the resolution of a call to one of several overloads.
 
+Code that runs at the leader uses this module.
+
 An argument fits a parameter exactly if it has the parameter's type, or is a constant whose
 natural type that is. It fits possibly if it is a bind marker, null, a constant that is valid
 for the type, or of a compatible type. Otherwise it does not fit.

@@ -1,5 +1,7 @@
 """The program language FILES: points a path at a file if the preconditions hold.
 
+Part of this module runs at the leader.
+
 ::
 
     payload    empty: only read    else a `Change`

@@ -1,5 +1,7 @@
 """The two assignors that a consumer may ask its group for, "uniform" and "range".
 
+Code that runs at the leader uses this module.
+
 Both are deterministic, and give each partition of a subscribed topic to exactly one subscriber.
 
 Source: KIP-848, which names their properties.

@@ -1,5 +1,7 @@
 """The commands of the language KAFKA_GROUP, and their replies.
 
+Code that runs at the leader uses this module.
+
 These types travel between nodes, and some are stored: add fields only at the end, with defaults.
 """
 

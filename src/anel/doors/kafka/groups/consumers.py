@@ -1,5 +1,7 @@
 """The commands of members that use the consumer protocol: one heartbeat joins, stays and leaves.
 
+This module runs at the leader.
+
 Source: KIP-848 and KIP-1251.
 """
 

@@ -1,5 +1,7 @@
 """What classic consumers put into the opaque bytes of JoinGroup and SyncGroup.
 
+Code that runs at the leader uses this module.
+
 Each message begins with its version, and later versions only add fields.
 
 Source: Kafka's ConsumerProtocolSubscription and ConsumerProtocolAssignment.

@@ -1,4 +1,7 @@
-"""Evaluates the language KAFKA_GROUP: one command on one group."""
+"""Evaluates the language KAFKA_GROUP: one command on one group.
+
+This module runs at the leader.
+"""
 
 from collections.abc import Mapping
 

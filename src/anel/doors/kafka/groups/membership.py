@@ -1,4 +1,7 @@
-"""The commands of a classic group's members: join, sync, heartbeat and leave."""
+"""The commands of a classic group's members: join, sync, heartbeat and leave.
+
+This module runs at the leader.
+"""
 
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import commands

@@ -1,5 +1,7 @@
 """A group whose members change from the classic protocol to the consumer protocol, or back.
 
+This module runs at the leader.
+
 The first consumer that joins a classic group upgrades it. From then on the group's assignor serves
 the classic members too: none of them leads, its epoch is its generation, and it is told to rejoin
 whenever it has a step to take. `Rebalancer.downgrade_if_classic` is the way back.

@@ -1,4 +1,7 @@
-"""The commands on a group's offsets, including those that wait in an open transaction."""
+"""The commands on a group's offsets, including those that wait in an open transaction.
+
+This module runs at the leader.
+"""
 
 from itertools import islice
 

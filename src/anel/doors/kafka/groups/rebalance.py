@@ -1,5 +1,7 @@
 """The cycle of a group's rebalances, as a state machine on its head.
 
+This module runs at the leader.
+
 ::
 
     Empty, Stable         -> PreparingRebalance     a member joins, leaves, expires or changes

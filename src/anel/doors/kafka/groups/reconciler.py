@@ -1,5 +1,7 @@
 """Moves the partitions of a group with the consumer protocol to the members that should have them.
 
+This module runs at the leader.
+
 ::
 
     the group's epoch rises     a member has come or gone, or a subscription or topic has changed

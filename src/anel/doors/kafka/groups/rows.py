@@ -1,5 +1,7 @@
 """How a group is stored: the rows of its partition, each with one object.
 
+Code that runs at the leader uses this module.
+
 ::
 
     head                     state, generation and members; due when the group may expire

@@ -1,5 +1,7 @@
 """Record batches, the unit in which clients send records, and logs store and return them.
 
+Code that runs at the leader uses this module.
+
 ::
 
     base_offset(8) length(4) leader_epoch(4) magic(1) crc(4) attributes(2) last_offset_delta(4)

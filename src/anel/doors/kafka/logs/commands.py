@@ -1,5 +1,7 @@
 """The commands of the language KAFKA_LOG, and their replies.
 
+Code that runs at the leader uses this module.
+
 These types are sent between nodes, and `Policy` and `Part` are stored: only append fields, with
 defaults.
 """

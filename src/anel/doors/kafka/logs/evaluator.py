@@ -1,4 +1,7 @@
-"""Evaluates the language KAFKA_LOG: a list of commands on one log, each with its own reply."""
+"""Evaluates the language KAFKA_LOG: a list of commands on one log, each with its own reply.
+
+This module runs at the leader.
+"""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,7 @@
-"""One log inside a program: appends batches, reads them, and finds them by time."""
+"""One log inside a program: appends batches, reads them, and finds them by time.
+
+This module runs at the leader.
+"""
 
 from bisect import bisect_left
 

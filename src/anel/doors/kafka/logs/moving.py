@@ -1,5 +1,7 @@
 """What a log's program does about parts: it gathers batches for them, and keeps track of each.
 
+This module runs at the leader.
+
 ::
 
     Reserve          Move, ReplaceParts        Trim, ReplaceParts       Trim(deleted)

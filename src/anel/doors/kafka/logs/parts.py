@@ -1,5 +1,7 @@
 """The older batches of logs, as immutable rows of the plain table `log_parts`.
 
+Part of this module runs at the leader.
+
 ::
 
     (log key, number // 16), (number, timestamp)  ->  up to 1 MiB of batches, as Fetch returns them

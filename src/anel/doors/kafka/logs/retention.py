@@ -1,5 +1,7 @@
 """What removes records from a log, inside a program: retention, and the writes of compaction.
 
+This module runs at the leader.
+
 A batch's age counts from its append, not from the timestamps of its records, so records with
 times in the past are kept as long as any others. A part is removed whole, like a segment of Kafka.
 """

@@ -1,5 +1,7 @@
 """How a log is stored: the rows of its partition in the table `logs`.
 
+Code that runs at the leader uses this module.
+
 ::
 
     abort, producer, at  the first offset and the marker of an aborted transaction

@@ -1,5 +1,7 @@
 """A log as a participant of transactions: opens and closes them, and lists the aborted ones.
 
+This module runs at the leader.
+
 The head holds the open transactions, and so the stable offset. Closing one appends its marker, a
 control batch that consumers see. An abort also leaves a row, keyed by producer and marker, so that
 a read needs one seek for each producer whose batches it returns.

@@ -1,5 +1,7 @@
 """The language KAFKA_TOPICS: reads and swaps the rows of the catalog, which is one partition.
 
+Part of this module runs at the leader.
+
 ::
 
     claim, name        a restore is bringing this topic (`anel.programs.claims`)

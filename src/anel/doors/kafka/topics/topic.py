@@ -1,5 +1,7 @@
 """A topic, and the settings that Kafka knows for one.
 
+Code that runs at the leader uses this module.
+
 All of Kafka's settings are accepted, checked and reported, since tools set and look up many. Those
 that describe its files or its replication have no effect; docs/reference/kafka.md lists the others.
 """

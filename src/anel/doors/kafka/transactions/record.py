@@ -1,5 +1,7 @@
 """The language KAFKA_TRANSACTION: the one row of a transactional id, where decisions are taken.
 
+Part of this module runs at the leader.
+
 ::
 
     idle -> open        the first participant is added; due at the transaction's deadline

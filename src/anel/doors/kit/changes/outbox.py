@@ -1,4 +1,7 @@
-"""A table's streams, and the outbox that holds a row's changes until they are streamed."""
+"""A table's streams, and the outbox that holds a row's changes until they are streamed.
+
+Code that runs at the leader uses this module.
+"""
 
 from typing import Literal, TypeAlias
 

@@ -1,5 +1,7 @@
 r"""The language STREAM: appends changes to a shard, reads them by number, and clears outboxes.
 
+Part of this module runs at the leader.
+
 A shard is one partition of `anel_aws.streams`, with three kinds of row::
 
     head             its first number, its next one, and the time of its last record

@@ -1,4 +1,7 @@
-"""The programs of the language OBJECTS. Their tags and fields are sent between nodes."""
+"""The programs of the language OBJECTS. Their tags and fields are sent between nodes.
+
+Code that runs at the leader uses this module.
+"""
 
 from typing import Generic, TypeAlias, TypeVar
 

@@ -1,4 +1,7 @@
-"""The language OBJECTS: evaluates one command on the catalog or on a shard of a bucket."""
+"""The language OBJECTS: evaluates one command on the catalog or on a shard of a bucket.
+
+This module runs at the leader.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice

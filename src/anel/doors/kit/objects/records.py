@@ -1,5 +1,7 @@
 """The record types of the object store. The structs are on disk: only add fields at the end.
 
+Code that runs at the leader uses this module.
+
 Times are milliseconds since the Unix epoch. ETags, checksums and headers are opaque here.
 """
 

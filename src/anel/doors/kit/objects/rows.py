@@ -1,5 +1,7 @@
 """How buckets are stored: the partitions and rows of table `anel_s3.objects`.
 
+Part of this module runs at the leader.
+
 ::
 
     the catalog   bucket, name          one row for each bucket

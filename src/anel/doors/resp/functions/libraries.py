@@ -1,5 +1,7 @@
 """Stores the ring's function libraries in one row of `anel_redis.functions`, using programs.
 
+Part of this module runs at the leader.
+
 One row holds them all, since function names are unique across libraries and FUNCTION RESTORE is
 atomic. The row's timestamp is its version.
 """

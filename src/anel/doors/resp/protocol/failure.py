@@ -1,5 +1,7 @@
 """Maps every Anel error to a RESP error reply.
 
+Code that runs at the leader uses this module.
+
 The first word is what clients branch on (redis-py retries on LOADING), then comes the error's
 own code, then what happened and what to do.
 

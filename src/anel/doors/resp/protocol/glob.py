@@ -1,5 +1,7 @@
 r"""Glob patterns as KEYS and SCAN take them: * ? [abc] [^a-z] and \ for the next byte.
 
+Code that runs at the leader uses this module.
+
 A pattern is split at its stars. Each part between stars has a fixed length, so matching every
 part at its leftmost position is correct, and matching never costs more than the key's length
 times the pattern's.

@@ -1,5 +1,7 @@
 """Parses numbers as Redis does.
 
+Code that runs at the leader uses this module.
+
 Integers are signed 64-bit, with exactly one valid spelling each. A double may have any form
 that C's `strtod` accepts.
 """

@@ -1,5 +1,7 @@
 r"""RESP replies: values in, bytes out, in either version of the protocol.
 
+Code that runs at the leader uses this module.
+
 ::
 
     bytes       $5\r\nhello\r\n            both

@@ -1,4 +1,7 @@
-"""One node's pub/sub subscriptions, and the delivery of messages to them."""
+"""One node's pub/sub subscriptions, and the delivery of messages to them.
+
+Code that runs at the leader uses this module.
+"""
 
 import re
 from enum import IntEnum

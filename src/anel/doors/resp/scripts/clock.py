@@ -1,5 +1,7 @@
 """The time that scripts get from TIME: the wall clock in microseconds, made to rise.
 
+This module runs at the leader.
+
 Scripts use TIME as a unique name and to order events, as the usual sliding-window limiter does.
 Those on one key run one after another, but perhaps within one tick of a coarse clock, or on nodes
 whose clocks differ. So a reading is raised above the previous one, and to the node's hybrid clock,

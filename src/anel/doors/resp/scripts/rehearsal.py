@@ -1,4 +1,7 @@
-"""Runs a program with scripts ahead of its commit, and keeps the result if it is still valid."""
+"""Runs a program with scripts ahead of its commit, and keeps the result if it is still valid.
+
+This module runs at the leader.
+"""
 
 from collections.abc import Mapping, Sequence
 from functools import partial

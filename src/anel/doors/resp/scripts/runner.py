@@ -1,4 +1,7 @@
-"""Runs a Lua script on a partition's rows, and checks and executes the commands it calls."""
+"""Runs a Lua script on a partition's rows, and checks and executes the commands it calls.
+
+This module runs at the leader.
+"""
 
 import re
 from collections import OrderedDict

@@ -1,5 +1,7 @@
 """Lua scripts as the commands of programs, and the record of their runs.
 
+Code that runs at the leader uses this module.
+
 The command SCRIPT holds a script that has yet to run, and RAN the record of its run. If the recorded
 commands get the same replies when they are replayed, the script would have done the same. The record
 includes the time and the random seed that they saw.

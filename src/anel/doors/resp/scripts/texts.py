@@ -1,5 +1,7 @@
 """Each node's script cache, in which EVALSHA finds scripts by digest.
 
+Code that runs at the leader uses this module.
+
 Scripts from SCRIPT LOAD are also written to the node's store, so that they survive restarts and
 are in backups. Scripts from EVAL stay in memory only, because some clients generate a new one for
 each call.

@@ -1,5 +1,7 @@
 """Evaluates conditions and filters against an item.
 
+Code that runs at the leader uses this module.
+
 A comparison with a missing attribute, or between different types, is false; only `<>` is then true.
 
 Source: Amazon DynamoDB Developer Guide, "Condition and filter expressions, operators, and functions".

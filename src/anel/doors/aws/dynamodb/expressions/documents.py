@@ -1,4 +1,7 @@
-"""Reading an item by document paths: one value, or a projection of several."""
+"""Reading an item by document paths: one value, or a projection of several.
+
+Code that runs at the leader uses this module.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import TypeAlias

@@ -1,5 +1,7 @@
 """The trees of expressions, with all placeholders resolved.
 
+Code that runs at the leader uses this module.
+
 They travel between nodes inside programs: never change a tag or the order of fields.
 """
 

@@ -1,5 +1,7 @@
 """Applies the actions of an update expression to an item.
 
+Code that runs at the leader uses this module.
+
 All operands and list positions refer to the item as it was before the update, so the order in
 which the actions are written does not matter.
 

@@ -1,5 +1,7 @@
 """Assigns positions to list elements, and lets a statement see its own earlier writes.
 
+Code that runs at the leader uses this module.
+
 An element's path consists of the time it was added, the node and a sequence number:
 
     path = time(8) node(8) sequence(2)

@@ -1,5 +1,7 @@
 """Assembles a column's value from its cells; non-frozen types have one cell per element.
 
+Code that runs at the leader uses this module.
+
     set     path: the element's sort key
     map     path: the key's sort key; value: the entry's value
     list    path: when and where it was added, which orders it
