@@ -124,10 +124,16 @@ class Ring:
         )
         return node
 
+    def delete_pods(self, *numbers):
+        """Wait for the pods' end by their ids: kubectl may wait for their successors' end too."""
+        doomed = {uid for number, uid in self.uids().items() if number in numbers}
+        self.kubectl("delete", "pod", *map(self.pod, numbers), "--wait=false")
+        eventually(lambda: doomed.isdisjoint(self.uids().values()), self.describe)
+
     def lose_volume(self, number):
         """Delete a pod with its claim; the StatefulSet creates both anew."""
         self.kubectl("delete", "pvc", f"data-{self.pod(number)}", "--wait=false")
-        self.kubectl("delete", "pod", self.pod(number))
+        self.delete_pods(number)
 
     @contextmanager
     def cordoned(self):

@@ -73,7 +73,7 @@ def test_prometheus_can_scrape_a_pod_as_the_service_monitor_says(shop):
 
 def test_a_deleted_pod_returns(shop, clients):
     nodes = shop.node_ids()
-    shop.kubectl("delete", "pod", shop.pod(1))
+    shop.delete_pods(1)
     shop.wait_until_well()
     assert shop.node_ids() == nodes
     clients.check()
@@ -85,7 +85,7 @@ def test_all_pods_restart_at_once_with_new_addresses(shop, clients):
 
     before = addresses()
     with shop.cordoned():
-        shop.kubectl("delete", "pod", *map(shop.pod, range(3)))
+        shop.delete_pods(0, 1, 2)
     shop.wait_until_well()
     assert before.isdisjoint(addresses())
     clients.check()
@@ -210,7 +210,7 @@ def test_the_first_pod_loses_its_volume(shop, clients):
 def test_the_first_pod_waits_if_it_loses_its_volume_while_the_others_are_down(shop, clients):
     nodes = shop.node_ids()
     with shop.cordoned():
-        shop.kubectl("delete", "pod", shop.pod(1), shop.pod(2))
+        shop.delete_pods(1, 2)
         shop.lose_volume(0)
         eventually(lambda: 0 in shop.pods(), shop.describe)
         binding = {
