@@ -26,6 +26,7 @@ from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
+from tests.simulation.storms.version_storm import version_storm
 from tests.simulation.storms.world_storm import world_storm
 from tools.soak_state import Counts
 
@@ -286,6 +287,7 @@ COURSES = {
     "scripts": Course(SimOptions, count_service, script_storm),
     "holds": Course(SimOptions, count_service, hold_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
+    "versions": Course(SimOptions, count_backups, version_storm),
     "world": Course(SimOptions, count_plain, world_storm),
     "rounds": Course(rounds, count_rounds),
     "changing-rounds": Course(changing_rounds, count_changing),

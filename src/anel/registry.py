@@ -338,6 +338,7 @@ register(
             "anel.doors.kit.changes.restored:SHARD",
             "anel.doors.kit.objects.restored:BUCKETS",
             "anel.doors.kit.objects.restored:KEYS",
+            "anel.doors.kit.objects.restored:VERSIONS",
         ),
         positions=("anel.doors.aws.restored:CHECKPOINT",),
         index_classes={

@@ -24,6 +24,7 @@ from anel.testing import cluster
 from anel.testing.cql import cql_session
 from tests.clients.kit.cql_wire import CqlWire
 from tests.clients.s3.kit.policies import public_read
+from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire
@@ -246,6 +247,31 @@ def test_buckets_fold_at_slashes_and_every_key_leads_to_its_object(ring, http) -
         ["many", "x" * 3_000],
     ):
         assert http.send("GET", "/data", path=["s3", *path])[0] == 404
+
+
+def test_an_object_shows_its_history_and_a_folder_its_deleted_objects(ring, http) -> None:
+    with closing(aws.connect(ring.nodes[0].url("aws"), "s3")) as s3:
+        s3.create_bucket(Bucket="drafts")
+        set_versioning(s3, "drafts")
+        ids = [
+            s3.put_object(Bucket="drafts", Key=key, Body=text)["VersionId"]
+            for key, text in (("d/a", "first"), ("d/a", "second"), ("d/ab", "deleted"))
+        ]
+        s3.delete_object(Bucket="drafts", Key="d/ab")
+
+    def behind_link(*path):
+        return http.get("/data", path=http.get("/data", path=path)["links"][-1]["path"])
+
+    history = behind_link("s3", "drafts", "d/", "a")["rows"]
+    assert [(it["cells"][1], it["cells"][4]) for it in history] == [
+        (ids[1], "yes"),
+        (ids[0], ""),
+    ]
+    assert http.get("/data", path=history[1]["path"])["documents"][0]["text"] == "first"
+    (folder,) = behind_link("s3", "drafts")["rows"]
+    rows = http.get("/data", path=folder["path"])["rows"]
+    assert [it["cells"][0] for it in rows] == ["a", "a", "ab", "ab"]
+    assert (rows[2]["cells"][2], rows[2]["path"]) == ("delete marker", None)
 
 
 def test_buckets_show_what_is_public(ring, http) -> None:

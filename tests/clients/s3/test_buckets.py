@@ -99,8 +99,8 @@ def test_settings_that_anel_lacks_are_not_set_and_cannot_be(s3, bucket):
             get(Bucket=bucket)
         with aws.refused(code="NoSuchBucket"):
             get(Bucket="absent")
-    with aws.refused("PutBucketVersioning is not supported by Anel", "NotImplemented"):
-        s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    with aws.refused("PutBucketLogging is not supported by Anel", "NotImplemented"):
+        s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus={})
     with aws.refused("Object lock", "NotImplemented"):
         s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     tags = [{"Key": "team", "Value": "shop"}]

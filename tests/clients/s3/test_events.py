@@ -8,6 +8,7 @@ import boto3
 import pytest
 
 from tests.clients.s3.kit.raw import post_form
+from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.queues import Queue
 
@@ -206,3 +207,32 @@ def test_faults_have_s3s_form_and_a_retry_repeats_the_event(anel_aws, s3, queue,
         retrying.put_object(**BUCKET, Key="bird", Body=body)
         assert retrying.get_object(**BUCKET, Key="bird")["Body"].read() == body
     assert [key for _, key in changes(anel_aws, queue)] == ["bird", "bird", "dog"]
+
+
+def test_events_name_versions_and_markers(anel_aws, s3, queue):
+    configure(s3, rule(queue, [*CREATED, "s3:ObjectRemoved:*", "s3:LifecycleExpiration:*"]))
+    set_versioning(s3, BUCKET["Bucket"])
+    ids = [s3.put_object(**BUCKET, Key="a")["VersionId"] for _ in range(3)]
+    marker = s3.delete_object(**BUCKET, Key="a")["VersionId"]
+    s3.delete_object(**BUCKET, Key="a", VersionId=ids[0])
+
+    def told():
+        found = records(anel_aws, queue)
+        return sorted((each["eventName"], each["s3"]["object"]["versionId"]) for each in found)
+
+    assert told() == [
+        *(("ObjectCreated:Put", each) for each in ids),
+        ("ObjectRemoved:Delete", ids[0]),
+        ("ObjectRemoved:DeleteMarkerCreated", marker),
+    ]
+    expiry = {
+        "NoncurrentVersionExpiration": {"NoncurrentDays": 1},
+        "Expiration": {"ExpiredObjectDeleteMarker": True},
+    }
+    rules = [{"Status": "Enabled", "Filter": {}} | expiry]
+    s3.put_bucket_lifecycle_configuration(**BUCKET, LifecycleConfiguration={"Rules": rules})
+    anel_aws.advance(2 * 86_400)
+    expired = [
+        version_id for name, version_id in told() if name == "LifecycleExpiration:Delete"
+    ]
+    assert expired == [*ids[1:], marker]

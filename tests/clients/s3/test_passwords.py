@@ -13,7 +13,9 @@ from botocore.credentials import Credentials
 
 from anel.doors.aws.s3 import routes
 from tests.clients.s3.kit.closed_ring import closed_ring, new_key, role
+from tests.clients.s3.kit.policies import allow, policy
 from tests.clients.s3.kit.raw import post_form, send
+from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 
 WRONG = "SignatureDoesNotMatch"
@@ -216,3 +218,42 @@ def test_a_presigned_url_need_not_list_the_header_of_the_payloads_hash(closed, p
     pinned = presigned(f"?X-Amz-Content-Sha256={hashed}")
     assert send("PUT", pinned, b"x").status == 200
     assert send("PUT", pinned, b"y", {name: "UNSIGNED-PAYLOAD"}).code == WRONG
+
+
+def test_a_version_is_deleted_only_with_the_right_to_drop(closed, s3, bucket, place):
+    role(closed, "add", "writer", "--password-file", str(closed.data.parent / "password"))
+    role(closed, "grant", "writer", "modify", "--on", f"s3-bucket:{bucket}")
+    with closing(aws.connect(closed.url, "s3", key=new_key(closed, "writer"))) as writer:
+        writer.delete_object(
+            **place, VersionId="null"
+        )  # Without versioning, that is the object.
+        set_versioning(s3, bucket)
+        version_id = writer.put_object(**place)["VersionId"]
+        marker_id = writer.delete_object(**place)["VersionId"]
+        for named in (version_id, marker_id, "null"):
+            with aws.refused("DROP", "AccessDenied"):
+                writer.delete_object(**place, VersionId=named)
+        both = {"Objects": [{"Key": "key", "VersionId": version_id}, {"Key": "other"}]}
+        done = writer.delete_objects(Bucket=bucket, Delete=both)
+        assert [(each["Key"], each["Code"]) for each in done["Errors"]] == [
+            ("key", "AccessDenied")
+        ]
+        assert [each["Key"] for each in done["Deleted"]] == ["other"]
+        s3.head_object(**place, VersionId=version_id)
+        role(closed, "grant", "writer", "drop", "--on", f"s3-bucket:{bucket}")
+        writer.delete_object(**place, VersionId=version_id)
+
+
+def test_only_the_current_version_is_ever_public(closed, s3, bucket, place):
+    def status(query):
+        return send("GET", f"{closed.url}/{bucket}{query}").status
+
+    s3.put_object(**place, ACL="public-read")
+    reading = allow(["s3:GetObject", "s3:GetObjectVersion"], f"{bucket}/*")
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy(reading, allow("s3:ListBucket", bucket)))
+    set_versioning(s3, bucket)
+    old, new = (s3.put_object(**place, ACL="public-read")["VersionId"] for _ in range(2))
+    named = [f"/key?versionId={each}" for each in (new, old, "null", "0" * 32)]
+    assert list(map(status, ["/key", *named, "?versions"])) == [200, 200, 403, 403, 403, 403]
+    marker = s3.delete_object(**place)["VersionId"]
+    assert list(map(status, ["/key", named[0], f"/key?versionId={marker}"])) == [404, 403, 403]

@@ -127,6 +127,9 @@ class BackedUp(ServiceStorm):
 
     def _begin(self) -> None:
         super()._begin()
+        self._schedule_backup()
+
+    def _schedule_backup(self) -> None:
         self.world.schedule(int(_begins_ms(self.seed) * MS), self._look)
 
     def _look(self) -> None:
@@ -170,12 +173,14 @@ class BackedUp(ServiceStorm):
         return self.backup is not None and super()._is_at_rest()
 
     def judge_history(self, checker: HistoryChecker) -> list[str]:
-        complaints = super().judge_history(checker)
+        return super().judge_history(checker) + self._judge_backup()
+
+    def _judge_backup(self) -> list[str]:
         if self.backup is None:
-            return [*complaints, "no backup succeeded, not even in the calm"]
+            return ["no backup succeeded, not even in the calm"]
         restored = self._restored(self.backup)
         found = [*restored.judge_restored(self), *restored.ring.complaints]
-        return complaints + [f"restored: {complaint}" for complaint in found]
+        return [f"restored: {complaint}" for complaint in found]
 
     def _restored(self, backup: Copies) -> "BackedUp":
         """Return a storm of this kind that has not begun, on a new ring with the backup's rows."""

@@ -135,9 +135,11 @@ class Restore:
             rest = iter(kind.find(self._reader, self._plan.only))
             while some := list(islice(rest, RESTORE_GETS_MAX)):
                 raws = self._writer.read(each.root for each in some)
-                for each, raw in zip(some, raws, strict=True):
-                    raw = b"" if self._plan.replace else raw
-                    verdicts[kind.finding(each, self._judge(each, raw, schema))] += 1
+                for each, raw, fits in zip(some, raws, self._writer.fits(some), strict=True):
+                    verdict = self._judge(each, b"" if self._plan.replace else raw, schema)
+                    if verdict is Verdict.ABSENT and not (fits or self._plan.replace):
+                        verdict = Verdict.CHANGED
+                    verdicts[kind.finding(each, verdict)] += 1
         return verdicts
 
     def run(self) -> dict[str, dict[str, int]]:
@@ -150,7 +152,9 @@ class Restore:
         earlier = None if self._plan.replace else self._journal.load(self._plan.id)
         self.is_resumed = earlier is not None
         self._refuse()
-        if self._link.begin(Schema()).get("claims_tables"):
+        ring = self._link.begin(Schema())
+        self._refuse_obstacles(runs_0_7=bool(ring.get("runs_0_7")))
+        if ring.get("claims_tables"):
             self._claim = str(self._plan.claim)
         elif any(table.keyspace not in OWNERS for table in self.tables):
             self._tell(
@@ -206,6 +210,13 @@ class Restore:
                 "nothing was restored, because the ring would hide the data listed above; follow "
                 "each advice, or add --partial to restore only the other data",
             )
+
+    def _refuse_obstacles(self, *, runs_0_7: bool) -> None:
+        found = (kind.obstacles for kind in self._kinds if kind.obstacles)
+        if lines := [
+            it for each in found for it in each(self._reader, self._plan.only, runs_0_7)
+        ]:
+            raise CommandFailed(f"nothing was restored:\n{listed(lines)}")
 
     def _refuse_merge(self) -> None:
         by_row = {name for door in DOORS.values() for name in door.merged_by_row}

@@ -9,11 +9,11 @@ Source: CORRECTNESS 28 and 29.
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import groupby, repeat
 
 from anel.backup.restoring.left_out import LeftOut
 from anel.backup.restoring.link import Link
-from anel.doors.kit.backups.objects import Reader, Row, Small, Verdict
+from anel.doors.kit.backups.objects import Large, Reader, Row, Small, Verdict
 from anel.doors.kit.backups.rows import batches, partition_prefix
 from anel.errors import CommandFailed
 from anel.files.rows import LISTS, MARK_NUMBER, PARTS, cells_of, list_suffix
@@ -80,6 +80,16 @@ class Writer:
         wanted = ((each.table, partition_prefix(each.key) + each.suffix) for each in roots)
         return list(self.link.get(wanted))
 
+    def fits(self, objects: Sequence[Small | Large]) -> Iterator[bool]:
+        """Yield for each object whether the ring would have a place for it (`Small.fit`)."""
+        smalls = [each for each in objects if isinstance(each, Small)]
+        places = (each.root._replace(suffix=it) for each in smalls for it in each.beside)
+        raws = iter(self.read(places))
+        for each in objects:
+            yield isinstance(each, Large) or bool(
+                _fitted(each, [next(raws) for _ in each.beside])
+            )
+
     def insert(
         self,
         objects: Iterable[Small],
@@ -109,12 +119,14 @@ class Writer:
         self, objects: list[Small], confirm: Callable[[], None]
     ) -> Iterator[tuple[Small, Verdict]]:
         for _ in range(RESTORE_TRIES_MAX):
-            reads = [(*each.root[:2], Swap(_seen(each, (b"", b"")))) for each in objects]
+            reads = [(*each.root[:2], Swap(_seen(each, repeat(b"")))) for each in objects]
             absent: list[tuple[Small, list[bytes]]] = []
             for each, read in zip(objects, self.link.swap(reads), strict=True):
                 verdict = each.judge(each.root, read.rows[0], read.now_ms)
                 if each.needs and content(read.rows[1]) is None:
                     verdict = Verdict.OTHER
+                if verdict is Verdict.ABSENT and not _fitted(each, read.rows):
+                    verdict = Verdict.CHANGED
                 if verdict is Verdict.ABSENT:
                     absent.append((each, read.rows))
                 else:
@@ -182,16 +194,21 @@ def _by_partition(rows: Iterable[Row]) -> list[tuple[bytes, list[Record]]]:
     return [(key, [(each.suffix, each.raw) for each in some]) for key, some in by_key]
 
 
-def _seen(found: Small, present: Sequence[bytes]) -> list[tuple[bytes, int]]:
-    suffixes = filter(None, (found.root.suffix, found.needs))
+def _seen(found: Small, present: Iterable[bytes]) -> list[tuple[bytes, int]]:
+    suffixes = filter(None, (found.root.suffix, found.needs, *found.beside))
     return list(zip(suffixes, map(version_of, present), strict=False))
+
+
+def _fitted(found: Small, present: Sequence[bytes]) -> Sequence[Row]:
+    """Return the rows to write, given the ring's rows in the places of `_seen`."""
+    return found.rows if found.fit is None else found.fit(present[-len(found.beside) :])
 
 
 def _swaps(
     found: Small, present: list[bytes], not_after_ms: int
 ) -> Iterator[tuple[str, bytes, Swap]]:
     """Yield an object's swaps, of which the first checks its root."""
-    root, *others = found.rows
+    root, *others = _fitted(found, present)
     if found.over is not None:
         root = root._replace(raw=found.over(present[0]))
     for key, records in _by_partition([root, *others]):

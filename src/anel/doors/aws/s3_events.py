@@ -82,6 +82,8 @@ def _record(event: Event) -> Json:
         subject["size"] = event.size
     if family in ("ObjectCreated", "ObjectTagging"):
         subject["eTag"] = event.etag
+    if event.version_id:
+        subject["versionId"] = event.version_id
     if family != "ObjectTagging":
         subject["sequencer"] = event.sequencer
     return {

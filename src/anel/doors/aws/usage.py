@@ -90,11 +90,13 @@ class BucketUsage(Usage):
         return self.request.may_read(Kind.S3_BUCKET.path(name))
 
     async def _size(self, name: str) -> Size:
-        size_bytes, after = 0, ""
+        size_bytes, after, after_id = 0, "", ""
         for _ in range(_LISTINGS_MAX):
-            listing = await self.door.objects.list_objects(name, after=after)
+            listing = await self.door.objects.list_versions(
+                name, after=after, after_id=after_id
+            )
             size_bytes += sum(entry.size for entry in listing.entries)
             if listing.next is None:
                 return Size("bucket", name, size_bytes, "exact")
-            after = listing.next
+            after, after_id = listing.next, listing.entries[-1].place_id
         return Size("bucket", name, size_bytes, "at least")

@@ -3,6 +3,12 @@ terraform {
   required_providers {
     aws = { source = "registry.terraform.io/hashicorp/aws" } # As conda-forge installs it.
   }
+  backend "s3" {
+    bucket         = "state"
+    key            = "site.tfstate"
+    use_lockfile   = true
+    use_path_style = true
+  }
 }
 
 provider "aws" {}
@@ -31,6 +37,16 @@ resource "aws_s3_bucket_lifecycle_configuration" "site" {
     filter { prefix = "tmp/" }
     expiration { days = 7 }
   }
+  rule {
+    id     = "old"
+    status = "Enabled"
+    filter {}
+    expiration { expired_object_delete_marker = true }
+    noncurrent_version_expiration {
+      noncurrent_days           = 30
+      newer_noncurrent_versions = 3
+    }
+  }
 }
 
 resource "aws_s3_bucket_public_access_block" "site" {
@@ -50,4 +66,15 @@ resource "aws_s3_bucket_policy" "site" {
       Resource  = "${aws_s3_bucket.site.arn}/*"
     }]
   })
+}
+
+resource "aws_s3_bucket_versioning" "site" {
+  bucket = aws_s3_bucket.site.id
+  versioning_configuration { status = "Enabled" }
+}
+
+resource "aws_s3_object" "page" {
+  bucket  = aws_s3_bucket_versioning.site.bucket
+  key     = "index.html"
+  content = var.team
 }

@@ -1,8 +1,10 @@
 """Programs and libraries work unchanged with S3, on a ring with passwords (`make objects`)."""
 
+import json
 import os
 import shutil
 import subprocess
+import time
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -13,6 +15,7 @@ import pytest
 from tests.clients.kit.installing import install_python
 from tests.clients.s3.kit.closed_ring import closed_ring
 from tests.clients.s3.kit.raw import send
+from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 
 HERE = Path(__file__).parent
@@ -157,12 +160,14 @@ def run_by_name(run, closed):
     )
 
 
-def test_opentofu_applies_a_public_bucket_plans_no_change_and_destroys_it(
+def test_opentofu_applies_and_destroys_a_versioned_bucket_and_keeps_its_state_in_one(
     run_by_name, closed, s3, tmp_path
 ):
     shutil.copy(HERE / "bucket.tf", tmp_path)
     plugins = Path(shutil.which("tofu")).resolve().parents[1] / "plugins"
     tofu = partial(run_by_name, "tofu", f"-chdir={tmp_path}")
+    s3.create_bucket(Bucket="state")
+    set_versioning(s3, "state")
     tofu("init", f"-plugin-dir={plugins}")
     for team in ("blue", "green"):
         tofu("apply", "-auto-approve", f"-var=team={team}")
@@ -171,7 +176,14 @@ def test_opentofu_applies_a_public_bucket_plans_no_change_and_destroys_it(
         assert {tag["Key"] for tag in tags} == {team, "stage"}
     s3.put_object(Bucket="site", Key="logo", Body=b"logo")
     assert send("GET", f"{closed.url}/site/logo").body == b"logo"
+    assert len(s3.list_object_versions(Bucket="site", Prefix="index.html")["Versions"]) == 2
+    s3.delete_object(Bucket="site", Key="logo")
     tofu("destroy", "-auto-approve")
+    state = {"Bucket": "state", "Key": "site.tfstate"}
+    listed = s3.list_object_versions(Bucket="state", Prefix=state["Key"])["Versions"]
+    ids = [each["VersionId"] for each in listed if each["Key"] == state["Key"]]
+    states = [json.load(s3.get_object(**state, VersionId=each)["Body"]) for each in ids]
+    assert [bool(each["resources"]) for each in states[:3]] == [False, True, True]
     with aws.refused(code="404"):
         s3.head_bucket(Bucket="site")
 
@@ -199,3 +211,57 @@ def test_s5cmd_moves_keys_with_spaces(run_by_name, s3, bucket):
     keys = [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]]
     moved = {key: s3.get_object(Bucket=bucket, Key=key)["Body"].read() for key in keys}
     assert moved == {f"to there/{name}": name.encode() for name in names}
+
+
+@pytest.fixture
+def versions(s3, bucket):
+    """The ids of three versions of a key, the oldest first, which a marker hides."""
+    set_versioning(s3, bucket)
+    ids = []
+    for text in (b"one", b"two", b"three"):
+        ids.append(s3.put_object(Bucket=bucket, Key="a b", Body=text)["VersionId"])
+        time.sleep(1)  # rclone names a version by its time, which S3 gives in whole seconds.
+    s3.delete_object(Bucket=bucket, Key="a b")
+    return ids
+
+
+def ids_in(s3, bucket):
+    listed = s3.list_object_versions(Bucket=bucket).get("Versions", [])
+    return [each["VersionId"] for each in reversed(listed)]
+
+
+def test_the_aws_cli_lists_fetches_and_deletes_versions(run, s3, bucket, versions, tmp_path):
+    listed = json.loads(
+        run("aws", "s3api", "list-object-versions", "--bucket", bucket, "--page-size=1")
+    )
+    assert [each["VersionId"] for each in listed["Versions"]] == versions[::-1]
+    assert [each["IsLatest"] for each in listed["DeleteMarkers"]] == [True]
+    second = ("--bucket", bucket, "--key", "a b", "--version-id", versions[1])
+    run("aws", "s3api", "get-object", *second, tmp_path / "got")
+    assert (tmp_path / "got").read_text() == "two"
+    run("aws", "s3api", "delete-object", *second)
+    assert ids_in(s3, bucket) == versions[::2]
+
+
+def test_mc_lists_fetches_and_deletes_versions(run_by_name, s3, bucket, versions):
+    mc, key = partial(run_by_name, "mc"), f"anel/{bucket}/a b"
+    assert "enabled" in mc("version", "info", f"anel/{bucket}")
+    lines = mc("ls", "--json", "--versions", f"anel/{bucket}").splitlines()
+    assert [json.loads(each)["versionId"] for each in lines[1:]] == versions[::-1]
+    assert mc("cat", "--version-id", versions[1], key) == "two"
+    mc("rm", "--version-id", versions[1], key)
+    assert ids_in(s3, bucket) == versions[::2]
+    mc("undo", key)
+    assert mc("cat", key) == "three"
+    mc("rb", "--force", f"anel/{bucket}")
+
+
+def test_rclone_lists_fetches_and_deletes_versions(run, s3, bucket, versions):
+    rclone = partial(run, "rclone", "--quiet", "--s3-versions")
+    names = sorted(rclone("lsf", f":s3:{bucket}").splitlines())
+    assert [rclone("cat", f":s3:{bucket}/{name}") for name in names] == ["one", "two", "three"]
+    rclone("deletefile", f":s3:{bucket}/{names[1]}")
+    assert ids_in(s3, bucket) == versions[::2]
+    run("rclone", "purge", f":s3:{bucket}")
+    with aws.refused(code="404"):
+        s3.head_bucket(Bucket=bucket)

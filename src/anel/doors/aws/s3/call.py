@@ -15,8 +15,12 @@ from anel.doors.kit.http import Response
 from anel.doors.kit.objects.records import (
     BUCKET_NAME,
     PRIVATE,
+    VERSION_ID,
     Bucket,
     Cause,
+    Content,
+    MarkerError,
+    Object,
     ObjectError,
     PublicAccess,
 )
@@ -61,6 +65,27 @@ class Call(NamedTuple):
     def place(self) -> Json:
         """The members with which many responses begin."""
         return {"Bucket": self.bucket_name, "Key": self.key}
+
+    @property
+    def version_id(self) -> str:
+        return self.query.get("versionId", "")
+
+    async def object(self) -> Object:
+        return await self.store.get(self.bucket_name, self.key, self.version_id)
+
+    async def share(
+        self, source: "CopySource", span: Callable[[Object], range] | None = None
+    ) -> tuple[Object, Content]:
+        """Prepare a copy; see `ObjectStore.share`."""
+        try:
+            return await self.store.share(
+                source.bucket_name, source.key, span, source.version_id
+            )
+        except MarkerError as error:
+            if not source.version_id:
+                raise S3Error(error.reason, error.text) from None
+            message = "The source of a copy request may not be a delete marker"
+            raise S3Error("InvalidRequest", message) from None
 
     async def bucket(self) -> Bucket:
         return await self.store.get_bucket(self.bucket_name)
@@ -143,6 +168,12 @@ class Operation(NamedTuple):
     serves_outsiders: bool = False
 
 
+class CopySource(NamedTuple):
+    bucket_name: str
+    key: str
+    version_id: str
+
+
 def empty(*headers: tuple[str, str], status: int = 200) -> Response:
     return Response(b"", "application/xml", status, headers)
 
@@ -173,12 +204,16 @@ def check_names(bucket_name: str, key: str) -> None:
 
 
 def check_version(version_id: str) -> None:
-    if version_id != "null":  # The only version that a bucket without versioning has.
-        raise invalid("Invalid version id specified: Anel keeps no versions")
+    if not VERSION_ID.fullmatch(version_id):
+        raise invalid("Invalid version id specified")
 
 
-def copy_source(headers: dict[str, str]) -> tuple[str, str]:
-    """Return the bucket and the key that a copy reads; a `+` stands for a space."""
+def source_version(source: Object) -> list[tuple[str, str]]:
+    return [("x-amz-copy-source-version-id", source.version_id)] if source.version_id else []
+
+
+def copy_source(headers: dict[str, str]) -> CopySource:
+    """Return what a copy reads; a `+` stands for a space."""
     path, has_version, version_id = headers["x-amz-copy-source"].partition("?versionId=")
     if has_version:
         check_version(version_id)
@@ -186,4 +221,4 @@ def copy_source(headers: dict[str, str]) -> tuple[str, str]:
     if not key:
         raise invalid("x-amz-copy-source must name a bucket and a key: BUCKET/KEY")
     check_names(bucket_name, key)
-    return bucket_name, key
+    return CopySource(bucket_name, key, version_id)

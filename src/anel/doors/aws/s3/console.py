@@ -1,6 +1,7 @@
 """S3's buckets in the console (`anel.doors.kit.views`).
 
-A path is a bucket, then folders, which end in a slash, and then the rest of a key.
+A path is a bucket, then folders, which end in a slash, and then the rest of a key. A further name
+leads to the key's torrent, to its history and on to one version, or to all versions in its folder.
 """
 
 from collections.abc import Sequence
@@ -8,7 +9,16 @@ from functools import partial
 from shlex import quote
 
 from anel.doors.aws.door import AwsDoor
-from anel.doors.kit.objects.records import PRIVATE, Bucket, Object, ObjectError
+from anel.doors.kit.objects.records import (
+    NULL,
+    PRIVATE,
+    VERSION_ID,
+    Bucket,
+    Entry,
+    MarkerError,
+    Object,
+    ObjectError,
+)
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.objects.torrents import torrent_of
 from anel.doors.kit.views import (
@@ -35,7 +45,7 @@ from anel.security.permissions import Kind
 
 _NO_BUCKETS = "There are no buckets yet. Create one with `aws s3 mb s3://NAME`."
 _ITSELF = "."  # Stands for the empty rest of a key that ends in a slash.
-_TORRENT = "torrent"
+_TORRENT, _HISTORY, _ALL_VERSIONS = "torrent", "history", "versions"
 _READS_AT_ONCE = 16
 _FOLDERS_MAX = 16  # In a path; more are joined, since a query has few fields.
 
@@ -50,15 +60,23 @@ async def browse(door: AwsDoor, request: Browse) -> Sheet:
         (n for n, name in enumerate(path[1:]) if not name.endswith("/")), len(path)
     )
     folders, rest = path[1:depth], path[depth:]
-    if not store.is_in_use or list(rest[1:]) not in ([], [_TORRENT]):
+    if not store.is_in_use:
         raise request.not_found()
     try:
         if not rest:
             return await _folder(store, request, await store.get_bucket(path[0]), folders)
-        stored = await store.get(
-            path[0], _key([*folders, "" if rest[0] == _ITSELF else rest[0]])
-        )
-        return await (_torrent if rest[1:] else _object)(store, path, stored)
+        key, further = _key([*folders, "" if rest[0] == _ITSELF else rest[0]]), list(rest[1:])
+        if further in ([], [_TORRENT]):
+            stored = await store.get(path[0], key)
+            return await (_torrent if further else _object)(store, path, stored)
+        if further in ([_HISTORY], [_ALL_VERSIONS]):
+            only = key if further == [_HISTORY] else None
+            return await _versions(store, request, folders, only)
+        if len(further) == 2 and further[0] == _HISTORY and VERSION_ID.fullmatch(further[1]):
+            return await _object(store, [], await store.get(path[0], key, further[1]))
+        raise request.not_found()
+    except MarkerError:
+        raise request.not_found() from None
     except ObjectError as error:
         if not error.reason.startswith("NoSuch"):
             raise
@@ -104,11 +122,9 @@ async def _folder(
     listing = await store.list_objects(
         bucket.name, prefix=folder + request.filter, delimiter="/", after=after, limit=VIEW_ROWS
     )
-    above = ["".join(folders)] if len(folders) >= _FOLDERS_MAX else folders
 
     def row(key: str, *details: str) -> Row:
-        rest = key[len(folder) :]
-        name = name_text(rest.encode(), _ITSELF if rest == _ITSELF else "") or _ITSELF
+        *above, name = _path_of(folders, key)
         return Row([cell(name), *details], link_to(bucket.name, *above, name))
 
     public = bucket.public or PRIVATE
@@ -118,6 +134,7 @@ async def _folder(
         size, modified = size_text(entry.size), time_text(entry.modified_ms)
         rows.append(row(entry.key, size, modified, "yes" * is_public))
     facts = [("Created", time_text(bucket.created_ms))]
+    facts += [("Versioning", bucket.versioning.lower())] * bool(bucket.versioning)
     facts += (("Public", cell(each)) for each in public.described())
     facts += (("Events", f"{', '.join(n.events)} to {n.target}") for n in bucket.notifications)
     return Sheet(
@@ -126,12 +143,69 @@ async def _folder(
         [] if folders else facts,
         filter="Name prefix",
         cursor=(listing.next or "").encode().hex(),
+        links=[Crumb("All versions", [*request.path, _ITSELF, _ALL_VERSIONS])]
+        * bool(bucket.versioning),
+    )
+
+
+def _path_of(folders: Sequence[str], key: str) -> list[str]:
+    """Return the path, below its bucket, of a key or a folder that is directly in some folder."""
+    rest = key[len(_key(folders)) :]
+    name = name_text(rest.encode(), _ITSELF if rest == _ITSELF else "") or _ITSELF
+    return [*(["".join(folders)] if len(folders) >= _FOLDERS_MAX else folders), name]
+
+
+async def _versions(
+    store: ObjectStore, request: Browse, folders: Sequence[str], only: str | None
+) -> Sheet:
+    """List the versions of one key, or those in a folder, even of its deleted objects."""
+    bucket_name = request.path[0]
+    after_id, _, after = bytes_in(request.cursor).decode(errors="replace").partition(" ")
+    listing = await store.list_versions(
+        bucket_name,
+        prefix=_key(folders) + request.filter if only is None else only,
+        delimiter="/",
+        after=after,
+        after_id=after_id if VERSION_ID.fullmatch(after_id) else "",
+        limit=VIEW_ROWS,
+    )
+
+    def folder_row(prefix: str) -> Row:
+        path = _path_of(folders, prefix)
+        link = link_to(bucket_name, *path, _ITSELF, _ALL_VERSIONS)
+        return Row([cell(path[-1]), "", "", "", ""], link)
+
+    def row(entry: Entry) -> Row:
+        path, version_id = _path_of(folders, entry.key), entry.version_id or NULL
+        size = "delete marker" if entry.is_marker else size_text(entry.size)
+        state = "yes" * (entry.noncurrent_ms is None)
+        link = None if entry.is_marker else link_to(bucket_name, *path, _HISTORY, version_id)
+        return Row(
+            [cell(path[-1]), version_id, size, time_text(entry.modified_ms), state], link
+        )
+
+    rows = [folder_row(each) for each in listing.prefixes if only is None]
+    rows += (row(each) for each in listing.entries if only in (None, each.key))
+    cursor = ""
+    if listing.next is not None and only in (None, listing.next):
+        place_id = listing.entries[-1].place_id if listing.entries else ""
+        cursor = f"{place_id} {listing.next}".encode().hex()
+    return Sheet(
+        ["Name", "Version", "Size", "Modified", "Current"],
+        rows,
+        filter="Name prefix" if only is None else "",
+        cursor=cursor,
     )
 
 
 async def _object(store: ObjectStore, path: Sequence[str], stored: Object) -> Sheet:
+    """Show a version; `path` is empty unless it is that of the current one."""
     facts = [("Size", f"{stored.size:,} bytes"), ("Modified", time_text(stored.modified_ms))]
     facts.append(("ETag", stored.etag))
+    links = [Crumb("Its torrent", [*path, _TORRENT])] if stored.size else []
+    if stored.version_id:
+        facts.append(("Version", stored.version_id))
+        links.append(Crumb("Its history", [*path, _HISTORY]))
     if stored.is_public:
         facts.append(("Public", "everyone may read it"))
     if stored.parts:
@@ -149,7 +223,7 @@ async def _object(store: ObjectStore, path: Sequence[str], stored: Object) -> Sh
         facts,
         note="" if is_text else "The content is binary, and is not shown.",
         documents=[document("Content", head)] if head and is_text else [],
-        links=[Crumb("Its torrent", [*path, _TORRENT])] if stored.size else [],
+        links=links if path else [],
     )
 
 

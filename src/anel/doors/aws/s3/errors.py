@@ -3,8 +3,10 @@
 Source: Amazon S3 API Reference, "Error responses".
 """
 
+from email.utils import formatdate
+
 from anel.doors.aws.errors import AwsError
-from anel.doors.kit.objects.records import ObjectError
+from anel.doors.kit.objects.records import MarkerError, ObjectError
 
 STATUSES = {
     "AccessDenied": 403,
@@ -15,6 +17,7 @@ STATUSES = {
     "NoSuchBucketPolicy": 404,
     "NoSuchKey": 404,
     "NoSuchUpload": 404,
+    "NoSuchVersion": 404,
     "MethodNotAllowed": 405,
     "BucketAlreadyOwnedByYou": 409,
     "BucketNotEmpty": 409,
@@ -45,6 +48,7 @@ class S3Error(AwsError):
     def __init__(self, code: str, message: str, **fields: object) -> None:
         super().__init__(code, message, STATUSES.get(code, 400))
         self.fields = fields
+        self.headers: list[tuple[str, str]] = []
 
 
 def in_own_terms(error: AwsError) -> tuple[str, int]:
@@ -54,7 +58,20 @@ def in_own_terms(error: AwsError) -> tuple[str, int]:
 
 
 def of_store(error: ObjectError) -> S3Error:
-    return S3Error(error.reason, error.text)
+    found = S3Error(error.reason, error.text)
+    if isinstance(error, MarkerError):
+        marker = error.marker
+        found.headers += version_headers(marker.version_id, is_marker=True)
+        if error.reason == "MethodNotAllowed":
+            date = formatdate(marker.modified_ms // 1000, usegmt=True)
+            found.headers += [("Last-Modified", date), ("Allow", "DELETE")]
+    return found
+
+
+def version_headers(version_id: str, *, is_marker: bool = False) -> list[tuple[str, str]]:
+    """Return the headers that name a version; a bucket without versioning has no id to give."""
+    headers = [("x-amz-version-id", version_id)] if version_id else []
+    return headers + [("x-amz-delete-marker", "true")] * is_marker
 
 
 def invalid(message: str) -> S3Error:

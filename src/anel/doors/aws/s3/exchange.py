@@ -128,6 +128,8 @@ class S3Exchange:
         # With a control character, an SDK could not parse the error.
         document = {name: printable(str(value)) for name, value in members.items()}
         document["RequestId"] = self._request_id
+        if isinstance(error, S3Error):
+            self._headers += error.headers
         if code == "InvalidRange":
             self._headers.append(
                 ("Content-Range", f"bytes */{error.fields.get('ActualObjectSize', 0)}")
@@ -180,7 +182,7 @@ class S3Exchange:
                 "AccessDenied", "Without passwords, a web page cannot change a bucket"
             )
         if is_open and "x-amz-copy-source" in headers:
-            await self._grant(copy_source(headers)[0], page, "GET")
+            await self._grant(copy_source(headers).bucket_name, page, "GET")
 
     async def _grant(
         self, bucket: str, page: str, method: str, header_names: Sequence[str] = ()

@@ -17,7 +17,9 @@ LISTS = ("Rule", "Tag", "Transition", "NoncurrentVersionTransition")
 _RULES_MAX, _ID_CHARS_MAX = 1_000, 255  # As at AWS.
 _DAYS_MAX = 1_000_000  # The date must stay before the year 10,000.
 _ABORT = "AbortIncompleteMultipartUpload"
-_ACTIONS = ("Expiration", _ABORT, "NoncurrentVersionExpiration", "NoncurrentVersionTransition")
+_NONCURRENT, _MARKERS = "NoncurrentVersionExpiration", "ExpiredObjectDeleteMarker"
+_KEPT, _KEPT_MAX = "NewerNoncurrentVersions", 100  # As at AWS.
+_ACTIONS = ("Expiration", _ABORT, _NONCURRENT, "NoncurrentVersionTransition")
 _CRITERIA = {"Prefix", "Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"}
 
 
@@ -60,6 +62,12 @@ def _rule(members: Json) -> Rule:
     abort = xml.members(members[_ABORT]) if _ABORT in members else None
     if abort is not None and criteria.keys() - {"Prefix"}:
         raise S3Error("InvalidRequest", f"{_ABORT} cannot be specified with tags or sizes.")
+    removes_markers = xml.text(expiry, _MARKERS, "false").strip().lower()
+    if removes_markers not in ("true", "false"):
+        raise malformed(f"{_MARKERS} must be true or false")
+    if removes_markers == "true" and "Tag" in criteria:
+        raise S3Error("InvalidRequest", f"{_MARKERS} cannot be specified with tags.")
+    noncurrent_after_ms, noncurrent_kept = _noncurrent(members)
     sizes = {
         name: xml.integer(criteria, name) for name in criteria if name.startswith("Object")
     }
@@ -72,7 +80,25 @@ def _rule(members: Json) -> Rule:
         expire_after_ms=_days_ms(expiry, "Days") if "Days" in expiry else None,
         expire_at_ms=_midnight_ms(xml.text(expiry, "Date")) if "Date" in expiry else None,
         abort_after_ms=None if abort is None else _days_ms(abort, "DaysAfterInitiation"),
+        noncurrent_after_ms=noncurrent_after_ms,
+        noncurrent_kept=noncurrent_kept,
+        removes_markers=removes_markers == "true",
     )
+
+
+def _noncurrent(rule: Json) -> tuple[int | None, int]:
+    """Return how long a rule keeps noncurrent versions, and how many it keeps regardless."""
+    if _NONCURRENT not in rule:
+        return None, 0
+    members = xml.members(rule[_NONCURRENT])
+    if not members.keys() <= {"NoncurrentDays", _KEPT}:
+        raise malformed(f"{_NONCURRENT} takes only NoncurrentDays and {_KEPT}")
+    kept = xml.integer(members, _KEPT) if _KEPT in members else 0
+    if _KEPT in members and not 1 <= kept <= _KEPT_MAX:
+        raise invalid(f"'{_KEPT}' must be a positive integer, at most {_KEPT_MAX}")
+    if kept and "Filter" not in rule:
+        raise S3Error("InvalidRequest", f"{_KEPT} needs a rule with a Filter.")
+    return _days_ms(members, "NoncurrentDays"), kept
 
 
 def _criteria(rule: Json) -> Json:

@@ -11,13 +11,13 @@ from anel.doors.aws.s3.errors import invalid
 from anel.doors.aws.s3.multipart import describe_upload
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
-from anel.doors.kit.objects.records import Entry, Listing, Upload
+from anel.doors.kit.objects.records import NULL, Entry, Listing, Upload
 from anel.limits import FILE_PATH_BYTES_MAX, S3_PAGE_ENTRIES_MAX
 
 
 async def list_objects(call: Call) -> Response:
     marker = call.query.get("marker", "")
-    listing, result = await _objects(call, marker, "Contents", {"Owner": OWNER})
+    listing, result = await _objects(call, marker, {"Owner": OWNER})
     result["Marker"] = _encoded(call, marker)
     if call.query.get("delimiter"):  # Otherwise the last key is the marker.
         result["NextMarker"] = _encoded(call, listing.next)
@@ -28,7 +28,7 @@ async def list_objects_v2(call: Call) -> Response:
     token, start_after = call.query.get("continuation-token"), call.query.get("start-after")
     after = _key_in(token) if token else start_after or ""
     more = {"Owner": OWNER} if call.query.get("fetch-owner", "").lower() == "true" else {}
-    listing, result = await _objects(call, after, "Contents", more)
+    listing, result = await _objects(call, after, more)
     result |= {
         "KeyCount": len(listing.entries) + len(listing.prefixes),
         "StartAfter": _encoded(call, start_after or None),
@@ -51,18 +51,46 @@ def _key_in(token: str) -> str:
 
 
 async def list_versions(call: Call) -> Response:
-    """List each object as its only version; tools empty a bucket by this listing."""
-    marker = call.query.get("key-marker", "")
-    check_version(call.query.get("version-id-marker") or "null")
-    more = {"VersionId": "null", "IsLatest": True, "Owner": OWNER}
-    listing, result = await _objects(call, marker, "Version", more)
-    result |= {
+    marker, id_marker = (
+        call.query.get("key-marker", ""),
+        call.query.get("version-id-marker", ""),
+    )
+    check_version(id_marker or NULL)
+    if id_marker and not marker:
+        raise invalid("A version-id marker cannot be specified without a key marker.")
+    asked = call.number("max-keys", S3_PAGE_ENTRIES_MAX)
+    prefix, delimiter = _selection(call, marker)
+    listing = await call.store.list_versions(
+        call.bucket_name,
+        prefix=prefix,
+        delimiter=delimiter,
+        after=marker,
+        after_id=id_marker,
+        limit=min(asked, S3_PAGE_ENTRIES_MAX),
+    )
+    last = listing.entries[-1] if listing.entries else None
+    result = _page(call, listing) | {
+        "Name": call.bucket_name,
+        "MaxKeys": asked,
         "KeyMarker": _encoded(call, marker),
-        "VersionIdMarker": call.query.get("version-id-marker", ""),
+        "VersionIdMarker": id_marker,
         "NextKeyMarker": _encoded(call, listing.next),
-        "NextVersionIdMarker": listing.next and "null",
+        "NextVersionIdMarker": last.place_id if last and last.key == listing.next else None,
+        "": [_version(call, each) for each in listing.entries],
     }
     return xml.response("ListVersionsResult", result)
+
+
+def _version(call: Call, entry: Entry) -> Json:
+    members = _entry(call, entry)
+    if entry.is_marker:
+        members = {name: members[name] for name in ("Key", "LastModified")}
+    members |= {
+        "VersionId": entry.version_id or NULL,
+        "IsLatest": entry.noncurrent_ms is None,
+        "Owner": OWNER,
+    }
+    return {"DeleteMarker" if entry.is_marker else "Version": members}
 
 
 async def list_uploads(call: Call) -> Response:
@@ -96,10 +124,8 @@ async def list_uploads(call: Call) -> Response:
     return xml.response("ListMultipartUploadsResult", result)
 
 
-async def _objects(
-    call: Call, after: str, element: str, more: Json
-) -> tuple[Listing[Entry], Json]:
-    """List a page of objects; return it with the response members that all listings share.
+async def _objects(call: Call, after: str, more: Json) -> tuple[Listing[Entry], Json]:
+    """List a page of objects; return it with the response members that both forms share.
 
     The members in `more` are added to each entry.
     """
@@ -123,7 +149,7 @@ async def _objects(
         "Name": call.bucket_name,
         "MaxKeys": asked,
         **_page(call, listing),
-        element: entries,
+        "Contents": entries,
     }
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.body import check_size, claimed_checksum, wrong_checksum
-from anel.doors.aws.s3.call import OWNER, Call, copy_source, empty, number_in
+from anel.doors.aws.s3.call import OWNER, Call, copy_source, empty, number_in, source_version
 from anel.doors.aws.s3.checksums import (
     COMPOSITE,
     FULL_OBJECT,
@@ -19,7 +19,7 @@ from anel.doors.aws.s3.checksums import (
     algorithm_named,
 )
 from anel.doors.aws.s3.conditions import check_source, write_condition
-from anel.doors.aws.s3.errors import S3Error, invalid, malformed
+from anel.doors.aws.s3.errors import S3Error, invalid, malformed, version_headers
 from anel.doors.aws.s3.lifecycle import expiration
 from anel.doors.aws.s3.metadata import STORAGE_CLASS, encryption_of, metadata_of
 from anel.doors.aws.s3.transfer import digests, receive
@@ -71,7 +71,7 @@ async def upload_part(call: Call) -> Response:
 async def copy_part(call: Call) -> Response:
     """Handle UploadPartCopy; the source's bytes are read for the ETag, but not rewritten."""
     number, place = part_number(call), copy_source(call.headers)
-    call.require(Permission.SELECT, place[0])
+    call.require(Permission.SELECT, place.bucket_name)
     upload = await call.store.get_upload(*_names(call))
 
     def span(source: Object) -> range:
@@ -86,11 +86,12 @@ async def copy_part(call: Call) -> Response:
             )
         return range(int(found[1]), int(found[2]) + 1)
 
-    _, content = await call.store.share(*place, span)
+    source, content = await call.share(place, span)
     check_size(content.size)
     content, etag, checksum = await digests(call, content, _algorithm(upload))
     part = await call.store.put_part(*_names(call), number, content, etag, checksum.stored)
-    return xml.response("CopyPartResult", _describe_part(part), *encryption_of(upload.metadata))
+    headers = [*encryption_of(upload.metadata), *source_version(source)]
+    return xml.response("CopyPartResult", _describe_part(part), *headers)
 
 
 async def list_parts(call: Call) -> Response:
@@ -131,6 +132,7 @@ async def complete(call: Call) -> Response:
         **Checksum.parse(stored.checksum).members(),
     }
     headers = [*expiration(stored), *encryption_of(stored.metadata)]
+    headers += version_headers(stored.version_id)
     return xml.response("CompleteMultipartUploadResult", result, *headers)
 
 

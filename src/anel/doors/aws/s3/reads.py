@@ -7,7 +7,7 @@ from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import Call, number_in
 from anel.doors.aws.s3.checksums import COMPOSITE, HEADER, Checksum
 from anel.doors.aws.s3.conditions import check_unchanged, is_known
-from anel.doors.aws.s3.errors import S3Error, invalid
+from anel.doors.aws.s3.errors import S3Error, invalid, version_headers
 from anel.doors.aws.s3.lifecycle import expiration
 from anel.doors.aws.s3.metadata import (
     CONTENT_HEADERS,
@@ -37,7 +37,7 @@ _CACHING = ("cache-control", "expires")
 
 async def head_object(call: Call) -> Response:
     """Return the response to a GET, with a body that has not been read yet."""
-    found = await call.store.get(call.bucket_name, call.key)
+    found = await call.object()
     call.check_public(is_public=found.is_public)
     if call.is_outsider and any(name.startswith("response-") for name in call.query):
         message = "Request specific response headers cannot be used for anonymous GET requests."
@@ -48,6 +48,7 @@ async def head_object(call: Call) -> Response:
         if f"response-{name}" in call.query:
             stored[name] = call.query[f"response-{name}"].encode().decode("latin-1")
     headers = [("ETag", f'"{found.etag}"'), ("Last-Modified", _date(found))]
+    headers += version_headers(found.version_id)
     if found.is_public:
         headers.append((EMBEDDING, "cross-origin"))
     if is_known(call.headers, found):
@@ -89,8 +90,10 @@ async def get_object(call: Call) -> Response:
 
 
 async def get_tags(call: Call) -> Response:
-    found = await call.store.get(call.bucket_name, call.key)
-    return xml.response("Tagging", tagging_of(found.metadata.tags))
+    found = await call.object()
+    return xml.response(
+        "Tagging", tagging_of(found.metadata.tags), *version_headers(found.version_id)
+    )
 
 
 async def get_torrent(call: Call) -> Response:
@@ -100,7 +103,7 @@ async def get_torrent(call: Call) -> Response:
 
 
 async def get_attributes(call: Call) -> Response:
-    found = await call.store.get(call.bucket_name, call.key)
+    found = await call.object()
     check_unchanged(call.headers, found)
     attributes = {
         "ETag": found.etag,
@@ -113,7 +116,8 @@ async def get_attributes(call: Call) -> Response:
     if not asked or not attributes.keys() >= set(asked):
         raise invalid(f"x-amz-object-attributes must name some of {', '.join(attributes)}")
     result = {name: value for name, value in attributes.items() if name in asked}
-    return xml.response("GetObjectAttributesResponse", result, ("Last-Modified", _date(found)))
+    headers = [("Last-Modified", _date(found)), *version_headers(found.version_id)]
+    return xml.response("GetObjectAttributesResponse", result, *headers)
 
 
 def _without_count(checksum: Checksum) -> Json:

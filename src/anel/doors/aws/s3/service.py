@@ -5,11 +5,11 @@ from anel.doors.aws.health import HEALTH
 from anel.doors.aws.s3 import encryption
 from anel.doors.aws.s3.call import Call, Operation, check_names, check_version
 from anel.doors.aws.s3.control import ACCOUNT_HEADER
-from anel.doors.aws.s3.errors import S3Error, not_built, of_store, unenforced
+from anel.doors.aws.s3.errors import S3Error, invalid, not_built, of_store, unenforced
 from anel.doors.aws.s3.routes import CREATE_BUCKET, LIST_BUCKETS, OPERATIONS, PREFLIGHT
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
-from anel.doors.kit.objects.records import BUCKET_NAME, ObjectError
+from anel.doors.kit.objects.records import BUCKET_NAME, NULL, ObjectError
 from anel.doors.kit.objects.store import ObjectStore
 from anel.security.permissions import Kind, Permission
 from anel.security.roles import NOBODY
@@ -22,6 +22,10 @@ _NOT_BUILT = (  # Prefixes of headers.
     *("x-amz-grant-", "x-amz-object-lock-", "x-amz-write-offset-bytes", "x-amz-if-match-"),
     *("x-amz-mfa", f"{encryption.HEADER}-customer-"),
     "x-amz-copy-source-server-side-encryption-",
+)
+_ON_VERSIONS = (
+    *("GetObject", "HeadObject", "DeleteObject", "GetObjectAttributes", "GetObjectAcl"),
+    *("PutObjectAcl", "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging"),
 )
 
 
@@ -53,7 +57,9 @@ class S3:
             encryption.check_headers(call, known.name)
             if known not in (LIST_BUCKETS, CREATE_BUCKET):
                 check_names(call.bucket_name, call.key)
-            check_version(call.query.get("versionId", "null"))
+            check_version(call.query.get("versionId", NULL))
+            if call.version_id not in ("", NULL) and known.name not in _ON_VERSIONS:
+                raise invalid(f"{known.name} does not accept a version id")
         try:
             return {"Response": await known.run(call)}
         except ObjectError as error:

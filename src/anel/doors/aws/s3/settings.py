@@ -13,6 +13,7 @@ from anel.doors.aws.s3.metadata import tagging_of, tags_in
 from anel.doors.aws.s3.public import access
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
+from anel.doors.kit.objects.records import ENABLED, SUSPENDED, Bucket
 from anel.security.permissions import Permission
 
 BUCKET_TAGS_MAX = 50  # As at AWS.
@@ -43,6 +44,17 @@ def _series(kind: str) -> Setting:
     """Return a setting of which a bucket could have many, each with an id."""
     root = f"List{kind}ConfigurationsResult"
     return Setting(f"Bucket{kind}Configuration", root, {"IsTruncated": False})
+
+
+def _check_versioning(document: Json) -> None:
+    if document.get("MfaDelete") == "Enabled":
+        raise not_built("MFA delete")
+    if (
+        document.get("Status") not in (ENABLED, SUSPENDED)
+        or document.get("MfaDelete", "Disabled") != "Disabled"
+        or not document.keys() <= {"Status", "MfaDelete"}
+    ):
+        raise malformed(f"it takes a Status, which is {ENABLED} or {SUSPENDED}")
 
 
 _SETTINGS = {
@@ -93,7 +105,9 @@ _SETTINGS = {
     "requestPayment": Setting(
         "BucketRequestPayment", "RequestPaymentConfiguration", {"Payer": "BucketOwner"}
     ),
-    "versioning": Setting("BucketVersioning", "VersioningConfiguration", {}),
+    "versioning": Setting(
+        "BucketVersioning", "VersioningConfiguration", {}, check=_check_versioning
+    ),
     "website": Setting("BucketWebsite", "", "NoSuchWebsiteConfiguration"),
     "analytics": _series("Analytics"),
     "intelligent-tiering": _series("IntelligentTiering"),
@@ -133,8 +147,24 @@ async def _put(kind: str, call: Call) -> Response:
     setting.check(document)
     if kind == "lifecycle":
         return await _put_lifecycle(call, document)
+    if kind == "versioning":
+        await call.revise(partial(_set_versioning, call, document))
+        return empty()
     await _store(call, kind, msgspec.json.encode(document))
     return empty(status=204 if kind == "tagging" else 200)
+
+
+async def _set_versioning(call: Call, document: Json, bucket: Bucket) -> None:
+    # Release 0.6 has stored what rules say about versions only in their document.
+    stored = None if bucket.versioning else bucket.documents.get("lifecycle")
+    await call.store.configure(
+        bucket.name,
+        "versioning",
+        msgspec.json.encode(document),
+        rules=lifecycle.rules_in(msgspec.json.decode(stored)) if stored else None,
+        versioning=document["Status"],
+        expected=None if bucket.versioning else bucket,
+    )
 
 
 async def _put_lifecycle(call: Call, document: Json) -> Response:
@@ -156,6 +186,8 @@ async def _put_lifecycle(call: Call, document: Json) -> Response:
 
 
 async def _delete(kind: str, call: Call) -> Response:
+    if kind == "versioning":
+        raise S3Error("MethodNotAllowed", "Versioning can be suspended, but not removed.")
     await _store(call, kind, None)
     return empty(status=204)
 

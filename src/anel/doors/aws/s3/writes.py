@@ -7,7 +7,14 @@ from msgspec.structs import replace
 
 from anel.doors.aws.errors import AwsError, from_ring_error
 from anel.doors.aws.s3 import xml
-from anel.doors.aws.s3.call import Call, check_names, check_version, copy_source, empty
+from anel.doors.aws.s3.call import (
+    Call,
+    check_names,
+    check_version,
+    copy_source,
+    empty,
+    source_version,
+)
 from anel.doors.aws.s3.checksums import COMPOSITE, HEADER, Checksum, algorithm_named
 from anel.doors.aws.s3.conditions import check_source, etags_in, write_condition
 from anel.doors.aws.s3.errors import (
@@ -17,6 +24,7 @@ from anel.doors.aws.s3.errors import (
     malformed,
     not_built,
     of_store,
+    version_headers,
 )
 from anel.doors.aws.s3.lifecycle import expiration
 from anel.doors.aws.s3.metadata import (
@@ -29,9 +37,10 @@ from anel.doors.aws.s3.public import acls
 from anel.doors.aws.s3.transfer import digests, receive
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
-from anel.doors.kit.objects.records import Condition, Object, ObjectError
+from anel.doors.kit.objects.records import NULL, Cause, Condition, Entry, Object, ObjectError
+from anel.errors import AnelError
 from anel.limits import S3_PAGE_ENTRIES_MAX
-from anel.security.permissions import Permission
+from anel.security.permissions import Kind, Permission
 
 
 async def put_object(call: Call) -> Response:
@@ -84,7 +93,8 @@ async def _put(call: Call, event: str) -> Object:
 def _about(stored: Object) -> list[tuple[str, str]]:
     checksum = Checksum.parse(stored.checksum)
     placement = [each for each in stored.metadata.headers.items() if is_placement(each[0])]
-    return [("ETag", f'"{stored.etag}"'), *checksum.headers(), *placement, *expiration(stored)]
+    headers = [("ETag", f'"{stored.etag}"'), *checksum.headers(), *placement]
+    return headers + expiration(stored) + version_headers(stored.version_id)
 
 
 async def copy_object(call: Call) -> Response:
@@ -94,14 +104,15 @@ async def copy_object(call: Call) -> Response:
     """
     given, condition = await metadata_of(call), write_condition(call.headers)
     place = copy_source(call.headers)
-    call.require(Permission.SELECT, place[0])
+    call.require(Permission.SELECT, place.bucket_name)
     has_new_headers, has_new_tags = _replaces(call, "metadata"), _replaces(call, "tagging")
     named = call.headers.get(f"{HEADER}algorithm")
     algorithm = algorithm_named(named) if named else ""
-    source, content = await call.store.share(*place)
+    source, content = await call.share(place)
     check_source(call.headers, source)
     is_change = has_new_headers or algorithm or any(map(is_placement, call.headers))
-    if place == (call.bucket_name, call.key) and not is_change:
+    is_revival = place.version_id and source.version_id  # It makes that version current again.
+    if place[:2] == (call.bucket_name, call.key) and not (is_change or is_revival):
         raise S3Error(
             "InvalidRequest",
             "This copy request is illegal because it is trying to copy an object to itself "
@@ -130,6 +141,7 @@ async def copy_object(call: Call) -> Response:
     )
     result = {"ETag": f'"{stored.etag}"', "LastModified": xml.timestamp(stored.modified_ms)}
     about = [*expiration(stored), *encryption_of(stored.metadata)]
+    about += version_headers(stored.version_id) + source_version(source)
     return xml.response("CopyObjectResult", result | checksum.members(), *about)
 
 
@@ -143,21 +155,43 @@ def _replaces(call: Call, what: str) -> bool:
 async def put_tags(call: Call) -> Response:
     tags = tags_in(await call.document("Tagging", ["Tag"]))
     cause = call.cause("ObjectTagging:Put")
-    await call.store.set_tags(call.bucket_name, call.key, tags, cause=cause)
-    return empty()
+    return empty(*await _set_tags(call, tags, cause))
 
 
 async def delete_tags(call: Call) -> Response:
-    await call.store.set_tags(call.bucket_name, call.key, {}, cause=call.cause())
-    return empty(status=204)
+    return empty(*await _set_tags(call, {}, call.cause()), status=204)
+
+
+async def _set_tags(call: Call, tags: dict[str, str], cause: Cause) -> list[tuple[str, str]]:
+    place = call.bucket_name, call.key
+    return version_headers(
+        await call.store.set_tags(*place, tags, call.version_id, cause=cause)
+    )
 
 
 async def delete_object(call: Call) -> Response:
     if "if-none-match" in call.headers:
         raise not_built("If-None-Match in a DeleteObject")
-    condition = write_condition(call.headers)
-    await call.store.delete(call.bucket_name, call.key, condition=condition, cause=call.cause())
-    return empty(status=204)
+    condition, named = write_condition(call.headers), call.version_id
+    if named and (refusal := await _refusal_to_destroy(call)):
+        raise refusal
+    found = await call.store.delete(
+        call.bucket_name, call.key, named, condition=condition, cause=call.cause()
+    )
+    if isinstance(found, Entry):
+        headers = version_headers(named or found.version_id, is_marker=found.is_marker)
+    else:
+        headers = version_headers(named if named != NULL else "")
+    return empty(*headers, status=204)
+
+
+async def _refusal_to_destroy(call: Call) -> AwsError | None:
+    """Return why the caller may not delete versions, which nobody could bring back."""
+    resource = Kind.S3_BUCKET.path(call.bucket_name)
+    if call.caller.principal.may(Permission.DROP, resource):
+        return None
+    is_versioned = (await call.bucket()).versioning
+    return call.caller.denied(Permission.DROP, resource) if is_versioned else None
 
 
 async def delete_objects(call: Call) -> Response:
@@ -165,29 +199,35 @@ async def delete_objects(call: Call) -> Response:
     if "Object" not in request:
         raise malformed(f"it needs 1 to {S3_PAGE_ENTRIES_MAX} of Object")
     is_quiet = xml.text(request, "Quiet", "").strip().lower() == "true"
-    entries = list(map(xml.members, request["Object"]))
-    deletions = [_deletion(call, entry) for entry in entries]
-    errors = await call.store.delete_many(call.bucket_name, deletions, cause=call.cause())
+    deletions = [_deletion(call, xml.members(entry)) for entry in request["Object"]]
+    refusal = await _refusal_to_destroy(call) if any(each[1] for each in deletions) else None
+    allowed = [each for each in deletions if not (refusal and each[1])]
+    outcomes = iter(await call.store.delete_many(call.bucket_name, allowed, cause=call.cause()))
     result: Json = {"Deleted": [], "Error": []}
-    for entry, error in zip(entries, errors, strict=True):
-        names = {"Key": entry["Key"], "VersionId": entry.get("VersionId")}
-        if error is not None:
-            failure: AwsError = (
-                of_store(error) if isinstance(error, ObjectError) else from_ring_error(error)
-            )
-            code, _ = in_own_terms(failure)
-            result["Error"].append(names | {"Code": code, "Message": failure.message})
+    for key, named, _ in deletions:
+        names: Json = {"Key": key, "VersionId": named or None}
+        outcome = refusal if refusal and named else next(outcomes)
+        if isinstance(outcome, ObjectError):
+            outcome = of_store(outcome)
+        elif isinstance(outcome, AnelError):
+            outcome = from_ring_error(outcome)
+        if isinstance(outcome, AwsError):
+            code, _ = in_own_terms(outcome)
+            result["Error"].append(names | {"Code": code, "Message": outcome.message})
         elif not is_quiet:
+            if isinstance(outcome, Entry) and outcome.is_marker:
+                names |= {"DeleteMarker": True, "DeleteMarkerVersionId": outcome.version_id}
             result["Deleted"].append(names)
     return xml.response("DeleteResult", result)
 
 
-def _deletion(call: Call, entry: Json) -> tuple[str, Condition]:
-    key = xml.text(entry, "Key")
+def _deletion(call: Call, entry: Json) -> tuple[str, str, Condition]:
+    key, version_id = xml.text(entry, "Key"), xml.text(entry, "VersionId", "")
     if not key:
         raise S3Error("UserKeyMustBeSpecified", "A key must not be empty")
     check_names(call.bucket_name, key)
-    check_version(xml.text(entry, "VersionId", "") or "null")
+    check_version(version_id or NULL)
     if entry.keys() & {"LastModifiedTime", "Size"}:
         raise not_built("A deletion on the condition of a time or a size")
-    return key, Condition(etags_in(xml.text(entry, "ETag")) if "ETag" in entry else None)
+    etags = etags_in(xml.text(entry, "ETag")) if "ETag" in entry else None
+    return key, version_id, Condition(etags)

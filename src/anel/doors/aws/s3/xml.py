@@ -108,7 +108,10 @@ def timestamp(at_ms: int) -> str:
 
 
 def response(root: str, content: Json | str, *headers: tuple[str, str]) -> Response:
-    """Return a document as a response; members that are None are left out."""
+    """Return a document as a response; members that are None are left out.
+
+    The elements of a member without a name stand in its place, so that two lists can be mixed.
+    """
     opening = root if root in _WITHOUT_NAMESPACE else root + _NAMESPACE
     document = (
         f'<?xml version="1.0" encoding="UTF-8"?>\n<{opening}>{_written(content)}</{root}>'
@@ -123,6 +126,8 @@ def _written(content: Any) -> str:
         return str(content).lower()  # A number or a boolean.
     return "".join(
         f"<{name}>{_written(each)}</{name.partition(' ')[0]}>"  # Attributes follow a space.
+        if name
+        else _written(each)
         for name, member in content.items()
         if member is not None
         for each in (member if isinstance(member, list) else [member])

@@ -147,6 +147,9 @@ class Small(NamedTuple):
         overwrites: It is a position, and takes the place of the ring's row.
         remark: What the operator should know if it is restored.
         own_name: Tells it from the others that share its `name`.
+        beside, fit: If what to write depends on other rows of the root's partition: their
+            suffixes, and a function that takes the ring's raw rows there. It returns the rows to
+            write in place of `rows`, or none if the ring's state leaves no place for the object.
     """
 
     name: str
@@ -159,6 +162,8 @@ class Small(NamedTuple):
     overwrites: bool = False
     remark: str = ""
     own_name: str = ""
+    beside: Sequence[bytes] = ()
+    fit: Callable[[Sequence[bytes]], Sequence[Row]] | None = None
 
     @property
     def root(self) -> Row:
@@ -244,6 +249,8 @@ class Kind(NamedTuple):
         partitions: Lists the table and key of each partition that a `Contents.trace` stands for.
         logs: If these objects are logs, how their names in a `Position` begin.
         has_ids: Positions and transactions refer to these objects by ids, which a merge replaces.
+        obstacles: Yields why the ring cannot take these objects, before anything is written. It
+            is also told whether all nodes run release 0.7.
     """
 
     noun: str
@@ -255,6 +262,7 @@ class Kind(NamedTuple):
     partitions: Callable[[bytes], Iterable[tuple[str, bytes]]] | None = None
     logs: str = ""
     has_ids: bool = False
+    obstacles: Callable[["Reader", Wanted | None, bool], Iterable[str]] | None = None
 
     def finding(self, found: Small | Large, verdict: Verdict) -> Finding:
         remark = found.remark if verdict is Verdict.ABSENT else ""

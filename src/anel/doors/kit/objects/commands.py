@@ -57,11 +57,15 @@ class Drop(Record, frozen=True, tag=5):
 
 
 class SetRules(Record, frozen=True, tag=6):
-    """Replaces those of a bucket's rules that are not None."""
+    """Replaces those of a bucket's rules that are not None.
+
+    `versioning` needs `Feature.RELEASE_0_7`.
+    """
 
     rules: tuple[Rule, ...] | None
     notifications: tuple[Notification, ...] | None
     public: PublicAccess | None = None
+    versioning: str | None = None
 
 
 # On shard 0.
@@ -79,11 +83,15 @@ class Describe(Record, frozen=True, tag=8):
     pass
 
 
-# On the shard of a key.
+# On the shard of a key. Without a `version_id`, a command is about the current version. Release 0.6
+# ignores that field, so any id but "null" needs `Feature.RELEASE_0_7`.
 
 
 class Get(Record, frozen=True, tag=9):
+    """Returns a version, even if it is a delete marker."""
+
     key: str
+    version_id: str = ""
 
 
 class Put(Record, frozen=True, tag=10):
@@ -100,18 +108,21 @@ class Delete(Record, frozen=True, tag=11):
     key: str
     condition: Condition
     cause: Cause
+    version_id: str = ""
 
 
 class SetTags(Record, frozen=True, tag=12):
     key: str
     tags: dict[str, str]
     cause: Cause
+    version_id: str = ""
 
 
 class SetAcl(Record, frozen=True, tag=23):
     key: str
     is_public: bool
     cause: Cause
+    version_id: str = ""
 
 
 class SetTorrent(Record, frozen=True, tag=13):
@@ -180,7 +191,10 @@ class SettleEvent(Record, frozen=True, tag=19):
 
 
 class Scan(Record, frozen=True, tag=20):
-    """Lists up to `count` objects or uploads and common prefixes, from suffix `start` on."""
+    """Lists up to `count` objects or uploads and common prefixes, from suffix `start` on.
+
+    The kind HISTORY lists all versions, by their places. It needs `Feature.RELEASE_0_7`.
+    """
 
     kind: bytes
     prefix: str

@@ -3,7 +3,7 @@
 This module runs at the leader.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
 from typing import Any
 
@@ -11,9 +11,11 @@ from msgspec import Raw
 from msgspec.structs import replace
 
 from anel.derived.due_index import by_due_cell, time_in
-from anel.doors.kit.object_rows import ObjectRows, object_in
+from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects import commands
+from anel.doors.kit.objects.history import Histories
 from anel.doors.kit.objects.records import (
+    NULL,
     PRIVATE,
     Bucket,
     Cause,
@@ -21,6 +23,8 @@ from anel.doors.kit.objects.records import (
     Content,
     Entry,
     Event,
+    MarkerError,
+    Metadata,
     Object,
     ObjectError,
     Upload,
@@ -32,18 +36,18 @@ from anel.doors.kit.objects.rows import (
     ENTRY,
     EVENT,
     HEAD,
+    HISTORY,
     LIFECYCLE,
-    OBJECT,
     PART,
     PAST,
     UPLOAD,
+    VERSION,
     WATCH,
     kind_of,
     part_row,
     row_of,
     upload_row,
 )
-from anel.files.rows import Extent
 from anel.limits import (
     OBJECT_BUCKETS_MAX,
     OBJECT_EXPIRY_PERIOD_MS,
@@ -57,8 +61,6 @@ from anel.programs.program import Moment, Outcome, Veto
 from anel.programs.rows import ManyDeletedError, Rows
 
 _GROWING = commands.Put, commands.BeginUpload, commands.PutPart
-# A smaller object would free no more than its tombstones take, so it is left to the sweeper.
-_RECLAIMED_BYTES_MIN = 256
 _EXPIRY = Cause(principal="s3.amazonaws.com")
 _FIRST_TO_EXPIRE = row_of(UPLOAD, "")  # Objects follow the uploads.
 
@@ -100,25 +102,21 @@ def _no_such_key() -> ObjectError:
     return ObjectError("NoSuchKey", "The specified key does not exist.")
 
 
-class Shard(ObjectRows):
-    """Evaluates commands on one partition: the catalog, or a shard of a bucket."""
+def no_such_version() -> ObjectError:
+    return ObjectError("NoSuchVersion", "The specified version does not exist.")
 
-    def __init__(self, rows: Rows, moment: Moment) -> None:
-        super().__init__(rows, moment)
-        self._given_up: dict[bytes, None] = {}
+
+def _unmet() -> ObjectError:
+    wrong = "At least one of the pre-conditions you specified did not hold"
+    return ObjectError("PreconditionFailed", wrong)
+
+
+class Shard(Histories):
+    """Evaluates commands on one partition: the catalog, or a shard of a bucket."""
 
     def reclaiming(self, wrapped: commands.Reclaiming) -> tuple[object, list[bytes]]:
         answer = _METHODS[type(wrapped.command)](self, wrapped.command)
         return answer, list(self._given_up)
-
-    def _give_up(self, former: Object | UploadedPart | None) -> None:
-        """Note the versions of an object or a part that this program removes."""
-        if former is not None and former.size >= _RECLAIMED_BYTES_MIN:
-            self._given_up |= dict.fromkeys(extent.version for extent in former.extents)
-
-    def _retain(self, extents: Iterable[Extent]) -> None:
-        for extent in extents:
-            self._given_up.pop(extent.version, None)
 
     # The catalog.
 
@@ -171,6 +169,8 @@ class Shard(ObjectRows):
             bucket = replace(bucket, notifications=command.notifications)
         if command.public is not None:
             bucket = replace(bucket, public=command.public)
+        if command.versioning is not None:
+            bucket = replace(bucket, versioning=command.versioning)
         if command.rules is not None:
             bucket = replace(bucket, rules=command.rules)
             self._remove(LIFECYCLE)
@@ -180,7 +180,8 @@ class Shard(ObjectRows):
 
     def set_document(self, command: commands.SetDocument) -> None:
         bucket = self.describe(commands.Describe())
-        if command.expected not in (None, bucket):
+        # The rules follow from the documents, and release 0.6 sends only some of their fields.
+        if command.expected and replace(command.expected, rules=bucket.rules) != bucket:
             raise ObjectError(
                 "OperationAborted", "Another request has changed the bucket; try again"
             )
@@ -194,54 +195,63 @@ class Shard(ObjectRows):
     def describe(self, _: commands.Describe) -> Bucket:
         return replace(self._bucket(), documents=self.get(DOCUMENTS, dict[str, bytes]) or {})
 
-    def _bucket(self) -> Bucket:
-        if (bucket := self.get(HEAD, Bucket)) is None:
-            raise ObjectError("NoSuchBucket", "The specified bucket does not exist")
-        return bucket
-
     # Objects.
 
     def get_object(self, command: commands.Get) -> Object:
-        public = self._bucket().public or PRIVATE
-        if (stored := self.get(row_of(OBJECT, command.key), _EncodedObject)) is None:
-            raise _no_such_key()
+        bucket = self._bucket()
+        stored = self._find(command.key, command.version_id, _EncodedObject)
+        if bucket.versioning and not stored.version_id:
+            stored = replace(stored, version_id=NULL)
+        if stored.is_marker or not self._is_current(stored):
+            return stored
+        public = bucket.public or PRIVATE
         if public.may_read(stored.key, has_public_acl=stored.metadata.has_public_acl):
             stored = replace(stored, is_public=True)
         return self._with_expiry(stored)
 
     def put_object(self, command: commands.Put) -> Object:
         key, content, now_ms = command.key, command.content, self._moment.now_ms
-        self._give_up(self._check(key, command.condition))
+        self._check(key, command.condition)
         self._check_lease(content)
         etag, checksum, metadata = command.etag, command.checksum, command.metadata
         stored = Object(key, content.size, etag, now_ms, checksum, metadata, content.extents)
-        self._store(stored, "ObjectCreated:Put", command.cause)
-        return self._with_expiry(stored)
+        return self._store(stored, "ObjectCreated:Put", command.cause)
 
-    def delete_object(self, command: commands.Delete) -> bool:
-        if (stored := self._check(command.key, command.condition)) is not None:
-            self._delete(stored, "ObjectRemoved:Delete", command.cause)
-        return stored is not None
+    def delete_object(self, command: commands.Delete) -> Entry | bool:
+        key, versioning = command.key, self._bucket().versioning
+        if command.condition.matching and (current := self._current(key)) and current.is_marker:
+            raise _unmet()
+        self._check(key, command.condition)
+        if versioning and not command.version_id:
+            return self._mark(key, "ObjectRemoved", command.cause).entry()
+        if (stored := self._version(key, command.version_id)) is None:
+            return False
+        self._delete(stored, "ObjectRemoved", command.cause)
+        return stored.entry() if versioning else True
 
-    def set_tags(self, command: commands.SetTags) -> None:
-        stored = self._object(command.key)
+    def set_tags(self, command: commands.SetTags) -> str | None:
+        stored = self._object(command.key, command.version_id)
         stored = replace(stored, metadata=replace(stored.metadata, tags=command.tags))
-        self.put(row_of(OBJECT, stored.key), stored)
+        self._rewrite(stored)
         name = "ObjectTagging:Put" if command.tags else "ObjectTagging:Delete"
         self._notify(stored, name, command.cause)
+        return self._shown_id(stored) or None
 
-    def set_acl(self, command: commands.SetAcl) -> None:
-        stored = self._object(command.key)
-        if stored.metadata.has_public_acl != command.is_public:
-            metadata = replace(stored.metadata, has_public_acl=command.is_public)
-            self._store(replace(stored, metadata=metadata), "ObjectAcl:Put", command.cause)
+    def set_acl(self, command: commands.SetAcl) -> str | None:
+        stored, is_public = self._object(command.key, command.version_id), command.is_public
+        if stored.metadata.has_public_acl != is_public:
+            metadata = replace(stored.metadata, has_public_acl=is_public)
+            self._rewrite(replace(stored, metadata=metadata))
+            self._list(replace(self._entry(stored), has_public_acl=is_public))
+            self._notify(stored, "ObjectAcl:Put", command.cause)
+        return self._shown_id(stored) or None
 
     def set_torrent(self, command: commands.SetTorrent) -> Object:
         stored = self._object(command.key)
         self._check_lease(command.content)
         if stored.torrent is None and stored.extents == command.content.extents:
             stored = replace(stored, torrent=command.torrent)
-            self.put(row_of(OBJECT, stored.key), stored)
+            self._rewrite(stored)
         return stored
 
     def _with_expiry(self, stored: Object) -> Object:
@@ -249,47 +259,50 @@ class Shard(ObjectRows):
         due = [(at_ms, rule_id) for at_ms, rule_id in ends if at_ms is not None]
         return replace(stored, expiry=min(due)) if due else stored
 
-    def _object(self, key: str) -> Object:
-        stored = self._check(key, Condition(("*",)))
-        assert stored is not None
+    def _shown_id(self, stored: Object) -> str:
+        return stored.version_id or (NULL if self._bucket().versioning else "")
+
+    def _find(self, key: str, version_id: str, kind: type[Object] = Object) -> Object:
+        if (stored := self._version(key, version_id, kind)) is None:
+            is_named = version_id and (self._bucket().versioning or version_id != NULL)
+            raise no_such_version() if is_named else _no_such_key()
         return stored
 
-    def _check(self, key: str, condition: Condition) -> Object | None:
-        """Return the object under a key, if the bucket exists and a condition holds."""
+    def _object(self, key: str, version_id: str = "") -> Object:
+        if (stored := self._find(key, version_id)).is_marker:
+            raise MarkerError(stored, is_named=bool(version_id))
+        return stored
+
+    def _check(self, key: str, condition: Condition) -> None:
+        """Check that the bucket exists, and that a condition holds for a key's current version."""
         self._bucket()
-        stored = self.get(row_of(OBJECT, key), Object)
-        matching = condition.matching
-        if stored is None:
+        current, matching = self.get(row_of(ENTRY, key), Entry), condition.matching
+        if current is None:
             if matching is not None:
                 raise _no_such_key()
         elif condition.is_absent or not (
-            matching is None or "*" in matching or stored.etag in matching
+            matching is None or "*" in matching or current.etag in matching
         ):
-            wrong = "At least one of the pre-conditions you specified did not hold"
-            raise ObjectError("PreconditionFailed", wrong)
-        return stored
+            raise _unmet()
 
     def _check_lease(self, content: Content) -> None:
         if self._moment.now_ms > content.not_after_ms:
             raise ObjectError("RequestTimeout", "The request took too long; nothing was done")
 
-    def _store(self, stored: Object, event: str, cause: Cause) -> None:
-        key, size, etag = stored.key, stored.size, stored.etag
-        storage_class = stored.metadata.headers.get("x-amz-storage-class", "")
-        details = stored.checksum, storage_class, stored.metadata.has_public_acl
-        listed = row_of(ENTRY, key)
-        self._rows.read(listed)
-        self.put(listed, Entry(key, size, etag, stored.modified_ms, *details))
-        self.put(row_of(OBJECT, key), stored)
-        self._retain(stored.extents)
-        self._remove(WATCH)
+    def _store(self, new: Object, event: str, cause: Cause) -> Object:
+        stored = self._add(new)
         self._notify(stored, event, cause)
+        return self._with_expiry(stored)
 
-    def _delete(self, stored: Object, event: str, cause: Cause) -> None:
-        self._remove(row_of(ENTRY, stored.key))
-        self.delete(row_of(OBJECT, stored.key))
-        self._give_up(stored)
-        self._notify(stored, event, cause)
+    def _mark(self, key: str, family: str, cause: Cause) -> Object:
+        now_ms = self._moment.now_ms
+        marker = self._add(Object(key, 0, "", now_ms, "", Metadata(), (), is_marker=True))
+        self._notify(marker, f"{family}:DeleteMarkerCreated", cause)
+        return marker
+
+    def _delete(self, stored: Object, family: str, cause: Cause) -> None:
+        self._destroy(stored)
+        self._notify(stored, f"{family}:Delete", cause)
 
     # Multipart uploads.
 
@@ -326,7 +339,7 @@ class Shard(ObjectRows):
 
     def complete(self, command: commands.Complete) -> Object:
         upload = self._upload(command.key, command.upload_id)
-        self._give_up(self._check(upload.key, command.condition))
+        self._check(upload.key, command.condition)
         uploaded = {(each.number, each.etag, each.checksum): each for each in self._end(upload)}
         if not all(each in uploaded for each in command.parts):
             raise ObjectError(
@@ -344,8 +357,7 @@ class Shard(ObjectRows):
             tuple((part.number, part.size, part.checksum) for part in parts),
             upload.id,
         )
-        self._store(stored, "ObjectCreated:CompleteMultipartUpload", command.cause)
-        return self._with_expiry(stored)
+        return self._store(stored, "ObjectCreated:CompleteMultipartUpload", command.cause)
 
     def abort(self, command: commands.Abort) -> None:
         upload = self._upload(command.key, command.upload_id)
@@ -386,9 +398,12 @@ class Shard(ObjectRows):
         for number, notification in enumerate(bucket.notifications):
             if notification.matches(name, key):
                 sequencer, now_ms = f"{self._moment.timestamp:016X}", self._moment.now_ms
-                suffix = row_of(EVENT, f"{sequencer}{number}/{key}")
+                # One program may expire several versions of a key.
+                version_id = self._shown_id(stored)
+                suffix = row_of(EVENT, f"{sequencer}{number}{version_id}/{key}")
                 change = bucket.name, key, name, now_ms, stored.size, stored.etag, sequencer
-                self.put(suffix, Event(*change, cause, notification, 0, suffix), due_ms=now_ms)
+                event = Event(*change, cause, notification, 0, suffix, version_id)
+                self.put(suffix, event, due_ms=now_ms)
 
     def settle_event(self, command: commands.SettleEvent) -> None:
         suffix = command.event.suffix
@@ -406,18 +421,15 @@ class Shard(ObjectRows):
     def scan_keys(self, command: commands.Scan) -> commands.Scanned[Entry | Upload]:
         kind, prefix = command.kind, command.prefix
         is_public = (self._bucket().public or PRIVATE).may_list(prefix)
-        record: type[Entry | Upload] = Entry if kind == ENTRY else Upload
         start, end = command.start, row_of(kind, prefix, PAST)
         found: dict[bytes, Entry | Upload | str] = {}
         seeks = 0
         try:
             while len(found) < command.count:
-                seeks += (
-                    1  # Each may skip fewer deleted rows, so that their sum is bounded too.
-                )
-                for suffix, each in self.scan(
-                    start, end, record, deleted_max=OBJECT_ROWS_SCANNED_MAX // seeks
-                ):
+                # Each seek may skip fewer deleted rows, so that their sum is bounded too.
+                seeks += 1
+                deleted_max = OBJECT_ROWS_SCANNED_MAX // seeks
+                for suffix, each in self._listed(kind, start, end, deleted_max):
                     if folder := common_prefix(each.key, prefix, command.delimiter):
                         found[row_of(kind, folder)], start = folder, row_of(kind, folder, PAST)
                         break
@@ -429,6 +441,16 @@ class Shard(ObjectRows):
         except ManyDeletedError as error:
             start = error.suffix + b"\0"
         return commands.Scanned(found, start, is_public)
+
+    def _listed(
+        self, kind: bytes, start: bytes, end: bytes, deleted_max: int
+    ) -> Iterator[tuple[bytes, Entry | Upload]]:
+        if kind == HISTORY:
+            return self._scan_versions(start, end, deleted_max)
+        record: type[Entry | Upload] = Entry if kind == ENTRY else Upload
+        return self.scan(start, end, record, deleted_max=deleted_max)
+
+    # Lifecycle rules.
 
     def expire(self, _: commands.Expire) -> None:
         start = self.get(LIFECYCLE, bytes)
@@ -443,18 +465,16 @@ class Shard(ObjectRows):
         """Apply the lifecycle rules to a batch of rows; return where to resume, or None."""
         rules = self._bucket().rules
         count = size_bytes = 0
-        end = row_of(OBJECT, "", PAST)
+        end = row_of(VERSION, "", PAST)
+        newest: dict[tuple[str, int], list[Entry]] = {}
         try:
             for suffix, raw in self._rows.scan(start, end, deleted_max=OBJECT_ROWS_SCANNED_MAX):
                 if kind_of(suffix) == UPLOAD:
                     upload = object_in(raw, Upload, 0)
                     if upload and any(self._has_come(rule.abort_ms(upload)) for rule in rules):
                         count += len(self._end(upload))
-                elif (stored := object_in(raw, Object, 0)) and any(
-                    self._has_come(rule.expiry_ms(stored)) for rule in rules
-                ):
-                    self._delete(stored, "LifecycleExpiration:Delete", _EXPIRY)
-                    count += 3
+                elif suffix != WATCH and (stored := object_in(raw, Object, 0)):
+                    count += 3 * self._expire_version(stored, newest)
                 count, size_bytes = count + 1 + len(rules) // 8, size_bytes + len(raw)
                 if count >= OBJECT_ROWS_SCANNED_MAX or size_bytes >= RANGE_BYTES_MAX:
                     return suffix + b"\0"
@@ -462,12 +482,42 @@ class Shard(ObjectRows):
             return error.suffix + b"\0"
         return None
 
+    def _expire_version(
+        self, stored: Object, newest: dict[tuple[str, int], list[Entry]]
+    ) -> bool:
+        """Apply the rules to a version, and return whether it has expired.
+
+        Args:
+            newest: Caches the noncurrent versions that rules keep, by key and count.
+        """
+        bucket, key = self._bucket(), stored.key
+
+        def is_kept(count: int) -> bool:
+            if count and (key, count) not in newest:
+                newest[key, count] = self._noncurrent(key, count)
+            return count > 0 and any(each.stamp <= stored.stamp for each in newest[key, count])
+
+        since_ms = self._entry(stored).noncurrent_ms if bucket.versioning else None
+        if since_ms is not None:
+            if not any(
+                self._has_come(rule.noncurrent_expiry_ms(stored, since_ms))
+                and not is_kept(rule.noncurrent_kept)
+                for rule in bucket.rules
+            ):
+                return False
+        elif not any(self._has_come(rule.expiry_ms(stored)) for rule in bucket.rules):
+            return False
+        elif stored.is_marker:
+            if self._noncurrent(key, 1):
+                return False
+        elif bucket.versioning:
+            self._mark(key, "LifecycleExpiration", _EXPIRY)
+            return True
+        self._delete(stored, "LifecycleExpiration", _EXPIRY)
+        return True
+
     def _buckets(self) -> Iterator[tuple[bytes, bytes]]:
         return self._rows.scan(row_of(BUCKET, ""), row_of(BUCKET, "", PAST), counts_steps=True)
-
-    def _remove(self, suffix: bytes) -> None:
-        if self._rows.read(suffix) and self._rows.may_be_live(suffix):
-            self.delete(suffix)
 
     def _is_due(self, suffix: bytes) -> bool:
         due = by_due_cell(suffix, self._rows.read(suffix))

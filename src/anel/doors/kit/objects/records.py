@@ -6,6 +6,7 @@ Times are milliseconds since the Unix epoch. ETags, checksums and headers are op
 """
 
 import re
+from hashlib import blake2b
 from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -17,6 +18,19 @@ DAY_MS = 86_400_000
 BUCKET_NAME = re.compile(
     r"(?!.{0,61}\.\.|(?:[0-9]++\.){3}[0-9]++$)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]"
 )
+
+# The states of a bucket's versioning, and the id of a version that was written without it.
+ENABLED, SUSPENDED, NULL = "Enabled", "Suspended", "null"
+VERSION_ID = re.compile(r"null|[0-9a-f]{32}")
+
+
+def version_id_of(key: str, stamp: int) -> str:
+    """Return a version's id. It holds the stamp, so a listing can go on after a deleted version."""
+    return f"{stamp:016x}{blake2b(key.encode(), digest_size=8).hexdigest()}"
+
+
+def stamp_in(version_id: str) -> int:
+    return int(version_id[:16], 16)
 
 
 class ObjectError(InvalidRequest):
@@ -64,7 +78,7 @@ class Torrent(Record, frozen=True):
 
 
 class Object(Record, frozen=True):
-    """A stored object: its metadata, and the extents that hold its bytes.
+    """A version of an object: its metadata, and the extents that hold its bytes.
 
     Attributes:
         parts: The number, size and checksum of each part, if a multipart upload made it.
@@ -73,6 +87,9 @@ class Object(Record, frozen=True):
         expiry: The time at which a lifecycle rule will delete it, and that rule's id. This is
             computed for replies and is not stored.
         is_public: Everyone may read it. This too is computed for replies.
+        version_id: Empty if it was written before its bucket had versioning; it is then `NULL`.
+        stamp: Orders the versions of its key; 0 if `version_id` is empty.
+        is_marker: It is a delete marker, and has neither bytes nor metadata.
     """
 
     key: str
@@ -87,10 +104,39 @@ class Object(Record, frozen=True):
     torrent: Torrent | None = None
     expiry: tuple[int, str] | None = None
     is_public: bool = False
+    version_id: str = ""
+    stamp: int = 0
+    is_marker: bool = False
+
+    def entry(self) -> "Entry":
+        """Return the entry that this version has while it is current."""
+        return Entry(
+            self.key,
+            self.size,
+            self.etag,
+            self.modified_ms,
+            self.checksum,
+            self.metadata.headers.get("x-amz-storage-class", ""),
+            self.metadata.has_public_acl,
+            self.version_id,
+            self.stamp,
+            self.is_marker,
+        )
+
+
+class MarkerError(ObjectError):
+    """A request for an object has met a delete marker; `is_named` if by the marker's id."""
+
+    def __init__(self, marker: Object, *, is_named: bool) -> None:
+        if is_named:
+            super().__init__("MethodNotAllowed", "The specified version is a delete marker.")
+        else:
+            super().__init__("NoSuchKey", "The specified key does not exist.")
+        self.marker = marker
 
 
 class Entry(Record, frozen=True):
-    """What a listing shows of an object."""
+    """What a listing shows of a version; `noncurrent_ms` is when a newer one took its place."""
 
     key: str
     size: int
@@ -99,6 +145,15 @@ class Entry(Record, frozen=True):
     checksum: str
     storage_class: str
     has_public_acl: bool = False
+    version_id: str = ""
+    stamp: int = 0
+    is_marker: bool = False
+    noncurrent_ms: int | None = None
+
+    @property
+    def place_id(self) -> str:
+        """The id after which a listing goes on. Unlike "null", it outlasts the version."""
+        return version_id_of(self.key, self.stamp) if self.stamp else NULL
 
 
 class Upload(Record, frozen=True):
@@ -139,6 +194,9 @@ class Rule(Record, frozen=True):
     Attributes:
         expire_after_ms, abort_after_ms: Counted from the write of an object, or from the start
             of an upload. As in S3, whole days are rounded up to the next midnight UTC.
+        noncurrent_after_ms: Counted likewise, from when a version became noncurrent.
+        noncurrent_kept: So many of a key's newest noncurrent versions stay, whatever their age.
+        removes_markers: A delete marker goes as soon as it is its key's only version.
     """
 
     id: str = ""
@@ -149,19 +207,33 @@ class Rule(Record, frozen=True):
     expire_after_ms: int | None = None
     expire_at_ms: int | None = None
     abort_after_ms: int | None = None
+    noncurrent_after_ms: int | None = None
+    noncurrent_kept: int = 0
+    removes_markers: bool = False
+
+    def covers(self, stored: Object) -> bool:
+        return (
+            stored.key.startswith(self.prefix)
+            and self.tags.items() <= stored.metadata.tags.items()
+            and stored.size > self.size_above
+            and (self.size_below is None or stored.size < self.size_below)
+        )
 
     def expiry_ms(self, stored: Object) -> int | None:
-        """Return when this rule deletes an object, or None if it never does."""
-        if (
-            not stored.key.startswith(self.prefix)
-            or not self.tags.items() <= stored.metadata.tags.items()
-            or stored.size <= self.size_above
-            or (self.size_below is not None and stored.size >= self.size_below)
-        ):
+        """Return when this rule deletes a current version, or None if it never does."""
+        if not self.covers(stored):
             return None
+        if stored.is_marker and self.removes_markers:
+            return 0
         if self.expire_after_ms is None:
             return self.expire_at_ms
         return _later(stored.modified_ms, self.expire_after_ms)
+
+    def noncurrent_expiry_ms(self, stored: Object, since_ms: int) -> int | None:
+        """Return when a noncurrent version is old enough for this rule, or None if never."""
+        if self.noncurrent_after_ms is None or not self.covers(stored):
+            return None
+        return _later(since_ms, self.noncurrent_after_ms)
 
     def abort_ms(self, upload: Upload) -> int | None:
         """Return when this rule aborts an upload, or None if it never does."""
@@ -252,6 +324,7 @@ class Bucket(Record, frozen=True):
     Attributes:
         documents: Its settings by kind, as bytes that only the S3 door interprets.
         public: None until something in it is first made public.
+        versioning: `ENABLED` or `SUSPENDED`; empty until it is first set, and never again.
     """
 
     name: str
@@ -261,6 +334,7 @@ class Bucket(Record, frozen=True):
     rules: tuple[Rule, ...] = ()
     notifications: tuple[Notification, ...] = ()
     public: PublicAccess | None = None
+    versioning: str = ""
 
 
 class Cause(Record, frozen=True):
@@ -296,6 +370,7 @@ class Event(Record, frozen=True):
     notification: Notification
     attempts: int
     suffix: bytes
+    version_id: str = ""
 
 
 Listed = TypeVar("Listed", Entry, Upload)

@@ -1,6 +1,11 @@
-"""Buckets, and their keys, uploads and events, as objects of a backup (`anel.doors.kit.backups.objects`)."""
+"""Buckets, and their versions, uploads and events, as objects of a backup (`anel.doors.kit.backups.objects`).
 
-from collections.abc import Iterator
+Each version of a key is an object of its own, and the current ones come first. A version that the
+ring lacks is restored unless that would change which version of its key is current.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -10,6 +15,7 @@ from anel.doors.kit.object_rows import object_in, object_row
 from anel.doors.kit.objects.records import (
     ACL,
     BUCKET_NAME,
+    NULL,
     OBJECT_ACLS,
     POLICY,
     PRIVATE,
@@ -27,17 +33,21 @@ from anel.doors.kit.objects.rows import (
     ENTRY,
     EVENT,
     HEAD,
+    HISTORY,
     LIFECYCLE,
-    OBJECT,
+    MARKER,
     OBJECTS,
     PART,
     PAST,
     TRANSACTIONS,
     UPLOAD,
     WATCH,
+    entry_row,
+    row_at,
     row_of,
     shard_of,
     shards_of,
+    version_row,
     versions_in,
 )
 from anel.files.rows import LISTS, PARTS
@@ -104,25 +114,48 @@ def _private(raw: bytes) -> bytes:
     return object_row(documents)
 
 
+def _obstacles(reader: Reader, wanted: Wanted | None, runs_0_7: bool) -> Iterator[str]:
+    for bucket, name in _buckets(reader, wanted):
+        if not _is_versioned(reader, bucket):
+            continue
+        head = _head_in_ring(reader, name)
+        if not runs_0_7:
+            yield f"the bucket {bucket.name} has versions: upgrade all nodes to release 0.7 first"
+        elif head is not None and not head.versioning:
+            yield (
+                f"the bucket {bucket.name} has versions, but the ring's bucket {name} has no "
+                "versioning: enable or suspend it, or choose a new name with --bucket and --as"
+            )
+
+
+def _is_versioned(reader: Reader, bucket: Bucket) -> bool:
+    return bool(_head(reader, bucket, shards_of(bucket.name)[0]).versioning)
+
+
+def _head_in_ring(reader: Reader, name: str) -> Bucket | None:
+    return object_in(reader.in_ring(Row(_OBJECTS, shards_of(name)[0], HEAD)), Bucket, 0)
+
+
 def _find_keys(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
+    """Yield the current versions, the open uploads and the events."""
     is_missing = True
     for bucket, name in _buckets(reader, wanted):
         public = _public_access(reader, bucket, name)
+        kinds = (ENTRY, MARKER) if _is_versioned(reader, bucket) else (ENTRY,)
         for old, new in _shards(bucket, name):
-            for found, records in _in_shard(reader, old, wanted, is_renamed=old != new):
+            for entry in (
+                each for kind in kinds for each in _entries(reader, old, kind, wanted)
+            ):
                 is_missing = False
-                is_public = public.may_read(
-                    found.key, has_public_acl=found.metadata.has_public_acl
+                has_acl = entry.has_public_acl and old == new
+                is_public = public.may_read(entry.key, has_public_acl=has_acl)
+                yield _version(reader, (old, new), entry)._replace(
+                    name=name,
+                    remark="public" if is_public and not entry.is_marker else "",
+                    own_name=f"object {entry.key} of bucket {name}",
                 )
-                yield Small(
-                    name,
-                    [Row(_OBJECTS, new, *record) for record in records],
-                    needs=HEAD,
-                    versions=[one for record in records for one in versions_in(*record)],
-                    size_bytes=found.size if isinstance(found, Object) else 0,
-                    remark="public" if is_public else "",
-                    own_name=f"object {found.key} of bucket {name}",
-                )
+            if wanted is None or not wanted.is_part:
+                yield from _uploads(reader, (old, new), name, public)
             if wanted is None:
                 for event in _rows(reader, old, EVENT):
                     yield Small("", [Row(_OBJECTS, new, *event)], needs=HEAD)
@@ -130,56 +163,117 @@ def _find_keys(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
         raise wanted.missing()
 
 
+def _find_noncurrent(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
+    for bucket, name in _buckets(reader, wanted):
+        for old, new in _shards(bucket, name) if _is_versioned(reader, bucket) else ():
+            for entry in _entries(reader, old, HISTORY, wanted):
+                version = f"version {entry.version_id or NULL} of {entry.key}"
+                found = _version(reader, (old, new), entry)
+                yield found._replace(name=name, own_name=f"{version} of bucket {name}")
+
+
 def _public_access(reader: Reader, bucket: Bucket, name: str) -> PublicAccess:
     """Return what is public after the restore, which keeps the settings of the ring's bucket."""
-    head = object_in(reader.in_ring(Row(_OBJECTS, shards_of(name)[0], HEAD)), Bucket, 0)
+    head = _head_in_ring(reader, name)
     if head is None and name == bucket.name:
         head = _head(reader, bucket, shards_of(name)[0])
     return (head and head.public) or PRIVATE
 
 
-def _in_shard(
-    reader: Reader, shard: bytes, wanted: Wanted | None, *, is_renamed: bool
-) -> Iterator[tuple[Object | Upload, list[Record]]]:
-    """Yield each object and each open upload with its rows, the root first.
+def _version(reader: Reader, shards: tuple[bytes, bytes], entry: Entry) -> Small:
+    """Return a version as an object without a name; `shards` are the backup's and the ring's.
 
     A copy has no public ACL, and no torrent, which would name the original's bucket.
     """
-    for suffix, raw in _objects(reader, shard, wanted):
+    old, new = shards
+    suffix = version_row(entry.key, entry.version_id)
+    raw = reader.row(_OBJECTS, old, suffix)
+    if old != new:
         stored = object_in(raw, Object, 0)
         assert stored is not None
-        listed = row_of(ENTRY, stored.key)
-        entry = reader.row(_OBJECTS, shard, listed)
-        if is_renamed:
-            stored = replace(stored, metadata=_without_acl(stored.metadata), torrent=None)
-            raw = object_row(stored)
-            if found := object_in(entry, Entry, 0):
-                entry = object_row(replace(found, has_public_acl=False))
-        yield stored, [(suffix, raw), (listed, entry), (WATCH, b"")]
-    for suffix, raw in () if wanted and wanted.is_part else _rows(reader, shard, UPLOAD):
+        raw = object_row(replace(stored, metadata=_without_acl(stored.metadata), torrent=None))
+        entry = replace(entry, has_public_acl=False)
+    root = Row(_OBJECTS, new, suffix, raw)
+    return Small(
+        "",
+        _listed(root, entry),
+        needs=HEAD,
+        versions=versions_in(suffix, raw),
+        size_bytes=entry.size,
+        beside=(HEAD, row_of(ENTRY, entry.key), row_of(MARKER, entry.key)),
+        fit=partial(_fit, reader, old, root, entry),
+    )
+
+
+def _fit(
+    reader: Reader, shard: bytes, root: Row, entry: Entry, in_ring: Sequence[bytes]
+) -> list[Row]:
+    """Return the rows that add a version to its key as the ring has it, or none."""
+    head = object_in(in_ring[0], Bucket, 0)
+    if head is not None and not head.versioning and (entry.stamp or entry.noncurrent_ms):
+        return []
+    if current := object_in(in_ring[1], Entry, 0) or object_in(in_ring[2], Entry, 0):
+        if current.stamp <= entry.stamp:
+            return []
+        since_ms = entry.noncurrent_ms or current.modified_ms
+        return _listed(root, replace(entry, noncurrent_ms=since_ms))
+    marker = object_in(reader.row(_OBJECTS, shard, row_of(MARKER, entry.key)), Entry, 0)
+    if marker is None or marker.stamp == entry.stamp:
+        return _listed(root, replace(entry, noncurrent_ms=None))
+    # A lifecycle rule removes a restored marker while it is alone. The key must stay deleted.
+    return [*_listed(root, entry), *_version(reader, (shard, root.key), marker).rows]
+
+
+def _listed(root: Row, entry: Entry) -> list[Row]:
+    listed = root._replace(suffix=entry_row(entry), raw=object_row(entry))
+    return [root, listed, root._replace(suffix=WATCH, raw=b"")]
+
+
+def _uploads(
+    reader: Reader, shards: tuple[bytes, bytes], name: str, public: PublicAccess
+) -> Iterator[Small]:
+    old, new = shards
+    for suffix, raw in _rows(reader, old, UPLOAD):
         upload = object_in(raw, Upload, 0)
         assert upload is not None
-        if is_renamed and upload.metadata.has_public_acl:
+        if old != new and upload.metadata.has_public_acl:
             upload = replace(upload, metadata=_without_acl(upload.metadata))
             raw = object_row(upload, due_ms=reader.taken_ms + OBJECT_UPLOAD_IDLE_MS)
-        yield upload, [(suffix, raw), *_rows(reader, shard, PART, upload.id)]
+        records = [(suffix, raw), *_rows(reader, old, PART, upload.id)]
+        is_public = public.may_read(upload.key, has_public_acl=upload.metadata.has_public_acl)
+        yield Small(
+            name,
+            [Row(_OBJECTS, new, *record) for record in records],
+            needs=HEAD,
+            versions=[one for record in records for one in versions_in(*record)],
+            remark="public" if is_public else "",
+            own_name=f"object {upload.key} of bucket {name}",
+        )
 
 
-def _objects(reader: Reader, shard: bytes, wanted: Wanted | None) -> Iterator[Record]:
-    """Yield the root rows of a shard's objects, or of the wanted ones, each once."""
-    if wanted is None or not wanted.is_part:
-        yield from _rows(reader, shard, OBJECT)
-        return
+def _entries(
+    reader: Reader, shard: bytes, kind: bytes, wanted: Wanted | None
+) -> Iterator[Entry]:
+    """Yield a shard's entries of one kind, or those of the wanted keys, each once."""
+    for first, last in _places(shard, wanted):
+        # A reader leaves out the row after which it starts.
+        after, before = row_at(first, kind)[:-1], row_at(last, kind) + b"\0"
+        for _, raw in reader.rows(_OBJECTS, shard, after, before):
+            entry = object_in(raw, Entry, 0)
+            assert entry is not None
+            yield entry
+
+
+def _places(shard: bytes, wanted: Wanted | None) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the ranges of places (`place_of`) that hold the wanted keys."""
     prefixes: tuple[str, ...] = ()
-    for prefix in sorted(wanted.prefixes):
+    for prefix in sorted(wanted.prefixes) if wanted and wanted.is_part else [""]:
         if not prefix.startswith(prefixes):
             prefixes += (prefix,)
-            yield from _rows(reader, shard, OBJECT, prefix)
-    for key in dict.fromkeys(wanted.keys):
-        if shard_of(wanted.name, key) == shard and not key.startswith(prefixes):
-            suffix = row_of(OBJECT, key)
-            if raw := reader.row(_OBJECTS, shard, suffix):
-                yield suffix, raw
+            yield row_of(HISTORY, prefix), row_of(HISTORY, prefix, PAST)
+    for key in dict.fromkeys(wanted.keys if wanted else ()):
+        if wanted and shard_of(wanted.name, key) == shard and not key.startswith(prefixes):
+            yield row_of(HISTORY, key), row_of(HISTORY, key) + PAST
 
 
 def _without_acl(metadata: Metadata) -> Metadata:
@@ -191,7 +285,8 @@ BUCKETS = Kind(
     (_OBJECTS, f"{S3}.{TRANSACTIONS}"),
     _find_buckets,
     option="bucket",
+    obstacles=_obstacles,
 )
-KEYS = Kind(
-    "keys of bucket", (_OBJECTS, f"{S3}.{LISTS}", f"{S3}.{PARTS}"), _find_keys, option="bucket"
-)
+_WITH_BYTES = (_OBJECTS, f"{S3}.{LISTS}", f"{S3}.{PARTS}")
+KEYS = Kind("keys of bucket", _WITH_BYTES, _find_keys, option="bucket")
+VERSIONS = Kind("noncurrent versions of bucket", _WITH_BYTES, _find_noncurrent, option="bucket")

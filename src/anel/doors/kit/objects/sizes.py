@@ -1,11 +1,20 @@
-"""What counts towards a bucket's size limit: its objects, and the parts of its open uploads."""
+"""What counts towards a bucket's size limit: all its versions, and the parts of its open uploads."""
 
 from anel.data.mutation import ROW, prefix_of, suffix_in
 from anel.data.token import murmur3_token
 from anel.derived.live_bytes import LiveBytes, Span
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects.records import Record
-from anel.doors.kit.objects.rows import OBJECT, PART, PAST, UPLOAD, kind_of, row_of, shards_of
+from anel.doors.kit.objects.rows import (
+    OBJECT,
+    PART,
+    PAST,
+    UPLOAD,
+    VERSION,
+    kind_of,
+    row_of,
+    shards_of,
+)
 from anel.storage.gaps import is_deleted_row
 
 
@@ -26,13 +35,13 @@ class BucketBytes(LiveBytes):
     @staticmethod
     def spans_of(table: bytes, name: str) -> list[Span]:
         prefixes = sorted(prefix_of(table, murmur3_token(it), it) for it in shards_of(name))
-        return [(it + row_of(PART, ""), it + row_of(OBJECT, "", PAST)) for it in prefixes]
+        return [(it + row_of(PART, ""), it + row_of(VERSION, "", PAST)) for it in prefixes]
 
     @staticmethod
     def size_of(key: bytes, raw: bytes) -> int:
         suffix = suffix_in(key)
         kind = kind_of(suffix) if suffix.startswith(ROW) else b""
-        if kind not in (OBJECT, PART, UPLOAD) or not raw or is_deleted_row((key, raw)):
+        if kind not in (OBJECT, VERSION, PART, UPLOAD) or not raw or is_deleted_row((key, raw)):
             return 0
         sized = None if kind == UPLOAD else object_in(raw, _Sized, 0)
         return len(key) + len(raw) + (sized.size if sized else 0)

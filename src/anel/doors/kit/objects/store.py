@@ -9,7 +9,7 @@ Refusals are `ObjectError`s. Callers validate names, sizes and the order of part
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property, partial
 from types import NoneType
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from msgspec import Raw, msgpack
 from msgspec.structs import replace
@@ -20,8 +20,9 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.body import Incoming
 from anel.doors.kit.objects import commands
 from anel.doors.kit.objects.commands import Command, Scanned, read_answer
-from anel.doors.kit.objects.evaluator import common_prefix, not_empty
+from anel.doors.kit.objects.evaluator import common_prefix, no_such_version, not_empty
 from anel.doors.kit.objects.records import (
+    NULL,
     Bucket,
     Cause,
     Condition,
@@ -30,24 +31,29 @@ from anel.doors.kit.objects.records import (
     Event,
     Listed,
     Listing,
+    MarkerError,
     Metadata,
     Notification,
     Object,
+    ObjectError,
     PublicAccess,
     Rule,
     Upload,
     UploadedPart,
+    stamp_in,
 )
 from anel.doors.kit.objects.rows import (
     CATALOG,
     ENTRY,
     HEAD,
+    HISTORY,
     OBJECTS,
     PAST,
     SHARDS,
     TABLES,
     TRANSACTIONS,
     UPLOAD,
+    place_of,
     row_of,
     shard_of,
     shards_of,
@@ -73,6 +79,8 @@ from anel.programs.program import Language, Program
 T = TypeVar("T")
 
 _ALWAYS, _NO_CAUSE, _NO_METADATA = Condition(), Cause(), Metadata()
+_DELETED = cast("type[Entry | bool]", Entry | bool)
+_AMENDED = cast("type[str | None]", str | None)
 _UPLOAD_ID_LENGTH = 32
 _MANY_EXTENTS = 500  # Decoding them and their parts takes half a millisecond.
 _ROW_BYTES = 512  # More than the row of most objects.
@@ -130,7 +138,7 @@ class ObjectStore:
         return await self.run(CATALOG, commands.ListBuckets(), list[Bucket])
 
     async def delete_bucket(self, name: str) -> None:
-        """Delete a bucket that has no objects, and abort its uploads.
+        """Delete a bucket that has no versions and no markers, and abort its uploads.
 
         Passing over millions of deleted keys takes longer than a transaction may hold its locks. So
         the bucket is listed first, and the transaction only checks that none was added since.
@@ -138,7 +146,7 @@ class ObjectStore:
         shards = shards_of(name)
         watch = partial(self.run, command=commands.Watch(), answer=int)
         watches = await gather(self.backend, [partial(watch, shard) for shard in shards])
-        if (await self.list_objects(name, limit=1)).entries:
+        if (await self.list_versions(name, limit=1)).entries:
             raise not_empty()
         drops = zip(shards, map(commands.Drop, watches), strict=True)
         await self._transact((CATALOG, commands.Unregister(name)), *drops)
@@ -152,20 +160,25 @@ class ObjectStore:
         rules: Iterable[Rule] | None = None,
         notifications: Iterable[Notification] | None = None,
         public: PublicAccess | None = None,
+        versioning: str | None = None,
         expected: Bucket | None = None,
     ) -> None:
         """Set or delete one configuration document of a bucket.
 
-        The `rules`, `notifications` or `public` access that follow from it change in the same
-        transaction. If the bucket is no longer as `expected`, the error is OperationAborted.
+        The `rules`, `notifications`, `public` access or `versioning` that follow from it change in
+        the same transaction. If the bucket is not as `expected`, the error is OperationAborted.
         """
         shards, change = shards_of(name), commands.SetDocument(kind, document, expected)
-        if rules is None and notifications is None and public is None:
+        if versioning is not None and not await self._may_have_versions(name):
+            wrong = "Versioning needs release 0.7: upgrade all nodes first"
+            raise ObjectError("NotImplemented", wrong)
+        if all(each is None for each in (rules, notifications, public, versioning)):
             return await self.run(shards[0], change, NoneType)
         new = commands.SetRules(
             None if rules is None else tuple(rules),
             None if notifications is None else tuple(notifications),
             public,
+            versioning,
         )
         return await self._transact((shards[0], change), *((shard, new) for shard in shards))
 
@@ -190,6 +203,16 @@ class ObjectStore:
                 raise OverLimit(refusal.text)
             await self.ring.sleep(2 * SIZE_REPORT_MS)
 
+    async def _may_have_versions(self, bucket: str) -> bool:
+        """Return whether all nodes know versions, which another node may have learnt first."""
+        if self.backend.all_nodes_support("RELEASE_0_7"):
+            return True
+        return bool((await self.get_bucket(bucket)).versioning)
+
+    async def _is_impossible(self, bucket: str, version_id: str) -> bool:
+        """Return whether an id names no version, and a leader might take it for the object."""
+        return version_id not in ("", NULL) and not await self._may_have_versions(bucket)
+
     # Bytes.
 
     async def write(self, data: bytes) -> Content:
@@ -207,7 +230,11 @@ class ObjectStore:
         return _content(extent, writer.not_after_ms)
 
     async def share(
-        self, bucket: str, key: str, span: Callable[[Object], range] | None = None
+        self,
+        bucket: str,
+        key: str,
+        span: Callable[[Object], range] | None = None,
+        version_id: str = "",
     ) -> tuple[Object, Content]:
         """Prepare a copy that shares the source's bytes instead of duplicating them.
 
@@ -221,11 +248,11 @@ class ObjectStore:
             return tuple(cut(source.extents, wanted.start, wanted.stop))
 
         not_after_ms = self.parts.lease_end_ms()
-        source = await self.get(bucket, key)
+        source = await self.get(bucket, key, version_id)
         extents = extents_of(source)
         for _ in range(_SHARE_TRIES):
             await self.parts.renew(extents)
-            source = await self.get(bucket, key)
+            source = await self.get(bucket, key, version_id)
             renewed, extents = extents, extents_of(source)
             if extents == renewed:
                 return source, Content(extents, not_after_ms)
@@ -264,12 +291,17 @@ class ObjectStore:
 
     # Objects.
 
-    async def get(self, bucket: str, key: str) -> Object:
+    async def get(self, bucket: str, key: str, version_id: str = "") -> Object:
+        """Return a version, by default the current one; a delete marker is a `MarkerError`."""
+        if version_id and await self._is_impossible(bucket, version_id):
+            raise no_such_version()
         with self._reclaimer.downloads.lookup():
-            raw = await self.run(shard_of(bucket, key), commands.Get(key), Raw)
+            raw = await self.run(shard_of(bucket, key), commands.Get(key, version_id), Raw)
         if self._latest_large is not None and self._latest_large[0] == raw:
             return self._latest_large[1]
         found = msgpack.decode(raw, type=Object)
+        if found.is_marker:
+            raise MarkerError(found, is_named=bool(version_id))
         if len(found.extents) >= _MANY_EXTENTS:
             self._latest_large = raw, found
         return found
@@ -290,38 +322,72 @@ class ObjectStore:
         return await self.run(shard_of(bucket, key), command, Object)
 
     async def delete(
-        self, bucket: str, key: str, *, condition: Condition = _ALWAYS, cause: Cause = _NO_CAUSE
-    ) -> bool:
-        """Delete an object, and return whether there was one."""
-        return await self.run(
-            shard_of(bucket, key), commands.Delete(key, condition, cause), bool
-        )
+        self,
+        bucket: str,
+        key: str,
+        version_id: str = "",
+        *,
+        condition: Condition = _ALWAYS,
+        cause: Cause = _NO_CAUSE,
+    ) -> Entry | bool:
+        """Delete an object or one of its versions, and return whether there was one.
+
+        A bucket with versioning answers with the version that it has removed instead, or, if none
+        is named, with the delete marker that it has added.
+        """
+        if await self._is_impossible(bucket, version_id):
+            return False
+        command = commands.Delete(key, condition, cause, version_id)
+        return await self.run(shard_of(bucket, key), command, _DELETED)
 
     async def delete_many(
-        self, bucket: str, keys: Iterable[tuple[str, Condition]], *, cause: Cause = _NO_CAUSE
-    ) -> list[AnelError | None]:
-        """Delete objects independently of each other, and return the error of each."""
+        self,
+        bucket: str,
+        keys: Iterable[tuple[str, str, Condition]],
+        *,
+        cause: Cause = _NO_CAUSE,
+    ) -> list[Entry | bool | AnelError]:
+        """Delete keys or their versions independently, and return the outcome of each."""
 
-        async def delete(key: str, condition: Condition) -> AnelError | None:
+        async def delete(
+            key: str, version_id: str, when: Condition
+        ) -> Entry | bool | AnelError:
             try:
-                await self.delete(bucket, key, condition=condition, cause=cause)
+                return await self.delete(bucket, key, version_id, condition=when, cause=cause)
             except AnelError as error:
                 return error
-            return None
 
         await self.get_bucket(bucket)
-        deletions = [partial(delete, key, condition) for key, condition in keys]
+        deletions = [partial(delete, *each) for each in keys]
         return await gather(self.backend, deletions, at_most=PROGRAM_RUNNING_MAX // 2)
 
     async def set_tags(
-        self, bucket: str, key: str, tags: dict[str, str], *, cause: Cause = _NO_CAUSE
-    ) -> None:
-        await self.run(shard_of(bucket, key), commands.SetTags(key, tags, cause), NoneType)
+        self,
+        bucket: str,
+        key: str,
+        tags: dict[str, str],
+        version_id: str = "",
+        *,
+        cause: Cause = _NO_CAUSE,
+    ) -> str:
+        return await self._amend(bucket, commands.SetTags(key, tags, cause, version_id))
 
     async def set_acl(
-        self, bucket: str, key: str, *, is_public: bool, cause: Cause = _NO_CAUSE
-    ) -> None:
-        await self.run(shard_of(bucket, key), commands.SetAcl(key, is_public, cause), NoneType)
+        self,
+        bucket: str,
+        key: str,
+        version_id: str = "",
+        *,
+        is_public: bool,
+        cause: Cause = _NO_CAUSE,
+    ) -> str:
+        return await self._amend(bucket, commands.SetAcl(key, is_public, cause, version_id))
+
+    async def _amend(self, bucket: str, command: commands.SetTags | commands.SetAcl) -> str:
+        """Change a version, and return its id if the bucket has versioning."""
+        if await self._is_impossible(bucket, command.version_id):
+            raise no_such_version()
+        return await self.run(shard_of(bucket, command.key), command, _AMENDED) or ""
 
     # Multipart uploads.
 
@@ -417,6 +483,39 @@ class ObjectStore:
         start = _start(ENTRY, prefix, delimiter, after, row_of(ENTRY, after) + b"\0")
         scan = commands.Scan(ENTRY, prefix, delimiter, start, limit)
         return await self._list(bucket, scan, Scanned[Entry])
+
+    async def list_versions(
+        self,
+        bucket: str,
+        *,
+        prefix: str = "",
+        delimiter: str = "",
+        after: str = "",
+        after_id: str = "",
+        limit: int = 1000,
+    ) -> Listing[Entry]:
+        """Return the versions of keys after `after`, and those of that key older than `after_id`."""
+        if not await self._may_have_versions(bucket):
+            return await self.list_objects(
+                bucket, prefix=prefix, delimiter=delimiter, after=after, limit=limit
+            )
+        last = place_of(after, await self._stamp_of(bucket, after, after_id))
+        start = _start(HISTORY, prefix, delimiter, after, last + b"\0")
+        scan = commands.Scan(HISTORY, prefix, delimiter, start, limit)
+        return await self._list(bucket, scan, Scanned[Entry])
+
+    async def _stamp_of(self, bucket: str, key: str, version_id: str) -> int:
+        """Return a version's stamp; 0, which no version is below, if it cannot be known."""
+        if version_id != NULL:
+            return stamp_in(version_id) if version_id else 0
+        try:
+            return (
+                await self.run(shard_of(bucket, key), commands.Get(key, NULL), Object)
+            ).stamp
+        except ObjectError as error:
+            if error.reason not in ("NoSuchKey", "NoSuchVersion"):
+                raise
+            return 0
 
     async def list_uploads(
         self,

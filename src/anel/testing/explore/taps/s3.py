@@ -10,6 +10,7 @@ from anel.doors.aws.s3.service import S3
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.body import Source, TakePiece
 from anel.doors.kit.http import Response
+from anel.doors.kit.objects.records import Entry
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import call as called
 from anel.errors import AnelError, Overloaded
@@ -153,6 +154,6 @@ class _BusyStore:
 
     async def delete_many(
         self, bucket: str, keys: Iterable[Any], **more: Any
-    ) -> list[AnelError | None]:
-        errors = await self._store.delete_many(bucket, list(keys)[:-1], **more)
-        return [*errors, Overloaded(INJECTED)]
+    ) -> list[Entry | bool | AnelError]:
+        outcomes = await self._store.delete_many(bucket, list(keys)[:-1], **more)
+        return [*outcomes, Overloaded(INJECTED)]

@@ -14,7 +14,7 @@ from tests.kit.ring import WholeRing
 
 class Site:
     def __init__(self, nodes=3):
-        self.ring = WholeRing(nodes, rows=0)
+        self.ring = WholeRing(nodes, replication=min(nodes, 3), rows=0)
         self.world = self.ring.world
         running = [self.ring.node(index) for index in range(nodes)]
         self.stores = [

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.data.size_limits import Limitable, LimitChange
-from anel.doors.kit.objects.records import Metadata
+from anel.doors.kit.objects.records import ENABLED, Metadata
 from anel.errors import OverLimit
 from anel.flow import gather
 from anel.limits import SIZE_REPORT_MS
@@ -49,6 +49,22 @@ def test_objects_and_parts_count_until_they_are_deleted(nodes):
     site.run(site.store.delete("full", "large"))
     site.run(site.stores[-1].require_room("full", 3 * len(DATA)))
     assert used(site) == {7}
+
+
+def test_versions_count_until_they_are_deleted_by_their_ids():
+    site = Site(3)
+    site.run(site.store.configure(site.bucket("full"), "versioning", b"", versioning=ENABLED))
+    first = site.put("full", "key", DATA)
+    site.run(site.store.change_limit(LimitChange(Limitable.BUCKET, "full", LIMIT)))
+    assert used(site) == {1}
+    for _ in range(9):
+        site.put("full", "key", DATA)
+    site.run(site.store.delete("full", "key"))
+    assert used(site) == {10}
+    with pytest.raises(OverLimit):
+        site.put("full", "key", DATA)
+    site.run(site.store.delete("full", "key", first.version_id))
+    assert used(site) == {9}
 
 
 def test_uploads_that_commit_together_hardly_pass_the_limit():

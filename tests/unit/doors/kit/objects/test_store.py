@@ -84,15 +84,15 @@ def test_a_write_that_races_with_the_deletion_of_its_bucket_is_kept_or_refused(s
 def test_an_object_that_arrives_after_the_check_for_emptiness_keeps_its_bucket(
     site, monkeypatch
 ):
-    name, list_objects = site.bucket("late"), site.store.list_objects
+    name, list_versions = site.bucket("late"), site.store.list_versions
     upload = site.run(site.store.create_upload(name, "open/a", Metadata()))
 
     async def list_and_then_put(bucket, limit):
-        page = await list_objects(bucket, limit=limit)
+        page = await list_versions(bucket, limit=limit)
         await site.store.put(bucket, "k", Content((), 1 << 60), "")
         return page
 
-    monkeypatch.setattr(site.store, "list_objects", list_and_then_put)
+    monkeypatch.setattr(site.store, "list_versions", list_and_then_put)
     with refused("BucketNotEmpty"):
         site.run(site.store.delete_bucket(name))
     assert site.keys(name) == ["k"]
@@ -121,9 +121,9 @@ def test_a_write_whose_condition_fails_changes_nothing(site):
     with refused("PreconditionFailed"):
         site.put(name, "a", b"2", condition=absent)
     site.put(name, "a", b"3", condition=Condition((first.etag,)))
-    keys = [("a", Condition((first.etag,))), ("b", Condition())]
+    keys = [("a", "", Condition((first.etag,))), ("b", "", Condition())]
     stale, missing = site.run(site.store.delete_many(name, keys))
-    assert (stale.reason, missing) == ("PreconditionFailed", None)
+    assert (stale.reason, missing) == ("PreconditionFailed", False)
     assert site.read(name, "a") == b"3"
 
 

@@ -6,7 +6,7 @@ Roles get their rights by grants, so no other ACL is enforced.
 from anel.doors.aws.errors import shown
 from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import OWNER, Call, empty
-from anel.doors.aws.s3.errors import S3Error, invalid, not_built
+from anel.doors.aws.s3.errors import S3Error, invalid, not_built, version_headers
 from anel.doors.aws.s3.public import access
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
@@ -42,15 +42,17 @@ async def admit_object_acl(call: Call) -> bool:
 
 
 async def get_acl(call: Call) -> Response:
+    headers = []
     if call.key:
-        is_public = (await call.store.get(call.bucket_name, call.key)).metadata.has_public_acl
+        found = await call.object()
+        is_public, headers = found.metadata.has_public_acl, version_headers(found.version_id)
     else:
         is_public = ACL in (await call.bucket()).documents
     grants = [{_GRANTEE.format("CanonicalUser"): OWNER, "Permission": "FULL_CONTROL"}]
     if is_public:
         grants.append({_GRANTEE.format("Group"): _EVERYONE, "Permission": "READ"})
     policy = {"Owner": OWNER, "AccessControlList": {"Grant": grants}}
-    return xml.response("AccessControlPolicy", policy)
+    return xml.response("AccessControlPolicy", policy, *headers)
 
 
 async def put_bucket_acl(call: Call) -> Response:
@@ -64,12 +66,14 @@ async def set_bucket_acl(call: Call, *, is_public: bool) -> None:
 
 
 async def put_object_acl(call: Call) -> Response:
-    store, place = call.store, (call.bucket_name, call.key)
     if is_public := await _is_made_public(call):
         await access.prepare_public_object(call)
-    if is_public or (await store.get(*place)).metadata.has_public_acl:
-        await store.set_acl(*place, is_public=is_public, cause=call.cause())
-    return empty()
+    elif not (found := await call.object()).metadata.has_public_acl:
+        return empty(*version_headers(found.version_id))
+    version_id = await call.store.set_acl(
+        call.bucket_name, call.key, call.version_id, is_public=is_public, cause=call.cause()
+    )
+    return empty(*version_headers(version_id))
 
 
 async def _is_made_public(call: Call) -> bool:

@@ -14,7 +14,7 @@ from anel.doors.kit.objects.records import PublicAccess
 
 ARN = "arn:aws:s3:::"
 _READ, _LIST, _LOCATE = "s3:getobject", "s3:listbucket", "s3:getbucketlocation"
-_READ_VERSION = "s3:getobjectversion"  # An object is its only version, so this adds nothing.
+_READ_VERSION = "s3:getobjectversion"  # Adds nothing: only current versions can be public.
 _EVERYONE = ("*", {"AWS": "*"}, {"AWS": ["*"]})
 _PATTERN = re.compile(r"[^*?]*+\*?")
 
