@@ -7,6 +7,7 @@ is measured; it also checks that nothing live is missing and that nothing delete
 import re
 from abc import ABC, abstractmethod
 from collections import deque
+from importlib.util import find_spec
 from itertools import count, islice
 from random import Random
 from typing import ClassVar
@@ -295,6 +296,41 @@ class Objects(Load):
         self._expect(numbers, list(self._alive))
 
 
+class Versions(Load):
+    """A versioned bucket with a state file and documents that come and go; rules remove the old."""
+
+    name = "S3 versions"
+    live = 8
+    _RULES = (
+        b"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/><Expiration>"
+        b"<ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
+        b"<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays>"
+        b"</NoncurrentVersionExpiration></Rule></LifecycleConfiguration>"
+    )
+
+    def prepare(self) -> None:
+        enabled = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        self._clients.s3("PUT", "/versions")
+        self._clients.s3("PUT", "/versions?versioning", enabled)
+        self._clients.s3("PUT", "/versions?lifecycle", self._RULES)
+
+    def _replace(self, old: list[int], new: list[int]) -> None:
+        s3 = self._clients.s3
+        for number in new:
+            s3("PUT", f"/versions/documents/{number:08}", self._text(1_000).encode())
+        for number in old:
+            s3("DELETE", f"/versions/documents/{number:08}")
+        s3("PUT", "/versions/state", b"%01000d" % new[-1])
+
+    def request(self) -> None:
+        self._expect(int(self._clients.s3("GET", "/versions/state")), self._alive[-1])
+        listing = self._clients.s3("GET", "/versions?versions&prefix=documents/")
+        current = re.findall(
+            rb"<Version><Key>documents/(\d+)<(?:(?!<Key>).)*Latest>true", listing
+        )
+        self._expect(list(map(int, current)), list(self._alive))
+
+
 class KafkaJobs(Load):
     """Jobs that each have a producer and a group of their own, on a topic that keeps a day."""
 
@@ -400,6 +436,7 @@ LOADS: tuple[type[Load], ...] = (
     SerialWindow,
     ReplacedMap,
     Objects,
+    *[Versions] * bool(find_spec("anel.doors.kit.objects.history")),  # Not with older commits.
     KafkaJobs,
     Tables,
 )
