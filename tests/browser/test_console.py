@@ -122,6 +122,21 @@ def test_the_overview_shows_the_traffic_of_each_protocol(
     expect(rows(console, "Traffic by protocol").first).to_be_visible()
 
 
+def test_the_overview_shows_what_is_near_its_size_limit(
+    console: Page, ring: SampleRing
+) -> None:
+    bucket = {"kind": "bucket", "name": "receipts"}
+    cache = {"kind": "database", "name": "0", "policy": "allkeys-lru"}
+    ring.http("POST", "limits", bucket | {"limit_bytes": 100})
+    ring.http("POST", "limits", cache | {"limit_bytes": 1 << 30})
+    try:
+        expect(rows(console, "Size limits")).to_contain_text(["near its limit", "Evicts"])
+        audit(console)
+    finally:
+        ring.http("POST", "limits", bucket | {"limit_bytes": 0})
+        ring.http("POST", "limits", cache | {"limit_bytes": 0, "policy": "noeviction"})
+
+
 def test_the_overview_shows_a_failing_function(console: Page, ring: SampleRing) -> None:
     ring.sqs.send_message(QueueUrl="mails", MessageBody="poison")
     expect(console.locator("main .banner")).to_contain_text("The function mailer is failing.")

@@ -7,6 +7,7 @@ import pytest
 from redis import OutOfMemoryError, Redis
 
 from tests.kit import aws
+from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.live_ring import addresses, get, metric, started
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
@@ -45,3 +46,26 @@ def test_declared_limits_are_set_once_and_the_status_warns_of_a_full_bucket(tmp_
         assert [(it["name"], it["is_near"]) for it in get(up, 0, "/limits")] == [
             ("photos", True)
         ]
+
+
+if IS_LONG:
+
+    @pytest.mark.parametrize(
+        ("options", "names"),
+        [
+            ((), ["1", "photos"]),
+            (("--merge",), ["photos"]),
+            (("--bucket", "photos", "--as", "copy"), ["copy"]),
+        ],
+    )
+    def test_a_restore_brings_the_limits_of_what_it_restores(tmp_path, options, names):
+        (settings := tmp_path / "settings.toml").write_text(SETTINGS)
+        backup = str(tmp_path / "backup")
+        with started(tmp_path / "old", 1, "--config", str(settings)) as up:
+            with Redis(*addresses(up)[0], db=1) as cache:
+                cache.set("key", "value")
+            assert anel("backup", "--to", backup, "--data", str(up.data)).returncode == 0
+        with started(tmp_path / "new", 1) as up:
+            restored = anel("restore", backup, *options, "--data", str(up.data))
+            assert restored.returncode == 0, restored.stderr
+            assert sorted(each["name"] for each in get(up, 0, "/limits")) == names

@@ -1,4 +1,7 @@
-"""A database that evicts has about the hit rate of a redis-server with as many keys."""
+"""A database that evicts has about the hit rate of a redis-server with as many keys.
+
+The test takes half a minute, so it exists only with ANEL_LONG=1.
+"""
 
 from itertools import accumulate, cycle
 from random import Random
@@ -7,10 +10,12 @@ from redis import Redis
 
 from anel.testing import cluster
 from tests.clients.kit.redis_server import RedisServer
-from tests.process.kit.evidence import by_length, tell
+from tests.process.kit.evidence import IS_LONG, tell
 from tests.process.kit.waiting import wait_until
 
-CACHED = by_length(200, 2_000)
+__test__ = IS_LONG
+
+CACHED = 2_000
 REQUESTS, PIPELINED = 20 * CACHED, 20
 VALUE = b"v" * 4_000
 

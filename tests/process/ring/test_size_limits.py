@@ -13,7 +13,7 @@ from threading import Event
 from botocore.exceptions import ClientError
 from redis import Redis
 
-from anel.limits import DISK_QUOTA_BYTES_MIN, KIB, MIB
+from anel.limits import KIB, MIB
 from tests.kit import aws
 from tests.kit.kafka import Wire
 from tests.process.kit.evidence import by_length, tell
@@ -22,13 +22,15 @@ from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
 
 LIMIT = by_length(2, 8) * MIB
-WRITTEN = by_length(4 * LIMIT, 10 * DISK_QUOTA_BYTES_MIN)
+# Room for both limits, the headroom, and up to 80 MiB of logs and values that await a compaction.
+QUOTA = 192 * MIB
+WRITTEN = by_length(4 * LIMIT, 10 * QUOTA)
 VALUE_BYTES, PIPELINED = 64 * KIB, 8
 PAUSE_S = 0.1
 
 
 def test_a_cache_and_a_bucket_keep_to_their_limits_also_after_the_leader_is_killed(tmp_path):
-    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
+    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(QUOTA)}
     with started(tmp_path / "data", 3, variables=variables) as up:
         wait_until(lambda: sum(metric(up, it, "anel_groups_led") > 0 for it in range(3)) == 1)
         leader = max(range(3), key=lambda node: metric(up, node, "anel_groups_led"))
