@@ -26,6 +26,7 @@ from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
+from tests.simulation.storms.twin_storm import twin_storm
 from tests.simulation.storms.version_storm import version_storm
 from tests.simulation.storms.world_storm import world_storm
 from tools.soak_state import Counts
@@ -278,6 +279,7 @@ COURSES = {
     "buckets": Course(buckets, count_buckets),
     **{name: Course(partial(service, name), count_service) for name in SERVICES},
     "backups": Course(SimOptions, count_backups, backup_storm),
+    "twins": Course(SimOptions, count_backups, twin_storm),
     "disks": Course(SimOptions, count_backups, disk_storm),
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "health": Course(SimOptions, count_health, health_storm),

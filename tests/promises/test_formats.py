@@ -3,7 +3,15 @@
 import pytest
 
 from tests.formats.make_samples import RELEASES, unpack
+from tests.process.kit.evidence import IS_LONG
+from tests.process.kit.init_machine import succeed
 from tests.promises.ring import Ring
+
+# Releases 0.4 to 0.6, whose backups are one instant.
+TWINS = [
+    *((name, "backup") for name in ("7092583a", "3cace46c", "be06431f")),
+    ("3cace46c", "target"),
+]
 
 
 def check(ring, release, written):
@@ -36,3 +44,18 @@ def test_the_encrypted_target_of_an_earlier_release_restores_whole(name, tmp_pat
     with Ring(tmp_path / "new", 1) as ring:
         ring.anel("restore", tmp_path / "target", "--roles", "--key-file", tmp_path / "key")
         check(ring, release, written)
+
+
+if (
+    IS_LONG
+):  # Each starts a ring; tests/unit/backup/test_twin.py opens such a store in every run.
+
+    @pytest.mark.parametrize(("name", "source"), TWINS)
+    def test_the_backup_of_an_earlier_release_opens_whole_as_a_twin(name, source, tmp_path):
+        release, written = RELEASES[name], unpack(name, tmp_path)
+        key = ("--key-file", tmp_path / "key") if source == "target" else ()
+        succeed("branch", tmp_path / "twin", "--from", tmp_path / source, *key)
+        with Ring(
+            tmp_path / "twin", release.nodes, ANEL_PASSWORDS="off", **release.variables
+        ) as ring:
+            check(ring, release, written)

@@ -8,6 +8,7 @@ GROUPS = {
     "Run a ring on this machine": {
         "up": "Start a ring and run it until Ctrl-C.",
         "down": "Stop the ring.",
+        "branch": "Make a writable twin of a ring or of a backup.",
     },
     "Look at a ring": {
         "status": "Show whether the ring is well, and what to do next.",

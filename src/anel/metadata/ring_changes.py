@@ -194,10 +194,12 @@ class RingChanges:
         """Adopt the view from another node's snapshot."""
         self._adopt(state)
 
-    def _adopt(self, view: bytes) -> None:
+    def _adopt(self, encoded: bytes) -> None:
         # A joining node gets its first view from its admission.
-        if view and self._ring.is_formed:
-            self._ring.adopt(decode(view))
+        if encoded and self._ring.is_formed:
+            view, ring_id = decode(encoded), self._ring.view.ring_id
+            # The log of a twin begins with its parent's entries, some of them not yet applied.
+            self._ring.adopt(view if view.ring_id == ring_id else view.branched(ring_id))
 
     # ------------------------------------------------------------------ between nodes
 

@@ -265,3 +265,8 @@ class HintStore:
             target = self._target(NodeId(node))
             target.count += 1
             target.size_bytes += len(value) - 1
+
+
+def generation_of(name: bytes) -> int:
+    """Return the generation in which a node stored the hint with this name."""
+    return int(_NAME.unpack(name)[4]) >> 32

@@ -41,6 +41,8 @@ _FIELDS = {
 }
 _PLACED_FIELDS = 4  # The same in all of those formats.
 RING_ID_SIZE = 16
+# Of a member that must be found through seeds. Nothing can listen on port 0.
+NO_ADDRESS: Address = ("127.0.0.1", 0)
 
 
 class Location(NamedTuple):
@@ -370,6 +372,19 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
         return msgspec.structs.replace(
             self, epoch=self.epoch + 1, passed=passed, returned=returned
         )
+
+    def branched(self, ring_id: bytes) -> "RingView":
+        """Return this view as a twin has it: with the twin's id, and without addresses and places.
+
+        The epoch stays. All nodes of a twin must get equal results from equal views (CORRECTNESS 28).
+        """
+        replace = msgspec.structs.replace
+
+        def nowhere(side: RingView | Change) -> tuple[Member, ...]:
+            return tuple(replace(each, address=NO_ADDRESS, place="") for each in side.members)
+
+        change = self.change and replace(self.change, members=nowhere(self.change))
+        return replace(self, ring_id=ring_id, members=nowhere(self), change=change)
 
     def for_previous_release(self) -> "RingView":
         """Return this view without what it only records, and release 0.6 cannot read."""

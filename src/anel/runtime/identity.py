@@ -128,6 +128,12 @@ def note_store(data: Path, identity: Identity) -> None:
         _write(data, identity._replace(has_store=True))
 
 
+def inherit(data: Path, node: NodeId, generation: int, cluster_name: str) -> None:
+    """Give a twin's node its identity. If it has no store, it will be refilled."""
+    data.mkdir(exist_ok=True)
+    _write(data, Identity(node, generation, cluster_name, has_store=True))
+
+
 def outlive(data: Path, identity: Identity, generation: int) -> None:
     """Durably record a later generation that peers have seen, so the next start exceeds it."""
     _write(data, identity._replace(generation=generation, has_store=True))

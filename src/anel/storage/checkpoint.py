@@ -15,7 +15,8 @@ node's event loop. It reads the names of all files, and opens only the new ones.
 
 A copy has no `synced` file (`anel.storage.ledger`). If it is put in place of a node's store, it
 counts as damaged and the node is refilled. This is intended: an old store lacks later Paxos
-promises and deletions, and must never be served.
+promises and deletions, and must never be served in its ring. Only a twin, which is another ring,
+starts on copies (`anel.storage.opening.create_from_copy`).
 
 Source: RocksDB's `utilities/checkpoint`; CORRECTNESS 6 and 8.
 """
@@ -115,7 +116,7 @@ class Checkpoint:
     def _link_tables(self, names: list[str]) -> None:
         self._tables.intersection_update(names)
         for name in sorted(set(names) - self._tables):
-            if name.endswith(tuple(_FOOTERS)):
+            if is_table(name):
                 with suppress(
                     FileNotFoundError
                 ):  # Compacted away: the manifest does not name it.
@@ -153,6 +154,11 @@ def copy_checkpoint(source: Path, target: Path, names: Iterable[str]) -> None:
 def fingerprint(database: Path) -> object:
     """Return a value that changes whenever a database is opened or written to."""
     return {path.name: size_of(path) for path in sorted(database.glob("*"))}
+
+
+def is_table(name: str) -> bool:
+    """Return whether a file of a database is one of those that never change."""
+    return name.endswith(tuple(_FOOTERS))
 
 
 def _number(name: str) -> int:

@@ -13,20 +13,28 @@ Source: CORRECTNESS 6.
 import logging
 import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
 from rocksdict import Rdict
 
 from anel.errors import DiskFailed
-from anel.storage.checkpoint import link
+from anel.limits import CACHE_BYTES
+from anel.storage.checkpoint import copy_checkpoint, is_table, link
 from anel.storage.folder import StoreFolder, size_of
-from anel.storage.key_spaces import RECOVERING
+from anel.storage.key_spaces import META, RECOVERING
 from anel.storage.ledger import Ledger, Mark, manifest_in_use, manifest_path, read_mark
 from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_files.manifest import cut_torn_change
-from anel.storage.rocks_options import STATES_FAMILY, open_database
+from anel.storage.rocks_options import (
+    STATES_FAMILY,
+    STRICT,
+    Compactions,
+    open_database,
+    write_options,
+)
 from anel.system.files import sync_folder
 
 GONE = "the store is gone; nothing of it is left, being refilled from the other replicas"
@@ -83,6 +91,54 @@ def open_folder(
         now_ns,
         cache_bytes,
     )
+
+
+def create_from_copy(
+    root: Path,
+    copy: Path,
+    names: Collection[str],
+    metas: Mapping[bytes, bytes],
+    *,
+    has_changes: bool,
+) -> None:
+    """Create a store that shares the tables of a backup's copy, which stays as it is.
+
+    Args:
+        root: The new store's folder.
+        copy, names: The copy's database, and its files.
+        metas: Named states that replace the copy's. The store counts only once it has them.
+        has_changes: Whether large rows have pending changes in the copy.
+
+    Raises:
+        DiskFailed: The store cannot be written, or the copy cannot be read.
+    """
+    try:
+        with closing(StoreFolder(root)) as folder:
+            folder.begin_creating("")
+            copy_checkpoint(copy, folder.database, filter(is_table, names))
+            for name in names:
+                if not is_table(name):  # They need no sync, since opening replaces them.
+                    shutil.copyfile(copy / name, folder.database / name)
+            write_options(folder.options, STRICT, compactions=Compactions.PAUSED)
+            _put_metas(folder, metas)
+            folder.end_creating()
+            if has_changes:
+                folder.allow_changes()
+    except Exception as error:  # rocksdict raises plain Exceptions.
+        raise DiskFailed(f"cannot create a store in {root} from {copy}: {error}") from error
+
+
+def _put_metas(folder: StoreFolder, metas: Mapping[bytes, bytes]) -> None:
+    database = open_database(folder.database, folder.options, CACHE_BYTES, create=False)
+    states = database.get_column_family(STATES_FAMILY)
+    try:
+        for name, value in metas.items():
+            states.put(META + name, value)
+        with closing(_begin_ledger(folder, database, lambda: 0).ledger) as ledger:
+            ledger.end()
+    finally:
+        release(states)
+        release(database)
 
 
 def damage_in(error: BaseException) -> str:

@@ -432,6 +432,7 @@ tokens = {member["tokens"]}
     functions = f"functions = {json.dumps(file, ensure_ascii=False)}\n" if file else ""
     # Nodes at chosen identifiers must keep them.
     healing = "heal_after_s = 0\n" if ring.get("bits") is not None else ""
+    passwords = 'passwords = "required"\n' if ring.get("needs_passwords") else ""
     listen = "\n".join(f'{door} = "{node.get(door, "off")}"' for door in doors)
     return f"""\
 # Node {node["node"]}, rewritten by each `anel up`: changes made here are lost.
@@ -450,7 +451,7 @@ agreement = "{ring.get("agreement", "rounds")}"
 group_layout = "{ring.get("group_layout", "per-primary")}"
 redis_database_0 = "{ring.get("redis_database_0", "spread")}"
 replication = {0 if ring.get("grows") else ring["replication"]}
-{functions}{healing}{"faults = true" if ring.get("faults") else ""}
+{functions}{healing}{passwords}{"faults = true" if ring.get("faults") else ""}
 [aws]
 accept_unenforced_settings = true
 
@@ -460,7 +461,7 @@ accept_unenforced_settings = true
 
 
 def _place_text(node: dict[str, Any]) -> str:
-    names = ("datacenter", "rack", "capacity")
+    names = ("datacenter", "rack", "capacity", "machine")
     return "".join(f"{name} = {json.dumps(node[name])}\n" for name in names if name in node)
 
 

@@ -34,6 +34,7 @@ from anel.simulation.storms.queue_storm import NAMES, QueueStorm
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.storms.transfer_storm import TransferStorm
 from anel.simulation.world import MS
+from anel.storage.memory import MemoryStore
 from anel.storage.store import Record, Store
 from anel.storage.summary import after
 from anel.storage.syncer import Done
@@ -52,7 +53,9 @@ class MemoryCopy:
     """A `CopiedStore` in memory."""
 
     def __init__(self, store: Store) -> None:
+        assert isinstance(store, MemoryStore)
         self.is_recovering = store.recovering
+        self.files = dict(store._records.values), dict(store._states.values)  # For twins.
         self._states = dict(store.metas(b"", b"", _ALL))
         self._records = [
             record
@@ -279,7 +282,7 @@ class BackedUpObjects(BackedUp, ObjectStorm):
 KINDS = (BackedUpTransfers, BackedUpDynamoDb, BackedUpKafka, BackedUpTransfers, BackedUpQueues)
 
 
-def _kind_of(seed: int) -> type[BackedUp]:
+def kind_of(seed: int) -> type[BackedUp]:
     return BackedUpObjects if seed % 10 == 9 else KINDS[seed % len(KINDS)]
 
 
@@ -291,7 +294,7 @@ def backup_script(seed: int) -> Script:
     """Draw a storm; the rings of two in seven change, and in one of three a node dies meanwhile."""
     random, changes = Random(f"script {seed}"), seed % 7 in (3, 6)
     nodes = random.choice((3, 3, 4, 5)) + changes
-    script = _kind_of(seed).draw_script(seed, nodes=nodes, duration_ms=DURATION_MS)
+    script = kind_of(seed).draw_script(seed, nodes=nodes, duration_ms=DURATION_MS)
     begins_ms = _begins_ms(seed)
     steps = [
         Step(round(begins_ms + random.uniform(-300, 600), 3), Kind.CLIENT, (3 << 32) + number)
@@ -306,4 +309,4 @@ def backup_script(seed: int) -> Script:
 
 
 def backup_storm(seed: int) -> BackedUp:
-    return _kind_of(seed)(backup_script(seed))
+    return kind_of(seed)(backup_script(seed))

@@ -20,6 +20,7 @@ class BackupSet(Copies):
         id: Tells this backup from all others, wherever it is read.
         name: Its name in a target; empty for a backup of release 0.3 or older.
         taken_at: When the earliest copy was started.
+        manifests, folders: Of each node's copy.
         stored_bytes: About how much disk all the nodes of its ring took.
         member_count: How many nodes that ring had, without those that were out.
 
@@ -43,8 +44,9 @@ class BackupSet(Copies):
         super().__init__(copies, is_instant=is_instant(manifests))
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.name: str = manifests[0].get("instant", {}).get("id", "")
-        latest = max((copy.view for copy in self.copies), key=lambda view: view.epoch)
-        self.member_count = len(latest.members) - len(latest.out)
+        self.manifests = dict(zip(nodes, manifests, strict=True))
+        self.folders = {node: path.parent for node, path in zip(nodes, found, strict=True)}
+        self.member_count = len(self.view.members) - len(self.view.out)
         node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
         self.stored_bytes: int = node_bytes * self.member_count
         texts = sorted(json.dumps(manifest, sort_keys=True) for manifest in manifests)

@@ -106,6 +106,7 @@ class Copies:
 
     Attributes:
         schema: The merged schema of all copies, with the keyspaces' latest replication.
+        view: The latest view of the ring that any copy has.
         claimed: The tables that a restore had claimed, which `schema` omits.
         is_database_0_single: Whether the ring kept Redis's database 0 in one partition.
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
@@ -117,7 +118,7 @@ class Copies:
         self._defined = Schema()
         for copy in copies:
             self._defined = self._defined.merge(copy.schema)
-        latest = max((copy.view for copy in copies), key=lambda view: view.epoch)
+        self.view = latest = max((copy.view for copy in copies), key=lambda view: view.epoch)
         self.is_database_0_single = latest.is_database_0_single
         self.schema = self._whole = _as_placed(self._defined, latest)
         self.claimed = claimed_tables(self.schema)
@@ -132,6 +133,15 @@ class Copies:
         self._tables = {table.id: table for table in self.tables()}
         # By table id: chosen values that are not yet applied to any copy's rows.
         self._chosen: dict[bytes, list[Record]] = {}
+
+    def old_images(self) -> list[NodeCopy]:
+        """List the copies that have missed a purge without being passed, and so count as absent."""
+        unpassed = _unpassed(self.copies, self.view)
+        return [
+            copy
+            for copy in self.copies
+            if copy not in (self._serial if copy in unpassed else self._plain)
+        ]
 
     def tables(self) -> list[Table]:
         """List the tables, in order of keyspace and name."""

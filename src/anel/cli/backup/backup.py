@@ -110,9 +110,17 @@ def backup(data: str, node: int | None, to: str | None, *, as_json: bool) -> Non
     folder = DataFolder(data)
     name = time.strftime("%Y-%m-%dT%H%M%SZ", time.gmtime())
     target = Path(to) if to is not None else folder.path / "backups" / name
+    manifests, reason = copy_nodes(folder, target, node, with_ids=to is None)
+    _report(target, manifests, reason, as_json=as_json)
+
+
+def copy_nodes(
+    folder: DataFolder, target: Path, node: int | None = None, *, with_ids: bool = False
+) -> tuple[Manifests, str]:
+    """Make the copies of a backup; also return the reason if they are not of one instant."""
     attempt = 0
     while True:
-        sources = _sources(folder, node, with_ids=to is None)  # Nodes may come and go.
+        sources = _sources(folder, node, with_ids=with_ids)  # Nodes may come and go.
         for part in sources:
             if (target / part).exists():
                 raise CommandFailed(
@@ -120,16 +128,13 @@ def backup(data: str, node: int | None, to: str | None, *, as_json: bool) -> Non
                 )
         is_ring = node is None and folder.read() is not None
         try:
-            manifests, reason = _copies(sources, target, attempt, is_ring=is_ring)
+            return _copies(sources, target, attempt, is_ring=is_ring)
         except BaseException as error:
             # A partial set of complete copies could be mistaken for a backup.
             _remove(target, sources)
             attempt += 1
             if attempt == _ATTEMPTS or not isinstance(error, CommandFailed | DiskFailed):
                 raise
-        else:
-            _report(target, manifests, reason, as_json=as_json)
-            return
 
 
 def _report(target: Path, manifests: Manifests, reason: str, *, as_json: bool) -> None:

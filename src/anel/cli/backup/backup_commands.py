@@ -1,4 +1,4 @@
-"""`anel backup`, `anel restore`, `anel accept-loss`: options and help."""
+"""`anel backup`, `anel restore`, `anel branch`, `anel accept-loss`: options and help."""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -343,8 +343,6 @@ def restore(
         return
     if backup is None:
         raise click.UsageError("missing BACKUP: name a backup's folder or a target")
-    if name and at:
-        raise click.UsageError("--backup and --at both choose a backup: give one")
     if merge and replace:
         raise click.UsageError(
             "--merge keeps the ring's rows and --replace deletes them: choose one"
@@ -363,8 +361,7 @@ def restore(
             "--undelete also brings back what was deleted on purpose, so it needs --table or "
             "--keyspace, and no --replace"
         )
-    if "://" not in backup and not Path(backup).is_dir():
-        raise click.BadParameter(f"there is no folder {backup}", param_hint="BACKUP")
+    _check_choice(backup, name, at, param_hint="BACKUP")
     ring = ring_at(data, contact)[0]
     with local_backup(
         backup,
@@ -423,6 +420,75 @@ def _only(
     return Keys(keys, patterns, database or 0, new_name) if keys or patterns else None
 
 
+@click.command()
+@click.argument("folder")
+@click.option(
+    "--from",
+    "source",
+    metavar="BACKUP",
+    help="A backup's folder, or a target of `anel backup --target`. Default: the ring in --data.",
+)
+@click.option(
+    "--backup",
+    "name",
+    metavar="NAME",
+    help="Which of a target's backups to start from. Default: the newest.",
+)
+@click.option(
+    "--at",
+    metavar="TIME",
+    callback=_parse_time,
+    help="Start from the target's last backup before this time, such as '2026-12-18 14:30'.",
+)
+@_endpoint_option
+@_key_option
+@data_option
+@json_option
+@click.pass_context
+def branch(
+    context: click.Context,
+    /,
+    *,
+    folder: str,
+    source: str | None,
+    name: str | None,
+    at: datetime | None,
+    endpoint_url: str | None,
+    key_file: Path | None,
+    data: str,
+    as_json: bool,
+) -> None:
+    """Make a writable twin of a ring or of a backup, in the new FOLDER.
+
+    The twin shares the files of its parent, and can never reach it. Start it with
+    `anel up --data FOLDER`.
+    """
+    from anel.backup.targets.fetching import local_backup
+    from anel.cli.backup.branch import branch_backup, branch_ring
+
+    if source is None:
+        if name or at or endpoint_url or key_file:
+            raise click.UsageError(
+                "--backup, --at, --endpoint-url and --key-file need --from TARGET"
+            )
+        branch_ring(folder, data, as_json=as_json)
+        return
+    if context.get_parameter_source("data") is _GIVEN:
+        raise click.UsageError("--from and --data both name the parent: give one")
+    _check_choice(source, name, at, param_hint="--from")
+    opening = local_backup(source, name or at, endpoint_url=endpoint_url, key_file=key_file)
+    branch_backup(folder, opening, as_json=as_json)
+
+
+def _check_choice(
+    place: str, name: str | None, at: datetime | None, *, param_hint: str
+) -> None:
+    if name and at:
+        raise click.UsageError("--backup and --at both choose a backup: give one")
+    if "://" not in place and not Path(place).is_dir():
+        raise click.BadParameter(f"there is no folder {place}", param_hint=param_hint)
+
+
 @click.command(name="accept-loss")
 @click.argument("node", shell_complete=complete_node)
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
@@ -440,4 +506,4 @@ def accept_loss(*, node: str, yes: bool, data: str, contact: str | None, as_json
     accept(*ring_at(data, contact), node, yes=yes, as_json=as_json)
 
 
-COMMANDS = (backup, restore, accept_loss)
+COMMANDS = (backup, restore, branch, accept_loss)

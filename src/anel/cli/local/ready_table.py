@@ -9,6 +9,7 @@ from anel.registry import base_ports, data_doors
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.member import SERVING
 from anel.supervisors.supervisor import Supervisor
+from anel.supervisors.twin import is_twin, parent_text
 
 ACKNOWLEDGED = {
     "group": "acknowledged after fsync",
@@ -75,6 +76,7 @@ def _hints(
         ("", ""),
         ("look", f"anel status --watch{where}"),
         *([("functions", functions)] if has_functions else []),
+        *([("twin of", parent_text(ring))] if is_twin(ring) else []),
         ("data", f"{folder.path}    logs: {folder.path}/nodeK/anel.log"),
         ("writes", ACKNOWLEDGED[ring["durability"]]),
         ("break it", f"anel kill 0{where}    likewise start, stop, pause, resume"),

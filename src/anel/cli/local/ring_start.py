@@ -8,7 +8,7 @@ from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.local.ready_table import ready_json, ready_text
 from anel.cli.local.telling import Say, Show
 from anel.errors import ConfigurationError
-from anel.supervisors import leftovers
+from anel.supervisors import leftovers, twin
 from anel.supervisors.data_folder import DataFolder, make_ring, place
 from anel.supervisors.failures import DataInUse
 from anel.supervisors.member import SERVING, Engine, Member
@@ -50,7 +50,11 @@ def start_ring(
         _refuse_copy(folder, ring)
         leftovers.clear(ring, folder, say)
         places = 1 + max(node["node"] for node in ring["nodes"])
-        offset, moved = choose_offset(places, options.port_offset)
+        if twin.is_twin(ring):
+            folder.settings = twin.own_settings(folder.settings, os.environ, say)
+            offset, moved = twin.choose_offset(ring, places, options.port_offset), ""
+        else:
+            offset, moved = choose_offset(places, options.port_offset)
         if moved:
             say(moved)
         ring["door_offsets"] = door_offsets(doors, places, offset, say)
@@ -88,7 +92,7 @@ def _refuse_copy(folder: DataFolder, ring: dict[str, Any]) -> None:
         raise DataInUse(
             f"{folder.path} is a copy of the folder of a running ring: nodes with duplicate "
             "ids would mix their rows. Stop that ring first; to create a second ring with "
-            "the same rows, use `anel backup` and `anel restore`"
+            "the same rows, use `anel branch`"
         )
 
 
