@@ -18,7 +18,7 @@ from anel.node.node import Node
 from anel.testing.clock import monotonic, time_ns
 from anel.testing.functions import Handler, LocalFunction, Threads
 from anel.testing.local_node import LocalNode
-from anel.testing.local_ring import SETTLE_SECONDS_MAX, LocalRing, unfrozen_machine
+from anel.testing.local_ring import SETTLE_SECONDS_MAX, LocalRing, Stores, unfrozen_machine
 
 _FAILURES_MAX = 25  # `settle` gives up on a handler after this many failures in a row.
 _LOOK_S = 0.002
@@ -30,13 +30,19 @@ class FreshRing:
 
     Args:
         nodes: The number of nodes; all data has up to three replicas.
-        first_ports: See `LocalRing`.
+        first_ports, twin_of: See `LocalRing`.
 
     Attributes:
         ring: The `LocalRing`, for killing nodes and cutting links.
     """
 
-    def __init__(self, nodes: int, *, first_ports: Mapping[str, int] | None = None) -> None:
+    def __init__(
+        self,
+        nodes: int,
+        *,
+        first_ports: Mapping[str, int] | None = None,
+        twin_of: Stores | None = None,
+    ) -> None:
         if nodes < 1:
             raise ValueError(f"a ring needs at least one node, not {nodes}")
         self._functions: dict[str, LocalFunction] = {}
@@ -52,6 +58,7 @@ class FreshRing:
                 machine=machine,
                 first_ports=first_ports,
                 on_door_open=self._on_door_open,
+                twin_of=twin_of,
             )
         )
 

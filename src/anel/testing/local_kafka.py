@@ -19,6 +19,7 @@ from anel.flow import Flow
 from anel.limits import KAFKA_SLICE_BYTES, KAFKA_TOPIC_PARTITIONS_MAX
 from anel.testing.faults.kafka import intercept, lose_answer
 from anel.testing.fresh_ring import FreshRing
+from anel.testing.local_ring import Stores
 
 T = TypeVar("T")
 
@@ -52,9 +53,9 @@ class LocalKafka(FreshRing):
         bootstrap_servers: The Kafka ports of all nodes, separated by commas.
     """
 
-    def __init__(self, nodes: int = 1) -> None:
+    def __init__(self, nodes: int = 1, *, twin_of: Stores | None = None) -> None:
         self._faults: list[KafkaFault] = []
-        super().__init__(nodes)
+        super().__init__(nodes, twin_of=twin_of)
         addresses = ("{}:{}".format(*node.address("kafka")) for node in self.ring.nodes)
         self.bootstrap_servers = ",".join(addresses)
 

@@ -7,7 +7,7 @@ import tempfile
 import uuid
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal, Self, TypedDict, TypeVar, Unpack
+from typing import Any, Literal, Self, TypeAlias, TypedDict, TypeVar, Unpack
 
 import msgspec
 
@@ -30,12 +30,15 @@ from anel.metadata.schema_changes import Done
 from anel.node.node import Node
 from anel.registry import INTERNODE, base_ports
 from anel.ring.allocation import initial_tokens
+from anel.ring.ring import META as RING_META
+from anel.ring.ring_view import RING_ID_SIZE, decode, encode
 from anel.runtime.in_process.log_tap import LogTap
 from anel.runtime.in_process.loop_thread import LoopThread
 from anel.runtime.leaving import Departure
 from anel.runtime.machine import Machine, RealMachine
 from anel.security.password import SALT_SIZE, digest_of, hashed
 from anel.security.role import Role
+from anel.storage.memory import MemoryStore
 from anel.testing import clock
 from anel.testing.collector import collector
 from anel.testing.free_ports import HOST, FreePorts
@@ -49,6 +52,7 @@ SETTLE_STEP_SECONDS = 0.05
 
 T = TypeVar("T")
 Durability = Literal["group", "periodic", "none"]
+Stores: TypeAlias = Mapping[str, MemoryStore]  # By node id, in the order of the nodes.
 
 
 class Which(TypedDict, total=False):
@@ -76,6 +80,7 @@ class LocalRing:
         machine: Provides the nodes' clocks; by default `unfrozen_machine()`.
         first_ports: Fixed ports for node 0, by door; all other ports are chosen freely.
         on_door_open: See `WatchedServer`.
+        twin_of: What `save` has returned for another ring of this size, to start with its data.
 
     Attributes:
         nodes: The nodes, by index.
@@ -99,6 +104,7 @@ class LocalRing:
         machine: Machine | None = None,
         first_ports: Mapping[str, int] | None = None,
         on_door_open: Callable[[object], None] | None = None,
+        twin_of: Stores | None = None,
     ) -> None:
         self._machine = machine or unfrozen_machine()
         self._on_door_open = on_door_open
@@ -114,7 +120,7 @@ class LocalRing:
         self._is_stopped = False
         try:
             configs = _configs(
-                nodes,
+                list(twin_of or (uuid.uuid4().hex for _ in range(nodes))),
                 self._folder,
                 self._ports,
                 replication=replication,
@@ -136,6 +142,10 @@ class LocalRing:
                     passwords=passwords,
                 )
                 self._make(changed)
+            if twin_of:
+                ring_id = os.urandom(RING_ID_SIZE)
+                for node, saved in zip(self.nodes, twin_of.values(), strict=True):
+                    node.server.replace_store(_branched(saved, ring_id))
             self._ports.ready()
             self._start_all(self.nodes)
             if roles:
@@ -346,6 +356,27 @@ class LocalRing:
                 node.resume()
         self._start_all([node for node in self.nodes if node.state == "stopped"])
 
+    def save(self) -> Stores:
+        """Return copies of the stores as of one instant. All nodes must be running, in memory."""
+
+        def copy(node: LocalNode) -> MemoryStore:
+            assert isinstance(node.server.store, MemoryStore)
+            return node.server.store.copy()
+
+        return self.call(lambda: {node.id.hex(): copy(node) for node in self.nodes})
+
+    def load(self, stores: Stores) -> None:
+        """End all faults, and restart the ring with the nodes and the data that `save` has found."""
+        self._thread.call(self._recording.end)
+        self.heal()
+        for node in self.nodes:
+            node.kill()
+        del self.nodes[len(stores) :]
+        for node in self.nodes:
+            node.server.departure = None
+            node.server.replace_store(stores[node.id.hex()].copy())
+        self._start_all(self.nodes)
+
     def stop(self) -> None:
         """Stop every node and remove the data. Calling it again does nothing."""
         if self._is_stopped:
@@ -514,8 +545,15 @@ def _role_names(node: LocalNode) -> set[str]:
     return {role.name for role in node.server.node.roles}
 
 
+def _branched(saved: MemoryStore, ring_id: bytes) -> MemoryStore:
+    store, view = saved.copy(), saved.get_meta(RING_META)
+    assert view is not None
+    store.put_meta(RING_META, encode(decode(view).branched(ring_id)))
+    return store.copy()  # In which that write counts as synced.
+
+
 def _configs(
-    count: int,
+    ids: Sequence[str],
     folder: Path,
     ports: FreePorts,
     *,
@@ -523,19 +561,20 @@ def _configs(
     durability: Durability,
     places: Sequence[tuple[str, str]],
 ) -> list[NodeConfig]:
-    """Return the settings of a new ring's nodes, with ids, tokens and reserved ports."""
+    """Return the settings of a new ring's nodes, with tokens and reserved ports."""
+    count = len(ids)
     listens = [_listen(ports) for _ in range(count)]
     stands = places or [("datacenter1", "rack1")] * count
     members = [
         InitialMember(
-            node_id=uuid.uuid4().hex,
+            node_id=id_,
             address=listen[INTERNODE],
             tokens=tokens,
             datacenter=datacenter,
             rack=rack,
         )
-        for listen, tokens, (datacenter, rack) in zip(
-            listens, initial_tokens(count, VNODES_PER_NODE), stands, strict=True
+        for id_, listen, tokens, (datacenter, rack) in zip(
+            ids, listens, initial_tokens(count, VNODES_PER_NODE), stands, strict=True
         )
     ]
     return [

@@ -9,6 +9,7 @@
     --anel-nodes N   how many nodes (or `anel_nodes = N` in the ini file); by default 3
     --anel-store S   where they keep their rows (or `anel_store = S`): memory, or rocksdb for
                      the disk; both keep acknowledged writes across kill() and start()
+    --anel-from B    every test starts with the data of this backup (or `anel_from = B`)
     --anel           runs a suite that was written for moto or Redis (`anel.testing.suite`)
     --anel-explore   runs each test again with every fault that its requests may meet
                      (`anel.testing.explore`)
@@ -25,7 +26,8 @@ import sys
 import uuid
 from argparse import Namespace
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from inspect import signature
 from pathlib import Path
@@ -44,8 +46,9 @@ if TYPE_CHECKING:
 
     from anel.testing.aws.local_aws import LocalAws
     from anel.testing.local_kafka import LocalKafka
-    from anel.testing.local_ring import LocalRing
+    from anel.testing.local_ring import LocalRing, Stores
     from anel.testing.programs.running import Services
+    from anel.testing.starting_data import StartingData
 
 NODES_DEFAULT = 3
 STORES = ("memory", "rocksdb")
@@ -53,6 +56,7 @@ LINES_SHOWN = 20
 
 _FRESH_RINGS = ("anel_aws", "anel_kafka")
 _aws_ports: dict[pytest.Config, int] = {}
+_starting_data: dict[pytest.Config, StartingData] = {}
 
 
 class _PlainImporter:
@@ -88,7 +92,8 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 def _add_suite(config: pytest.Config) -> None:
     from anel.testing.suite.plugin import Suite
 
-    config.pluginmanager.register(Suite(config, _aws_services(config)), "anel-suite")
+    suite = Suite(config, _aws_services(config), partial(_fill, config))
+    config.pluginmanager.register(suite, "anel-suite")
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
@@ -155,6 +160,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     text = "storage of the anel_ring fixture: memory (the default) or rocksdb"
     group.addoption("--anel-store", choices=STORES, default=None, help=text)
     parser.addini("anel_store", text, default=STORES[0])
+    text = "a small backup, whose data every test starts with"
+    group.addoption("--anel-from", metavar="BACKUP", default="", help=text)
+    parser.addini("anel_from", text, default="")
     text = "false: transactions and scripts of anel_ring take locks, as on a larger ring"
     parser.addini("anel_bundles", text, type="bool", default=True)
     for name in _FRESH_RINGS:
@@ -212,18 +220,27 @@ def anel_session_ring(pytestconfig: pytest.Config) -> Iterator[LocalRing]:
     store = pytestconfig.getoption("--anel-store") or pytestconfig.getini("anel_store")
     if store not in STORES:
         raise pytest.UsageError(f"anel_store is {store!r}; accepted: {', '.join(STORES)}")
+    if store != "memory" and _backup_of(pytestconfig):
+        raise pytest.UsageError(f"--anel-from needs the store memory, not {store}")
     with cluster(nodes, store=store, bundles=pytestconfig.getini("anel_bundles")) as ring:
+        _fill(pytestconfig, ring)
         yield ring
 
 
 @pytest.fixture
-def anel_ring(anel_session_ring: LocalRing) -> Iterator[LocalRing]:
+def anel_ring(anel_session_ring: LocalRing, pytestconfig: pytest.Config) -> Iterator[LocalRing]:
     """Yield a running ring, to be used as in `anel_ring.nodes[0].address("resp")`.
 
     After the test, killed and paused nodes and partitions are restored, the test's keyspaces
-    are dropped, and all keys are removed.
+    are dropped, and all keys are removed. With `--anel-from`, the ring is put back as it was.
     """
     ring = anel_session_ring
+    if _backup_of(pytestconfig):
+        ring.restore()
+        before = ring.save()
+        yield ring
+        ring.load(before)
+        return
     older = ring.keyspaces()
     yield ring
     ring.restore()
@@ -261,21 +278,65 @@ def anel_cql(anel_ring: LocalRing, anel_keyspace: str) -> Iterator[Session]:
 
 @pytest.fixture
 def anel_aws(request: pytest.FixtureRequest) -> Iterator[LocalAws]:
-    """Yield an empty ring that `boto3.client("dynamodb")` reaches without further arguments."""
+    """Yield a fresh ring that `boto3.client("dynamodb")` reaches without further arguments."""
     from anel.testing.aws.local_aws import LocalAws
 
     config, nodes = request.config, _nodes_of(request, "anel_aws")
-    with LocalAws(nodes, services=_aws_services(config), port=_aws_port(config)) as aws:
+    services, stores = _aws_services(config), _stores(config, nodes)
+    with LocalAws(nodes, services=services, port=_aws_port(config), twin_of=stores) as aws:
         yield aws
 
 
 @pytest.fixture
 def anel_kafka(request: pytest.FixtureRequest) -> Iterator[LocalKafka]:
-    """Yield an empty ring for Kafka's clients: `anel_kafka.bootstrap_servers`."""
+    """Yield a fresh ring for Kafka's clients: `anel_kafka.bootstrap_servers`."""
     from anel.testing.local_kafka import LocalKafka
 
-    with LocalKafka(_nodes_of(request, "anel_kafka")) as kafka:
+    nodes = _nodes_of(request, "anel_kafka")
+    with LocalKafka(nodes, twin_of=_stores(request.config, nodes)) as kafka:
         yield kafka
+
+
+def _backup_of(config: pytest.Config) -> Path | None:
+    # `--anel` asks before all options are parsed.
+    early = getattr(config.known_args_namespace, "anel_from", "")
+    if given := early or getattr(config.option, "anel_from", ""):
+        return config.invocation_params.dir / str(given)
+    setting: str = config.getini("anel_from")
+    return (
+        (config.inipath.parent if config.inipath else config.rootpath) / setting
+        if setting
+        else None
+    )
+
+
+@contextmanager
+def _loading(config: pytest.Config, backup: Path) -> Iterator[StartingData]:
+    from anel.errors import AnelError
+    from anel.testing.starting_data import StartingData
+
+    if not backup.is_dir():
+        raise pytest.UsageError(f"--anel-from: there is no folder {backup}")
+    if config not in _starting_data:
+        _starting_data[config] = StartingData(backup)
+        config.add_cleanup(partial(_starting_data.__delitem__, config))
+    try:
+        yield _starting_data[config]
+    except AnelError as error:
+        raise pytest.UsageError(f"--anel-from: {error.text}") from None
+
+
+def _fill(config: pytest.Config, ring: LocalRing) -> None:
+    if backup := _backup_of(config):
+        with _loading(config, backup) as data:
+            data.restore_into(ring)
+
+
+def _stores(config: pytest.Config, nodes: int) -> Stores | None:
+    if (backup := _backup_of(config)) is None or nodes < 1:  # The ring refuses that size.
+        return None
+    with _loading(config, backup) as data:
+        return data.stores(nodes)
 
 
 def _nodes_of(request: pytest.FixtureRequest, fixture: str) -> int:

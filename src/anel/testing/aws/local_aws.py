@@ -19,6 +19,7 @@ from anel.testing.aws.environment import exported, variables_for
 from anel.testing.faults import dynamodb
 from anel.testing.faults.aws import Intercepted, intercept, lose_answer
 from anel.testing.fresh_ring import FreshRing
+from anel.testing.local_ring import Stores
 
 _BATCH_OPERATIONS = dynamodb.BATCH_OPERATIONS
 # SDKs also use the HTTP status to decide whether to retry. All other errors have 400.
@@ -74,16 +75,24 @@ class LocalAws(FreshRing):
         nodes: The number of nodes; each item has up to three replicas.
         services: The services to redirect to the ring, by boto3's names; by default all.
         port: The endpoint's port; by default a free one.
+        twin_of: See `LocalRing`.
 
     Attributes:
         ring: The `LocalRing`, for killing nodes and cutting links.
         url: The endpoint, which is the AWS port of node 0.
     """
 
-    def __init__(self, nodes: int = 1, *, services: Sequence[str] = (), port: int = 0) -> None:
+    def __init__(
+        self,
+        nodes: int = 1,
+        *,
+        services: Sequence[str] = (),
+        port: int = 0,
+        twin_of: Stores | None = None,
+    ) -> None:
         self._faults: list[Fault] = []
         self._snapshot: dynamodb.Snapshot | None = None
-        super().__init__(nodes, first_ports={"aws": port} if port else {})
+        super().__init__(nodes, first_ports={"aws": port} if port else {}, twin_of=twin_of)
         self.url = self.ring.nodes[0].url("aws")
         try:
             self._stack.enter_context(exported(variables_for(self.url, services)))

@@ -21,6 +21,7 @@ import pytest
 from anel.errors import ConfigurationError
 from anel.storage.memory import MemoryStore
 from anel.testing.free_ports import is_loopback, is_ring_address
+from anel.testing.local_ring import LocalRing
 from anel.testing.suite.aws_clients import (
     SERVICES_DEFAULT,
     aws_diverted,
@@ -55,9 +56,12 @@ class Suite:
 
     Args:
         services: The AWS services that go to the ring although moto is active; by default all.
+        fill: Gives an empty ring the data that all tests start with.
     """
 
-    def __init__(self, config: pytest.Config, services: Sequence[str]) -> None:
+    def __init__(
+        self, config: pytest.Config, services: Sequence[str], fill: Callable[[LocalRing], None]
+    ) -> None:
         self._ports = _redis_ports(config)
         self._config = config
         self._warnings: dict[str, None] = {}  # In their order, each once.
@@ -82,6 +86,8 @@ class Suite:
         cleanup.callback(self._redis.ring.stop)
         self._aws = AwsRing(self._warn)
         cleanup.callback(self._aws.ring.stop)
+        fill(self._aws.ring)
+        fill(self._redis.ring)
         self._aws_data = Baseline(self._aws)
         self._redis_data = Baseline(self._redis)
         self._baselines: list[Baseline[Any]] = [self._aws_data, self._redis_data]
