@@ -30,6 +30,7 @@ from tests.clients.kit.howto_reader import (
 from tests.clients.kit.installing import install
 from tests.clients.kit.redis_server import RedisServer
 from tests.clients.redis.test_traefik import answer, service
+from tests.kit.targets import KEY
 from tests.process.kit.live_ring import get, started
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
@@ -58,6 +59,7 @@ NOT_RUN = [
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
     ("compose", "", "it needs containers: tests/containers"),
+    ("branch-a-ring", "pytest ", "tests/process/testing/test_starting_data.py runs it"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
     (
         "backup-and-restore",
@@ -263,6 +265,20 @@ def backup_and_restore(reader: Reader) -> None:
     shutil.copytree(copies, reader.ring.data / "backups")
     reader.run("anel restore", named)
     assert reader.shell("redis-cli GET cart:1") == "lamp\n"
+
+
+@story
+def branch_a_ring(reader: Reader) -> None:
+    reader.up("anel up --nodes 1")
+    reader.run("anel branch rehearsal")
+    reader.stack.callback(anel, "down", "--data", str(reader.folder / "rehearsal"))
+    for start in ("anel up", "anel status", "anel down", "anel backup"):
+        reader.run(start)
+    (reader.folder / "backup.key").write_text(KEY)
+    reader.shell("anel backup --target encrypted --key-file backup.key")
+    reader.run("anel branch preview", {"/mnt/backups": "encrypted"})
+    later = {"/mnt/backups": "encrypted --key-file backup.key", "2026-12-18": "2126-12-18"}
+    reader.run("anel branch yesterday", later)
 
 
 @story
