@@ -1,5 +1,7 @@
 """The versions of a shard's keys: which one is current, and in which order the others follow.
 
+This module runs at the leader.
+
 A version is two rows. Its object, or its delete marker, stays in the row that its id names, so a
 reference to bytes never moves past the sweeper's scan. Its entry moves: it is among the keys or the
 markers while the version is current, and otherwise in the history. So reads and plain listings
