@@ -121,7 +121,10 @@ def encoded_tags(tags: Mapping[str, str]) -> bytes:
 
 
 async def _get(kind: str, call: Call) -> Response:
-    setting, stored = _SETTINGS[kind], (await call.bucket()).documents.get(kind)
+    setting, bucket = _SETTINGS[kind], await call.bucket()
+    stored = bucket.documents.get(kind)
+    if kind == "versioning" and not bucket.versioning:
+        stored = None  # The command of release 0.6 restores the document, but not its effect.
     if stored is not None:
         document = msgspec.json.decode(stored)
         size = document.pop(_TRANSITION_HEADER, _TRANSITION_SIZES[0])
@@ -157,11 +160,17 @@ async def _put(kind: str, call: Call) -> Response:
 async def _set_versioning(call: Call, document: Json, bucket: Bucket) -> None:
     # Release 0.6 has stored what rules say about versions only in their document.
     stored = None if bucket.versioning else bucket.documents.get("lifecycle")
+    try:
+        rules = lifecycle.rules_in(msgspec.json.decode(stored)) if stored else None
+    except S3Error as error:
+        raise invalid(
+            f"The bucket's lifecycle configuration must be corrected first: {error.message}"
+        ) from error
     await call.store.configure(
         bucket.name,
         "versioning",
         msgspec.json.encode(document),
-        rules=lifecycle.rules_in(msgspec.json.decode(stored)) if stored else None,
+        rules=rules,
         versioning=document["Status"],
         expected=None if bucket.versioning else bucket,
     )

@@ -99,7 +99,8 @@ class Histories(ObjectRows):
             current = self._current(key)
             # A restored version may bear the stamp of a ring whose clocks were ahead.
             stamp = max(self._moment.timestamp, current.stamp + 1 if current else 0)
-            version_id = version_id_of(key, stamp) if versioning == ENABLED else NULL
+            ahead_us = stamp - self._moment.timestamp
+            version_id = version_id_of(key, stamp, ahead_us) if versioning == ENABLED else NULL
             new = replace(new, version_id=version_id, stamp=stamp)
             if current is not None:
                 self._remove(entry_row(current))

@@ -24,9 +24,14 @@ ENABLED, SUSPENDED, NULL = "Enabled", "Suspended", "null"
 VERSION_ID = re.compile(r"null|[0-9a-f]{32}")
 
 
-def version_id_of(key: str, stamp: int) -> str:
-    """Return a version's id. It holds the stamp, so a listing can go on after a deleted version."""
-    return f"{stamp:016x}{blake2b(key.encode(), digest_size=8).hexdigest()}"
+def version_id_of(key: str, stamp: int, ahead_us: int = 0) -> str:
+    """Return a version's id. It holds the stamp, so a listing can go on after a deleted version.
+
+    A stamp that is ahead of the clock can be given again once its version is deleted; `ahead_us`
+    tells the two apart.
+    """
+    digest = blake2b(key.encode(), digest_size=8, salt=ahead_us.to_bytes(8, "big"))
+    return f"{stamp:016x}{digest.hexdigest()}"
 
 
 def stamp_in(version_id: str) -> int:
@@ -153,6 +158,8 @@ class Entry(Record, frozen=True):
     @property
     def place_id(self) -> str:
         """The id after which a listing goes on. Unlike "null", it outlasts the version."""
+        if self.version_id not in ("", NULL):
+            return self.version_id
         return version_id_of(self.key, self.stamp) if self.stamp else NULL
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.restoring.restore import Restore
 from anel.doors.kit.backups.objects import Verdict, Wanted
-from anel.doors.kit.objects import evaluator, restored
+from anel.doors.kit.objects import evaluator, history, restored
 from anel.doors.kit.objects.records import ENABLED, NULL, SUSPENDED, Metadata, Rule
 from anel.doors.kit.objects.store import ObjectStore
 from anel.errors import CommandFailed
@@ -172,6 +172,18 @@ def test_rules_expire_versions_and_markers(site, monkeypatch, rows_max):
         "expired": [None, 4, 3, 2, 1, 0],
     }
     assert (bucket.sizes("tagged"), bucket.sizes("other")) == ([4, 2, 0], [None, 4, 3, 2, 1, 0])
+
+
+def test_no_id_returns_above_a_version_whose_stamp_is_ahead_of_the_clock(site, monkeypatch):
+    bucket = Bucket(site, "restored").set(ENABLED)
+    with monkeypatch.context() as patch:
+        patch.setattr(history, "max", lambda *stamps: max(stamps) + 10**9, raising=False)
+        bucket.put("key")
+    deleted = bucket.put("key", 1)
+    bucket.delete("key", deleted)
+    bucket.put("key", 2)
+    bucket.delete("key", deleted)  # A late retry.
+    assert bucket.sizes("key") == [2, 0]
 
 
 def test_a_ring_with_release_0_6_has_no_versions(site, monkeypatch):
