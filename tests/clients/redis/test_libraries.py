@@ -24,10 +24,12 @@ from tests.clients.kit.task_queue import (
     leader_of,
 )
 from tests.process.kit.evidence import IS_LONG, by_length, tell
+from tests.process.kit.exploring import run_pytest, values
 from tests.process.kit.kills import kill_and_return
 from tests.process.kit.live_ring import addresses, started
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
+from tools.source import ROOT
 
 LIBRARIES = Path(__file__).parents[1] / "libraries"
 AT_ONCE = by_length(2, 4)
@@ -44,6 +46,18 @@ WORKERS = {
         "taskiq scheduler taskiq_tasks:scheduler",
     ],
 }
+SHOP = """
+import os, celery, redis
+
+store = redis.from_url(os.environ["REDIS_URL"])
+
+@celery.shared_task
+def charge(order):
+    store.incrby("charged", 5)
+
+def place_order(order):
+    charge.delay(order)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -58,6 +72,22 @@ def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
     variables = NODES | {"ANEL_RESP_LEASE_POPS": "true"}
     with started(data, 3, variables=variables) as up:
         yield up
+
+
+def test_the_manuals_celery_test_finds_a_task_that_runs_twice(
+    programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    page = (ROOT / "docs/howto/find-retry-bugs.md").read_text("utf-8")
+    example = page.partition("## Celery tasks")[2].split("```")[1].removeprefix("python")
+    (tmp_path / "pytest.ini").write_text("[pytest]\nanel_redis_ports = none\n")
+    (tmp_path / "shop.py").write_text(SHOP)
+    (tmp_path / "test_shop.py").write_text(example)
+    monkeypatch.setenv("PYTHONPATH", str(next(programs.parent.glob("lib/*/site-packages"))))
+    fault = "LPUSH:celery:1:closed"
+    flags = ["--anel-explore", "--anel-pairs=0"] if IS_LONG else [f"--anel-replay={fault}"]
+    case = run_pytest(tmp_path, tmp_path, "--anel", *flags)["test_order"]
+    assert "is b'10', not b'5'" in " ".join(case.findtext("failure", "").split())
+    assert values(case, "anel_replay") == ([fault] if IS_LONG else [])
 
 
 def test_caches_sessions_and_limits(ring: UpProcess, programs: Path) -> None:

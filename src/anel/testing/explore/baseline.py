@@ -13,7 +13,7 @@ _HEADER = (
 _CALLED_BY = " <- "
 
 
-def entry_of(run: Run) -> str:
+def _entry_of_request(run: Run) -> str:
     """Name a failure by its fault and by the application's lines that have led to the request.
 
     The callers count, since many may share a helper's line. Line numbers and tests do not.
@@ -64,10 +64,22 @@ class Baseline:
     def __contains__(self, entry: str) -> bool:
         return not self._entries.isdisjoint((entry, _without_callers(entry)))
 
+    def entry_of(self, run: Run) -> str:
+        """Name a failure. A handler that crashes has one entry, whichever request has failed.
+
+        A file from release 0.6 lists each of those requests instead, and stays valid.
+        """
+        entry = _entry_of_request(run)
+        if run.outcome.handler is None or entry in self:
+            return entry
+        function, line = run.outcome.handler
+        return f"{line.shown}::{function} handler {line.text}"
+
     def new_among(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return findings without their runs that the file lists."""
         kept = (
-            [run for run in finding.runs if entry_of(run) not in self] for finding in findings
+            [run for run in finding.runs if self.entry_of(run) not in self]
+            for finding in findings
         )
         return [Finding(runs[0], runs[1:]) for runs in kept if runs]
 

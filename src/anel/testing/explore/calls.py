@@ -81,6 +81,8 @@ class _Call:
         sources: Sources,
     ) -> None:
         self._code = function.__code__
+        module = function.__globals__.get("__name__", "")
+        self._is_library = sources.role(self._code.co_filename, module) == "library"
         self._trial = trial
         self._sources = sources
         self._start = len(trial.requests)
@@ -100,15 +102,19 @@ class _Call:
         for each in struck:
             if each.effect and each.effect.signs:
                 self._note_error(each, result, error)
-            elif each.is_cut_short and results.has_cursor(result, each.cursor):
+            elif each.is_cut_short and results.has_cursor(result, each.cursor, self._sources):
                 each.has_returned_cursor = True
         if self._restorers is None or trial.slip or not struck:
             return False
         if not (struck[-1].surfaced_as and _is_worth_repeating(struck[-1], requests)):
             return False
-        if trial.is_from_worker(
-            struck[-1]
-        ):  # Its messages come again later, as if it had died.
+        # The test has only waited in a library while a task has failed, as in Celery's worker.
+        has_returned = error is None and results.status_of(result) is None
+        origin = struck[-1].origin
+        if has_returned and self._is_library and origin and origin.is_apart:
+            return False
+        # A worker's messages come again later, as if it had died.
+        if trial.is_from_worker(struck[-1]):
             return False
         with suppress(ValueError):  # The call has closed a file that it was given.
             for restore in self._restorers:

@@ -149,9 +149,8 @@ class ClientHooks:
         if origin.line is None:
             return _starter.get(origin)
         starter = _starter.get(origin)
-        if len(starter.call) > len(
-            origin.call
-        ):  # A task's stack lacks the coroutines of the test.
+        # A task's stack lacks the coroutines of the test.
+        if len(starter.call) > len(origin.call):
             watched = (*starter.watched, *origin.watched)
             origin = replace(origin, call=starter.call, turn=starter.turn, watched=watched)
         # A library that retries is still in the same call, so it has the same frame.

@@ -21,6 +21,16 @@ def lines_of(error: BaseException, sources: Sources) -> tuple[Line, ...]:
     )
 
 
+def crash_site(error: BaseException, sources: Sources) -> tuple[str, Line]:
+    """Return the application's innermost function and line in a traceback that has one."""
+    *_, (frame, number) = (
+        each
+        for each in walk_tb(error.__traceback__)
+        if sources.role_of(each[0]) == "application"
+    )
+    return frame.f_code.co_qualname, sources.line(frame.f_code.co_filename, number)
+
+
 def is_injected(error: BaseException, trial: Trial, sources: Sources) -> bool:
     """Return whether an exception is an injected error, or was raised because of one."""
     effects = filter(None, (request.effect for request in trial.struck))

@@ -10,7 +10,12 @@ from unittest.mock import patch
 import pytest
 
 from anel.testing.explore import statements
-from anel.testing.explore.exceptions import is_crash_of_handler, is_injected, lines_of
+from anel.testing.explore.exceptions import (
+    crash_site,
+    is_crash_of_handler,
+    is_injected,
+    lines_of,
+)
 from anel.testing.explore.origins import Call, Line, Sources
 from anel.testing.explore.search import Outcome
 from anel.testing.explore.statements import Comparison, shortened
@@ -56,7 +61,8 @@ def judge(
     lines = lines_of(error, sources)
     if is_crash_of_handler(error, sources):
         symptom = f"the handling of that error {_raises(error)}"
-        return Outcome("failed", symptom, lines, advice=_MEND_HANDLER)
+        handler = crash_site(error, sources)
+        return Outcome("failed", symptom, lines, advice=_MEND_HANDLER, handler=handler)
     if error is trial.slip:
         return Outcome("failed", f"the application {_raises(error)}", lines)
     if told := _what_was_told(trial, lines):

@@ -63,6 +63,7 @@ class Origin:
         callers: The application's further functions and their lines, innermost first.
         call: The test's call that has led here. In another thread it is the call of a library in
             which the test is waiting, as with a framework's test client, or else empty.
+        is_apart: The test is not on the stack, which is that of another thread or task.
         turn: Tells the executions of that call apart, as in a loop.
         watched: The function that the test has called, and the application's outermost one.
         entry: The outermost function of the application on the stack, if it can be run again.
@@ -76,6 +77,7 @@ class Origin:
     function: str = ""
     callers: tuple[tuple[str, Line], ...] = ()
     call: Call = ()
+    is_apart: bool = False
     turn: int = 0
     watched: tuple[CodeType, ...] = ()
     entry: CodeType | None = None
@@ -128,6 +130,12 @@ class Sources:
         path = frame.f_code.co_filename
         return self._roles.get(path) or self.role(path, frame.f_globals.get("__name__", ""))
 
+    def role_of_object(self, value: object) -> Role:
+        """Return the role of the module that defines an object's class."""
+        module = type(value).__module__
+        path = getattr(sys.modules.get(module), "__file__", None)
+        return self.role(path, module) if path else "runtime"
+
     def line(self, path: str, number: int) -> Line:
         if path not in self._shown:
             parts = self._relative(Path(path)).parts
@@ -160,6 +168,7 @@ class Sources:
             function=caller.f_code.co_qualname,
             callers=tuple((f.f_code.co_qualname, self._line_of(f)) for f in application[1:]),
             call=tuple((self._line_of(frame), frame.f_lasti) for frame in of_test.tests),
+            is_apart=not own.tests,
             turn=self._turn,
             watched=tuple(code for code in watched if not code.co_flags & _YIELDS),
             entry=entry.f_code if entry else None,

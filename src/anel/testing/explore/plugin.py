@@ -14,7 +14,6 @@ from _pytest._io.saferepr import saferepr
 from anel.system.alarms import interruptible
 from anel.testing.clock import monotonic
 from anel.testing.explore import RACE, calls, report, workers
-from anel.testing.explore.baseline import entry_of
 from anel.testing.explore.client_hooks import ClientHooks
 from anel.testing.explore.diversion import functions_with
 from anel.testing.explore.faults import Accepted, Plan, needs_hooks, parse_plan, plan_text
@@ -25,6 +24,7 @@ from anel.testing.explore.reruns import (
     Reports,
     commands,
     conclude,
+    how_to_reach_anel,
     is_debugged,
     joined,
     run_once,
@@ -65,7 +65,7 @@ class _Attempt:
 
 
 class _Functions:
-    """The functions that further runs of a test divert, as its earlier runs have shown them."""
+    """Collects the functions that a test's runs have called, so that later runs can divert them."""
 
     def __init__(self) -> None:
         self._codes: set[CodeType] = set()
@@ -129,15 +129,14 @@ class Explorer:
         self._workers, self._watched = _Functions(), _Functions()
 
     def _replay(self, item: pytest.Item, plan: Plan, timeout_s: float) -> tuple[Run, Reports]:
-        """Run a test with given faults. The clients are hooked only if that may be needed.
+        """Run a test with given faults. The clients are hooked only if necessary.
 
-        It is for some kinds of fault, and to judge a run that has not simply passed.
+        Some kinds of fault need the hooks, and so does judging a run that has not simply passed.
         """
         if self._hooks is not None:
             return self._run(item, plan, timeout_s)
-        if not (
-            needs_hooks(plan) or is_debugged(self._config)
-        ):  # A debugger would start twice.
+        # Try without hooks first, but not under a debugger, which would then start twice.
+        if not (needs_hooks(plan) or is_debugged(self._config)):
             run, reports = self._run(item, plan, timeout_s)
             if run.outcome.verdict == "passed":
                 return run, reports
@@ -176,9 +175,12 @@ class Explorer:
     def _attach(self, item: pytest.Item, result: Exploration, reports: Reports) -> str:
         """Put a result into the reports, for the summary and JUnit's XML; return its failure."""
         _, call, teardown = reports
-        entries = [entry_of(run) for finding in result.findings for run in finding.runs]
+        baseline = self._findings.baseline
+        entries = [
+            baseline.entry_of(run) for finding in result.findings for run in finding.runs
+        ]
         counts = report.counts(result)
-        new = self._findings.baseline.new_among(result.findings)
+        new = baseline.new_among(result.findings)
         findings = [] if self._findings.is_updating else new
         counts["bugs"] = report.bugs_among(findings)
         steps = partial(_commands, item)
@@ -292,8 +294,7 @@ class Explorer:
         )
         if not results:
             texts = [
-                "No passing test made a request to Anel. Add --anel, or use one of the fixtures "
-                "anel_ring, anel_cql, anel_aws and anel_kafka."
+                f"No passing test made a request to Anel. {how_to_reach_anel(self._config)}"
             ]
         else:
             texts = [report.totals(total)]

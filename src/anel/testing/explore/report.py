@@ -2,6 +2,7 @@
 
 import textwrap
 from collections.abc import Callable, Iterator, Sequence
+from itertools import takewhile
 from typing import TypeAlias
 
 from anel.testing.explore.faults import plan_text
@@ -50,7 +51,11 @@ def finding_text(name: str, finding: Finding) -> str:
     run = finding.run
     paragraphs = [wrapped(f"{sentence(name, run)}."), table(list(_requests(run.trial)))]
     *earlier, last = run.trial.struck
-    origins = (each.origin for each in (*earlier, run.culprit, last))
+    # Faults are tried in order, so this is the first write after which a repeat does harm.
+    done = [
+        each for each in takewhile(lambda r: r is not last, last.failed_call) if each.is_write
+    ]
+    origins = (each.origin for each in (*earlier, *done[-1:], last))
     lines = [origin.line for origin in origins if origin and origin.line]
     if lines := list(dict.fromkeys([*lines, *run.outcome.lines[:1], *run.outcome.lines[-1:]])):
         paragraphs.append(table([("", str(line), line.text) for line in lines]))
@@ -110,7 +115,7 @@ def remarks(name: str, result: Exploration) -> Iterator[str]:
 def excuses(name: str, result: Exploration) -> dict[str, str]:
     """Return a remark for each place whose fault fails the test without showing a bug."""
     return {
-        run.place: f"{sentence(name, run)}. This is no finding, since {run.outcome.excuse}"
+        run.anchor.place: f"{sentence(name, run)}. This is no finding, since {run.outcome.excuse}"
         for run in reversed(result.excused)
     }
 

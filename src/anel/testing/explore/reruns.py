@@ -6,6 +6,7 @@
 import os
 import shlex
 import sys
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
@@ -111,9 +112,8 @@ class Reruns:
             output = [section for each in reports for section in each.sections]
             failure = self._examine(item, reports, searchers)
             conclude(reports[1], failure)
-            for each in (
-                reports if failure else ()
-            ):  # That run has passed, so its output misleads.
+            # The first run has passed, so its output would mislead.
+            for each in reports if failure else ():
                 each.sections = [section for section in each.sections if section not in output]
             reports[1].duration = monotonic() - started_s
         return reports
@@ -129,10 +129,12 @@ class Reruns:
             return str(error)
         if hasattr(item.ihook, "pytest_timeout_cancel_timer"):  # Its limit is for one run.
             item.ihook.pytest_timeout_cancel_timer(item=item)
-        failures = [
-            each.examine(item, reports, _own(each, replays), _own(each, patterns))
-            for each in searchers
-        ]
+        # The first run has given the test's own warnings. Further ones come from faults and overlaps.
+        with warnings.catch_warnings(record=True):
+            failures = [
+                each.examine(item, reports, _own(each, replays), _own(each, patterns))
+                for each in searchers
+            ]
         return joined(failures)
 
     def _check(self, replays: Sequence[str], patterns: Sequence[str]) -> None:
@@ -174,6 +176,15 @@ def has_passed(reports: Reports) -> bool:
 
 def is_debugged(config: pytest.Config) -> bool:
     return any(config.getoption(name, False) for name in ("usepdb", "trace"))
+
+
+def how_to_reach_anel(config: pytest.Config) -> str:
+    """Return the advice for a search that has seen no requests."""
+    if config.option.anel:
+        return (
+            "Check that the tests pass, and that they do not replace their clients with mocks."
+        )
+    return "Tests reach it with --anel, or with a fixture such as anel_ring or anel_aws."
 
 
 def joined(failures: Sequence[str]) -> str:

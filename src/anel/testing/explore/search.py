@@ -34,6 +34,7 @@ class Outcome(NamedTuple):
         output: The end of what a command has printed.
         excuse: Why the failure is excused.
         advice: What to do, if the usual advice for the fault does not fit.
+        handler: The function and line at which the handling of an error has crashed.
     """
 
     verdict: Literal["passed", "repeated", "surfaced", "excused", "failed"]
@@ -42,6 +43,7 @@ class Outcome(NamedTuple):
     output: str = ""
     excuse: str = ""
     advice: str = ""
+    handler: tuple[str, Line] | None = None
 
 
 class Run(NamedTuple):
@@ -55,8 +57,11 @@ class Run(NamedTuple):
         return self.outcome.verdict == "failed"
 
     @property
-    def culprit(self) -> Request:
-        """The request of the last fault; or, if its call was repeated, that call's first write."""
+    def anchor(self) -> Request:
+        """The request by which failures are grouped, which is usually that of the last fault.
+
+        A repeated call fails alike wherever it was cut off, so its first write stands for it.
+        """
         struck = self.trial.struck[-1]
         return next((each for each in struck.failed_call if each.is_write), struck)
 
@@ -65,21 +70,23 @@ class Run(NamedTuple):
         """Two failures are one bug if they share a mark.
 
         That takes the same line and a similar fault, and also the same callers or the same target.
+        For a handler that crashes, its line is enough.
         """
-        struck, origin = self.trial.struck[-1], self.culprit.origin
+        if self.outcome.handler:
+            return [self.place]
+        struck, anchor = self.trial.struck[-1], self.anchor
         assert struck.effect is not None
-        shared = (
-            f"{self.place} {'repeated' if struck.failed_call else family(struck.effect.kind)}"
-        )
-        callers = [str(line) for _, line in origin.callers] if origin else []
-        return [f"{shared} from {callers}", f"{shared} on {self.culprit.target}"]
+        kind = "repeated" if struck.failed_call else family(struck.effect.kind)
+        shared = f"{anchor.place} {kind}"
+        callers = [str(line) for _, line in anchor.origin.callers] if anchor.origin else []
+        return [f"{shared} from {callers}", f"{shared} on {anchor.target}"]
 
     @property
     def place(self) -> str:
-        request = self.culprit
-        if request.origin and request.origin.line:
-            return f"{request.operation} at {request.origin.line}"
-        return " on ".join(filter(None, (request.operation, request.target)))
+        """What the summary calls this failure."""
+        if self.outcome.handler:
+            return f"the error handling at {self.outcome.handler[1]}"
+        return self.trial.struck[-1].place
 
 
 class Settings(NamedTuple):
@@ -294,8 +301,8 @@ class Search:
 
 
 def _failure_of(run: Run) -> Hashable:
-    """Return a key that identifies a bug: its request's site and the failing lines."""
-    return run.culprit.site, run.outcome.lines
+    """Return a key that identifies a bug: a crashing handler, or a request and the failing lines."""
+    return run.outcome.handler or (run.anchor.site, run.outcome.lines)
 
 
 def _targets(trial: Trial) -> set[tuple[str, str]]:

@@ -116,6 +116,12 @@ class Request:
         return self.operation, self.origin.site if self.origin else self.target
 
     @property
+    def place(self) -> str:
+        if self.origin and self.origin.line:
+            return f"{self.operation} at {self.origin.line}"
+        return " on ".join(filter(None, (self.operation, self.target)))
+
+    @property
     def is_cut_short(self) -> bool:
         return self.effect is not None and self.effect.kind in ("short", "empty")
 

@@ -50,9 +50,8 @@ def restarted(
                 (("recv", "recv_into"), supervisor.receiving),
                 (("send", "sendall", "sendmsg"), supervisor.sending),
             ):
-                for name in filter(
-                    partial(hasattr, socket.socket), names
-                ):  # Windows lacks one.
+                # Windows has no `sendmsg`.
+                for name in filter(partial(hasattr, socket.socket), names):
                     method = hook(getattr(socket.socket, name))
                     patches.enter_context(patch.object(socket.socket, name, method))
             for function in workers:

@@ -11,6 +11,7 @@
     judge.py      whether some order of the whole calls gives an outcome, or correct code may
     search.py     which calls to overlap, and where
     story.py      the sentences
+    excerpts.py   the parts of a long value that differ from others
     plugin.py     `pytest --anel-races`
 
 Replays, markers and the baseline are those of `anel.testing.explore`. docs/howto/find-races.md is

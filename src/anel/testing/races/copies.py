@@ -24,9 +24,11 @@ _SCALARS = (str, bytes, int, float, type(None))
 class Scene:
     """The values that a test has at hand as it makes a call, by name."""
 
-    def __init__(self, values: Mapping[str, object]) -> None:
+    def __init__(self, values: Mapping[str, object], sources: Sources) -> None:
         self.values = dict(values)
-        self.ids = {name: _ID.findall(str(plain(value))) for name, value in values.items()}
+        self.ids = {
+            name: _ID.findall(str(plain(value, sources))) for name, value in values.items()
+        }
 
 
 class Copier:
@@ -73,7 +75,7 @@ class Copier:
             return {self.copied(k): self.copied(v, depth + 1) for k, v in value.items()}
         if kind in (BytesIO, StringIO) and not value.closed:
             return copy.copy(value)
-        if self._sources is not None and _is_test_client(value):
+        if self._sources is not None and is_test_client(value):
             self.clients.append(value)
             return _own_client(value)
         if not self._is_per_process(value, is_argument=depth <= _ARGUMENT_DEPTH):
@@ -96,14 +98,13 @@ class Copier:
 
     def _is_per_process(self, value: object, *, is_argument: bool) -> bool:
         kind, attributes = type(value), getattr(value, "__dict__", None)
-        path = getattr(sys.modules.get(kind.__module__), "__file__", None)
-        if not (self._sources and path and attributes) or isinstance(value, Enum | type):
+        if not (self._sources and attributes) or isinstance(value, Enum | type):
             return False
         is_shared = hasattr(kind, "__del__") or any(
             type(each).__module__.startswith(_LOCKS)
             for each in (*attributes.values(), *vars(kind).values())
         )
-        role = self._sources.role(path, kind.__module__)
+        role = self._sources.role_of_object(value)
         is_client = kind.__module__.partition(".")[0] in MACHINERY or callable(value)
         # Such as a job of a queue, which each process would load for itself.
         is_record = role == "library" and is_argument and not is_client
@@ -123,7 +124,7 @@ def is_flask_client(value: object) -> bool:
     return "werkzeug.test.Client" in _frameworks(value)
 
 
-def _is_test_client(value: object) -> bool:
+def is_test_client(value: object) -> bool:
     return any(
         name in ("werkzeug.test.Client", "django.test.client.ClientMixin")
         or (name.startswith("httpx") and name.endswith(".BaseClient"))

@@ -6,13 +6,14 @@ timeout of the client runs meanwhile, and the other call can use the same client
 
 import asyncio
 import inspect
+import re
 import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from contextvars import ContextVar
 from functools import wraps
-from types import FrameType
+from types import FrameType, FunctionType, MethodType
 from typing import Any, TypeAlias
 from unittest.mock import patch
 
@@ -28,6 +29,8 @@ from anel.testing.races.requests import (
 )
 
 Describe: TypeAlias = Callable[..., Request | None]
+
+_PASSES_ON = re.compile(r"middleware|\b(dispatch|__call__)$|^<", re.IGNORECASE)
 
 _METHODS: dict[str, dict[str, Describe]] = {
     "botocore.client.BaseClient": {"_make_api_call": aws_call},
@@ -172,15 +175,34 @@ class Hooks:
 
     def _frames(self) -> tuple[Frame, ...]:
         """Return the application's frames below the innermost one of the test."""
-        frames = list(_starters.get())
+        frames, own = list(_starters.get()), list[FrameType]()
         for frame in stack(sys._getframe()):
-            role, code = self._sources.role_of(frame), frame.f_code
-            if role == "test":
-                frames.clear()
+            if (role := self._sources.role_of(frame)) == "test":
+                frames, own = [], []
             elif role == "application":
-                line = self._sources.line(code.co_filename, frame.f_lineno)
-                frames.append(Frame(line, code.co_qualname.rpartition(">.")[2]))
+                own.append(frame)
+        for at, frame in enumerate(own):
+            line = self._sources.line(frame.f_code.co_filename, frame.f_lineno)
+            name = frame.f_code.co_qualname.rpartition(">.")[2]
+            is_wrapper = bool(_PASSES_ON.search(name)) or _is_decorator(frame, own[at + 1 :])
+            frames.append(Frame(line, name, is_wrapper))
         return tuple(frames)
+
+
+def _is_decorator(frame: FrameType, callees: list[FrameType]) -> bool:
+    """Return whether a frame calls a function that it was given, or that its closure was given.
+
+    A helper that is defined beside a nested function is in its closure too, but does not count.
+    """
+    code, called = frame.f_code, {each.f_code.co_name for each in callees}
+    scope = code.co_qualname.rpartition(".")[0]
+    names = (*code.co_freevars, *code.co_varnames[: code.co_argcount]) if called else ()
+    return any(
+        each.__name__ in called
+        and not (each.__qualname__ == f"{scope}.{each.__name__}" != code.co_qualname)
+        for each in (frame.f_locals.get(name) for name in names)
+        if isinstance(each, FunctionType | MethodType)
+    )
 
 
 def _run_job(

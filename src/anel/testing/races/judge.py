@@ -62,6 +62,9 @@ class Judge:
             for other in others:
                 self._noisy |= {each[:2] for each in (first - other) + (other - first)}
 
+    def is_stable(self, word: Word) -> bool:
+        return word in self._stable
+
     def differences(self, outcome: Outcome) -> list[Difference]:
         """Compare an outcome with each order, the most similar first; empty if one gives it."""
         own = self._entries(outcome)
@@ -96,7 +99,13 @@ class Judge:
         Args:
             alone: Returns the outcome of one call without the other.
         """
-        if any(result.is_crash for result in outcome.results.values()):
+        usual = {
+            each.verb
+            for order in self._orders
+            for each in order.results.values()
+            if each.is_crash
+        }
+        if any(each.is_crash and each.verb not in usual for each in outcome.results.values()):
             return False
         return self._has_deleted_twice(outcome) or any(
             _has_retried(outcome.requests(call))
@@ -110,21 +119,15 @@ class Judge:
 
     def _has_deleted_twice(self, outcome: Outcome) -> bool:
         """Return whether both calls only confirm a deletion. A call that redeems something does more."""
-        writes = [each for call in (0, 1) for each in outcome.requests(call) if each.is_write]
-        is_purpose = all(
-            result.verb == "answers 204"
-            or any(
-                _DELETES.search(f.function)
-                for each in outcome.requests(call)
-                for f in each.frames[:1]
-            )
-            for call, result in outcome.results.items()
-        )
-        return (
-            is_purpose
-            and all(each.operation in _DELETIONS for each in writes)
-            and self._stored(outcome) in map(self._stored, self._orders)
-        )
+        for call, result in outcome.results.items():
+            requests = outcome.requests(call)
+            # What a decorator writes by itself, such as a rate limit's count, is left out.
+            deleting = list(filter(_is_meant_to_delete, requests))
+            if not (deleting or result.verb == "answers 204"):
+                return False
+            if any(r.is_write and r.operation not in _DELETIONS for r in deleting or requests):
+                return False
+        return self._stored(outcome) in map(self._stored, self._orders)
 
     def _has_given_way(self, outcome: Outcome, call: int) -> bool:
         """Return whether a call has met the other's claim, and has stopped or said so."""
@@ -192,13 +195,13 @@ class Judge:
         return Counter({e: n for e, n in self._entries(outcome).items() if e.call is None})
 
     def _entry(self, fact: Fact) -> _Entry:
-        is_stable = self._stable.__contains__
-        return _Entry(None, masked(fact.place, is_stable), text_of(fact.value, is_stable))
+        place = masked(fact.place, self.is_stable)
+        return _Entry(None, place, text_of(fact.value, self.is_stable))
 
     def _result(self, result: Result) -> str:
         if result.is_rejection:  # It does not matter which of its checks has stopped a call.
             return "is rejected"
-        return f"{result.verb} {text_of(result.value, self._stable.__contains__)}"
+        return f"{result.verb} {text_of(result.value, self.is_stable)}"
 
     def _facts_among(self, outcome: Outcome, entries: Counter[_Entry]) -> list[Fact]:
         facts = {self._entry(fact): fact for fact in outcome.facts}
@@ -209,6 +212,16 @@ def _words(outcome: Outcome) -> set[Word]:
     values = [result.value for result in outcome.results.values()]
     values += [part for fact in outcome.facts for part in fact[:2]]
     return set(words_in(values))
+
+
+def _is_meant_to_delete(request: Request) -> bool:
+    """Return whether the name of the call's function says so. A helper's name does not count."""
+    for frame in request.frames:
+        if _DELETES.search(frame.function):
+            return True
+        if not frame.is_wrapper:
+            break
+    return False
 
 
 def _writes(requests: Iterable[Request]) -> bool:

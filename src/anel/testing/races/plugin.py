@@ -23,6 +23,7 @@ from anel.testing.explore.reruns import (
     commands,
     conclude,
     has_passed,
+    how_to_reach_anel,
     is_debugged,
     joined,
     run_once,
@@ -125,8 +126,7 @@ class Racer:
 
     def _counts(self, call: Call) -> bool:
         """Return whether a call has run the application, by itself, and has made requests."""
-        code, module = call.function.__code__, call.function.__globals__.get("__name__", "")
-        is_own = self._sources.role(code.co_filename, module) == "application"
+        is_own = call.is_own(self._sources)
         return call.is_alone and any(is_own or request.frames for request in call.requests)
 
     def _replay(self, item: pytest.Item, survey: Survey, calls: list[Call], text: str) -> str:
@@ -152,7 +152,7 @@ class Racer:
             self._run(item, overlap)
             return overlap
 
-        return search(pairs, run, runs_max)
+        return search(pairs, run, runs_max, self._discovery.names)
 
     def _run(self, item: pytest.Item, run: Run) -> Reports:
         self._runs += 1
@@ -251,9 +251,9 @@ class Racer:
         remarks = [f"{remark}." for result in results for remark in result["remarks"]]
         if not (total["calls"] or remarks):
             texts.append(
-                "In no passing test did the application write to Anel. Add --anel, or use one of "
-                "the fixtures anel_ring, anel_cql and anel_aws. If the code under test is "
-                "installed, name its package in the setting anel_explore_packages."
+                "In no passing test did the application write to Anel. "
+                f"{how_to_reach_anel(self._config)} If the code under test is installed, name its "
+                "package in the setting anel_explore_packages."
             )
         for text in texts + remarks:
             terminalreporter.write_line(wrapped(text))

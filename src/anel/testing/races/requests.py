@@ -1,7 +1,7 @@
 """Describes a client's request: the data that it touches, and whether its condition has failed."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -23,7 +23,8 @@ _STATEMENT_TABLE = re.compile(
     r'\b(?:FROM|INTO|UPDATE)\s+((?:"?\w+"?\.)?"?[\w-]+"?)', re.IGNORECASE
 )
 _CQL_VERBS = ("SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN")
-_RANDOM = re.compile(r"(?=[\w-]*\d)[\w-]{6,}|[\w-]{16,}")
+_MAY_BE_RANDOM = re.compile(r"(?=[\w-]*\d)[\w-]{6,}|[\w-]{16,}")
+_WORD_IN_NAME = re.compile(r"(?<![^_-])[A-Za-z]{3,}(?![^_-])")
 
 
 class Touch(NamedTuple):
@@ -41,10 +42,15 @@ class Touch(NamedTuple):
 
 
 class Frame(NamedTuple):
-    """A function of the application, and the line that it has reached."""
+    """A function of the application, and the line that it has reached.
+
+    Attributes:
+        is_wrapper: It only passes a call on, as a decorator or middleware does.
+    """
 
     line: Line
     function: str
+    is_wrapper: bool
 
 
 @dataclass(eq=False)
@@ -89,18 +95,28 @@ class Request:
         mine, others = ((r.site, r.target, r.answer, r.error) for r in (self, other))
         return mine == others and (self.is_refused or self.content == other.content)
 
-    def conflicts(self, other: "Request", *, is_same_run: bool = True) -> bool:
+    def names(self) -> Iterator[str]:
+        """Yield the names in its tables and keys that look random, and the words within them."""
+        for container, key, item in self.touches:
+            for name in _MAY_BE_RANDOM.findall(
+                text_of([container, *key.values(), *item.values()])
+            ):
+                yield from (name, *_WORD_IN_NAME.findall(name))
+
+    def conflicts(self, other: "Request", lasting: Container[str] | None = None) -> bool:
         """Return whether the order of two requests may matter.
 
-        Between two runs, any two names that may be random count as equal.
+        Args:
+            lasting: For requests of different runs, the `names` of a third run. Any other name
+                that looks random is compared only by the lasting words within it.
         """
         if self.service != other.service or not (self.is_write or other.is_write):
             return False
 
         def same(one: Plain, two: Plain) -> bool:
-            if is_same_run:
+            if lasting is None:
                 return one == two
-            return _RANDOM.sub("*", text_of(one)) == _RANDOM.sub("*", text_of(two))
+            return _without_random(one, lasting) == _without_random(two, lasting)
 
         def has_key(one: Touch, two: Touch) -> bool:
             known = two.key or two.item
@@ -132,6 +148,14 @@ class Request:
                 self.is_refused = isinstance(row, list) and not row[0]
         else:
             self.answer = _aws_answer(self.operation, answer)
+
+
+def _without_random(value: Plain, lasting: Container[str]) -> str:
+    def reduced(name: re.Match[str]) -> str:
+        words = (word for word in _WORD_IN_NAME.findall(name[0]) if word in lasting)
+        return name[0] if name[0] in lasting else "-".join([*words, "*"])
+
+    return _MAY_BE_RANDOM.sub(reduced, text_of(value))
 
 
 def redis_command(client: Any, *words: Any, **_: Any) -> Request | None:
@@ -257,9 +281,8 @@ def cql_statement(
         text = str(getattr(statement, "query_string", statement))
     verb = next(iter(text.upper().split()), "")
     tables = [name for name in _tables(text) if not name.startswith("system")]
-    if (
-        verb == "BEGIN" and not tables
-    ):  # The driver forgets prepared statements that nobody holds.
+    # The driver forgets prepared statements that nobody holds.
+    if verb == "BEGIN" and not tables:
         tables = [""]
     if verb not in _CQL_VERBS or not tables:
         return None

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from contextvars import Context, copy_context
 from dataclasses import dataclass, field
-from functools import cached_property, partial
+from functools import partial
 from types import CodeType, FrameType, FunctionType
 from typing import Any, NamedTuple
 from unittest.mock import patch
@@ -48,6 +48,7 @@ class Call(Caller):
     Attributes:
         name: Its function's name, and its number among the calls with that name: `reveal:2`.
         line: The test's line that has made it.
+        given: Its arguments as plain values; an object among them is known by its identity.
         is_alone: The test has made no other call meanwhile.
         needs_process: It has set a signal's handler or has forked, which no thread should do.
     """
@@ -57,6 +58,7 @@ class Call(Caller):
     arguments: tuple[Any, ...]
     named: dict[str, Any]
     line: Line | None
+    given: Plain
     scene: Scene = field(init=False)
     requests: list[Request] = field(default_factory=list)
     is_alone: bool = True
@@ -66,11 +68,10 @@ class Call(Caller):
     has_ended: bool = False
     seconds: float = 0
 
-    @cached_property
-    def given(self) -> Plain:
-        """Its arguments; an object among them is known by its identity."""
-        values = (*self.arguments, *self.named.values())
-        return [plain(v) if isinstance(v, _DATA) else id(v) for v in values]
+    def is_own(self, sources: Sources) -> bool:
+        """Return whether the function is the application's, and not a library's."""
+        module = self.function.__globals__.get("__name__", "")
+        return sources.role(self.function.__code__.co_filename, module) == "application"
 
     def may_send(self, request: Request, *, is_async: bool) -> bool:
         if not self.has_ended:
@@ -143,11 +144,16 @@ class Run:
 
 
 class Discovery(Run):
-    """Finds the entries. If the application writes nothing, there is nothing to overlap."""
+    """Finds the entries. If the application writes nothing, there is nothing to overlap.
+
+    Attributes:
+        names: The names in its requests. One that a later run uses too is not random.
+    """
 
     def __init__(self, sources: Sources) -> None:
         super().__init__(sources)
         self.entries: set[CodeType] = set()
+        self.names: set[str] = set()
         self.has_writes = False
         self._thread = threading.get_ident()
         self._is_in_test = False
@@ -156,6 +162,7 @@ class Discovery(Run):
         return patch.object(self, "_is_in_test", True)
 
     def on_request(self, request: Request, node: LocalNode | None) -> None:
+        self.names.update(request.names())
         if self._is_in_test and (found := set(entries_of_request(self._sources, self._thread))):
             self.entries |= found
             self.has_writes |= request.is_write and node is not None
@@ -179,8 +186,12 @@ class _Diverting(Run, ABC):
         if tests:
             line = self._sources.line(tests[-1].f_code.co_filename, tests[-1].f_lineno)
         frozen, frozen_named = Copier().copied((arguments, named))
-        call = Call(f"{name}:{self._counts[name]}", function, frozen, frozen_named, line)
-        scene = partial(_scene, tests, arguments)
+        given: Plain = [
+            plain(each, self._sources) if isinstance(each, _DATA) else id(each)
+            for each in (*frozen, *frozen_named.values())
+        ]
+        call = Call(f"{name}:{self._counts[name]}", function, frozen, frozen_named, line, given)
+        scene = partial(_scene, tests, arguments, self._sources)
         return self._take(call, scene, partial(function, *arguments, **named))
 
     @abstractmethod
@@ -301,7 +312,7 @@ class Overlap(_Diverting):
         with ExitStack() as setting:
             databases = setting.enter_context(copies.django_databases())
             starts = [
-                _starter(call, copier, None if is_apart else loop, databases)
+                _starter(call, copier, None if is_apart else loop, databases, self._sources)
                 for call, copier in zip(calls, copiers, strict=True)
             ]
             setting.enter_context(locks_across_loops())
@@ -348,14 +359,14 @@ def _within(block: AbstractContextManager[None], call: Call, run: Callable[[], A
         return run()
 
 
-def _scene(tests: list[FrameType], arguments: tuple[Any, ...]) -> Scene:
+def _scene(tests: list[FrameType], arguments: tuple[Any, ...], sources: Sources) -> Scene:
     values = {f"argument {at}": each for at, each in enumerate(arguments)}
     for frame in tests:
         local = {k: v for k, v in frame.f_locals.items() if k.isidentifier()}
         attributes = getattr(local.pop("self", None), "__dict__", {})
         local |= {f"self.{k}": v for k, v in attributes.items() if k != "_outcome"}
         values |= {f"{frame.f_code.co_name} {name}": each for name, each in local.items()}
-    return Scene(values)
+    return Scene(values, sources)
 
 
 def _starter(
@@ -363,14 +374,24 @@ def _starter(
     copier: Copier,
     loop: asyncio.AbstractEventLoop | None,
     databases: dict[str, Any],
+    sources: Sources,
 ) -> Callable[[Side], None]:
     """Return a function that starts a copy of a call: in a task of `loop`, or in a thread."""
     arguments, named = copier.copied((call.arguments, call.named))
     # Within the test's application context, two requests to Flask would share `g`.
     context = Context() if any(map(copies.is_flask_client, copier.clients)) else copy_context()
+    is_request = any(map(copies.is_test_client, arguments[:1])) and not call.is_own(sources)
+
+    @contextmanager
+    def ending(side: Side) -> Iterator[Callable[[object], None]]:
+        caller.set(side)
+        try:
+            yield lambda value: side.end(returned(value, sources))
+        except BaseException as error:  # noqa: BLE001 - It is the call's result.
+            side.end(raised(error, is_request=is_request))
 
     async def run_async(side: Side) -> None:
-        with _ending(side) as end:
+        with ending(side) as end:
             end(await call.function(*arguments, **named))
 
     def run(side: Side) -> None:
@@ -378,7 +399,7 @@ def _starter(
         if _is_async(call):
             asyncio.run(run_async(side))
         else:
-            with _ending(side) as end:
+            with ending(side) as end:
                 end(call.function(*arguments, **named))
 
     def start(side: Side) -> None:
@@ -388,12 +409,3 @@ def _starter(
             threading.Thread(None, context.run, "anel races", (run, side), daemon=True).start()
 
     return start
-
-
-@contextmanager
-def _ending(side: Side) -> Iterator[Callable[[object], None]]:
-    caller.set(side)
-    try:
-        yield lambda value: side.end(returned(value))
-    except BaseException as error:  # noqa: BLE001 - It is the call's result.
-        side.end(raised(error))

@@ -1,6 +1,6 @@
 """Chooses the calls to overlap and the points at which to try it, and confirms what it finds."""
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Container, Hashable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import combinations
@@ -9,6 +9,7 @@ from typing import NamedTuple
 from anel.testing.races.judge import Difference, Judge
 from anel.testing.races.requests import Frame, Request
 from anel.testing.races.runs import Call, Outcome, Overlap, Pair, Schedule
+from anel.testing.races.values import Word
 
 # Each repeats the overlap and then the orders, so that a clock's tick shows in the orders too.
 _CONFIRMATIONS = 2
@@ -27,13 +28,18 @@ class Cause(NamedTuple):
 
 
 class Race(NamedTuple):
-    """An overlap with an outcome that no order of the whole calls gives."""
+    """An overlap with an outcome that no order of the whole calls gives.
+
+    Attributes:
+        is_stable: Tells whether a word of a result or of the data is the same in equal runs.
+    """
 
     pair: Pair
     cause: Cause
     outcome: Outcome
     differences: list[Difference]
     orders: list[Outcome]
+    is_stable: Callable[[Word], bool]
 
     @property
     def difference(self) -> Difference:
@@ -45,7 +51,8 @@ class Race(NamedTuple):
         """The first call's two requests between which the other call must not run."""
         first, point, _ = self.outcome.schedule
         assert point is not None
-        return _window(self.outcome.requests(first), point, self.outcome.requests(1 - first))
+        requests = self.outcome.requests(first)
+        return _window(requests, point, _contested(requests, self.outcome.requests(1 - first)))
 
 
 @dataclass
@@ -78,7 +85,11 @@ def pairs_of(calls: Sequence[Call]) -> list[Pair]:
     for call in calls:
         alike.setdefault(_path(call), []).append(call)
     ends = dict.fromkeys(group[at] for at in (0, -1) for group in alike.values())
-    twins = [Pair(call, call) for call in ends if _points(call.requests, call.requests)]
+    twins = [
+        Pair(call, call)
+        for call in ends
+        if _points(call.requests, _contested(call.requests, call.requests))
+    ]
     others: dict[Hashable, Pair] = {}
     for one, two in combinations(calls, 2):
         is_shared = any(a.conflicts(b) for a in one.requests for b in two.requests)
@@ -88,15 +99,22 @@ def pairs_of(calls: Sequence[Call]) -> list[Pair]:
 
 
 def search(
-    pairs: Sequence[Pair], run: Callable[[Pair, Schedule], Overlap], runs_max: int
+    pairs: Sequence[Pair],
+    run: Callable[[Pair, Schedule], Overlap],
+    runs_max: int,
+    lasting: Container[str],
 ) -> Searched:
-    """Search pairs until `runs_max` runs have been spent on those that show no race."""
+    """Search pairs until `runs_max` runs have been spent on those that show no race.
+
+    Args:
+        lasting: The names in the requests of the test's first run.
+    """
     result, runs = Searched(), 0
     for pair in pairs:
         if runs >= runs_max:
             result.left_out += 1
             continue
-        one = _PairSearch(pair, run, result)
+        one = _PairSearch(pair, run, result, lasting)
         try:
             if race := one.search():
                 result.races.append(race)
@@ -109,12 +127,17 @@ def search(
 
 class _PairSearch:
     def __init__(
-        self, pair: Pair, run: Callable[[Pair, Schedule], Overlap], result: Searched
+        self,
+        pair: Pair,
+        run: Callable[[Pair, Schedule], Overlap],
+        result: Searched,
+        lasting: Container[str],
     ) -> None:
         self.runs = 0
         self._pair = pair
         self._run_test = run
         self._result = result
+        self._lasting = lasting
         self._orders: dict[int, list[Outcome]] = {0: []} if pair.is_twin else {0: [], 1: []}
         self._alone = cache(lambda call: self._run(Schedule(call, is_alone=True)))
         self._overlapped = cache(self._run)
@@ -132,16 +155,18 @@ class _PairSearch:
 
     def _schedules(self) -> Iterator[tuple[Schedule, Cause]]:
         """Yield each overlap to try, with the cause of the race that it may show."""
-        earlier, later = self._pair
-        firsts = {0: earlier.requests}
-        seen = [list(earlier.requests), list(later.requests)]
+        # For each call that may come first, both calls' requests in a run in which it does.
+        runs = [[call.requests for call in self._pair]]
         if not self._pair.is_twin:  # The later call may take another path if it comes first.
             self._orders[1].append(reverse := self._run(Schedule(1)))
-            firsts[1] = reverse.requests(1)
-            seen = [[*each, *reverse.requests(call)] for call, each in enumerate(seen)]
-        for first, requests in firsts.items():
-            for point in _points(requests, seen[1 - first]):
-                yield Schedule(first, point), _cause(*_window(requests, point, seen[1 - first]))
+            runs.append([reverse.requests(call) for call in (0, 1)])
+        for first, run in enumerate(runs):
+            requests, contested = run[first], set[Request]()
+            for each in runs:
+                lasting = None if each is run else self._lasting
+                contested |= _contested(requests, each[1 - first], lasting)
+            for point in _points(requests, contested):
+                yield Schedule(first, point), _cause(*_window(requests, point, contested))
 
     def _try(self, schedule: Schedule, cause: Cause, explained: list[Schedule]) -> Race | None:
         """Return the race at a point, unless a known one in `explained` does the same harm."""
@@ -164,7 +189,10 @@ class _PairSearch:
         if self._is_fine(outcomes):
             return None
         orders = [runs[-1] for runs in self._orders.values()]
-        return Race(self._pair, cause, outcome, self._judge().differences(outcome), orders)
+        judge = self._judge()
+        return Race(
+            self._pair, cause, outcome, judge.differences(outcome), orders, judge.is_stable
+        )
 
     def _is_fine(self, outcomes: list[Outcome], *, is_sure: bool = True) -> bool:
         """Return whether one of some equal overlaps shows no race.
@@ -199,13 +227,22 @@ class _PairSearch:
         return run.outcome
 
 
-def _points(requests: Sequence[Request], others: Sequence[Request]) -> list[int]:
+def _contested(
+    requests: Sequence[Request],
+    others: Sequence[Request],
+    lasting: Container[str] | None = None,
+) -> set[Request]:
+    """Return the requests that conflict with one of another call."""
+    return {own for own in requests if any(own.conflicts(each, lasting) for each in others)}
+
+
+def _points(requests: Sequence[Request], contested: set[Request]) -> list[int]:
     """Return after how many of a call's requests another call may make a difference.
 
     That takes a conflict with the request before the point, and with one after it. Points between
     the same two lines, as in a loop, count once.
     """
-    conflicts = [any(r.conflicts(each, is_same_run=False) for each in others) for r in requests]
+    conflicts = [each in contested for each in requests]
     points: dict[Hashable, int] = {}
     for point in range(1, len(requests)):
         if conflicts[point - 1] and any(conflicts[point:]):
@@ -214,14 +251,10 @@ def _points(requests: Sequence[Request], others: Sequence[Request]) -> list[int]
 
 
 def _window(
-    requests: Sequence[Request], point: int, others: Sequence[Request]
+    requests: Sequence[Request], point: int, contested: set[Request]
 ) -> tuple[Request, Request]:
     before, after = requests[:point], requests[point:]
-    reads = [
-        read
-        for read in before
-        if not read.is_write and any(read.conflicts(each, is_same_run=False) for each in others)
-    ]
+    reads = [each for each in before if not each.is_write and each in contested]
     return (reads or before)[-1], next((each for each in after if each.is_write), after[0])
 
 

@@ -2,18 +2,18 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import compress
 
 from anel.testing.explore import RACE
 from anel.testing.explore.report import table, wrapped
 from anel.testing.explore.statements import shortened
+from anel.testing.races.excerpts import excerpt
 from anel.testing.races.judge import Difference
 from anel.testing.races.requests import Request
 from anel.testing.races.runs import Outcome, Pair
 from anel.testing.races.search import Race
 from anel.testing.races.stored import Fact
-from anel.testing.races.values import Plain, Result, text_of
+from anel.testing.races.values import Plain, text_of
 
 _VALUE_CHARS_MAX = 90
 _CELL_CHARS_MAX = 36  # Two columns and a file's name fit the report's width.
@@ -40,6 +40,10 @@ _REMEDIES = {
 _TAKE_ONCE = (
     "Read and delete in one step with GETDEL, or go on only if the reply of DEL says that this "
     "call has deleted the key."
+)
+_HANDLE_LOSS = (
+    "The call that loses the conditional write fails. Handle that case: read what the winner has "
+    "stored, try again, or report a conflict, for example with the status 409."
 )
 _TOGETHER = {
     "redis": "with MULTI and EXEC, or with a script",
@@ -69,9 +73,8 @@ def _names(race: Race) -> list[str]:
 
 def _functions(request: Request) -> list[str]:
     """Return the functions on a request's stack, without decorators and middleware."""
-    names = [frame.function for frame in request.frames]
-    wrappers = ("wrap", "decorat", "inner", "middleware", "dispatch", "__call__", "<")
-    return [n for n in names if not any(word in n.lower() for word in wrappers)] or names
+    frames = [frame for frame in request.frames if not frame.is_wrapper] or request.frames
+    return [frame.function for frame in frames]
 
 
 def pattern_of(race: Race) -> str:
@@ -125,14 +128,16 @@ def _symptoms(race: Race) -> tuple[str, str]:
         for other in race.differences[1:]
         if other.places and set(other.places).isdisjoint(difference.places)
     ]
-    seen, usual = zip(*map(_stored, told), strict=True)
+    seen, usual = zip(*(_stored(race, each) for each in told), strict=True)
     return ", and ".join(seen), "; or ".join(usual)
 
 
-def _stored(difference: Difference) -> tuple[str, str]:
+def _stored(race: Race, difference: Difference) -> tuple[str, str]:
     """Say what is stored after the overlap, and what after one order of the calls."""
     places = difference.places
-    seen, usual = zip(*(_at(place, difference) for place in places[:_PLACES_MAX]), strict=True)
+    seen, usual = zip(
+        *(_at(race, place, difference) for place in places[:_PLACES_MAX]), strict=True
+    )
     more = [f"{len(places) - _PLACES_MAX} more places differ"] if places[_PLACES_MAX:] else []
     return ", and ".join([*seen, *more]), ", and ".join(dict.fromkeys(usual))
 
@@ -141,13 +146,19 @@ def _brief(text: str) -> str:
     return _LONG_ID.sub(r"\1..", text)
 
 
-def _shown(value: Plain) -> str:
-    return shortened(_brief(text_of(value)), _VALUE_CHARS_MAX)
+def _shown(
+    race: Race, value: Plain, others: Sequence[Plain], chars_max: int = _VALUE_CHARS_MAX
+) -> str:
+    """Write a value down; if it is too long, only what tells it from `others`."""
+    text = _brief(text_of(value))
+    if len(text) > chars_max:
+        text = _brief(excerpt(value, others, race.is_stable))
+    return shortened(text, _VALUE_CHARS_MAX)
 
 
 def _results(race: Race, outcome: Outcome) -> str:
     first = race.outcome.schedule.first
-    one, two = (_result(outcome.results[call]) for call in (first, 1 - first))
+    one, two = (_result(race, outcome, call) for call in (first, 1 - first))
     if one == two:
         verb, _, rest = one.partition(" ")
         return f"both {verb.removesuffix('s')} {rest}"
@@ -156,54 +167,51 @@ def _results(race: Race, outcome: Outcome) -> str:
     # A result that is always the same has no part in the story.
     runs = (race.outcome, *race.orders)
     varies = [
-        len({_result(run.results[call]) for run in runs}) > 1 for call in (first, 1 - first)
+        len({_result(race, run, call) for run in runs}) > 1 for call in (first, 1 - first)
     ]
     parts = [f"{names[0]} {one}", f"{names[1]} {two}"]
     return " and ".join(list(compress(parts, varies)) or parts)
 
 
-def _result(result: Result) -> str:
-    is_page = isinstance(result.value, str) and result.value.lstrip().startswith("<")
-    if result.verb != "returns" and (is_page or result.value == ""):
-        return result.verb
-    return f"{result.verb} {_shown(result.value)}"
+def _result(race: Race, outcome: Outcome, call: int, chars_max: int = _VALUE_CHARS_MAX) -> str:
+    verb, value, _ = outcome.results[call]
+    others = [
+        result.value
+        for run in (race.outcome, *race.orders)
+        for number, result in run.results.items()
+        if result.verb == verb and (number == call or race.pair.is_twin)
+    ]
+    is_page = isinstance(value, str) and value.lstrip().startswith("<")
+    is_usual_page = is_page and len({text_of(each, race.is_stable) for each in others}) == 1
+    if verb != "returns" and (is_usual_page or value == ""):
+        return verb
+    return f"{verb} {_shown(race, value, others, chars_max - len(verb) - 1)}"
 
 
-def _at(place: str, difference: Difference) -> tuple[str, str]:
+def _at(race: Race, place: str, difference: Difference) -> tuple[str, str]:
     """Say what a place holds after the overlap, and what after the calls in turn."""
     found, wanted = (
         [fact for fact in facts if fact.place == place]
         for facts in (difference.extra, difference.missing)
     )
     verb = "gets" if place.startswith(("the channel", "the topic")) else "holds"
+    seen, usual = _listed(race, found, wanted), _listed(race, wanted, found)
     if not found:
-        return f"{place} lacks {_listed(wanted)}", f"{place} {verb} that"
+        return f"{place} lacks {usual}", f"{place} {verb} that"
     if not wanted:
         is_addition = any(fact.place == place for fact in difference.order.facts)
         return (
-            f"{place} {'also ' * is_addition}{verb} {_listed(found)}",
+            f"{place} {'also ' * is_addition}{verb} {seen}",
             f"{place} does not {verb[:-1]} that",
         )
-    one, two = found[0].value, wanted[0].value
-    if isinstance(one, dict) and isinstance(two, dict) and len(text_of(one)) > _VALUE_CHARS_MAX:
-        found[0], wanted[0] = Fact(place, _changed(one, two)), Fact(place, _changed(two, one))
-    return f"{place} {verb} {_listed(found)}", f"{place} {verb} {_listed(wanted)}"
+    return f"{place} {verb} {seen}", f"{place} {verb} {usual}"
 
 
-def _changed(record: dict[str, Plain], other: dict[str, Plain]) -> Plain:
-    """Return the fields of a record that the other one lacks, apart from their times."""
-    timeless = partial(text_of, is_stable=lambda _: True)
-    return {
-        name: value
-        for name, value in record.items()
-        if name not in other or timeless(value) != timeless(other[name])
-    }
-
-
-def _listed(facts: Sequence[Fact]) -> str:
-    if facts[0].is_remark:
+def _listed(race: Race, facts: Sequence[Fact], others: Sequence[Fact]) -> str:
+    if facts and facts[0].is_remark:
         return str(facts[0].value)
-    texts = [_shown(fact.value) for fact in facts if not fact.is_remark]
+    values = [fact.value for fact in others if not fact.is_remark]
+    texts = [_shown(race, fact.value, values) for fact in facts if not fact.is_remark]
     more = [f"{len(texts) - _PLACES_MAX} more"] if texts[_PLACES_MAX:] else []
     return " and ".join([*texts[:_PLACES_MAX], *more])
 
@@ -221,9 +229,9 @@ def _side_by_side(race: Race, names: list[str]) -> list[tuple[str, ...]]:
         skipped = 0
         if isinstance(event, Request):
             line = str(event.frames[-1].line).rpartition("/")[2] if event.frames else ""
-            call, text = event.caller, _request(event)
+            call, text = event.caller, _request(race, event)
         else:
-            line, call, text = "", event, _result(outcome.results[event])
+            line, call, text = "", event, _result(race, outcome, event, _CELL_CHARS_MAX)
         cells = [shortened(_brief(text), _CELL_CHARS_MAX), ""]
         rows.append(
             (">" * (event is race.window[1]), line, *cells[:: 1 if call == first else -1])
@@ -246,17 +254,23 @@ def _telling(race: Race) -> list[Request | int]:
     return [0, 1, *race.window, *writes_first[: _EVENTS_MAX - 4]]
 
 
-def _request(request: Request) -> str:
+def _request(race: Race, request: Request) -> str:
     text = f"{request.operation} {request.target}".strip()
     if request.error or (request.is_refused and request.service == "cql"):
         return f"{text} -> {request.error or 'not applied'}"
-    if request.service == "redis":
-        return f"{text} -> {_shown(request.answer)}"
-    if request.is_write:
-        return text
-    if request.answer is True:  # An object of S3.
-        return text
-    return f"{text} -> {_shown(request.answer) if request.answer else 'nothing'}"
+    if request.service != "redis":
+        if request.is_write or request.answer is True:  # The latter is an object of S3.
+            return text
+        if not request.answer:
+            return f"{text} -> nothing"
+    others = [
+        each.answer
+        for run in race.orders
+        for each in run.events
+        if isinstance(each, Request) and each.site == request.site
+    ]
+    text += " -> "
+    return text + _shown(race, request.answer, others, _CELL_CHARS_MAX - len(text))
 
 
 def _lines(race: Race) -> Iterator[tuple[str, str]]:
@@ -272,6 +286,9 @@ def _lines(race: Race) -> Iterator[tuple[str, str]]:
 
 def _remedy(race: Race) -> str:
     last, write = race.window
+    for call, result in race.outcome.results.items():
+        if result.is_crash and any(each.is_refused for each in race.outcome.requests(call)):
+            return _HANDLE_LOSS
     if any(fact.place.startswith("the queue") for fact in race.difference.extra):
         return _REMEDIES["sqs"]
     if write.operation in ("DEL", "UNLINK") and last.operation == "GET":

@@ -12,11 +12,14 @@ from types import ModuleType
 from typing import Any, NamedTuple, TypeAlias
 from uuid import UUID
 
+from anel.testing.explore.origins import Sources
+from anel.testing.explore.results import status_of
+
 Plain: TypeAlias = "bool | int | float | str | list[Plain] | dict[str, Plain] | None"
 Word: TypeAlias = tuple[str, str]
 """A word or a number, after the name of the field that it is in."""
 
-_DEPTH_MAX = 12  # This also ends the cycles among objects.
+_DEPTH_MAX = 12
 _VALUES_MAX = 20_000  # An object may refer to the whole application.
 _WORD = re.compile(r"[\w+/=.%-]+")
 _FIELD = re.compile(r"[A-Za-z_]{1,40}")
@@ -32,11 +35,16 @@ MACHINERY = {
     *("_pytest", "anel", "asyncio", "logging", "threading", "unittest"),
     *("httpx", "starlette", "flask", "werkzeug"),
 }
+_UNAVAILABLE = 503  # Unlike the other server errors, it asks the client to try again.
 _BUGS = (TypeError, AttributeError, IndexError, NameError, ZeroDivisionError, AssertionError)
 
 
 class Result(NamedTuple):
-    """How a call has ended, as in "returns" and `None`, or "answers 404" and the body."""
+    """How a call has ended, as in "returns" and `None`, or "answers 404" and the body.
+
+    Attributes:
+        is_crash: It has ended with a server error, or with an exception that shows a mistake.
+    """
 
     verb: str
     value: Plain
@@ -51,34 +59,53 @@ class Result(NamedTuple):
         return not self.is_crash and self.verb.startswith(("raises", "answers 4"))
 
 
-def returned(value: object) -> Result:
+def returned(value: object, sources: Sources) -> Result:
+    status = status_of(value) or 0
+    is_crash = status >= 500 and status != _UNAVAILABLE
     if _is_response(value):
         response: Any = value
-        return Result(f"answers {response.status_code}", _body(response))
-    return Result("returns", plain(value))
+        return Result(f"answers {response.status_code}", _body(response), is_crash)
+    return Result("returns", plain(value, sources), is_crash)
 
 
-def raised(error: BaseException) -> Result:
-    is_crash = isinstance(error, _BUGS) or type(error) is KeyError
+def raised(error: BaseException, *, is_request: bool) -> Result:
+    """Describe an exception. If a test client passes one on, a server would have answered 500."""
+    is_crash = is_request or isinstance(error, _BUGS) or type(error) is KeyError
     return Result(f"raises {type(error).__name__}", _ADDRESS.sub("", str(error)), is_crash)
 
 
-def plain(value: object) -> Plain:
-    """Return a value as JSON would hold it. Text that is JSON is parsed."""
+def plain(value: object, sources: Sources | None = None) -> Plain:
+    """Return a value as JSON would hold it. Text that is JSON is parsed.
+
+    With `sources`, a library's object gives only its own data, and the types of the libraries'
+    objects that it refers to. A handle such as Celery's `AsyncResult` leads to its whole library.
+    """
     budget = iter(range(_VALUES_MAX))
 
-    def convert(value: Any, depth: int) -> Plain:
-        if depth > _DEPTH_MAX or next(budget, None) is None:
+    def convert(value: Any, parents: tuple[int, ...], *, is_in_library: bool) -> Plain:
+        if len(parents) > _DEPTH_MAX or id(value) in parents or next(budget, None) is None:
             return "..."
-        parts = _parts(value)
+        if sources and not _is_data(value) and sources.role_of_object(value) == "library":
+            if is_in_library:
+                return f"<{type(value).__name__}>"
+            is_in_library = True
+        parts, path = _parts(value), (*parents, id(value))
         if isinstance(parts, dict):
-            return {_name(name): convert(each, depth + 1) for name, each in parts.items()}
+            return {
+                _name(name): convert(each, path, is_in_library=is_in_library)
+                for name, each in parts.items()
+            }
         if isinstance(parts, list):
-            return [convert(each, depth + 1) for each in parts]
+            return [convert(each, path, is_in_library=is_in_library) for each in parts]
         scalar: Plain = parts
         return scalar
 
-    return convert(value, 0)
+    return convert(value, (), is_in_library=False)
+
+
+def _is_data(value: object) -> bool:
+    kinds = (str, bytes, int, float, Enum, date, tuple, list, dict)
+    return isinstance(value, kinds) or is_dataclass(value)
 
 
 def text_of(
@@ -91,7 +118,7 @@ def text_of(
     """
     if isinstance(value, dict):
         parts = [
-            f"{masked(name, is_stable)}: {text_of(each, is_stable, _field(name))}"
+            f"{masked(name, is_stable)}: {text_of(each, is_stable, field_of(name))}"
             for name, each in value.items()
         ]
         return f"{{{', '.join(sorted(parts))}}}"
@@ -114,7 +141,7 @@ def words_in(value: Plain, field: str = "") -> Iterator[Word]:
     if isinstance(value, dict):
         for name, each in value.items():
             yield from words_in(name)
-            yield from words_in(each, _field(name))
+            yield from words_in(each, field_of(name))
     elif isinstance(value, list):
         for each in value:
             yield from words_in(each, field)
@@ -126,7 +153,7 @@ def _timeless(text: str) -> str:
     return _TIME.sub("TIME", text)
 
 
-def _field(name: str) -> str:
+def field_of(name: str) -> str:
     return name if _FIELD.fullmatch(name) else ""
 
 

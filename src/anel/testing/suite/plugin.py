@@ -224,7 +224,7 @@ class Suite:
                 baseline.keep(fixturedef)
 
     def _end_with_test(self, fixturedef: pytest.FixtureDef[object], request: Any) -> None:
-        """Tear a fixture down with the current test, since their data cannot be told apart."""
+        """Tear a wider fixture down after this test, because its writes are mixed with the test's."""
         self._late_fixtures.append(partial(fixturedef.finish, request))
         self._warn(
             f"--anel tore the fixture {fixturedef.argname} down after a test that had written "

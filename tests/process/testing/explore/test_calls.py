@@ -216,6 +216,48 @@ def test_once(name):
     getattr(shop, name)()
     assert shop.store.mget("visits", "owed").count(b"1") == 1
 """
+HANDLERS = """
+import warnings, redis
+from shop import store
+
+def guarded(function):
+    def inner():
+        try:
+            return function()
+        except redis.ConnectionError as error:
+            warnings.warn("the store is away")
+            raise RuntimeError(error.text)
+    return inner
+
+@guarded
+def put():
+    store.set("pen", 1)
+
+@guarded
+def look():
+    warnings.warn("look is deprecated")
+    return store.get("pen")
+
+def buy():
+    store.set("seen", 1)
+    store.decrby("credits", 3)
+    store.set("order", 1)
+    store.set("receipt", 1)
+"""
+TESTS_OF_HANDLERS = """
+import handlers
+
+def test_both():
+    handlers.put()
+    handlers.look()
+
+def test_one():
+    handlers.look()
+
+def test_buy():
+    handlers.buy()
+    assert handlers.store.get("credits") == b"-3"
+"""
 FINDINGS = {
     "test_half_done": "INCRBY:rui:1:dropped",
     "test_half_done_in_a_coroutine": "INCRBY:rui:1:dropped",
@@ -258,6 +300,40 @@ def test_only_a_call_that_hides_crashes_or_leaves_half_its_work_is_blamed(run, c
 
     cases = run(TESTS, "-k", "half_done or atomic", "--anel-replay=INCRBY:rui:1:dropped")
     assert "ends with the status 500 and" in failure_of(cases["test_half_done_in_a_thread"])
+
+
+def test_the_summary_has_each_bug_once_at_its_line_and_no_warning_of_a_fault(
+    run, tmp_path, capfd
+):
+    (tmp_path / "handlers.py").write_text(HANDLERS)
+    cases = run(TESTS_OF_HANDLERS, "--anel-explore")
+    output = " ".join(capfd.readouterr().out.split())
+    assert "Found 2 bugs." in output
+    assert (
+        "- the error handling at handlers.py:11 fails test_shop.py::test_both and 1" in output
+    )
+    assert "- SET at handlers.py:26 fails test_shop.py::test_buy" in output
+    assert 'store.decrby("credits", 3)' in failure_of(cases["test_buy"])
+    assert ("look is deprecated" in output, "the store is away" in output) == (True, False)
+
+    # Release 0.6 wrote an entry for each request.
+    baseline, inner = tmp_path / "anel-baseline.txt", "handlers.py::guarded.<locals>.inner"
+    put = (
+        f'handlers.py::put SET:dropped store.set("pen", 1) <- {inner} return function() <- test'
+    )
+    baseline.write_text(put)
+    run(TESTS_OF_HANDLERS, "--anel-explore", "--anel-update-baseline", "-knot buy")
+    assert baseline.read_text().splitlines() == [
+        put,
+        f"{inner} handler raise RuntimeError(error.text)",
+    ]
+    assert "No test failed by" not in capfd.readouterr().out
+
+
+def test_a_search_without_requests_does_not_ask_for_a_flag_that_it_has(run, capfd):
+    run("def test_nothing(): pass", "--anel-explore", "--anel-races")
+    output = " ".join(capfd.readouterr().out.split())
+    assert output.count("do not replace their clients with mocks") == 2
 
 
 def test_the_callers_of_a_shared_line_are_told_apart(run, tmp_path, capfd):

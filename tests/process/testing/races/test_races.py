@@ -39,6 +39,15 @@ def lock(store):
 def unlock(store):
     store.delete("locked", "cached")
 """
+CLUB = """\
+import uuid
+
+def join(store):
+    assert store.exists("club-invitation-codes")
+    store.incr("club-registered-members")
+    number = int(store.get("club-registered-members"))
+    return {"member": {"about": "long " * 30, "id": uuid.uuid4().hex, "number": number}}
+"""
 
 
 def failure(case):
@@ -127,6 +136,13 @@ def test_a_mixture_of_both_orders_is_told_with_both(vault):
     case = vault("--anel-races", code=LOCKOUT, calls="vault.lock(store); vault.unlock(store)")
     assert "the key locked holds '1', and the key cached lacks '60'." in failure(case)
     assert "the key locked does not hold that; or the key cached holds that." in failure(case)
+
+
+def test_a_report_names_the_contested_read_and_the_field_that_differs(vault):
+    calls = 'store.set("club-invitation-codes", 1); vault.join(store)'
+    text = failure(vault("--anel-races", code=CLUB, calls=calls))
+    assert "both return {member: {number: 2, ...}}." in text
+    assert "store.exists" not in text
 
 
 def test_pairs_beyond_the_limit_are_counted(vault):

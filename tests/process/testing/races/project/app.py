@@ -140,7 +140,49 @@ def redeem(store):
     store.delete("code")
 
 
+def limited(view):
+    def check(store):
+        store.incr("requests")
+        return view(store)
+
+    return check
+
+
+@logged
+def redeem_decorated(store):
+    remove_code(store)
+
+
+def _define_redeem():
+    def delete_it(store):
+        redeem(store)
+
+    def redeem_nested(store):
+        delete_it(store)
+
+    return redeem_nested
+
+
+redeem_nested = _define_redeem()
+
+
+def create_or_500(store):
+    is_lost = not store.exists("user") and not store.set("user", 1, nx=True)
+    return {"statusCode": 500 if is_lost else 200}
+
+
 # Correct code.
+
+
+def create_or_503(store):
+    is_lost = not store.exists("user") and not store.set("user", 1, nx=True)
+    return {"statusCode": 503 if is_lost else 200}
+
+
+@logged
+@limited
+def remove_decorated(store):
+    redeem(store)
 
 
 def remove_code(store):

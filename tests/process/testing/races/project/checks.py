@@ -34,9 +34,11 @@ def named(racy, right):
 
 
 @named(
-    "count count_decorated count_or_forget count_after_setnx charge_once_or_crash announce",
+    "count count_decorated count_or_forget count_after_setnx charge_once_or_crash announce "
+    "create_or_500",
     "count_under_redis_lock count_under_thread_lock count_with_retries count_or_report "
-    "count_unless_busy sweep_unless_running charge_once enqueue cached acquire register",
+    "count_unless_busy sweep_unless_running charge_once enqueue cached acquire register "
+    "create_or_503",
 )
 def test_plain(store, name):
     getattr(app, name)(store)
@@ -61,7 +63,7 @@ def test_flask(store, name):
         assert client.post(f"/{name}").json == {"number": 1, "user": "ana"}
 
 
-@named("count", "count_or_report")
+@named("count count_or_report", "count_with_retries")
 def test_django(store, name):
     web.django_app(store)
     with django.db.connection.cursor() as cursor:
@@ -70,7 +72,7 @@ def test_django(store, name):
 
 
 @named(
-    "thread/count blocking/count_blocking task/count_async",
+    "thread/count thread/count_or_report blocking/count_blocking task/count_async",
     "thread/count_under_thread_lock blocking/count_blocking_under_task_lock "
     "task/count_under_task_lock",
 )
@@ -129,7 +131,7 @@ class TestSetUp(unittest.TestCase):
         pass
 
 
-@named("redeem", "remove_code")
+@named("redeem redeem_decorated redeem_nested", "remove_code remove_decorated")
 def test_deletion(store, name):
     store.set("code", 1)
     getattr(app, name)(store)
