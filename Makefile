@@ -76,7 +76,7 @@ pythons: $(VENV)/.test  ## Some unit tests on the oldest and the newest Python f
 	@$(BIN)/python -m tools.pythons $(PARALLEL) -m "not sim" $(ARGS) $(SMOKE)
 
 process: $(VENV)/.test  ## Real processes on loopback: kill -9, restart, damage
-	-@$(PROGRAMS) helm  # Without it the chart's tests are skipped, which fails CI.
+	-@$(PROGRAMS) helm redis-server  # Without them some tests are skipped, which fails CI.
 	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) $(WAITING) tests/process
 
 steady: process  ## The same as make process
@@ -85,10 +85,11 @@ promises: $(VENV)/.test  ## Every kind of data through backups, faults, ring cha
 	$(PYTEST) $(WAITING) tests/promises
 
 compare: $(VENV)/.test  ## Every door beside its reference, on every kind of ring; ARGS="--cpu-minutes 30" plays more seeds
+	@$(PROGRAMS) redis-server
 	@$(BIN)/python -m tests.comparison $(ARGS)
 
 clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, Go and JavaScript
-	-@$(PROGRAMS) traefik  # Without it its tests are skipped, which fails CI.
+	-@$(PROGRAMS) traefik redis-server  # Without them some tests are skipped, which fails CI.
 	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) -n 2 $(BY_FILE) tests/clients --ignore $(HOWTOS)
 
 failover: $(VENV)/.test  ## Clients of four languages while their node is killed, paused or cut off; needs HAProxy, Go, npm and Maven
@@ -188,7 +189,7 @@ readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of H
 	@$(BIN)/python -m tools.try_readmes $(ARGS)
 
 howtos: $(VENV)/.test  ## Follow every how-to on real rings: some minutes
-	@$(PROGRAMS) traefik
+	@$(PROGRAMS) traefik redis-server
 	PATH="$$PATH:$(CURDIR)/$(BIN)" $(PYTEST) $(HOWTOS)
 
 wheel: $(VENV)/.wheel  ## Build the wheel and try it in an empty environment

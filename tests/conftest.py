@@ -8,10 +8,10 @@ import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
+from tests.clients.kit import redis_server
 from tests.costs import Costs
 
 PROGRAMS = {
-    "redis_server": ("redis-server",),
     "redis_cli": ("redis-cli", "redis-benchmark"),
     "kcat": ("kcat",),
     "strace": ("strace",),
@@ -64,6 +64,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         function = item.nodeid.partition("[")[0]
         if function in SLOW or function.partition("::")[0] in SLOW:
             item.add_marker(pytest.mark.slow)
+        if item.get_closest_marker("redis_server") and redis_server.find_program() is None:
+            item.add_marker(pytest.mark.skip(reason=redis_server.MISSING))
         for mark, programs in PROGRAMS.items():
             if item.get_closest_marker(mark) is None:
                 continue

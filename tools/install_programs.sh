@@ -5,8 +5,22 @@ set -eu
 venv=$1
 shift
 
+REDIS=7.2.11 # The tests compare Anel with the version that it reports.
+
+is_redis() {
+    "$1" --version 2>/dev/null | grep -qF " v=$REDIS "
+}
+
+is_in() {
+    case $2 in
+        redis-server) is_redis "$1/$2" ;;
+        *) [ -x "$1/$2" ] ;;
+    esac
+}
+
 is_on_path() {
     case $1 in
+        redis-server) is_redis "$1" ;;
         aws) aws --version 2>/dev/null | grep -q '^aws-cli/2' ;; # Version 1 has the same name.
         mc) mc --version 2>/dev/null | grep -q MinIO ;;            # So has Midnight Commander.
         tofu) false ;; # The tests look for its provider beside it.
@@ -15,7 +29,7 @@ is_on_path() {
 }
 
 for program; do
-    if is_on_path "$program" || [ -x "$venv/bin/$program" ]; then
+    if is_on_path "$program" || is_in "$venv/bin" "$program"; then
         continue
     fi
     case $program in
@@ -24,13 +38,13 @@ for program; do
         aws) package=awscli=2 ;;
         mc) package=minio-client ;;
         tofu) package="opentofu terraform-provider-aws=6.46" ;;
-        redis-*) package=redis-server ;;
+        redis-*) package=redis-server=$REDIS ;;
         node | npm) package=nodejs ;;
         *) package=$program ;;
     esac
-    if [ ! -x "$venv/programs/bin/$program" ]; then
+    if ! is_in "$venv/programs/bin" "$program"; then
         if ! command -v micromamba >/dev/null; then
-            echo "$program is missing: install it, or install micromamba and run make again" >&2
+            echo "$program is missing: install $package, or install micromamba and run make again" >&2
             exit 1
         fi
         echo "Installing $package into $venv"

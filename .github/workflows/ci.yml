@@ -39,13 +39,13 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "20"
-      - uses: mamba-org/setup-micromamba@v2 # It installs Traefik.
+      - uses: mamba-org/setup-micromamba@v2 # It installs Traefik, Helm and redis-server.
       - name: Install the programs that the tests run
         run: |
           sudo apt-get -qq update
           sudo apt-get -qq install --no-install-recommends \
-            redis-server redis-tools kcat strace haproxy
-          sudo systemctl stop redis-server haproxy
+            redis-tools kcat strace haproxy
+          sudo systemctl stop haproxy
       - run: .ci/run ${{ matrix.parts }}
       - uses: actions/upload-artifact@v4
         if: always()

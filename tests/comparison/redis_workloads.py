@@ -150,7 +150,7 @@ def draw(chance: random.Random, kind: Kind, *, is_short: bool) -> tuple[Workload
     if chance.random() < 0.8:
         databases[0] = 0
     groups = [_group(chance, kind) for _ in range(2)]
-    # SORT of Redis 7.0 fails if an earlier command, of any client, has read a number out of range.
+    # SORT of Redis fails if an earlier command, of any client, has read a number out of range.
     if "sort" in groups:
         groups = ["sort", "sort"]
     elif chance.random() < 0.3:  # Two instances of one application.

@@ -2,8 +2,7 @@
 
     python -m tests.clients.kit.acl_compare [--rounds 2000] [--seed 1]
 
-The answers to ACL SETUSER and ACL DRYRUN must be equal, and what ACL GETUSER tells; only how it
-writes the rules on commands may differ, for Redis has more of them.
+The answers to ACL SETUSER and ACL DRYRUN must be equal, and what ACL GETUSER tells.
 """
 
 import argparse
@@ -27,8 +26,7 @@ _CATEGORIES = [
 ]
 _PASSWORDS = ["one", "two", "three", ""]
 _MODES = ["~", "~", "~", "%R~", "%W~", "%RW~", "%r~", "%X~"]
-# Anel's own, and what a later Redis brought.
-_OURS = ("anel.fence", "client|setinfo")
+_OURS = ("anel.fence",)
 _COMMANDS = {
     each.name: each
     for command in BY_NAME.values()
@@ -128,17 +126,15 @@ def _asked(client: redis.Redis, words: list[str]) -> object:
 
 
 def _comparable(user: object) -> object:
-    """Leave out what may differ: how commands are written, and the passwords but their number."""
+    """Leave out what may differ: the passwords but their number."""
     if isinstance(user, list):
         user = dict(zip(user[::2], user[1::2], strict=True))
     if not isinstance(user, dict):
         return user
     pairs = dict(user)
-    pairs.pop(b"commands")
     if b"passwords" in pairs:
         pairs[b"passwords"] = len(pairs[b"passwords"])
         pairs[b"selectors"] = list(map(_comparable, pairs[b"selectors"]))
-        pairs[b"flags"] = [flag for flag in pairs[b"flags"] if b"payload" not in flag]
     return pairs
 
 

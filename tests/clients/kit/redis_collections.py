@@ -48,6 +48,7 @@ _WORDS: dict[str, str] = {
     "integer": "0 1 -1 5 100 9223372036854775807 -9223372036854775808 1.5",
     "float": "0 1 -1.5 3.1 1e3 inf x 5.0e-1",
     "score": "0 1 1 2 2 3 3.1 -1.5 1e3 1e20 inf -inf x nan 0x10 1e400",
+    "fraction": "0.1 1e-5 1.5e-7 0.0001234 123456.7891234 1e17 1e19 1.2345678901e25 -2.5e-300",
     "id": "1-1 1-2 2-1 2 3 4-1 5 6-6 7 8 9-1 10 11 12 20 30 40 50 60 70 80 90",
     "near": "1 3 5-5 9-1 9-1 9-2 9-2 9-3 9-3 9-4 9-4 9-5 9-6 9-7 9-8 9-9 9-12 9-15",
     "after": "> > > > 0 0 1 3 9-1 9-3",
@@ -131,6 +132,7 @@ SCAN 0|SCAN 0 TYPE type|SCAN 0 MATCH pattern|SCAN 0 COUNT 3|KEYS pattern|KEYS *|
 MGET held*|GET held|GETDEL held|GETEX held EX later|GETEX held PERSIST|STRLEN held|LRANGE held 0 -1|ZRANGE held 0 -1|HLEN held|SCARD held|XLEN held
 SET held element|SET held element KEEPTTL|SET held element GET|SET held element NX|GETSET held element|LPUSH held element|SADD held element|HSET held field element
 LLEN held|ZCARD held|XRANGE held - +|LRANGE {t}l 0 -1|XRANGE {t}x - +|ZRANGE {t}z 0 -1 WITHSCORES|GET {t}s|GET {t}i|HGET {t}h field|SMEMBERS {t}e
+RPUSH {t}packed element*|OBJECT ENCODING {t}packed|SADD {t}grown small*|SADD {t}grown element|OBJECT ENCODING {t}grown
 OBJECT FOO held|COPY held|RENAME held|TYPE|EXPIRE held later FOO|SCAN 0 TYPE|KEYS|OBJECT
 """,
     "script": """
@@ -144,6 +146,7 @@ EVAL saying 1 key element number|EVAL saying 1 key element number|EVAL saying 1 
 EVAL saying 2 key any text number|EVAL saying 0 element number|EVAL saying 1 key element number|EVAL saying 1 key text number|EVAL_RO saying 1 key element number
 EVAL keeping 1 {t}s element|EVAL keeping 1 {t}n number|EVAL keeping 1 any element|EVAL_RO keeping 1 {t}s element|EVALSHA digest 1 {t}s element number
 EVALSHA digest 1 {t}s element number|EVALSHA_RO digest 1 {t}s element number|SCRIPT LOAD saying|SCRIPT LOAD keeping|GET {t}s|GET {t}n|LRANGE key 0 -1
+EVAL calling 1 {t}z ZRANK element WITHSCORE|EVAL calling 1 key BLPOP {t}b 0.001|EVAL calling 1 key BLMOVE key side side 0.001|EVAL calling 1 {t}z BZPOPMIN 0.001
 EVAL saying x|EVAL saying -1|EVAL saying 3 key|EVALSHA x 0|EVAL saying|SCRIPT EXISTS x|SCRIPT FOO
 """,
     "list": """
@@ -226,7 +229,7 @@ XCLAIM key group consumer 0 near IDLE idle|XCLAIM key group consumer 0 near TIME
 XAUTOCLAIM key group consumer 0 0|XAUTOCLAIM key group consumer 0 0 COUNT count|XAUTOCLAIM key group consumer 0 near JUSTID
 XAUTOCLAIM key group consumer idle edge|XAUTOCLAIM any group consumer 0 0 COUNT 1|XAUTOCLAIM key group consumer 0 near COUNT 2
 XINFO STREAM key|XINFO STREAM key FULL|XINFO GROUPS key|XINFO CONSUMERS key group|XINFO STREAM any FULL COUNT count
-XINFO GROUPS key|XINFO GROUPS any|XINFO STREAM key FULL|XINFO CONSUMERS any group|XINFO FOO key
+XINFO GROUPS key|XINFO GROUPS any|XINFO STREAM key FULL|XINFO CONSUMERS key g|XINFO CONSUMERS key g|XINFO CONSUMERS any group|XINFO FOO key
 XDEL key near|XDEL key near near|XTRIM key MAXLEN 5|XTRIM key MINID near|XTRIM key MAXLEN ~ 2 LIMIT count|XTRIM key LIMIT count
 XSETID key near|XSETID key near ENTRIESADDED count|XSETID key near ENTRIESADDED 100 MAXDELETEDID near|XLEN key|XRANGE key - +
 """,
@@ -291,6 +294,7 @@ ZADD key scored*|ZADD key scored*|ZRANGE key 0 -1|ZRANGE key 0 5 REV WITHSCORES|
 ZADD key adding scored*|ZADD key adding adding scored*|ZADD any INCR score element
 ZINCRBY any score element|ZINCRBY key score element|ZREM any element*|ZREM key element|ZCARD any
 ZSCORE any element|ZSCORE key element|ZMSCORE any element*|ZRANK any element|ZREVRANK any element
+ZRANK key element WITHSCORE|ZREVRANK any element withscore|ZRANK key element WITHSCORES|ZINCRBY key fraction element
 ZRANDMEMBER any 100|ZRANDMEMBER key 100 WITHSCORES|ZSCAN any 0|ZPOPMIN any|ZPOPMAX any
 ZPOPMIN key count|ZPOPMAX key count|ZMPOP 2 any any least|ZMPOP 1 key least COUNT count
 ZRANGE any index index|ZRANGE key 0 -1 WITHSCORES|ZRANGE key index index ranging

@@ -20,6 +20,8 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, Protocol, TypeAlias
 
+from anel.doors.resp.protocol.numbers import double_text
+from anel.doors.resp.protocol.reply import bulk
 from tests.clients.kit.redis_collections import GROUPS, TIMED, CollectionGenerator, is_unordered
 from tests.clients.kit.redis_fuzz import CONNECTIONS, SECOND, CommandGenerator, Said, is_brief
 from tests.clients.kit.redis_mistakes import mistaken, spread
@@ -34,12 +36,16 @@ Address: TypeAlias = tuple[str, int]
 
 SHOWN_MAX = 40
 # Idle times of XINFO CONSUMERS and of XPENDING's entries, and times of day.
-_AGO = re.compile(rb"(?<=idle\r\n:)\d+|(?<=:)\d+(?=\r\n:\d)|(?<=:)1\d{12}")
+_AGO = re.compile(
+    rb"(?<=idle\r\n:)\d+|(?<=inactive\r\n:)\d+|(?<=:)\d+(?=\r\n:\d)|(?<=:)1\d{12}"
+)
 _CACHED_COUNT = re.compile(rb"(?<=\r\nHYLL.\0\0\0).{8}", re.DOTALL)  # Anel's PFCOUNT has none.
 _PROGRESS = re.compile(rb"entries-read\r\n(?::(\d+)|\S+)\r\n\$3\r\nlag\r\n(?::(-?\d+)|\S+)\r\n")
+_LONG_DOUBLE = re.compile(rb"(,|\$\d+\r\n)(-?(?=\d+\.|\d{20})[\d.]{17,}(?:e[+-]\d+)?)\r\n")
+_WITH_SCORES = (b"Z", b"BZ", b"EXEC", b"EVAL", b"FCALL")
 _WALKS = {b"KEYS": 0, b"SCAN": 1, b"HSCAN": 2, b"SSCAN": 2, b"ZSCAN": 2}
 """Commands on many keys or members, and where their cursor stands."""
-_ID_OVERFLOW = b"-ERR Elements are too large to be stored\r\n"  # Redis 7.0 says so by mistake.
+_ID_OVERFLOW = b"-ERR Elements are too large to be stored\r\n"  # Redis says so by mistake.
 _EMPTY = (
     b"$-1\r\n",
     b"*-1\r\n",
@@ -166,7 +172,9 @@ def pipelines(commands: Iterable[Said], depth: float = math.inf) -> Iterator[lis
     """
     pipeline: list[Said] = []
     for said in commands:
-        if pipeline and pipeline[-1].connection != said.connection:
+        # Redis 7.2 does not answer a failed login while earlier replies wait to be sent.
+        is_login = said.words[0].upper() == b"AUTH"
+        if pipeline and (is_login or pipeline[-1].connection != said.connection):
             yield pipeline
             pipeline = []
         pipeline.append(said)
@@ -237,10 +245,12 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
         seconds: How far two times may differ: one was asked after the other.
     """
     if b"entries-read" in ours:
-        ours = _with_lag_of_7_0(theirs, ours)
+        ours = _with_lag_of_redis(theirs, ours)
+    name = words[0].upper()
+    if name.startswith(_WITH_SCORES):
+        theirs = _with_shortest_doubles(theirs, ours)
     if theirs == ours or _masked(theirs) == _masked(ours):
         return True
-    name = words[0].upper()
     if is_unordered(words) and sorted(strings_of(theirs)) == sorted(strings_of(ours)):
         return _shape(theirs) == _shape(ours)
     if theirs == _ID_OVERFLOW:
@@ -255,10 +265,10 @@ def same(words: Words, theirs: bytes, ours: bytes, *, seconds: float) -> bool:
     return second is not None and _near(theirs, ours, second * seconds)
 
 
-def _with_lag_of_7_0(theirs: bytes, ours: bytes) -> bytes:
-    """Give each group in our reply Redis's progress, if Redis 7.0's known fault explains it.
+def _with_lag_of_redis(theirs: bytes, ours: bytes) -> bytes:
+    """Give each group in our reply Redis's progress, if Redis's known fault explains it.
 
-    That release does not count the entries that were removed before a group read them. Where it
+    Redis does not count the entries that were removed before a group read them. Where it
     gives a number, Anel's `entries-read` may thus be higher, and its `lag` lower or unknown.
     """
     groups = _PROGRESS.finditer(theirs)
@@ -273,6 +283,20 @@ def _with_lag_of_7_0(theirs: bytes, ours: bytes) -> bytes:
         return other[0]
 
     return _PROGRESS.sub(replaced, ours)
+
+
+def _with_shortest_doubles(theirs: bytes, ours: bytes) -> bytes:
+    """Respell the long doubles of Redis's reply that ours lacks.
+
+    Redis uses Grisu2, which for a few doubles finds other digits than the fewest and nearest.
+    """
+
+    def shortest(found: re.Match[bytes]) -> bytes:
+        text = double_text(float(found[2]))
+        respelled = b",%b\r\n" % text if found[1] == b"," else bulk(text)
+        return found[0] if found[0] in ours else respelled
+
+    return _LONG_DOUBLE.sub(shortest, theirs)
 
 
 def _masked(reply: bytes) -> bytes:

@@ -100,11 +100,11 @@ def _is_comparable(words: Words) -> bool:
         name.startswith(b"SORT") and b"BY" in words[2:-1]
     ):  # A pattern without * leaves a set's order.
         return b"*" in words[words.index(b"BY", 2) + 1]
-    if name in (b"TIME", b"WAIT", b"READWRITE"):
+    if name in (b"TIME", b"WAIT", b"WAITAOF", b"READWRITE"):
         return False
-    if name == b"LPOS":  # Redis 7.0 overflows when it negates this rank.
-        return b"%d" % -(2**63) not in words
     numbers = [_number(word) for word in words[1:]]
+    if name == b"LSET":  # Redis 7.2 cuts the index of a short list to 32 bits.
+        return not any(abs(number) >= 2**31 for number in numbers[1:2])
     if name in _RANDOM:
         return len(words) > 2 and not (numbers[1] < 100 and numbers[1] != 0)
     if name in _ALLOCATING:

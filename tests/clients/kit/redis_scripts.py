@@ -17,6 +17,9 @@ CALLING = (
 
 VALUES = (
     "return ARGV",
+    "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}",
+    "return {{double = (tonumber(ARGV[2]) or 0) / 10}, {double = 0 / 0}}",
+    "return redis.call('ECHO', (tonumber(ARGV[2]) or 0) / -10)",
     "return #ARGV[1] .. ARGV[2]",
     "return tonumber(ARGV[1])",
     "return tonumber(ARGV[2])",

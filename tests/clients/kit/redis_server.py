@@ -3,18 +3,38 @@
 python -m tests.clients.kit.redis_server    record tests/vectors/resp/conversations.txt again
 """
 
+import shutil
 import socket
 import subprocess
 import tempfile
 import time
+from functools import cache
+from pathlib import Path
 from typing import Self
 
+from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.testing.free_ports import HOST, FreePorts
 from tests.vectors import conversations
 
 START_SECONDS_MAX = 60.0  # Far above what is needed: machines that test are slow and shared.
 _END = conversations.array([b"ECHO", b"-end-"])
 _END_ANSWER = b"$5\r\n-end-\r\n"
+_INSTALLED = Path(__file__).parents[3] / ".venv" / "bin"
+MISSING = (
+    f"redis-server {REDIS_VERSION} is not installed: put it on the PATH, or install micromamba "
+    "and run `sh tools/install_programs.sh .venv redis-server`"
+)
+
+
+@cache
+def find_program() -> str | None:
+    """Return the path of a redis-server of the version that Anel reports, if there is one."""
+    for path in (shutil.which("redis-server", path=_INSTALLED), shutil.which("redis-server")):
+        if path and f" v={REDIS_VERSION} ".encode() in subprocess.check_output(
+            [path, "--version"]
+        ):
+            return path
+    return None
 
 
 class RedisServer:
@@ -24,6 +44,9 @@ class RedisServer:
         self._options = options
 
     def __enter__(self) -> Self:
+        program = find_program()
+        if program is None:
+            raise FileNotFoundError(MISSING)
         self._ports = FreePorts()
         self.port = self._ports.take()
         self.address = (HOST, self.port)
@@ -31,7 +54,7 @@ class RedisServer:
         self._folder = tempfile.TemporaryDirectory(prefix="anel-redis-")
         self._process = subprocess.Popen(
             [
-                "redis-server",
+                program,
                 "--port",
                 str(self.port),
                 "--bind",

@@ -126,8 +126,12 @@ def test_redis_py_599_a_wait_can_be_ended_for_a_shutdown(
 
 def test_jedis_mock_781_a_script_never_waits(nodes: list[Redis]) -> None:
     for words in ("BLPOP none 0", "BRPOPLPUSH none other 0", "BZPOPMIN none 0"):
-        with pytest.raises(ResponseError, match="not allowed from script"):
-            nodes[0].eval("return redis.call(unpack(ARGV))", 0, *words.split())
+        assert nodes[0].eval("return redis.call(unpack(ARGV))", 0, *words.split()) is None
+    nodes[0].rpush("first", "a")
+    nodes[0].rpush("second", "b")
+    popping = "return redis.call('BLPOP', 'none', 'first', 'second', 0)"
+    assert nodes[0].eval(popping, 0) == [b"first", b"a"]
+    assert nodes[0].llen("second") == 1
 
 
 # ------------------------------------------------------------------------------------ streams
@@ -164,7 +168,7 @@ def test_dragonfly_7903_a_consumer_hears_that_its_stream_is_gone(
     nodes[0].xgroup_create("jobs", "g", mkstream=True)
     worker = workers.block(1, "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >")
     nodes[0].execute_command(*command.split())
-    with pytest.raises(ResponseError, match=r"UNBLOCKED|NOGROUP|WRONGTYPE"):
+    with pytest.raises(ResponseError, match=r"NOGROUP|WRONGTYPE"):
         worker.read_response()
 
 

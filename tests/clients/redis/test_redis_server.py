@@ -9,6 +9,7 @@ from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.declarations.later import LATER
 from anel.doors.resp.protocol.glob import matcher
 from tests.clients.kit.redis_server import RedisServer
+from tests.unit.doors.resp.fake_node import FakeConnection
 from tests.vectors.conversations import Conversation, array, load
 
 pytestmark = pytest.mark.redis_server
@@ -57,7 +58,7 @@ def _read_array(stream) -> set[bytes]:  # type: ignore[no-untyped-def]
 
 
 def test_the_reference_names_all_that_is_missing(server: RedisServer) -> None:
-    """docs/reference/resp.md says that all other commands of Redis 7.0 work."""
+    """docs/reference/resp.md says that all other commands of Redis 7.2 work."""
     ours = {each.name for one in BY_NAME.values() for each in (one, *one.subcommands)}
     later = {name for names in LATER.values() for name in names.split()}
     with server.connect() as connection:
@@ -66,3 +67,24 @@ def test_the_reference_names_all_that_is_missing(server: RedisServer) -> None:
     missing = {name for name in theirs - ours if name.partition("|")[0] not in later}
     assert "set" in theirs
     assert {name for name in missing if not name.endswith("|help")} == set()
+
+
+@pytest.mark.parametrize("adding", [b"RPUSH", b"SADD", b"HSET", b"ZADD"])
+def test_a_new_collection_has_the_encoding_that_redis_chooses(
+    server: RedisServer, adding: bytes
+) -> None:
+    sizes = [(1, 64), (1, 65), (128, 4), (129, 4), (129, 0), (512, 0), (513, 0), (9, 999)]
+    with server.connect() as connection:
+        for count, width in sizes:
+            members = [(b"%d" % number).ljust(width, b"x") for number in range(count)]
+            if adding in (b"HSET", b"ZADD"):
+                members = [
+                    word for at, each in enumerate(members) for word in (b"%d" % at, each)
+                ]
+            commands = [
+                [b"DEL", b"k"],
+                [adding, b"k", *members],
+                [b"OBJECT", b"ENCODING", b"k"],
+            ]
+            theirs = [server.ask(connection, array(words))[0] for words in commands][-1]
+            assert FakeConnection().send(*commands).endswith(theirs), (count, width)

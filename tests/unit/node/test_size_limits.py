@@ -8,6 +8,7 @@ import pytest
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived import limited as limited_module
 from anel.doors.kit.ring import limited_of
+from anel.doors.resp.databases import DATABASES
 from anel.doors.resp.state.eviction import Evictor
 from anel.doors.resp.state.sizes import DatabaseBytes
 from anel.limits import SIZE_REPORT_MS
@@ -184,6 +185,14 @@ def test_a_burst_waits_for_evictions_which_are_counted_announced_and_free_their_
     assert sum(VALUE.encode() in raw for _, raw in rows) == kept
     assert not limit_warnings(cache.node(0), names_buckets=True)
     assert is_refused(cache.do(f"SET huge {'v' * LIMIT}"))
+
+
+def test_with_no_touch_only_the_command_touch_counts_as_a_use():
+    cache = Cache(1, "allkeys-lru")
+    cache.do("GET a", "CLIENT NO-TOUCH on", "GET b", "TOUCH c", "CLIENT NO-TOUCH off", "GET d")
+    used_ms = cache.node(1).replica.room.limits[REDIS_TABLE_ID].recent_use.used_ms
+    used = [key for key in "abcd" if used_ms(DATABASES[1].name(key.encode()))]
+    assert used == ["a", "c", "d"]
 
 
 def test_writes_are_refused_if_no_eviction_makes_room(monkeypatch):

@@ -17,8 +17,10 @@ from anel.doors.kit.watches import Watches
 from anel.doors.resp.databases import Database
 from anel.doors.resp.functions.cache import LibraryCache
 from anel.doors.resp.plan import Part, Plan
+from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS
+from anel.doors.resp.protocol.versions import EARLIER_REDIS_VERSION, REDIS_VERSION
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
@@ -33,8 +35,6 @@ from anel.errors import AnelError
 from anel.security.logins import Logins
 from anel.security.roles import ANYONE, Anyone, Principal
 
-# Clients detect features by it; replies and errors follow this version.
-REDIS_VERSION = "7.0.15"
 DEFAULT_USER = "default"  # The user that Redis assumes if no name is given.
 # Stands in for `redis.data` until that table is created; data commands are refused until then.
 NO_TABLE = Table(bytes(16), "redis", "data")
@@ -181,6 +181,15 @@ class RespDoor:
     key_counts: KeyCounts
 
     @property
+    def version_flag(self) -> int:
+        """The flag that makes a program behave as Redis 7.2; 0 while a node would refuse it."""
+        return Flag.REDIS_7_2 if self.backend.all_nodes_support("RELEASE_0_7") else 0
+
+    @property
+    def redis_version(self) -> str:
+        return REDIS_VERSION if self.version_flag else EARLIER_REDIS_VERSION
+
+    @property
     def is_cluster_down(self) -> bool:
         """Whether data commands get CLUSTERDOWN, so that cluster clients try another node."""
         return self.settings.cluster_down and self.backend.is_cut_off
@@ -285,6 +294,7 @@ class Client:
         tracking: The client-side caching options; None if tracking is off.
         subscribed: The channels, patterns and shard channels that the client subscribes to.
         is_readonly: Whether the client has sent READONLY, as cluster clients do to replicas.
+        is_no_evict, is_no_touch: Whether those modes of CLIENT are on.
         is_restricted: Whether the client is subscribed in RESP2. Replies and messages look
             alike there, so only a few commands are allowed.
         muted: How many commands, from the present one on, get no reply (CLIENT REPLY).
@@ -310,6 +320,8 @@ class Client:
         "id",
         "is_closing",
         "is_gone",
+        "is_no_evict",
+        "is_no_touch",
         "is_readonly",
         "is_restricted",
         "last_command",
@@ -354,6 +366,7 @@ class Client:
         self.connected_ms = door.backend.now_ms()
         self.last_ns = door.backend.now_ns()
         self.last_command = ""
+        self.library = self.library_version = b""
         self.table: Table = NO_TABLE
         self.is_closing = False
         self.is_gone = False
@@ -366,15 +379,18 @@ class Client:
         self.stop_listening()
         self.set_protocol(2)
         self.name = b""
-        self.library = b""
-        self.library_version = b""
         self.database = self.door.databases[0]
         self.transaction: Transaction | None = None
         self.watched: dict[bytes, bytes] = {}
         self.watched_from_us = 0
-        self.is_readonly = False
+        self.is_readonly = self.is_no_evict = self.is_no_touch = False
         self.muted: float = 0
         self.enter(self.door.users.first())
+
+    @property
+    def dialect(self) -> int:
+        """The RESP version with `RespDoor.version_flag`, for a program's payload."""
+        return self.protocol | self.door.version_flag
 
     @property
     def host(self) -> str:

@@ -37,7 +37,7 @@ from anel.doors.resp.protocol.reply import error
 from anel.doors.resp.server.max_memory import note_use
 from anel.doors.resp.server.monitoring import show
 from anel.doors.resp.server.slow_commands import count_queued, measure, note_key, reject
-from anel.doors.resp.server.tracking_commands import note_read
+from anel.doors.resp.server.tracking_commands import is_tracked, note_read
 from anel.doors.resp.state.sentinel import NO_REPLICAS
 from anel.doors.resp.transaction import exec_wrongly, keep
 from anel.env import Address
@@ -391,7 +391,7 @@ class RespSession(PacedSession):
         trace = meter.sample() if meter.samples_left else None
         started_ns = meter.now_ns()
         try:
-            if client.tracking is not None and "readonly" in command.flags:
+            if client.tracking is not None and is_tracked(command):
                 note_read(client, command.keys_of(words))
             if trace is None:
                 reply = command.run(client, words)

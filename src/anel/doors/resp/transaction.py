@@ -201,7 +201,10 @@ class Execution(Operation):
         client = self.client
         if client.tracking is not None:
             plans = [step for step in self._steps if isinstance(step, Plan)]
-            note_read(client, [key for each in plans if not each.writes for key in each.keys])
+            reads = [
+                each for each in plans if not each.writes or each.parts[0].words[0] == SCRIPT
+            ]
+            note_read(client, [key for each in reads for key in each.keys])
         compute(self, self._count, self._by_tag, self._choose_path)
 
     def _choose_path(self, shares: list[_Share]) -> None:
@@ -301,7 +304,7 @@ class Execution(Operation):
         asked = payload.transaction(
             [self._part(place).words for place in paced(share.places, pause)],
             share.watched,
-            protocol=self.client.protocol,
+            protocol=self.client.dialect,
             is_read=not writes,
             pause=pause,
         )

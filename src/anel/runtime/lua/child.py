@@ -38,6 +38,7 @@ from typing import Any
 import msgspec
 from lupa.lua51 import LuaMemoryError, LuaRuntime
 
+from anel.doors.resp.protocol.numbers import double_text
 from anel.limits import RESP_REQUEST_BYTES_MAX, RESP_SCRIPT_COMPILED_BYTES_MAX
 from anel.runtime.lua.bytecode import lines_using_results, without_library_tail_calls
 from anel.runtime.lua.frames import (
@@ -250,6 +251,7 @@ class Interpreter:
                 b"seed": lambda: int.from_bytes(os.urandom(4)),
                 b"log": self._log,
                 b"sha1hex": lambda text: sha1(text, usedforsecurity=False).hexdigest().encode(),
+                b"double_text": lambda number: double_text(float(number)),
                 b"bits": bits,
                 b"float": float_bytes,
                 b"number": float_from,
@@ -257,7 +259,7 @@ class Interpreter:
         )
         native = lua.execute(_BRIDGE, functions, self._lift_limit, self._restore_limit)
         libraries, new_registry = lua.execute(_LIBRARIES, native), lua.execute(_FUNCTIONS)
-        self._play = lua.execute(_REDIS, native, libraries, new_registry, job.version)
+        self._play = lua.execute(_REDIS, native, libraries, new_registry)
 
     @property
     def is_worn(self) -> bool:
@@ -275,7 +277,15 @@ class Interpreter:
         self._lift_limit()  # See bridge.lua.
         keys, arguments = self._lua.table_from(job.keys), self._lua.table_from(job.arguments)
         start = self._lua.table_from(
-            (job.digest, keys, arguments, job.null, job.only_compiles, job.function)
+            (
+                job.digest,
+                keys,
+                arguments,
+                job.null,
+                job.only_compiles,
+                job.function,
+                job.version,
+            )
         )
         self._restore_limit()
         reply: bytes = self._play(start)

@@ -18,7 +18,6 @@ import msgspec
 from greenlet import getcurrent, greenlet
 
 from anel.coordinator.fault import fault
-from anel.doors.resp.client import REDIS_VERSION
 from anel.doors.resp.scripts.runs import KilledError, Script
 from anel.errors import AnelError, InternalError, InvalidRequest, Overloaded
 from anel.limits import (
@@ -279,7 +278,7 @@ class LuaProcesses:
             script.keys,
             script.arguments,
             null,
-            REDIS_VERSION.encode(),
+            script.redis_version.encode(),
             self._seconds_max(),
             RESP_SCRIPT_BYTES_MAX,
             script.only_compiles,

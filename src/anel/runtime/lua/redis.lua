@@ -2,9 +2,9 @@
 -- Returns a function that takes a script with its keys and arguments, and returns the reply as bytes.
 --
 -- Only what `fill` adds is within a script's reach, and of that it can change nothing that
--- another script would see. Source: redis-server 7.0.15's answers.
+-- another script would see. Source: redis-server 7.2.11's answers.
 
-local native, libraries, new_registry, version = ...
+local native, libraries, new_registry = ...
 local byte, sub, find, format, gsub = string.byte, string.sub, string.find, string.format, string.gsub
 local concat, floor, getinfo = table.concat, math.floor, debug.getinfo
 local type, tostring, tonumber, select, error = type, tostring, tonumber, select, error
@@ -18,6 +18,7 @@ local catchers  -- How many calls of pcall and xpcall are under way.
 local null  -- How its client's version of the protocol writes nothing.
 local is_resp3  -- Its client speaks version 3.
 local calls_resp3  -- It has called redis.setresp(3).
+local is_7_2  -- It sees Redis 7.2 or later.
 
 -------------------------------------------------------------------------------- replies and words
 
@@ -51,6 +52,10 @@ local function is_whole(value)
   return value == floor(value) and value > -2 ^ 63 and value < 2 ^ 63
 end
 
+local function double_text(value)
+  return is_7_2 and native.double_text(value) or format("%.17g", value)
+end
+
 -- Redis takes these texts for C's, which a zero byte ends.
 local function line_of(text)
   return (gsub(gsub(text, "%z.*", ""), "[\r\n]", " "))
@@ -71,7 +76,7 @@ local function single_reply(value)
   if field(value, "err", "string") then return "-" .. line_of(value.err) .. "\r\n" end
   if field(value, "ok", "string") then return "+" .. line_of(value.ok) .. "\r\n" end
   if field(value, "double", "number") then
-    local text = format("%.17g", value.double)
+    local text = double_text(value.double)
     return is_resp3 and "," .. text .. "\r\n" or bulk(text)
   end
   if field(value, "big_number", "string") then
@@ -167,8 +172,13 @@ end
 local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
-  REDIS_VERSION = version, REDIS_VERSION_NUM = 0x07000F,
 }
+
+local function set_version(version)
+  local _, _, major, minor, patch = find(version, "(%d+)%.(%d+)%.(%d+)")
+  redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = version, major * 2 ^ 16 + minor * 2 ^ 8 + patch
+  is_7_2 = redis.REDIS_VERSION_NUM >= 0x070200
+end
 
 local SHORT_WORDS_MAX, SHORT_BYTES_MAX = 255, 2 ^ 14
 
@@ -181,7 +191,8 @@ local function call(place, ...)
   for index = 1, count do
     local word = words[index]
     if type(word) == "number" then
-      words[index] = format(is_whole(word) and "%.0f" or "%.17g", word)
+      words[index] = is_whole(word) and format("%.0f", is_7_2 and word + 0 or word)  -- Not -0.
+        or double_text(word)
     elseif type(word) ~= "string" then
       return {err = "ERR Lua redis lib command arguments must be strings or integers"}
     end
@@ -464,7 +475,8 @@ end
 local last_run  -- Its globals hold the previous script's arguments.
 
 return function(job)
-  local digest, keys, arguments, clients_null, only_compiles, function_name = unpack(job, 1, 6)
+  local digest, keys, arguments, clients_null, only_compiles, function_name, version = unpack(job, 1, 7)
+  if version ~= redis.REDIS_VERSION then set_version(version) end
   -- The previous script may have tuned the collector.
   collectgarbage("setpause", 200)
   collectgarbage("setstepmul", 200)

@@ -43,7 +43,7 @@ class Interpreters:
             script.keys,
             script.arguments,
             null,
-            b"7.0.15",
+            script.redis_version.encode(),
             1,
             1 << 24,
             script.only_compiles,

@@ -95,7 +95,8 @@ def list_(client: Client, words: list[bytes]) -> bytes:
 
 
 def _flags(role: Role) -> list[str]:
-    return ["on" if role.can_login else "off", *(["nopass"] if is_open(role) else [])]
+    state = "on" if role.can_login else "off"
+    return [state, *["nopass"] * is_open(role), "sanitize-payload"]  # RESTORE checks every one.
 
 
 def getuser(client: Client, words: list[bytes]) -> bytes:
@@ -341,7 +342,7 @@ def dryrun(client: Client, words: list[bytes]) -> bytes:
     denial = None
     if users.logins.roles.get(role.name) is not None:
         denial = users.guard_of(role.name).denial(asked)
-    return OK if denial is None else encode(explain(denial), client.protocol)
+    return OK if denial is None else encode(explain(denial, role.name), client.protocol)
 
 
 def save(client: Client, words: list[bytes]) -> bytes:

@@ -26,21 +26,19 @@ _HTTP = (b"POST", b"HOST:")  # They close the connection.
 _NOAUTH = error("NOAUTH Authentication required.")
 
 
-def explain(denial: Denial) -> str:
+def explain(denial: Denial, user: str) -> str:
     """Say why a user may not run a command, as ACL DRYRUN does."""
     name = denial.object.decode("latin-1")
     if denial.reason in (_KEY, _CHANNEL):
-        return f"This user has no permissions to access the '{name}' {denial.reason}"
-    return f"This user has no permissions to run the '{name}' command"
+        return f"User {user} has no permissions to access the '{name}' {denial.reason}"
+    return f"User {user} has no permissions to run the '{name}' command"
 
 
-def refusal_of(denial: Denial) -> bytes:
-    """Return the NOPERM error for a denial. Only ACL LOG names the key or channel."""
+def refusal_text(denial: Denial, user: str) -> str:
+    """Say in an error why a command is denied. Only ACL LOG names the key or channel."""
     if denial.reason in (_KEY, _CHANNEL):
-        text = f"this user has no permissions to access one of the {denial.reason}s used as arguments"
-    else:
-        text = f"this user has no permissions to run the '{denial.object.decode()}' command"
-    return error(f"NOPERM {text}")
+        return f"No permissions to access a {denial.reason}"
+    return explain(denial, user.encode().decode("latin-1"))  # `error` sends Latin-1.
 
 
 class NotLoggedIn:
@@ -153,7 +151,7 @@ class Guard:
         if denial is None:
             return self.sort_refusal(words)
         self._log.add(client, denial, client.user)
-        return refusal_of(denial)
+        return error(f"NOPERM {refusal_text(denial, client.user)}")
 
     def sort_refusal(self, words: list[bytes]) -> bytes | None:
         """Refuse a SORT that reads keys by pattern, unless the user may read every key."""

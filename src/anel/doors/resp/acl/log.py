@@ -31,6 +31,8 @@ class _Entry:
     user: str
     client: bytes
     at_ms: int
+    first_ms: int
+    id: int
     count: int = 1
 
 
@@ -39,18 +41,30 @@ class AclLog:
 
     def __init__(self) -> None:
         self._entries: list[_Entry] = []
+        self._next_id = 0
 
     def add(self, client: Client, denial: Denial, user: str) -> None:
         now_ms = client.backend.now_ms()
         denial, user = denial._replace(object=denial.object[:_SHOWN_MAX]), user[:_SHOWN_MAX]
         context = "toplevel" if client.transaction is None else "multi"
-        entry = _Entry(denial, context, user, describe(client, now_ms).rstrip(), now_ms)
+        entry = _Entry(
+            denial,
+            context,
+            user,
+            describe(client, now_ms).rstrip(),
+            now_ms,
+            now_ms,
+            self._next_id,
+        )
+        client.door.statistics.denials[denial.reason] += 1
         for old in self._entries:
             is_alike = (old.denial, old.context, old.user) == (denial, context, user)
             if is_alike and now_ms - old.at_ms < _ALIKE_MS:
-                entry.count += old.count
+                entry.count, entry.first_ms, entry.id = old.count + 1, old.first_ms, old.id
                 self._entries.remove(old)
                 break
+        else:
+            self._next_id += 1
         self._entries.insert(0, entry)
         del self._entries[ENTRIES_MAX:]
 
@@ -69,6 +83,9 @@ class AclLog:
                 "username": entry.user,
                 "age-seconds": (now_ms - entry.at_ms) / 1000,
                 "client-info": entry.client,
+                "entry-id": entry.id,
+                "timestamp-created": entry.first_ms,
+                "timestamp-last-updated": entry.at_ms,
             }
             found.append(shown)
         return found

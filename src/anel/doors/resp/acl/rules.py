@@ -1,11 +1,11 @@
-"""Parses, extends and formats the ACL rules of Redis 7.0.
+"""Parses, extends and formats the ACL rules of Redis 7.2.
 
     ~app:* %R~shared:* &news -@all +@read +set -mget (~queue:* -@all +@list)
     keys               channels   commands            a selector: an independent set of rules
 
 Rules apply from left to right. Roles store them in this form, and ACL LIST shows it.
 
-Source: redis.io, "ACL"; redis-server 7.0.15's answers.
+Source: redis.io, "ACL"; redis-server 7.2.11's answers.
 """
 
 import re
@@ -102,21 +102,14 @@ class CommandNames:
         )
 
     def added(self, rules: tuple[str, ...], rule: str) -> tuple[str, ...]:
-        """Append a rule, and drop the earlier rules that it overrides."""
+        """Append a rule, and drop the earlier rules on the same name or its subcommands."""
         name = rule[1:]
         if name == "@all":
             return (rule,)
-        members = self.of(name)
-        if name not in self._members and not (members and rule[0] == "+"):
+        if name not in self._members and not (self.of(name) and rule[0] == "+"):
             raise RuleError(_UNKNOWN)
-        base, *others = rules
-        kept = (base, *(each for each in others if not self.of(each[1:]) <= members))
-        has_effect = (
-            any(each[0] != rule[0] for each in kept)
-            if name.startswith("@")
-            else self.allowed(kept) != self.allowed((*kept, rule))
-        )
-        return (*kept, rule) if has_effect else kept
+        kept = (each for each in rules if name not in (each[1:], each[1:].partition("|")[0]))
+        return (*kept, rule)
 
 
 @dataclass(frozen=True)

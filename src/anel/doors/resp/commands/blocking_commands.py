@@ -8,9 +8,9 @@ from anel.doors.resp.declarations.command import TWO_KEYS, Command, CountedKeys,
 from anel.doors.resp.execution.waiting import blocking, checked_plan
 from anel.doors.resp.plan import Spread
 
-_POP = ("write", "noscript", "blocking")
+_POP = ("write", "blocking")
 _FAST_POP = (*_POP, "fast")
-_MOVE = ("write", "denyoom", "noscript", "blocking")
+_MOVE = ("write", "denyoom", "blocking")
 _MOVABLE = ("write", "blocking", "movablekeys")
 _KEYS = Keys(1, -2, 1)
 _IN_TURN = "Clients of one node are served in the order in which they came."

@@ -79,8 +79,8 @@ COMMANDS = (
         "5.0.0",
         "Return new entries to one consumer of a group, or those it has pending.",
         StreamKeys(),
-        "At most 1,000 new entries of a key at once. A client that is blocked while "
-        "the group or key is deleted gets `-NOGROUP`.",
+        "At most 1,000 new entries of a key at once. A read that gets nothing resets the "
+        "consumer's `idle` at most every 100 ms, since that takes a write.",
         _PER_ENTRY,
         run=_reading,
     ),
@@ -144,7 +144,7 @@ COMMANDS = (
             "A container for stream introspection commands.",
             _SECOND,
             "Numbers of radix tree nodes are those of a stream that was never trimmed. "
-            "Unlike in Redis 7.0, a group's `lag` leaves out entries that were trimmed before it "
+            "Unlike in Redis, a group's `lag` leaves out entries that were trimmed before it "
             "read them, and `entries-read` includes them. Entries that `XDEL` took from the middle "
             "may count as lag until the group reaches the first or last entry.",
             "O(N) for N entries, groups and consumers returned",

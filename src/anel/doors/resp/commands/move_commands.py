@@ -19,7 +19,7 @@ from anel.doors.resp.programs.keys import SAME_KEY
 from anel.doors.resp.programs.payload import replies_of, transaction
 from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, SYNTAX, failure
 from anel.doors.resp.protocol.numbers import integer_of
-from anel.doors.resp.protocol.reply import NULLS, OK, ONE, ZERO, error
+from anel.doors.resp.protocol.reply import OK, ONE, ZERO, error
 from anel.errors import AnelError, NotSupported, WriteTimeout
 from anel.programs.transactions.coordinator import Decision, Locks, TransactionResult
 
@@ -38,6 +38,7 @@ class _Transfer(Operation):
         self._source_key, self._target_key = keys
         self._source, self._target = client.database, client.door.databases[target]
         self._is_move = is_move
+        self._dialect, self._null = client.dialect, client.null
         self._expire_at_ms = 0
 
     def begin(self, options: list[bytes]) -> "bytes | Operation":
@@ -56,8 +57,8 @@ class _Transfer(Operation):
         key = self._source_key
         reads = [[b"dump", key], [b"pexpiretime", key], *[[b"del", key]] * self._is_move]
         dumped, expiry, *_ = await self._run(locks, self._source, reads)
-        if not dumped.startswith(b"$") or dumped == NULLS[2]:
-            return Decision([ZERO if dumped == NULLS[2] else dumped], commits=False)
+        if not dumped.startswith(b"$") or dumped == self._null:
+            return Decision([ZERO if dumped == self._null else dumped], commits=False)
         self._expire_at_ms = max(int(expiry[1:]), 0)
         value = dumped[dumped.index(b"\n") + 1 : -2]
         restore = [b"restore", self._target_key, b"%d" % self._expire_at_ms, value, b"ABSTTL"]
@@ -69,8 +70,8 @@ class _Transfer(Operation):
     async def _run(
         self, locks: Locks, database: Database, commands: list[list[bytes]]
     ) -> list[bytes]:
-        key, payload = commands[0][1], transaction(commands, (), protocol=2, is_read=False)
-        table = self.client.table.id
+        payload = transaction(commands, (), protocol=self._dialect, is_read=False)
+        key, table = commands[0][1], self.client.table.id
         program = program_on(table, database, database.tag_of(key), [key], payload, writes=True)
         (answer,) = await locks.run([program])
         return replies_of(answer) or []

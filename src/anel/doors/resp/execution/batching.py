@@ -61,16 +61,16 @@ def _submit(
 def _execute(name: BatchKey, commands: Sequence[BatchedCommand], done: BatchDone) -> None:
     _, protocol, key = name
     client, words = commands[0]
-    tag = client.database.tag_of(key)
+    tag, dialect = client.database.tag_of(key), protocol | client.door.version_flag
     if len(commands) == 1:
-        payload = one_command(words, protocol=protocol, is_read=False)
+        payload = one_command(words, protocol=dialect, is_read=False)
         run_program(client, tag, (key,), payload, partial(answer_one, done), writes=True)
         return
     run_program(
         client,
         tag,
         (key,),
-        transaction([words for _, words in commands], (), protocol=protocol, is_read=False),
+        transaction([words for _, words in commands], (), protocol=dialect, is_read=False),
         lambda answer: done(batch_replies(answer)),
         writes=True,
         is_shared=any(other is not client for other, _ in commands),

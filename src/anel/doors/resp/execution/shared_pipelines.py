@@ -62,11 +62,12 @@ def _execute(
     for _, parts in pipelines:
         for tag, some in parts.items():
             by_tag.setdefault(tag, []).extend(some)
+    dialect = key[0] | pipelines[0][0].door.version_flag
     programs = [
         TagProgram(
             tag,
             list(dict.fromkeys(name for part in some for name in part.keys)),
-            transaction([part.words for part in some], (), protocol=key[0], is_read=False),
+            transaction([part.words for part in some], (), protocol=dialect, is_read=False),
             writes=True,
         )
         for tag, some in by_tag.items()

@@ -1,6 +1,6 @@
 """Blocking commands such as BLPOP, as long polls (`anel.doors.kit.watches`).
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 import math
@@ -28,11 +28,12 @@ Attempted = Callable[[bytes | AnelError | None], None]
 
 _NOT_A_FLOAT = error("ERR timeout is not a float or out of range")
 _NEGATIVE = error("ERR timeout is negative")
+_OUT_OF_RANGE = error("ERR timeout is out of range")
 _LEASED = (b"blpop", b"brpop")
 _MOVES = (b"blmove", b"brpoplpush")
 _POPS_ACROSS_TAGS = (*_MOVES, b"blmpop", b"bzmpop")
 _SIDES = {b"blmpop": (LEFT, RIGHT), b"bzmpop": (b"MIN", b"MAX")}
-_SECONDS_MAX = (1 << 63) / 1000  # Beyond it, Redis's milliseconds overflow to negative.
+_SECONDS_MAX = (1 << 63) / 1000  # Beyond it, Redis's milliseconds overflow.
 
 
 class Blocked(Operation):
@@ -222,6 +223,6 @@ def timeout_of(word: bytes) -> int | bytes:
     seconds = double_of(word, clips=True)
     if seconds is None:
         return _NOT_A_FLOAT
-    if seconds < 0 or seconds > _SECONDS_MAX:
-        return _NEGATIVE
+    if not 0 <= seconds <= _SECONDS_MAX:
+        return _NEGATIVE if seconds < 0 else _OUT_OF_RANGE
     return math.ceil(seconds * 1000)

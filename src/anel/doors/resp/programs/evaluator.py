@@ -34,7 +34,7 @@ _KEY_AT = _SIZE_AT + 4
 
 SHORT_PATH_HEADS = tuple(
     _COMMAND + bytes((protocol | flags, words == GET_WORDS)) + words
-    for flags in (0, Flag.ORDERED)
+    for flags in (0, Flag.ORDERED, Flag.REDIS_7_2, Flag.ORDERED | Flag.REDIS_7_2)
     for protocol in (2, 3)
     for words in (SET_WORDS, GET_WORDS)
 )

@@ -1,14 +1,19 @@
 """OBJECT and MEMORY USAGE.
 
-The reported encoding is the one that redis-server 7.0.15 would choose for a value's length. It
+The reported encoding is the one that redis-server would choose if the value were written anew. It
 has no effect on how Anel stores the value.
 """
 
-from itertools import islice
+from collections.abc import Iterable
+from itertools import accumulate, chain, islice
 
 from anel.doors.resp.element_rows import State
 from anel.doors.resp.layout import Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView
+from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.lists import List
+from anel.doors.resp.programs.types.sets import Set
+from anel.doors.resp.programs.types.sorted_set import SortedSet
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import ONE, bulk, error
@@ -18,7 +23,10 @@ _NO_FREQUENCY = error(
     "when switching between policies at runtime LRU and LFU data will take some time to adjust."
 )
 _EMBEDDED_BYTES = 44
-_PACKED_LENGTH = 128
+# Up to these sizes Redis packs a collection, by default.
+_PACKED_LENGTH, _PACKED_FIELDS, _PACKED_INTEGERS = 128, 512, 512
+_PACKED_WORD_BYTES, _PACKED_LIST_BYTES = 64, 8_192
+_ENTRY_BYTES = 2  # What a short element takes in a packed list beside its bytes.
 _HEAD_BYTES = 64  # The store's approximate overhead beyond a key and its value.
 _SAMPLES = 5  # As in Redis, a collection's size is estimated from a few elements.
 
@@ -28,7 +36,7 @@ def object_(view: KeyView, words: list[bytes]) -> bytes:
     head = view.find(words[2])
     match words[1].upper():
         case b"ENCODING" if head is not None:
-            return bulk(_encoding(head))
+            return bulk(_encoding(view, words[2], head))
         case b"FREQ" if head is not None:
             return _NO_FREQUENCY
         # Reads are not recorded, so count from the last write.
@@ -70,12 +78,46 @@ def memory(view: KeyView, words: list[bytes]) -> bytes:
     return b":%d\r\n" % size
 
 
-def _encoding(head: Head) -> bytes:
+def _encoding(view: KeyView, key: bytes, head: Head) -> bytes:
     if head.type == KeyType.STRING:
         if integer_of(head.value) is not None:
             return b"int"
         return b"embstr" if len(head.value) <= _EMBEDDED_BYTES else b"raw"
-    is_packed = State.unpack(head.value).length <= _PACKED_LENGTH
+    length = State.unpack(head.value).length
+    if not view.is_7_2:
+        return _encoding_in_7_0(head, is_packed=length <= _PACKED_LENGTH)
+    match head.type:
+        case KeyType.LIST:
+            values = List.open(view, key).values(0, min(length, _PACKED_LIST_BYTES))
+            sizes = accumulate(len(value) + _ENTRY_BYTES for value in values)
+            return (
+                b"listpack"
+                if all(size <= _PACKED_LIST_BYTES for size in sizes)
+                else b"quicklist"
+            )
+        case KeyType.SET if length <= _PACKED_INTEGERS:
+            members = Set.open(view, key).all_members()
+            if None not in map(integer_of, members):
+                return b"intset"
+            return (
+                b"listpack"
+                if length <= _PACKED_LENGTH and _are_short(members)
+                else b"hashtable"
+            )
+        case KeyType.HASH if length <= _PACKED_FIELDS:
+            is_packed = _are_short(chain.from_iterable(Hash.open(view, key).items()))
+        case KeyType.SORTED_SET if length <= _PACKED_LENGTH:
+            is_packed = _are_short(member for member, _ in SortedSet.open(view, key).walk())
+        case _:
+            is_packed = False
+    return _encoding_in_7_0(head, is_packed=is_packed)
+
+
+def _are_short(words: Iterable[bytes]) -> bool:
+    return all(len(word) <= _PACKED_WORD_BYTES for word in words)
+
+
+def _encoding_in_7_0(head: Head, *, is_packed: bool) -> bytes:
     return {
         KeyType.LIST: b"quicklist",
         KeyType.STREAM: b"stream",

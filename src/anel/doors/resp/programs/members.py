@@ -9,13 +9,13 @@ So scans and random picks never meet tombstones. A scan goes down from the last 
 that moves has either been returned or is still to come, as Redis's SCAN guarantees.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from random import Random
 
 from anel.doors.resp.element_rows import MEMBER, POSITION, Element, position
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, out_of_range
 from anel.doors.resp.protocol.glob import Matcher, matcher
 from anel.doors.resp.protocol.numbers import INTEGER_MAX, INTEGER_MIN, cursor_of, integer_of
 from anel.doors.resp.protocol.reply import array, bulk, bulks, error
@@ -24,9 +24,7 @@ from anel.limits import RESP_ANSWER_BYTES_MAX, RESP_RANDOM_MAX
 _COUNT_DEFAULT = 10
 _INVALID_CURSOR = error("ERR invalid cursor")
 _OUT_OF_RANGE = error("ERR value is out of range")
-_BEYOND_RANGE = error(
-    f"ERR value is out of range, value must between {-INTEGER_MAX} and {INTEGER_MAX}"
-)
+_BEYOND_RANGE = out_of_range(-INTEGER_MAX, INTEGER_MAX)
 _TOO_MANY = error(
     f"ERR the reply would be too large: ask for at most {RESP_RANDOM_MAX} members, or fewer if "
     "they are long"
@@ -151,8 +149,16 @@ def random_count(word: bytes, *, is_paired: bool = False) -> int:
     return count
 
 
-def scan(view: KeyView, words: list[bytes], kind: type[Members], *, has_values: bool) -> bytes:
-    """HSCAN, SSCAN and ZSCAN key cursor [MATCH pattern] [COUNT count]."""
+def scan(
+    view: KeyView,
+    words: list[bytes],
+    kind: type[Members],
+    show: Callable[[bytes], bytes] | None,
+) -> bytes:
+    """HSCAN, SSCAN and ZSCAN key cursor [MATCH pattern] [COUNT count].
+
+    `show` formats a member's value; with None the reply has no values.
+    """
     cursor = cursor_of(words[2])
     if cursor is None:
         return _INVALID_CURSOR
@@ -166,8 +172,8 @@ def scan(view: KeyView, words: list[bytes], kind: type[Members], *, has_values: 
     for member in found.members(first, last):
         if matches is None or matches(member):
             chosen.append(member)
-            if has_values:
-                chosen.append(found.get(member) or b"")
+            if show is not None:
+                chosen.append(show(found.get(member) or b""))
     return array([bulk(b"%d" % first), bulks(chosen)])
 
 

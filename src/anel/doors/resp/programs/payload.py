@@ -72,11 +72,12 @@ class Flag:
     An earlier release that does not know a flag therefore refuses the payload.
     """
 
+    REDIS_7_2 = 0x08  # Behave as Redis 7.2, not as 7.0. Needs `Feature.RELEASE_0_7`.
     TELLS = 0x10  # The answer must include the keyspace events.
     ORDERED = 0x20  # Keys are stored in the order of their hashes.
     ANY_TAGS = 0x40  # A key of another hash tag ends the program with OTHER_TAGS.
     ALL_TAGS = 0x80  # The rows are those of all hash tags.
-    MASK = 0xF0
+    MASK = 0xF8
 
 
 class Payload(NamedTuple):
@@ -104,7 +105,7 @@ def with_flag(payload: bytes, flag: int) -> bytes:
 
 
 def one_command(words: Words, *, protocol: int, is_read: bool) -> bytes:
-    """Write the payload of a single command."""
+    """Write the payload of a single command. `protocol` may include flags."""
     parts = [_HEAD.pack(FORMAT, Kind.COMMAND, protocol, is_read)]
     _put_words(parts, words)
     return b"".join(parts)

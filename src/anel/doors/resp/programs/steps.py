@@ -4,6 +4,7 @@ The names are sent between nodes. A node answers an unknown name with an error.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from types import ModuleType
 from typing import NamedTuple, TypeAlias
 
@@ -55,6 +56,17 @@ def _publish(view: KeyView, words: list[bytes]) -> bytes:
     return ZERO
 
 
+def _since_7_2(run: Run, view: KeyView, words: list[bytes]) -> bytes:
+    return run(view, words) if view.is_7_2 else _unknown(words[0])
+
+
+def _unknown(name: bytes) -> bytes:
+    shown = name.decode("latin-1")
+    return error(
+        f"ERR {shown} is not supported by the node that would run it: upgrade all nodes"
+    )
+
+
 _READS: dict[bytes, Run] = {
     b"get": strings.get,
     b"mget": strings.mget,
@@ -77,6 +89,8 @@ _READS: dict[bytes, Run] = {
     **_named(sets, "scard sismember smismember smembers srandmember sscan"),
     **_named(sets, "sinter sunion sdiff sintercard"),
     **_named(sorted_sets, "zcard zscore zmscore zrank zrevrank zrandmember zscan"),
+    b"zrank withscore": partial(_since_7_2, sorted_sets.zrank),
+    b"zrevrank withscore": partial(_since_7_2, sorted_sets.zrevrank),
     **_named(sorted_sets, "zrange zrevrange zrangebyscore zrevrangebyscore zcount"),
     **_named(sorted_sets, "zrangebylex zrevrangebylex zlexcount"),
     **_named(streams, "xlen xrange xrevrange xread"),
@@ -161,10 +175,7 @@ def run_step(view: KeyView, words: Sequence[bytes]) -> bytes:
     """Run one command, and return its reply."""
     step = STEPS.get(words[0])
     if step is None:
-        name = words[0].decode("latin-1")
-        return error(
-            f"ERR {name} is not supported by the node that would run it: upgrade all nodes"
-        )
+        return _unknown(words[0])
     try:
         return step.run(view, list(words))
     except RefusalError as refusal:

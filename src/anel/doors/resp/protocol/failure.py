@@ -48,6 +48,11 @@ def failure(reason: AnelError) -> bytes:
     return error(f"{prefix} {reason}")
 
 
+def out_of_range(low: int, high: int) -> bytes:
+    """Return the error for an integer that is not between two others."""
+    return error(f"ERR value is out of range, value must between {low} and {high}")
+
+
 def wrong_arity(name: str) -> bytes:
     """Return the error reply for a wrong number of arguments."""
     return error(f"ERR wrong number of arguments for '{name}' command")

@@ -1,4 +1,4 @@
-"""Parses numbers as Redis does.
+"""Parses and formats numbers as Redis does.
 
 Code that runs at the leader uses this module.
 
@@ -19,6 +19,7 @@ _HEXADECIMAL = re.compile(
     rb"[+-]?0[xX]([\da-fA-F]++\.?[\da-fA-F]*+|\.[\da-fA-F]++)([pP][+-]?\d++)?"
 )
 _INFINITE = re.compile(rb"[+-]?inf(inity)?", re.IGNORECASE)
+_WHOLE_MAX = 1 << 62  # Up to here a whole double is written as an integer, with every digit.
 
 
 def integer_of(word: bytes) -> int | None:
@@ -72,3 +73,24 @@ def double_of(word: bytes, *, clips: bool = False) -> float | None:
     if not clips and (math.isinf(number) or (number == 0 and not is_zero_in_text)):
         return None
     return number
+
+
+def double_text(number: float) -> bytes:
+    """Write a double with the fewest digits that identify it, in the notation of Redis 7.2."""
+    if not math.isfinite(number):
+        return repr(number).encode()
+    if number.is_integer() and abs(number) <= _WHOLE_MAX:
+        return b"%.0f" % number
+    mantissa, _, scale = repr(abs(number)).partition("e")
+    whole, _, fraction = mantissa.partition(".")
+    digits = (whole + fraction).lstrip("0")
+    last = int(scale or 0) - len(fraction)  # The powers of ten of the last and the first digit.
+    first = last + len(digits) - 1
+    if 0 <= last < 8:
+        text = digits + "0" * last
+    elif last < 0 and (last > -7 or abs(first) < 4):
+        padded = digits.zfill(1 - last)
+        text = f"{padded[:last]}.{padded[last:]}"
+    else:
+        text = f"{digits[0]}.{digits[1:]}".rstrip(".") + f"e{first:+}"
+    return b"-" * (number < 0) + text.encode()

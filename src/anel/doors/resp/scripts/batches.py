@@ -57,7 +57,7 @@ def lane_of(client: Client, keys: Sequence[bytes]) -> Lane | None:
 def submit_script(client: Client, lane: Lane | None, part: Part, done: Done) -> None:
     """Run a script after all that were submitted to its lane before, or at once if it has none."""
     if lane is None:
-        payload = one_command(part.words, protocol=client.protocol, is_read=False)
+        payload = one_command(part.words, protocol=client.dialect, is_read=False)
         submit = partial(run_program, client, part.tag, part.keys, writes=True, is_open=True)
         run_scripts(client, submit, payload, done)
         return
@@ -135,5 +135,6 @@ def _execute(lane: Lane, scripts: Sequence[BatchedScript], done: BatchDone) -> N
     submit = partial(
         run_program, client, first.tag, keys, writes=True, is_open=True, is_shared=is_shared
     )
-    payload = Payload(Kind.BATCH, lane.protocol, False, (), [part.words for _, part in scripts])
+    commands = [part.words for _, part in scripts]
+    payload = Payload(Kind.BATCH, lane.protocol, False, (), commands, client.door.version_flag)
     run_scripts(client, submit, encode(payload), lambda answer: done(batch_replies(answer)))

@@ -1,4 +1,4 @@
-"""Answers what scripts ask for: their own text, INFO, PUBSUB, and the receivers of a PUBLISH.
+"""Answers what scripts ask for: their own text, INFO, PUBSUB, WAIT, and PUBLISH's receivers.
 
 A script runs at its keys' leader, which knows neither the client's node nor the ring's subscribers,
 and which must not hold the keys while it waits for other nodes. So the script ends with its
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from anel.coordinator.fanout import Done
 from anel.doors.kit.ring import call, spawn
 from anel.doors.resp.client import Client
+from anel.doors.resp.declarations.command import Run
 from anel.doors.resp.execution.flows import reply_of
 from anel.doors.resp.programs.payload import QUESTIONS, SCRIPT, Payload, encode, read
 from anel.doors.resp.protocol.failure import failure
@@ -22,11 +23,13 @@ from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.scripts.runs import TEXT_QUESTION, Question, script_in, words_of
 from anel.doors.resp.server.pubsub_commands import pubsub
 from anel.doors.resp.server.server_info import info
+from anel.doors.resp.server.tool_commands import wait
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import gather
 from anel.limits import FANOUT_MAX, RESP_SCRIPT_QUESTION_ROUNDS_MAX
 
 _KINDS = {b"publish": Kind.CHANNEL, b"spublish": Kind.SHARD}
+_COMMANDS: dict[bytes, Run] = {b"info": info, b"pubsub": pubsub, b"wait": wait}
 
 
 def run_scripts(
@@ -80,8 +83,6 @@ async def _answer(client: Client, question: Question) -> bytes:
     asker = copy(client)
     asker.protocol = 2  # Scripts use RESP2, whatever the connection uses.
     try:
-        return await reply_of(
-            (info if question[0] == b"info" else pubsub)(asker, list(question))
-        )
+        return await reply_of(_COMMANDS[question[0]](asker, list(question)))
     except AnelError as reason:
         return failure(reason)

@@ -14,18 +14,19 @@ import msgspec
 from msgspec.structs import replace
 
 from anel.doors.kit.admission import ABANDONED
-from anel.doors.resp.acl.guard import Guard
+from anel.doors.resp.acl.guard import Guard, refusal_text
 from anel.doors.resp.acl.log import AclLog
 from anel.doors.resp.acl.rules import CommandNames, Selector
 from anel.doors.resp.databases import database_of
 from anel.doors.resp.declarations.command import Command
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
-from anel.doors.resp.plan import tags_differ
+from anel.doors.resp.plan import Spread, tags_differ
 from anel.doors.resp.programs.changes import Change
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, error, time_reply
+from anel.doors.resp.protocol.versions import EARLIER_REDIS_VERSION
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.runs import (
@@ -60,7 +61,10 @@ _NO_KEY = error(
 _NO_CHANNEL = error(
     "ERR The user executing the script can't publish to the channel mentioned in the command"
 )
-_DENIALS = {"command": _NO_COMMAND, "key": _NO_KEY, "channel": _NO_CHANNEL}
+_DENIALS_IN_7_0 = {"command": _NO_COMMAND, "key": _NO_KEY, "channel": _NO_CHANNEL}
+_NOT_ALLOWED_IN_7_0 = frozenset(
+    ["blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax", "wait"]
+)
 _PUBLISH = ("publish", "spublish")
 _PUBLISHING = re.compile(rb"""["']s?publish["']""", re.IGNORECASE)
 # In Lua only a statement can follow these tokens.
@@ -250,6 +254,8 @@ class _Running:
             return _WRONG_ARITY
         if "noscript" in command.flags and command.name not in {"ping", "echo"}:
             return _NOT_ALLOWED
+        if command.name in _NOT_ALLOWED_IN_7_0 and not self._view.is_7_2:
+            return _NOT_ALLOWED
         if self._script.is_read and ("write" in command.flags or command.name in _PUBLISH):
             return _READ_ONLY
         if command.name in _PUBLISH and words[1] in SENTINEL_CHANNELS:
@@ -257,7 +263,11 @@ class _Running:
         if self._guard is None:
             return None
         denial = self._guard.denial(words)
-        return self._guard.sort_refusal(words) if denial is None else _DENIALS[denial.reason]
+        if denial is None:
+            return self._guard.sort_refusal(words)
+        if self._script.redis_version == EARLIER_REDIS_VERSION:
+            return _DENIALS_IN_7_0[denial.reason]
+        return error(f"ERR ACL failure in script: {refusal_text(denial, self._script.user)}")
 
     def _run(self, command: Command, words: list[bytes]) -> bytes:
         name = command.name
@@ -276,7 +286,7 @@ class _Running:
                 if not _uses_receivers(self._text):
                     return reply
                 return self._answer((name.encode(), words[1]), ZERO)
-            case "info" | "pubsub":
+            case "info" | "pubsub" | "wait":
                 return self._answer((name.encode(), *words[1:]), _OVER)
             case "scan" | "keys" | "dbsize" | "randomkey" | "flushdb":
                 if not self._takes_any_key:
@@ -295,6 +305,8 @@ class _Running:
         check_keys(plan.keys)
         if not self._takes_any_key and any(part.tag != self._script.tag for part in plan.parts):
             raise tags_differ("a script, in database 0")
+        if plan.spread is Spread.FIRST:  # One step for all tags, or it would pop from each.
+            return self._step([name.encode(), *words[1:]])
         return plan.reply([self._step(part.words) for part in plan.parts])
 
     def _answer(self, question: Question, meanwhile: bytes) -> bytes:

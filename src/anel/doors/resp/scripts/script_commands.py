@@ -151,6 +151,8 @@ def script_of(
         function=function,
         digest=digest or digest_of(text),
         ticket=b"" if client.muted else ticket,  # One that awaits no reply is never dropped.
+        redis_version=client.door.redis_version,
+        user="" if client.guard is None else client.user,
     )
 
 

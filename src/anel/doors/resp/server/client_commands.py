@@ -36,12 +36,12 @@ def setname(client: Client, words: list[bytes]) -> bytes:
 
 
 def setinfo(client: Client, words: list[bytes]) -> bytes:
-    """CLIENT SETINFO LIB-NAME name | LIB-VER version (Redis 7.2)."""
+    """CLIENT SETINFO LIB-NAME name | LIB-VER version."""
     option = words[2].upper()
     if option not in (b"LIB-NAME", b"LIB-VER"):
         return error(f"ERR Unrecognized option '{words[2].decode('latin-1')}'")
     if not is_name(words[3]):
-        name = words[2].decode().lower()
+        name = words[2].decode()
         return error(f"ERR {name} cannot contain spaces, newlines or special characters.")
     if option == b"LIB-NAME":
         client.library = words[3]
@@ -52,7 +52,18 @@ def setinfo(client: Client, words: list[bytes]) -> bytes:
 
 def no_evict(client: Client, words: list[bytes]) -> bytes:
     """CLIENT NO-EVICT ON | OFF; it has no effect, since clients are never evicted."""
-    return OK if words[2].upper() in (b"ON", b"OFF") else SYNTAX
+    if words[2].upper() not in (b"ON", b"OFF"):
+        return SYNTAX
+    client.is_no_evict = words[2].upper() == b"ON"
+    return OK
+
+
+def no_touch(client: Client, words: list[bytes]) -> bytes:
+    """CLIENT NO-TOUCH ON | OFF."""
+    if words[2].upper() not in (b"ON", b"OFF"):
+        return SYNTAX
+    client.is_no_touch = words[2].upper() == b"ON"
+    return OK
 
 
 def info(client: Client, words: list[bytes]) -> bytes:
@@ -218,10 +229,8 @@ def _flags(client: Client) -> str:
     mode = client.tracking
     found = "P" * any(client.subscribed) + "x" * (client.transaction is not None)
     found += "b" * (client.blocked is not None)
-    return (
-        found + "t" * (mode is not None) + "B" * (mode is not None and bool(mode.prefixes))
-        or "N"
-    )
+    found += "t" * (mode is not None) + "B" * (mode is not None and bool(mode.prefixes))
+    return found + "e" * client.is_no_evict + "T" * client.is_no_touch or "N"
 
 
 SUBCOMMANDS = (
@@ -288,6 +297,14 @@ SUBCOMMANDS = (
         flags=ADMIN,
     ),
     subcommand(
+        "client|no-touch",
+        "ON | OFF",
+        3,
+        no_touch,
+        "7.2.0",
+        "Keep this connection's reads from delaying the eviction of their keys.",
+    ),
+    subcommand(
         "client|pause",
         "timeout [WRITE | ALL]",
         -3,
@@ -319,6 +336,6 @@ CLIENT = Command(
     "A container for client connection commands.",
     subcommands=SUBCOMMANDS,
     complexity="Depends on the subcommand",
-    note="`PAUSE` holds back new commands on all live nodes, except `AUTH`, `HELLO` and `CLIENT`; other protocols and expiry go on. `LIST`, `KILL` and `UNBLOCK` concern one node.",
+    note="`PAUSE` holds back new commands on all live nodes, except `AUTH`, `HELLO` and `CLIENT`; other protocols and expiry go on. `LIST`, `KILL` and `UNBLOCK` concern one node. With `NO-TOUCH`, a write still counts as a use of its key.",
 )
 COMMANDS = (CLIENT,)

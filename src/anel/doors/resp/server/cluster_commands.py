@@ -23,6 +23,7 @@ from anel.doors.resp.server.scan import count_keys, list_keys
 from anel.doors.resp.state.primaries import as_told, machines, ranked, redis_id
 
 SLOTS = 16_384
+_SHARD_ID = "a" * 40  # All nodes are shown as one shard.
 _DISABLED = error(
     "ERR This instance has cluster support disabled"
 )  # Clients look for this text.
@@ -152,6 +153,11 @@ def myid(client: Client, words: list[bytes]) -> bytes:
     return encode(redis_id(next(own, client.backend.node)), client.protocol)
 
 
+def myshardid(client: Client, words: list[bytes]) -> bytes:
+    """CLUSTER MYSHARDID."""
+    return encode(_SHARD_ID, client.protocol)
+
+
 def keyslot(client: Client, words: list[bytes]) -> bytes:
     """CLUSTER KEYSLOT key."""
     return b":%d\r\n" % slot_of(words[2])
@@ -215,6 +221,9 @@ CLUSTER = Command(
         subcommand("cluster|nodes", "", 2, nodes, "3.0.0", "Return the nodes, one a line."),
         subcommand("cluster|info", "", 2, info, "3.0.0", "Return the state of the ring."),
         subcommand("cluster|myid", "", 2, myid, "3.0.0", "Return the ID of this node."),
+        subcommand(
+            "cluster|myshardid", "", 2, myshardid, "7.2.0", "Return the ID of the only shard."
+        ),
         subcommand("cluster|keyslot", "key", 3, keyslot, "3.0.0", "Return the slot of a key."),
         subcommand(
             "cluster|countkeysinslot",

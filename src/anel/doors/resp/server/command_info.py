@@ -147,7 +147,7 @@ def command_of(info: CommandInfo) -> Command:
             _sub(
                 "command|getkeys",
                 "name [word ...]",
-                -4,
+                -3,
                 info.getkeys,
                 "2.8.13",
                 "Return the keys in a command.",
@@ -155,7 +155,7 @@ def command_of(info: CommandInfo) -> Command:
             _sub(
                 "command|getkeysandflags",
                 "name [word ...]",
-                -4,
+                -3,
                 info.getkeys,
                 "7.0.0",
                 "Return the keys in a command, and whether it reads or writes each.",

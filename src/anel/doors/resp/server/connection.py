@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from anel.doors.resp.client import REDIS_VERSION, Client, Operation
+from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.declarations.command import ANY_TIME, SESSION, Command
 from anel.doors.resp.protocol.failure import NOT_32_BITS, NOT_AN_INTEGER, wrong_arity
 from anel.doors.resp.protocol.numbers import integer_of
@@ -130,7 +130,7 @@ def _greet(client: Client, options: _HelloOptions) -> bytes:
         client.name = options.name
     greeting: dict[str, Value] = {
         "server": "redis",
-        "version": REDIS_VERSION,
+        "version": client.door.redis_version,
         "proto": client.protocol,
         "id": client.id,
         "mode": "standalone",

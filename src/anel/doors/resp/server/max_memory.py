@@ -62,6 +62,8 @@ def note_use(client: Client, command: Command, words: list[bytes]) -> None:
     found = limited(client)
     if found is None or found.limit.policy is Policy.NO_EVICTION or command.name in _LOOKS:
         return
+    if client.is_no_touch and command.name != "touch":
+        return
     if command.words_min <= len(words) <= command.words_max:
         recent_use = client.backend.size_limits[REDIS_TABLE_ID].recent_use
         now_ms = client.backend.now_ms()

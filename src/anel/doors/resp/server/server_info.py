@@ -5,7 +5,7 @@ from functools import partial
 
 from anel.data.redis_rows import digest_of
 from anel.data.size_limits import Policy, size_in
-from anel.doors.resp.client import NO_TABLE, REDIS_VERSION, Client, Operation
+from anel.doors.resp.client import NO_TABLE, Client, Operation
 from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.declarations.subcommand import refused, run_subcommand
 from anel.doors.resp.execution.flows import in_flow
@@ -111,7 +111,7 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
     yield (
         "Server",
         {
-            "redis_version": REDIS_VERSION,
+            "redis_version": door.redis_version,
             "anel_version": door.process.version,
             "redis_mode": "standalone",
             "arch_bits": 64,

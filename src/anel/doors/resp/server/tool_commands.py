@@ -1,9 +1,9 @@
 """Other commands that admin tools use, such as ROLE, WAIT, MONITOR, OBJECT and MEMORY.
 
-Source: redis-server 7.0.15.
+Source: redis-server 7.2.11.
 """
 
-from anel.doors.resp.client import REDIS_VERSION, Client
+from anel.doors.resp.client import Client
 from anel.doors.resp.commands.data_command import container, data_command
 from anel.doors.resp.declarations.command import (
     ADMIN,
@@ -14,12 +14,15 @@ from anel.doors.resp.declarations.command import (
     subcommand,
 )
 from anel.doors.resp.declarations.subcommand import refused
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
+from anel.doors.resp.programs.types.lists import OUT_OF_RANGE
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, out_of_range
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import OK, Value, Verbatim, encode, error
 from anel.doors.resp.server.scan import randomkey
 from anel.doors.resp.server.slow_commands import LATENCY, SLOWLOG
 from anel.limits import MIB
+
+_NO_FSYNC = error("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
 
 
 def role(client: Client, words: list[bytes]) -> bytes:
@@ -37,14 +40,37 @@ def wait(client: Client, words: list[bytes]) -> bytes:
     """
     if integer_of(words[1]) is None:
         return NOT_AN_INTEGER
-    timeout = integer_of(words[2])
+    return _timeout_refusal(words[2]) or b":%d\r\n" % _other_copies(client)
+
+
+def waitaof(client: Client, words: list[bytes]) -> bytes:
+    """WAITAOF numlocal numreplicas timeout.
+
+    As WAIT, if writes are acknowledged after fsync. Otherwise no copy is known to be synced.
+    """
+    local, replicas = integer_of(words[1]), integer_of(words[2])
+    if local not in (0, 1):
+        return NOT_AN_INTEGER if local is None else out_of_range(0, 1)
+    if replicas is None or replicas < 0:
+        return OUT_OF_RANGE
+    if refusal := _timeout_refusal(words[3]):
+        return refusal
+    if client.backend.waits_for_fsync:
+        return encode([1, _other_copies(client)], client.protocol)
+    return _NO_FSYNC if local else encode([0, 0], client.protocol)
+
+
+def _timeout_refusal(word: bytes) -> bytes | None:
+    timeout = integer_of(word)
     if timeout is None:
         return error("ERR timeout is not an integer or out of range")
-    if timeout < 0:
-        return error("ERR timeout is negative")
+    return error("ERR timeout is negative") if timeout < 0 else None
+
+
+def _other_copies(client: Client) -> int:
     keyspace = client.backend.schema.keyspace(client.table.keyspace)
     assert keyspace is not None
-    return b":%d\r\n" % (keyspace.replication_factor // 2)
+    return keyspace.replication_factor // 2
 
 
 def monitor(client: Client, words: list[bytes]) -> bytes:
@@ -75,7 +101,7 @@ def memory_doctor(client: Client, words: list[bytes]) -> bytes:
 
 def lolwut(client: Client, words: list[bytes]) -> bytes:
     """LOLWUT."""
-    text = f"Anel ver. {client.door.process.version}, like Redis ver. {REDIS_VERSION}\n"
+    text = f"Anel ver. {client.door.process.version}, like Redis ver. {client.door.redis_version}\n"
     return encode(Verbatim(text.encode()), client.protocol)
 
 
@@ -102,7 +128,7 @@ OBJECT = _about_a_key(
     "object",
     "2.2.3",
     "Return a key's representation as Redis would report it.",
-    "`IDLETIME` is the time since the last write; `ENCODING` is derived from the length.",
+    "`IDLETIME` is the time since the last write; `ENCODING` is what Redis would choose if the value were written anew.",
     encoding="Return the encoding that Redis would choose.",
     freq="Always an error: access frequencies are not recorded.",
     idletime="Return the seconds since the last write.",
@@ -163,12 +189,24 @@ COMMANDS = (
         "numreplicas timeout",
         3,
         wait,
-        ("noscript",),
+        (),
         "connection",
         "3.0.0",
         "Return how many other nodes are known to hold this connection's writes.",
         is_barrier=True,
         note="Answers at once: a write is acknowledged when a majority has it on disk, and every node then shows it. If `resp.consistency` is below `QUORUM`, the counted replicas may show it some milliseconds later.",
+    ),
+    Command(
+        "waitaof",
+        "numlocal numreplicas timeout",
+        4,
+        waitaof,
+        ("noscript",),
+        "connection",
+        "7.2.0",
+        "Return how many nodes are known to have synced this connection's writes.",
+        is_barrier=True,
+        note="Answers at once, like `WAIT`; the local copy is that of the key's leader. Unless this node's `durability` is \"group\", it answers as Redis does without an append-only file.",
     ),
     Command(
         "randomkey",

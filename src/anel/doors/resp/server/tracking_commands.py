@@ -6,7 +6,7 @@ Source: redis-server 7.0.15.
 from functools import partial
 
 from anel.doors.resp.client import Client, Operation
-from anel.doors.resp.declarations.command import subcommand
+from anel.doors.resp.declarations.command import Command, subcommand
 from anel.doors.resp.execution.submitting import run_program
 from anel.doors.resp.programs.payload import one_command
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
@@ -35,6 +35,11 @@ class _Tracking(Operation):
             self.client.door.tracking.begin(self.client, self._mode)
             self.client.check_listening()  # Its rights may have changed in the meantime.
             self.finish(OK)
+
+
+def is_tracked(command: Command) -> bool:
+    """Return whether a command's keys count as read. A script may read any that it names."""
+    return "readonly" in command.flags or command.group == "scripting"
 
 
 def note_read(client: Client, keys: list[bytes]) -> None:

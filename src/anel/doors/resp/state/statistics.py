@@ -34,6 +34,7 @@ class Statistics:
         hits, misses: Reads of keys that found something, and that found nothing.
         protocol_errors: How many connections were closed because framing was lost.
         slow_subscribers: How many subscribers were disconnected because they did not read.
+        denials: How often access was denied, by the reason in ACL LOG.
         non_atomic: For each reason, how many commands ran tag by tag instead of atomically.
     """
 
@@ -48,6 +49,7 @@ class Statistics:
         self.evicted = Counter[int]()
         self.hits = self.misses = self.connections = self.command_count = 0
         self.protocol_errors = self.slow_subscribers = 0
+        self.denials = Counter[str]()
         self.non_atomic = dict.fromkeys(
             ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
         )
@@ -72,6 +74,7 @@ class Statistics:
         self._base_operations = deepcopy(dict(self._meter.operations))
         self._base_errors = dict(self._meter.errors)
         self.evicted.clear()
+        self.denials.clear()
         traffic = self.traffic
         traffic.input_bytes = traffic.output_bytes = traffic.refused = 0
         self.hits = self.misses = self.command_count = self.protocol_errors = (
@@ -87,6 +90,8 @@ class Statistics:
         yield "keyspace_hits", self.hits
         yield "keyspace_misses", self.misses
         yield "total_error_replies", sum(self._errors().values())
+        for reason in ("auth", "command", "key", "channel"):
+            yield f"acl_access_denied_{reason.replace('command', 'cmd')}", self.denials[reason]
 
     def commands(self) -> Lines:
         """Yield the lines of the section `commandstats`."""

@@ -15,7 +15,7 @@ def root() -> Superuser:
 def test_a_new_user_is_off_and_may_do_nothing(root: Superuser) -> None:
     assert root.ask("ACL", "SETUSER", "ana") == b"OK"
     assert root.ask("ACL", "GETUSER", "ana") == [
-        *(b"flags", [b"off"], b"passwords", [], b"commands", b"-@all"),
+        *(b"flags", [b"off", b"sanitize-payload"], b"passwords", [], b"commands", b"-@all"),
         *(b"keys", b"", b"channels", b"", b"selectors", []),
     ]
     assert root.ask("ACL", "GETUSER", "nobody") is None
@@ -25,7 +25,7 @@ def test_rules_are_added_to_what_is_there(root: Superuser) -> None:
     root.ask("ACL", "SETUSER", "ana", "on", ">one", "~a*", "+@string")
     root.ask("ACL", "SETUSER", "ana", ">two", "%R~b*", "-get", "(+del", "~c)")
     assert root.ask("ACL", "LIST")[0] == (
-        b"user ana on #hidden #hidden ~a* %R~b* resetchannels -@all +@string -get "
+        b"user ana on sanitize-payload #hidden #hidden ~a* %R~b* resetchannels -@all +@string -get "
         b"(~c resetchannels -@all +del)"
     )
     for password in ("one", "two"):
@@ -157,7 +157,10 @@ def test_there_is_no_file_to_load_or_save(root: Superuser) -> None:
 def test_without_passwords_there_is_the_user_default() -> None:
     anybody = People(passwords="off").connect()
     assert anybody.send(b"ACL WHOAMI") == b"$7\r\ndefault\r\n"
-    assert anybody.send(b"ACL LIST") == b"*1\r\n$34\r\nuser default on nopass ~* &* +@all\r\n"
+    assert (
+        anybody.send(b"ACL LIST")
+        == b"*1\r\n$51\r\nuser default on nopass sanitize-payload ~* &* +@all\r\n"
+    )
     assert anybody.send(b"ACL DRYRUN default FLUSHALL") == b"+OK\r\n"
 
 
@@ -171,3 +174,22 @@ def test_a_user_has_bounds(root: Superuser) -> None:
     assert "16 passwords" in root.ask("ACL", "SETUSER", "ana", *passwords)
     patterns = [f"~{number:064}" for number in range(300)]
     assert "may have at most 16384 bytes" in root.ask("ACL", "SETUSER", "ana", *patterns)
+
+
+def test_denying_a_command_takes_back_its_allowed_first_arguments(root: Superuser) -> None:
+    root.ask("ACL", "SETUSER", "ana", "+select|1", "-select")
+    assert b"no permissions" in root.ask("ACL", "DRYRUN", "ana", "SELECT", "1")
+
+
+def test_a_repeated_denial_keeps_the_id_and_first_time_of_its_entry(root: Superuser) -> None:
+    root.ask("ACL", "SETUSER", "ana", "on", ">secret", "~a", "+get")
+    ana, node = root.people.connect("ana", "secret"), root.people.node
+    first_ms = node.now_ms()
+    ana.send(b"GET b", b"DEL a")
+    node.time_us += 5_000
+    ana.send(b"GET b")
+    assert [entry[-5::2] for entry in root.ask("ACL", "LOG")] == [
+        [0, first_ms, first_ms + 5],
+        [1, first_ms, first_ms],
+    ]
+    assert b"acl_access_denied_cmd:1\r\nacl_access_denied_key:2" in root.ask("INFO", "stats")

@@ -124,7 +124,8 @@ def test_times_are_seconds_with_parts() -> None:
     assert [timeout_of(word) for word in (b"0", b"0.01", b"1e1")] == [0, 10, 10_000]
     assert [timeout_of(word) for word in (b"x", b"-1", b"inf")] == [
         b"-ERR timeout is not a float or out of range\r\n",
-        *(b"-ERR timeout is negative\r\n",) * 2,
+        b"-ERR timeout is negative\r\n",
+        b"-ERR timeout is out of range\r\n",
     ]
 
 

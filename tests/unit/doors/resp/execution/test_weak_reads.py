@@ -121,7 +121,8 @@ def replies(ring, client, commands):
 
 def test_these_are_all_read_commands():
     names = {command.split()[0].lower().encode() for command in READS + WITH_OTHER_TAGS}
-    assert {name for name, step in STEPS.items() if not step.writes} - names == {b"anel.dbsize"}
+    reads = {name.split()[0] for name, step in STEPS.items() if not step.writes}
+    assert reads - names == {b"anel.dbsize"}
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from anel.doors.resp.programs.types import (
 
 OF_SCRIPTS = {"scan", "keys", "dbsize", "randomkey", "flushdb", "publish", "spublish"}
 """Clients' own go another way."""
-OF_LEASES = {"anel.blpop", "anel.brpop", "anel.requeue", "anel.sweep"}
+INTERNAL = {"anel.blpop", "anel.brpop", "anel.requeue", "anel.sweep", "anel.evict"}
 """No client can send them."""
 
 
@@ -30,7 +30,7 @@ def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None
         name for name, command in BY_NAME.items() if command.plan and not command.resolve
     }
     planned |= {"eval", "evalsha"}  # Of scripts that are built in; others call commands.
-    planned |= OF_SCRIPTS | OF_LEASES | {"anel.dbsize"}
+    planned |= OF_SCRIPTS | INTERNAL | {"anel.dbsize", "zrank withscore", "zrevrank withscore"}
     planned.remove("move")  # A transaction of DUMP, DEL and RESTORE.
     planned.remove("restore-asking")  # Another name of RESTORE.
     assert planned == {name.decode() for name in STEPS}
@@ -38,10 +38,10 @@ def test_every_command_on_keys_has_its_step_and_every_step_its_command() -> None
 
 def test_steps_write_where_commands_do() -> None:
     for name, step in STEPS.items():
-        if name.decode() in ("publish", "spublish", *OF_LEASES):
+        if name.decode() in ("publish", "spublish", *INTERNAL):
             assert step.writes
             continue
-        command = BY_NAME[name.decode().replace("anel.dbsize", "dbsize")]
+        command = BY_NAME[name.decode().split()[0].replace("anel.dbsize", "dbsize")]
         # A container has no flags: its subcommands have.
         for each in [sub for sub in command.subcommands if sub.plan] or (command,):
             assert step.writes == ("write" in each.flags), each.name

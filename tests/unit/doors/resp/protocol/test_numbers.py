@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from anel.doors.resp.protocol.numbers import cursor_of, integer_of
+from anel.doors.resp.protocol.numbers import cursor_of, double_text, integer_of
 
 
 @given(st.integers(-(1 << 63), (1 << 63) - 1))
@@ -41,3 +41,26 @@ def test_another_spelling_is_none(word: bytes) -> None:
 )
 def test_cursors(word: bytes, cursor: int | None) -> None:
     assert cursor_of(word) == cursor
+
+
+# From ZSCORE of redis-server 7.2.11.
+@pytest.mark.parametrize(
+    "text",
+    [
+        "0",
+        "-0",
+        "inf",
+        "-inf",
+        "3.1",
+        "-0.00001",
+        "1.5e-7",
+        "1.234e-4",
+        "1.234567891234e+5",
+        "1e+20",
+        "4611686018427387904",
+        "9223372036854776000",
+        "1234567890123456800000",
+    ],
+)
+def test_a_double_is_written_as_in_redis(text: str) -> None:
+    assert double_text(float(text)) == text.encode()

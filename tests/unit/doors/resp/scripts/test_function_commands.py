@@ -132,7 +132,7 @@ def test_a_function_has_the_rights_of_its_caller() -> None:
     root.ask("FUNCTION", "LOAD", library("counters", add="return redis.call('INCR', keys[1])"))
     root.ask("ACL", "SETUSER", "ana", "on", ">secret", "~a*", "+@all", "-@write")
     ana = root.people.connect("ana", "secret")
-    assert b"can't run this command" in ana.send(b"FCALL add 1 a")
+    assert b"User ana has no permissions to run the 'incr'" in ana.send(b"FCALL add 1 a")
     assert ana.send(b"FCALL add 1 b").startswith(b"-NOPERM")
     assert ana.send(b"FUNCTION FLUSH").startswith(b"-NOPERM")
     assert root.ask("FCALL", "add", "1", "a") == 1

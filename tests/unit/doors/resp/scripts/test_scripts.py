@@ -163,8 +163,8 @@ def test_a_script_may_do_what_its_caller_may(lua: Interpreters) -> None:
     client = root.people.connect("ana", "secret")
     client.send(b"SELECT 1")
     assert run(client, "return redis.call('SET', 'a', 1)") == b"+OK\r\n"
-    assert b"can't run this command" in run(client, "return redis.call('GET', 'a')")
-    assert b"can't access at least one" in run(client, "return redis.call('SET', 'b', 1)")
+    assert b"User ana has no permissions" in run(client, "return redis.call('GET', 'a')")
+    assert b"No permissions to access a key" in run(client, "return redis.call('SET', 'b', 1)")
 
 
 def test_a_script_lists_its_database_as_it_left_it(client: FakeConnection) -> None:
@@ -256,7 +256,7 @@ def test_scripts_are_kept_by_name(client: FakeConnection) -> None:
         ("return {ok = 'a\\0b'}", b"+a\r\n"),
         ("return {err = '-a\\0b'}", b"--a\r\n"),
         ("return redis.error_reply('-a\\0b c')", b"-ERR a\r\n"),
-        ("return {double = 0.1}", b"$19\r\n0.10000000000000001\r\n"),
+        ("return {double = 0.1}", b"$3\r\n0.1\r\n"),
         ("return {set = {a = 1}}", b"*1\r\n$1\r\na\r\n"),
         ("return {big_number = '1\\n2'}", b"$3\r\n1 2\r\n"),
         ("return {verbatim_string = {format = 'txt', string = 'hi'}}", b"$2\r\nhi\r\n"),
@@ -353,7 +353,7 @@ def test_a_script_asks_the_server(client: FakeConnection) -> None:
         local version = string.match(redis.call('INFO', 'server'), 'redis_version:([%d.]+)')
         return {version, redis.call('PUBSUB', 'NUMSUB', 'bell')[2], redis.call('PUBLISH', 'bell', 1)}
     """
-    assert run(client, text) == b"*3\r\n$6\r\n7.0.15\r\n:1\r\n:2\r\n"
+    assert run(client, text) == b"*3\r\n$6\r\n7.2.11\r\n:1\r\n:2\r\n"
     assert client.send(b"GET n") == b"$1\r\n1\r\n"
     assert listener.take().count(b"message") == 2
 

@@ -84,3 +84,12 @@ def test_clients_are_killed_by_what_they_are(client: FakeConnection) -> None:
     assert client.send(b"CLIENT KILL USER nobody") == b":0\r\n"
     assert client.send(b"CLIENT KILL USER default SKIPME no").startswith(b":")
     assert client.is_closed
+
+
+def test_reset_ends_the_modes_of_a_connection_and_keeps_its_library() -> None:
+    client = FakeConnection()
+    client.send(b"CLIENT NO-TOUCH on", b"CLIENT NO-EVICT on", b"CLIENT SETINFO LIB-NAME mine")
+    assert b" flags=eT " in client.send(b"CLIENT INFO")
+    described = client.send(b"RESET", b"CLIENT INFO")
+    assert b" flags=N " in described
+    assert b" lib-name=mine " in described

@@ -39,7 +39,7 @@ def test_what_comes_behind_a_login_waits_for_it(people: People, login: bytes) ->
     people.node.settle()
     answer = client.take()
     assert b"$3\r\nana\r\n*20\r\n" in answer
-    assert answer.endswith(b"-NOPERM this user has no permissions to run the 'set' command\r\n")
+    assert answer.endswith(b"-NOPERM User ana has no permissions to run the 'set' command\r\n")
 
 
 def test_a_wrong_password_is_answered_late_and_may_be_followed_by_the_right_one(

@@ -192,16 +192,13 @@ def test_subscriptions_have_a_bound(
 def test_users_are_held_to_their_channels() -> None:
     root = Superuser(role("ana", "a", redis="~* &news* &x +@all"))
     ana = root.people.connect("ana", "a")
-    refused = (
-        b"-NOPERM this user has no permissions to access one of the channels used as "
-        b"arguments\r\n"
-    )
+    refused = b"-NOPERM No permissions to access a channel\r\n"
     for command in (b"SUBSCRIBE x a", b"PSUBSCRIBE new*", b"PUBLISH a b", b"SSUBSCRIBE a"):
         assert ana.send(command) == refused, command
     assert ana.send(b"PUBLISH news1 b") == b":0\r\n"
     assert ana.send(b"PSUBSCRIBE news*") == told(b"psubscribe", b"news*", 1)
     assert root.ask("ACL", "DRYRUN", "ana", "SUBSCRIBE", "a") == (
-        b"This user has no permissions to access the 'a' channel"
+        b"User ana has no permissions to access the 'a' channel"
     )
     root.ask("ACL", "SETUSER", "ana", "~more")
     assert not ana.is_closed

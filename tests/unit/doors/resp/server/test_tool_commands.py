@@ -50,3 +50,12 @@ def test_a_monitor_is_shown_what_others_send_but_no_password(client: FakeConnect
     assert monitor.send(b"RESET") == b"+RESET\r\n"
     client.send(b"PING")
     assert monitor.take() == b""
+
+
+def test_waitaof_counts_copies_only_if_writes_wait_for_fsync() -> None:
+    client = FakeConnection()
+    client.node.waits_for_fsync = True
+    assert client.send(b"WAITAOF 1 1 0") == b"*2\r\n:1\r\n" + client.send(b"WAIT 1 0")
+    client.node.waits_for_fsync = False
+    assert client.send(b"WAITAOF 0 1 0") == b"*2\r\n:0\r\n:0\r\n"
+    assert client.send(b"WAITAOF 1 0 0").startswith(b"-ERR WAITAOF cannot be used")

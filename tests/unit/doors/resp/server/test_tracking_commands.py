@@ -7,6 +7,7 @@ from anel.doors.resp.pubsub import tracking
 from anel.doors.resp.pubsub.keyspace_events import RENEWAL_MS
 from anel.doors.resp.server.tracking_commands import SUBCOMMANDS
 from anel.errors import OutcomeUnknown, Unavailable
+from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 ALL = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
@@ -200,3 +201,13 @@ def test_a_client_that_left_is_not_kept_for_the_keys_it_read(
     assert written(ring, b"SET a 1") == gone(b"a")
     stays.session.closed()
     assert not stays.door.tracking._readers
+
+
+def test_the_keys_of_a_script_are_tracked(ring: list[FakeConnection]) -> None:
+    reader = ring[0]
+    serve_scripts(reader.node, Interpreters())
+    script = [b"EVAL", b"return redis.call('GET', KEYS[1])", b"1", b"a"]
+    reader.send(b"CLIENT TRACKING ON", script, b"SCRIPT EXISTS x")
+    assert written(ring, b"SET a 1") == gone(b"a")
+    reader.send(b"MULTI", script, b"EXEC")
+    assert written(ring, b"SET a 2") == gone(b"a")

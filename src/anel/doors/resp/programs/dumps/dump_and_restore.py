@@ -7,7 +7,7 @@
 DUMP writes the plain encoding of each type, which Redis converts as it loads. RESTORE reads and
 checks the whole payload before it changes anything.
 
-Source: the payloads and answers of redis-server 7.0.15.
+Source: the payloads and answers of redis-server 7.2.11.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -31,7 +31,7 @@ from anel.doors.resp.programs.dumps.encodings import (
     require,
     ziplist,
 )
-from anel.doors.resp.programs.dumps.stream_format import DumpedStream, pack_stream
+from anel.doors.resp.programs.dumps.stream_format import DumpedStream, pack_stream, revision_for
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.options import invalid_expiry
 from anel.doors.resp.programs.streams.stream import Stream
@@ -46,10 +46,11 @@ from anel.errors import InvalidRequest
 from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_ANSWER_BYTES_MAX
 
 # Redis refuses versions after its own, so DUMP names the oldest that has the encoding.
-_VERSION, _STREAM_VERSION = 9, 10  # Of Redis 5 and 7.0.
+_VERSION = 9  # Of Redis 5.
 _VERSION_MAX = 14  # Of Redis 8.8. Later versions have added encodings, and changed none.
-_STRING, _LIST, _SET, _HASH, _SORTED_SET, _STREAM = 0, 1, 2, 4, 5, 19
-_STREAM_REVISIONS = {15: 1, _STREAM: 2, 21: 3, 27: 5}
+_STRING, _LIST, _SET, _HASH, _SORTED_SET, _STREAM_7_0, _STREAM_7_2 = 0, 1, 2, 4, 5, 19, 21
+_STREAM_VERSIONS = {_STREAM_7_0: 10, _STREAM_7_2: 11}
+_STREAM_REVISIONS = {15: 1, _STREAM_7_0: 2, _STREAM_7_2: 3, 27: 5}
 _PLAIN_NODE, _PACKED_NODE = 1, 2
 _SPECIAL_SCORES = {253: nan, 254: inf, 255: -inf}
 _SCORE = Struct("<d")
@@ -78,7 +79,7 @@ def dump(view: KeyView, words: list[bytes]) -> bytes:
         payload += part
         if len(payload) > RESP_ANSWER_BYTES_MAX:
             return _too_large("DUMP", RESP_ANSWER_BYTES_MAX)
-    version = _STREAM_VERSION if head.type == KeyType.STREAM else _VERSION
+    version = _STREAM_VERSIONS.get(payload[0], _VERSION)
     signed = bytes(payload) + version.to_bytes(2, "little")
     return bulk(signed + crc64(signed))
 
@@ -105,8 +106,10 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
             for member, score in sorted_set.walk(backward=True):
                 yield pack_string(member) + _SCORE.pack(float(score))
         case _:
-            yield bytes((_STREAM,))
-            yield from pack_stream(Stream.open(view, key))
+            stream = Stream.open(view, key)
+            revision = revision_for(stream)
+            yield bytes((_STREAM_7_0 if revision == 2 else _STREAM_7_2,))
+            yield from pack_stream(stream, revision)
 
 
 def value_of(payload: bytes) -> bytes | None:
@@ -243,7 +246,7 @@ def _store_string(value: bytes, view: KeyView, key: bytes) -> None:
 
 def _store_stream(dumped: DumpedStream, view: KeyView, key: bytes) -> None:
     stream = Stream.replace(view, key)
-    dumped.fill(stream)
+    dumped.fill(stream, has_active_times=view.is_7_2)
     stream.save()
 
 

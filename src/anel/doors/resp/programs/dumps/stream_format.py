@@ -29,7 +29,7 @@ from anel.doors.resp.programs.dumps.encodings import (
     pack_string,
     require,
 )
-from anel.doors.resp.programs.streams.consumer_group import Group
+from anel.doors.resp.programs.streams.consumer_group import NEVER, Group
 from anel.doors.resp.programs.streams.stream import (
     LAST_ID,
     NUMBER_MAX,
@@ -41,7 +41,7 @@ from anel.doors.resp.programs.streams.stream import (
 from anel.doors.resp.protocol.numbers import INTEGER_MAX, integer_of
 
 _ID = Struct(">QQ")
-_TIME = Struct("<Q")
+_TIME, _SIGNED_TIME = Struct("<Q"), Struct("<q")
 _DELETED, _SAME_FIELDS = 1, 2
 _NODE_SIZE = 100  # Entries in a node, as Redis has by default.
 _WORD_BYTES = 4  # What a row takes for each field and value beside its bytes.
@@ -50,7 +50,7 @@ _WORD_BYTES = 4  # What a row takes for each field and value beside its bytes.
 class _Group(NamedTuple):
     last: Id
     read: int | None
-    seen_ms: dict[bytes, int]
+    consumers: dict[bytes, tuple[int, int]]  # When each was last seen, and last active.
     pending: dict[Id, tuple[bytes, int, int]]  # The consumer, when, and how often.
 
 
@@ -86,7 +86,7 @@ class DumpedStream:
             _, _, producers, _, _ = (reader.length() for _ in range(5))
             require(producers == 0)
 
-    def fill(self, stream: Stream) -> None:
+    def fill(self, stream: Stream, *, has_active_times: bool) -> None:
         """Copy the entries and groups into a new stream."""
         for entry in self._entries:
             stream.add(*entry)
@@ -94,9 +94,10 @@ class DumpedStream:
         for at, (name, dumped) in enumerate(self._groups.items()):
             read = stream.count_up_to(dumped.last) if dumped.read is None else dumped.read
             group = Group.numbered(stream, name, dumped.last, read, stream.elements.life + at)
-            consumers = {each: group.add_consumer(each) for each in dumped.seen_ms}
+            consumers = {each: group.add_consumer(each) for each in dumped.consumers}
             for consumer in consumers.values():
-                consumer.seen_ms = dumped.seen_ms[consumer.name]
+                consumer.seen_ms, active_ms = dumped.consumers[consumer.name]
+                consumer.active_ms = active_ms if has_active_times else consumer.seen_ms
             for id_, (owner, at_ms, times) in sorted(dumped.pending.items()):
                 group.deliver(id_, consumers[owner], at_ms, times)
             group.save()
@@ -159,10 +160,12 @@ class DumpedStream:
         group = _Group(last, read, {}, {})
         for _ in range(reader.length()):
             name = self._name()
-            require(name not in group.seen_ms)
-            group.seen_ms[name] = reader.unsigned(_TIME.size)
+            require(name not in group.consumers)
+            seen_ms = active_ms = reader.unsigned(_TIME.size)
             if self._revision >= 3:
-                reader.take(_TIME.size)
+                (active_ms,) = _SIGNED_TIME.unpack(reader.take(_TIME.size))
+            require(seen_ms <= INTEGER_MAX and active_ms >= NEVER)
+            group.consumers[name] = seen_ms, active_ms
             for _ in range(reader.length()):
                 self._budget.spend(len(name), rows=0)
                 id_ = self._raw_id()
@@ -179,8 +182,14 @@ def _number(words: Iterator[bytes]) -> int:
     return number
 
 
-def pack_stream(stream: Stream) -> Iterator[bytes]:
-    """Write a stream in revision 2."""
+def revision_for(stream: Stream) -> int:
+    """Return the oldest revision that holds all of a stream."""
+    consumers = (each for group in Group.all_of(stream) for each in group.consumers())
+    return 3 if any(each.active_ms != each.seen_ms for each in consumers) else 2
+
+
+def pack_stream(stream: Stream, revision: int) -> Iterator[bytes]:
+    """Write a stream in revision 2 or 3."""
     yield pack_length(-(-stream.length // _NODE_SIZE))
     entries = stream.between(ZERO_ID, LAST_ID)
     while node := list(islice(entries, _NODE_SIZE)):
@@ -189,7 +198,7 @@ def pack_stream(stream: Stream) -> Iterator[bytes]:
     ids = (*stream.last, *stream.begin, *stream.deleted)
     yield from map(pack_length, (stream.length, *ids, stream.added, len(groups)))
     for group in groups:
-        yield from _pack_group(group)
+        yield from _pack_group(group, revision)
 
 
 def _pack_node(entries: list[Entry]) -> bytes:
@@ -206,7 +215,7 @@ def _pack_node(entries: list[Entry]) -> bytes:
     return pack_listpack(packed)
 
 
-def _pack_group(group: Group) -> Iterator[bytes]:
+def _pack_group(group: Group, revision: int) -> Iterator[bytes]:
     consumers = group.consumers()
     pending = sum(consumer.pending for consumer in consumers)
     yield pack_string(group.name)
@@ -216,5 +225,7 @@ def _pack_group(group: Group) -> Iterator[bytes]:
     yield pack_length(len(consumers))
     for consumer in consumers:
         yield pack_string(consumer.name) + _TIME.pack(consumer.seen_ms)
+        if revision >= 3:
+            yield _SIGNED_TIME.pack(consumer.active_ms)
         yield pack_length(consumer.pending)
         yield from (_ID.pack(*id_) for id_, _ in group.owned(consumer, ZERO_ID))

@@ -1,10 +1,10 @@
 """XPENDING, XCLAIM and XAUTOCLAIM: entries that were delivered but not acknowledged.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.programs.streams.consumer_group import Consumer, Group
+from anel.doors.resp.programs.streams.consumer_group import Group
 from anel.doors.resp.programs.streams.consumer_groups import consumer_of, group_of
 from anel.doors.resp.programs.streams.stream import ZERO_ID, Id, id_of
 from anel.doors.resp.programs.streams.streams import entry_reply, interval_of
@@ -77,7 +77,6 @@ class _Claim:
     def __init__(self, view: KeyView, words: list[bytes]) -> None:
         self._view = view
         self._name = words[3]
-        self._consumer: Consumer | None = None
         self.stream, self.group = group_of(view, words[1], words[2])
         self.at_ms = view.now_ms
         self.times: int | None = None
@@ -86,16 +85,22 @@ class _Claim:
 
     def take(self, id_: Id, times: int) -> None:
         """Claim an existing entry that has been delivered `times` times."""
-        if self._consumer is None:
-            self._consumer = consumer_of(self._view, self.stream, self.group, self._name)
+        consumer = consumer_of(self._view, self.stream, self.group, self._name)
+        consumer.seen_ms = consumer.active_ms = self._view.now_ms
         if self.times is not None:
             times = self.times
         elif not self.is_brief:
             times += 1
-        self.group.deliver(id_, self._consumer, self.at_ms, times)
+        self.group.deliver(id_, consumer, self.at_ms, times)
         entry = self.stream.get(id_)
         assert entry is not None
         self.replies.append(bulk(bytes(id_)) if self.is_brief else entry_reply(entry))
+
+    def save(self) -> None:
+        """Write the group. The consumer has been seen, even if it has claimed nothing."""
+        if self._view.is_7_2:
+            consumer_of(self._view, self.stream, self.group, self._name)
+        self.group.save()
 
 
 def xclaim(view: KeyView, words: list[bytes]) -> bytes:
@@ -119,7 +124,7 @@ def xclaim(view: KeyView, words: list[bytes]) -> bytes:
                 claim.take(id_, 1)
         elif view.now_ms - pending.at_ms >= idle_min:
             claim.take(id_, pending.times)
-    group.save()
+    claim.save()
     return array(claim.replies)
 
 
@@ -186,5 +191,5 @@ def xautoclaim(view: KeyView, words: list[bytes]) -> bytes:
             deleted.append(bytes(id_))
         elif view.now_ms - pending.at_ms >= idle_min:
             claim.take(id_, pending.times)
-    group.save()
+    claim.save()
     return array([bulk(bytes(cursor)), array(claim.replies), bulks(deleted)])

@@ -3,7 +3,8 @@
 Its rows are elements of the stream's life, beside the entries::
 
     group      g name              number, last id, entries read; link
-    consumer   c number name       when it was last seen, how many entries are pending; link
+    consumer   c number name       when it was last seen, how many entries are pending; link;
+                               when it was last active, unless that is when it was seen
     pending    p number id         when it was delivered, how often; link, own link; consumer
 
     link       the pending entries before and after, by id: 0-0 is the group or consumer itself
@@ -25,8 +26,10 @@ from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Id, Stream
 _GROUP, _CONSUMER, _PENDING = b"g", b"c", b"p"  # On disk: never change one.
 _GROUP_VALUE = Struct(">QQQqQQQQ")
 _CONSUMER_VALUE = Struct(">QQQQQQ")
+_ACTIVE = Struct(">q")  # Release 0.6 cannot read it, so it needs `KeyView.is_7_2`.
 _PENDING_VALUE = Struct(">QQQQQQQQQQ")
 _ROWS_CLEARED_MAX = 10_000  # Pending rows deleted with a group; the rest go with the stream.
+NEVER = -1
 
 
 class Link:
@@ -67,18 +70,22 @@ class Consumer:
 
     Attributes:
         seen_ms: When it last asked for entries.
+        active_ms: When it last got an entry to acknowledge, or NEVER.
         pending: How many entries it has not acknowledged.
         link: Points to its first and last pending entry.
     """
 
     def __init__(self, name: bytes, value: bytes = bytes(_CONSUMER_VALUE.size)) -> None:
         self.name = name
-        self.seen_ms, self.pending, *link = _CONSUMER_VALUE.unpack(value)
+        self.seen_ms, self.pending, *link = _CONSUMER_VALUE.unpack_from(value)
+        rest = value[_CONSUMER_VALUE.size :]
+        self.active_ms: int = _ACTIVE.unpack(rest)[0] if rest else self.seen_ms
         self.link = Link(tuple(link))
 
     def pack(self) -> bytes:
         link = self.link
-        return _CONSUMER_VALUE.pack(self.seen_ms, self.pending, *link.before, *link.after)
+        value = _CONSUMER_VALUE.pack(self.seen_ms, self.pending, *link.before, *link.after)
+        return value if self.active_ms == self.seen_ms else value + _ACTIVE.pack(self.active_ms)
 
 
 class Group:

@@ -1,13 +1,13 @@
 """XGROUP, XREADGROUP and XACK.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from collections.abc import Iterator
 from itertools import islice
 
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.programs.streams.consumer_group import Consumer, Group
+from anel.doors.resp.programs.streams.consumer_group import NEVER, Consumer, Group
 from anel.doors.resp.programs.streams.stream import (
     LAST_ID,
     NOT_KNOWN,
@@ -40,6 +40,8 @@ _DOLLAR = error(
 )
 _ENTRIES_MAX = 1_000  # New entries per XREADGROUP, since each needs a row to be written.
 _ENTRIES_BYTES_MAX = 4 << 20
+# A request that gets nothing records its time only so often, since that takes a write.
+_SEEN_EVERY_MS = 100
 _ENDS = {b"-": ZERO_ID, b"+": LAST_ID}  # SETID takes them, CREATE does not.
 
 
@@ -80,7 +82,11 @@ def consumer_of(view: KeyView, stream: Stream, group: Group, name: bytes) -> Con
     if consumer is None:
         view.tell(stream.key)
         consumer = group.add_consumer(name)
-    consumer.seen_ms = view.now_ms
+        consumer.seen_ms, consumer.active_ms = view.now_ms, NEVER
+    if not view.is_7_2:
+        consumer.seen_ms = consumer.active_ms = view.now_ms
+    elif view.now_ms - consumer.seen_ms >= _SEEN_EVERY_MS:
+        consumer.seen_ms = view.now_ms
     return consumer
 
 
@@ -120,8 +126,9 @@ def xgroup(view: KeyView, words: list[bytes]) -> bytes:
     elif action == b"CREATECONSUMER":
         if group.consumer(words[4]) is not None:
             return ZERO
-        group.add_consumer(words[4]).seen_ms = view.now_ms
-        reply = ONE
+        consumer_of(view, stream, group, words[4])
+        group.save()
+        return ONE
     else:
         consumer = group.consumer(words[4])
         if consumer is None:
@@ -190,13 +197,13 @@ def xreadgroup(view: KeyView, words: list[bytes]) -> bytes:
         fresh = []
         if after is None:
             fresh = _some(stream.between(group.last.next(), LAST_ID), options.limit)
-            if not fresh:
+            if not fresh and not view.is_7_2:
                 continue
         consumer = consumer_of(view, stream, group, options.consumer)
-        if after is None:
+        if fresh:
             _deliver(stream, group, consumer, fresh, view.now_ms, acks=options.acks)
             replies += [bulk(stream.key), entries_reply(fresh)]
-        else:
+        elif after is not None:
             history = _history(stream, group, consumer, after, options.limit, view)
             replies += [bulk(stream.key), history]
         group.save()
@@ -232,6 +239,7 @@ def _deliver(
         group.last = id_
         if acks:
             group.deliver(id_, consumer, now_ms, 1)
+            consumer.seen_ms = consumer.active_ms = now_ms
 
 
 def _history(

@@ -1,12 +1,12 @@
 """XINFO: reports on a stream, its groups and their consumers.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from itertools import islice
 
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.streams.consumer_group import Group
+from anel.doors.resp.programs.streams.consumer_group import NEVER, Consumer, Group
 from anel.doors.resp.programs.streams.consumer_groups import named_group, wrong_subcommand
 from anel.doors.resp.programs.streams.stream import LAST_ID, NOT_KNOWN, ZERO_ID, Entry, Stream
 from anel.doors.resp.programs.streams.streams import NO_SUCH_KEY
@@ -29,16 +29,23 @@ def xinfo(view: KeyView, words: list[bytes]) -> bytes:
             found = [_group(stream, group) for group in Group.all_of(stream)]
         case b"CONSUMERS":
             found = [
-                {
-                    "name": each.name,
-                    "pending": each.pending,
-                    "idle": max(view.now_ms - each.seen_ms, 0),
-                }
-                for each in named_group(stream, words[3]).consumers()
+                _consumer(view, each) for each in named_group(stream, words[3]).consumers()
             ]
         case _:
             return _stream(view, stream, words)
     return encode(found, view.protocol)
+
+
+def _consumer(view: KeyView, consumer: Consumer) -> Value:
+    found: dict[str, Value] = {
+        "name": consumer.name,
+        "pending": consumer.pending,
+        "idle": max(view.now_ms - consumer.seen_ms, 0),
+    }
+    if view.is_7_2:
+        active_ms = consumer.active_ms
+        found["inactive"] = NEVER if active_ms == NEVER else max(view.now_ms - active_ms, 0)
+    return found
 
 
 def _stream(view: KeyView, stream: Stream, words: list[bytes]) -> bytes:
@@ -72,7 +79,7 @@ def _stream(view: KeyView, stream: Stream, words: list[bytes]) -> bytes:
     else:
         entries = islice(stream.between(ZERO_ID, LAST_ID), count)
         found["entries"] = [_entry(entry) for entry in entries]
-        found["groups"] = [_full(stream, group, count) for group in Group.all_of(stream)]
+        found["groups"] = [_full(view, stream, group, count) for group in Group.all_of(stream)]
     return encode(found, view.protocol)
 
 
@@ -105,7 +112,7 @@ def _progress(stream: Stream, group: Group) -> dict[str, Value]:
     }
 
 
-def _full(stream: Stream, group: Group, count: int | None) -> Value:
+def _full(view: KeyView, stream: Stream, group: Group, count: int | None) -> Value:
     consumers = group.consumers()
     return {
         "name": group.name,
@@ -119,6 +126,7 @@ def _full(stream: Stream, group: Group, count: int | None) -> Value:
             {
                 "name": each.name,
                 "seen-time": each.seen_ms,
+                **({"active-time": each.active_ms} if view.is_7_2 else {}),
                 "pel-count": each.pending,
                 "pending": [
                     [bytes(id_), pending.at_ms, pending.times]

@@ -1,6 +1,6 @@
 """The commands on streams; those on their groups are in `consumer_groups`.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from collections.abc import Iterable
@@ -44,8 +44,8 @@ _ADDED_TOO_FEW = error(
 NO_SUCH_KEY = error("ERR no such key")
 _NOT_A_TIME = error("ERR timeout is not an integer or out of range")
 _NEGATIVE_TIME = error("ERR timeout is negative")
-_UNBALANCED = error(
-    "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
+_BELOW_DELETED = error(
+    "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"
 )
 _NO_GROUP = error("ERR Missing GROUP option for XREADGROUP")
 _NEW_ONLY = error(
@@ -201,6 +201,8 @@ def xsetid(view: KeyView, words: list[bytes]) -> bytes:
     found = Stream.find(view, words[1])
     if found is None:
         return NO_SUCH_KEY
+    if last < found.deleted and view.is_7_2:
+        return _BELOW_DELETED
     if last < found.top:
         return _SET_TOO_SMALL
     if found.length and added is not None and added < found.length:
@@ -267,7 +269,7 @@ class ReadOptions(NamedTuple):
         if left <= 0:
             raise RefusalError(SYNTAX)
         if left % 2:
-            raise RefusalError(_UNBALANCED)
+            raise RefusalError(_unbalanced(command.decode()))
         if command == b"xreadgroup" and group is None:
             raise RefusalError(_NO_GROUP)
         limit = limit if limit and limit > 0 else None
@@ -281,6 +283,14 @@ def _time_of(word: bytes) -> int:
     if time_ms < 0:
         raise RefusalError(_NEGATIVE_TIME)
     return time_ms
+
+
+def _unbalanced(command: str) -> bytes:
+    newest = "$" if command == "xread" else ">"
+    return error(
+        f"ERR Unbalanced '{command}' list of streams: "
+        f"for each stream key an ID or '{newest}' must be specified."
+    )
 
 
 def _only_groups(option: str) -> bytes:

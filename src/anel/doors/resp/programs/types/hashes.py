@@ -184,4 +184,4 @@ def hrandfield(view: KeyView, words: list[bytes]) -> bytes:
 
 def hscan(view: KeyView, words: list[bytes]) -> bytes:
     """HSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, Hash, has_values=True)
+    return members.scan(view, words, Hash, bytes)

@@ -1,6 +1,6 @@
 """Commands on lists.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,7 +11,7 @@ from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.collection import Collection
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.trimming import emptied
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, wrong_arity
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, out_of_range, wrong_arity
 from anel.doors.resp.protocol.numbers import INTEGER_MAX, integer_of
 from anel.doors.resp.protocol.reply import OK, ZERO, array, bulk, bulks, error
 from anel.errors import InvalidRequest
@@ -157,6 +157,8 @@ def lpos(view: KeyView, words: list[bytes]) -> bytes:
             rank = _integer(words[at + 1])
             if rank == 0:
                 return _ZERO_RANK
+            if number == -INTEGER_MAX - 1 and view.is_7_2:
+                return out_of_range(-INTEGER_MAX, INTEGER_MAX)
         elif number is None or number < 0:
             return _NEGATIVE[name]
         elif name == b"COUNT":

@@ -344,7 +344,7 @@ class SortedSet(Members):
 
 
 def written(score: float) -> bytes:
-    """Write a score as Redis does."""
+    """Write a score as it is stored, which is how Redis 7.0 shows it."""
     return b"%.17g" % score
 
 

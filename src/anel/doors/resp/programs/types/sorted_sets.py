@@ -1,9 +1,10 @@
 """Commands on sorted sets; those that combine sets are in `sorted_set_algebra`.
 
-Source: redis-server 7.0.15's answers.
+Source: redis-server 7.2.11's answers.
 """
 
 from collections.abc import Sequence
+from functools import partial
 from math import inf, isnan
 from typing import NamedTuple
 
@@ -19,8 +20,8 @@ from anel.doors.resp.programs.types.sorted_set import (
     SortedSet,
     written,
 )
-from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
-from anel.doors.resp.protocol.numbers import double_of, integer_of
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX, wrong_arity
+from anel.doors.resp.protocol.numbers import double_of, double_text, integer_of
 from anel.doors.resp.protocol.reply import ZERO, array, bulk, bulks, error
 
 NOT_A_FLOAT = error("ERR value is not a valid float")
@@ -37,7 +38,13 @@ _NO_SCORES = error("ERR syntax error, WITHSCORES not supported in combination wi
 _ADD_OPTIONS = (b"NX", b"XX", b"GT", b"LT", b"CH", b"INCR")
 
 
+def _shown(view: KeyView, score: bytes) -> bytes:
+    """Return a stored score as clients see it."""
+    return score if score.isdigit() or not view.is_7_2 else double_text(float(score))
+
+
 def score_reply(view: KeyView, score: bytes) -> bytes:
+    score = _shown(view, score)
     return b",%b\r\n" % score if view.protocol == 3 else bulk(score)
 
 
@@ -47,7 +54,7 @@ def scored_reply(view: KeyView, found: Sequence[Scored], *, has_scores: bool) ->
         return bulks(member for member, _ in found)
     if view.protocol == 3:
         return nested_reply(view, found)
-    return bulks(part for scored in found for part in scored)
+    return bulks(part for member, score in found for part in (member, _shown(view, score)))
 
 
 def nested_reply(view: KeyView, found: Sequence[Scored]) -> bytes:
@@ -149,19 +156,27 @@ def zmscore(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def zrank(view: KeyView, words: list[bytes]) -> bytes:
-    """ZRANK key member."""
+    """ZRANK key member [WITHSCORE]."""
     return _rank(view, words, backward=False)
 
 
 def zrevrank(view: KeyView, words: list[bytes]) -> bytes:
-    """ZREVRANK key member."""
+    """ZREVRANK key member [WITHSCORE]."""
     return _rank(view, words, backward=True)
 
 
 def _rank(view: KeyView, words: list[bytes], *, backward: bool) -> bytes:
+    if len(words) > 4:
+        return wrong_arity("zrevrank" if backward else "zrank")
+    has_score = len(words) == 4
+    if has_score and words[3].upper() != b"WITHSCORE":
+        return SYNTAX
     found = SortedSet.find(view, words[1])
     rank = None if found is None else found.rank(words[2], backward=backward)
-    return view.null if rank is None else b":%d\r\n" % rank
+    if found is None or rank is None:
+        return view.null_array if has_score else view.null
+    reply = b":%d\r\n" % rank
+    return array([reply, score_reply(view, found.get(words[2]) or b"")]) if has_score else reply
 
 
 def zrandmember(view: KeyView, words: list[bytes]) -> bytes:
@@ -182,7 +197,7 @@ def zrandmember(view: KeyView, words: list[bytes]) -> bytes:
 
 def zscan(view: KeyView, words: list[bytes]) -> bytes:
     """ZSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, SortedSet, has_values=True)
+    return members.scan(view, words, SortedSet, partial(_shown, view))
 
 
 # ------------------------------------------------------------------ the ends

@@ -143,3 +143,24 @@ def test_a_groups_lag_counts_only_the_entries_that_remain(
         lag = re.search(rb"lag\r\n:(\d+)", client.send(b"XINFO GROUPS s"))
         seen.append(lag and int(lag[1]))
     assert seen == lags
+
+
+def test_idle_counts_from_any_request_and_inactive_from_the_last_entry(
+    client: FakeConnection,
+) -> None:
+    def after(wait_ms: int, *commands: bytes) -> list[int]:
+        client.node.time_us += wait_ms * 1_000
+        client.send(*commands)
+        found = client.send(b"XINFO CONSUMERS s g")
+        return [int(each) for each in re.findall(rb"(?:idle|inactive)\r\n:(\S+)", found)]
+
+    poll = b"XREADGROUP GROUP g c STREAMS s >"
+    assert after(0, poll) == [0, -1]
+    assert after(5, b"XADD s 1 f v", poll) == [0, 0]
+    assert after(99, poll) == [99, 99]  # It has written nothing.
+    assert after(1, poll) == [0, 100]
+    assert after(200, b"XAUTOCLAIM s g c 1000 0") == [0, 300]
+    dumped = client.send(b"DUMP s").partition(b"\r\n")[2][:-2]
+    client.send([b"RESTORE", b"s", b"0", dumped, b"REPLACE"])
+    assert after(7) == [7, 307]
+    assert after(7, b"XCLAIM s g c 0 1") == [0, 0]

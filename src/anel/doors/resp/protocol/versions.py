@@ -1,0 +1,9 @@
+"""The versions of Redis that a ring reports, and whose replies it gives.
+
+Clients detect features by the version, so it rises only when every node has them.
+
+Code that runs at the leader uses this module.
+"""
+
+REDIS_VERSION = "7.2.11"
+EARLIER_REDIS_VERSION = "7.0.15"  # While a node runs release 0.6.
