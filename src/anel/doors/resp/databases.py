@@ -22,7 +22,7 @@ from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, STATIC, prefix_of_key
 from anel.data.redis_rows import tag_of
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import escaped
-from anel.doors.resp.layout import KEY_HASH_SIZE
+from anel.doors.resp.layout import KEY_HASH_SIZE, NO_ELEMENT
 from anel.doors.resp.programs.payload import Flag, with_flag
 from anel.programs.program import Language, Program
 
@@ -82,6 +82,13 @@ class Database:
         _, end = decode_bytes(store_key, len(prefix) + 1)
         # Sorts after every row that begins with the key and its terminator, \0\0.
         return store_key[: end - 1] + b"\1"
+
+    def first_row(self, store_key: bytes) -> bytes:
+        """Return the store key of the head of a row's key. A scan may skip its other rows."""
+        prefix = prefix_of_key(store_key)
+        if _is_other(store_key) or store_key[len(prefix) :] == STATIC:
+            return store_key
+        return store_key[: decode_bytes(store_key, len(prefix) + 1)[1]] + NO_ELEMENT
 
     # Cursors of databases that are one partition.
 

@@ -170,7 +170,7 @@ async def scan(client: Client, words: list[bytes]) -> bytes:
     if last is None:
         cursor = 0
     elif client.database.tag is None:
-        cursor = client.door.cursors.give(last)
+        cursor = client.door.cursors.give(client.database.first_row(last))
     else:
         cursor = client.database.cursor_after(last)
     return b"*2\r\n%b%b" % (bulk(b"%d" % cursor), bulks(found))

@@ -233,3 +233,18 @@ def test_a_key_that_was_live_when_its_page_was_read_is_listed(
 
     monkeypatch.setattr(client.node, "_page", late)
     assert b"lease" in client.send(command)
+
+
+def test_a_pass_by_two_nodes_ends_although_replies_end_among_elements(
+    client: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scan_module, "RESP_SCAN_DELETED_MAX", 2)
+    client.node.page_records_max = 100
+    client.send(*(b"SADD {t}%d 0 1 2 3" % number for number in range(6)))
+    cursor, seen = b"0", []
+    for each in [client, FakeConnection(client.node)] * 15:
+        cursor, *keys = BULK.findall(each.send([b"SCAN", cursor]))
+        seen += keys
+        if cursor == b"0":
+            break
+    assert (cursor, len(seen)) == (b"0", 6)
