@@ -9,6 +9,7 @@ Source: CORRECTNESS 28; decision 0141.
 
 from typing import NamedTuple
 
+from anel.backup.node.schedule import META as LAST_BACKUP
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.errors import CommandFailed
 from anel.repair.hint_store import PREFIX as HINTS
@@ -72,4 +73,6 @@ def twin_nodes(backup: Copies, ring_id: bytes) -> list[TwinNode]:
 
 def _on_copy(member: Member, copy: NodeCopy, ring_id: bytes) -> TwinNode:
     generation = max((generation_of(name) for name, _ in copy.store.metas(HINTS)), default=0)
-    return TwinNode(member, copy, {RING_META: encode(copy.view.branched(ring_id))}, generation)
+    # The parent's last backup is no backup of the twin.
+    metas = {RING_META: encode(copy.view.branched(ring_id)), LAST_BACKUP: b""}
+    return TwinNode(member, copy, metas, generation)

@@ -16,7 +16,8 @@ LARGE = bytes(range(256)) * 1024  # It goes into a blob file.
 def test_a_twin_of_a_ring_that_has_lost_a_node_becomes_whole_and_outlives_its_parent(tmp_path):
     data, folder, target = tmp_path / "data", tmp_path / "twin", tmp_path / "target"
     settings = tmp_path / "settings.toml"
-    settings.write_text(f'[backup]\ntarget = "{target}"\ninterval_s = 1\n')
+    functions = '[functions.mail]\nhandler = "not_on_this_machine.send"\n'
+    settings.write_text(f'{functions}[backup]\ntarget = "{target}"\ninterval_s = 1\n')
     with ExitStack() as stack:
         with started(data, 3, "--in-process") as parent, redis_client(parent, 0) as client:
             wait_until(lambda: all_are_up(parent))

@@ -6,6 +6,7 @@ from contextlib import closing, nullcontext
 
 import pytest
 
+from anel.backup.node.schedule import META as LAST_BACKUP
 from anel.backup.reading.copies import Copies
 from anel.backup.targets.fetching import LocalBackup
 from anel.backup.twin import twin_nodes
@@ -52,6 +53,7 @@ def test_a_twin_links_only_tables_and_leaves_the_backup_as_it_is(backup):
     twin = branch(backup)
     with closing(open_store(twin / "node0/store")) as store:
         assert not store.recovering
+        assert store.get_meta(LAST_BACKUP) == b""
         view = decode(store.get_meta(RING))
     assert view.ring_id.hex() != manifest["ring_id"]
     assert {member.address for member in view.everyone} == {NO_ADDRESS}

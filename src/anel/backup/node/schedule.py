@@ -27,7 +27,7 @@ from anel.node.node import Node
 log = logging.getLogger("anel.backup")
 
 _STATE = "backup"  # This name is gossiped and the next is stored on disk: never change them.
-_META = b"last-backup"
+META = b"last-backup"
 _TICK_MS = 500
 _FIRST_TICK_MS = 3_000  # By then gossip has delivered the other nodes' states.
 _AHEAD_S_MAX = 60  # A time further ahead comes from a wrong clock, and must not delay backups.
@@ -81,7 +81,7 @@ class Schedule:
             self._own.last = backup
             self._publish()
             try:
-                self._node.store.put_meta(_META, msgspec.json.encode(backup))
+                self._node.store.put_meta(META, msgspec.json.encode(backup))
             except (DiskFailed, Overloaded) as error:
                 log.warning("the time of the last backup was not stored: %s", error)
 
@@ -112,7 +112,7 @@ class Schedule:
             self._job.stop()
 
     def _start(self) -> None:
-        if stored := self._node.store.get_meta(_META):
+        if stored := self._node.store.get_meta(META):
             self.record(msgspec.json.decode(stored, type=GoodBackup))
         if self._settings.target:
             self._publish()

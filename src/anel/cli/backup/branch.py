@@ -6,7 +6,7 @@
 import os
 import re
 import shutil
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -49,7 +49,7 @@ def branch_ring(path: str, data: str, *, as_json: bool) -> None:
                 f"{reason or 'not all of the ring is there'}: run `anel backup --target TARGET`, "
                 "and then branch --from TARGET"
             )
-        report = _fill(twin, copies, _ports_of(parent))
+        report = _fill(twin, copies, parent.read() or {})
         shutil.rmtree(copies)
     emit(report, as_json=as_json, text=lambda: _text(twin, report))
 
@@ -59,7 +59,7 @@ def branch_backup(
 ) -> None:
     """Make a twin of a backup, which is opened or fetched only if the folder can be used."""
     with _new_folder(path) as twin, opening as local:
-        report = _fill(twin, local.folder, ())
+        report = _fill(twin, local.folder, {})
     emit(report, as_json=as_json, text=lambda: _text(twin, report))
 
 
@@ -89,17 +89,19 @@ def _new_folder(path: str) -> Iterator[DataFolder]:
         raise CommandFailed(f"no twin can be made in {twin.path}: {error}") from error
 
 
-def _ports_of(parent: DataFolder) -> list[int]:
-    nodes = (parent.read() or {}).get("nodes", ())
+def _ports_of(ring: Mapping[str, Any]) -> list[int]:
+    nodes = ring.get("nodes", ())
     return [parse_address(it[door])[1] for it in nodes for door in base_ports() if door in it]
 
 
-def _fill(twin: DataFolder, copies: Path, parent_ports: Collection[int]) -> dict[str, Any]:
-    """Make the twin's nodes and its ring.json, and return the command's report."""
+def _fill(twin: DataFolder, copies: Path, parent: Mapping[str, Any]) -> dict[str, Any]:
+    """Make the twin's nodes and its ring.json, given the parent's if known; return the report."""
     ring_id = os.urandom(RING_ID_SIZE)
     with closing(BackupSet(copies)) as backup:
         nodes = _numbered(backup, twin_nodes(backup, ring_id))
-        ring = _description(backup, nodes, f"twin-{ring_id[:4].hex()}", parent_ports)
+        ring = _description(backup, nodes, f"twin-{ring_id[:4].hex()}", _ports_of(parent))
+        if "bits" in parent:
+            ring["bits"] = parent["bits"]
         for number, node in nodes.items():
             own, id_ = twin.node_folder(number), node.member.node
             if node.copy is not None:

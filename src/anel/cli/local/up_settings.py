@@ -12,8 +12,10 @@ import msgspec
 from anel.config import FunctionConfig, default_text, from_settings, read_settings
 from anel.errors import ConfigurationError
 from anel.registry import base_ports
+from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.ports import HOST
 from anel.supervisors.toml_text import merged
+from anel.supervisors.twin import is_twin
 from anel.supervisors.up_options import UpOptions
 
 # Settings of the whole ring that are also options of the command.
@@ -82,6 +84,8 @@ def fill_in(options: UpOptions, path: Path) -> None:
 def functions_of(options: UpOptions) -> dict[str, FunctionConfig]:
     """Return all functions that the settings file configures, for whichever node."""
     functions: dict[str, FunctionConfig] = {}
+    if is_twin(DataFolder(options.data).read() or {}):
+        return functions  # It ignores them, and even their import could reach its parent.
     for settings in options.settings.values():
         functions |= msgspec.convert(settings.get("functions", {}), dict[str, FunctionConfig])
     return functions
