@@ -138,15 +138,15 @@ def test_exploring_loads_with_a_pytest_that_does_not_export_its_reporter() -> No
 def test_pytest_rewrites_the_assertions_of_tests_and_not_those_of_anel(
     pytester: pytest.Pytester,
 ) -> None:
-    pytester.makeconftest("import anel.limits")
+    pytester.makeconftest("import anel.printable")
     pytester.makepyfile(
         """
-        import anel.errors, anel.limits
+        import anel.errors, anel.printable
 
         def test_it():
             assert type(__loader__).__name__ == "AssertionRewritingHook"
             assert type(anel.errors.__loader__).__name__ == "SourceFileLoader"
-            assert type(anel.limits.__loader__).__name__ == "SourceFileLoader"
+            assert type(anel.printable.__loader__).__name__ == "SourceFileLoader"
         """
     )
     pytester.runpytest_subprocess("-W", "error").assert_outcomes(passed=1)
