@@ -3,6 +3,8 @@
 `python -m tools.soak versions --seeds 500` plays more.
 """
 
+from collections import Counter
+
 import pytest
 from msgspec.structs import replace
 
@@ -12,6 +14,16 @@ from tests.process.kit.evidence import by_length
 from tests.simulation.storms.version_storm import version_storm
 
 pytestmark = pytest.mark.sim
+
+
+def test_storms_keep_every_promise():
+    counts = Counter()
+    for seed in range(1, by_length(2, 40)):
+        verdict = version_storm(seed).run()
+        assert verdict.complaints == [], seed
+        counts.update(verdict.counts)
+    for event in ("markers", "versions deleted", "old versions read", "expired"):
+        assert counts[event], event
 
 
 def the_sweeper_sees_only_current_versions(patch, storm):

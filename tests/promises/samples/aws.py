@@ -13,6 +13,7 @@ from botocore.exceptions import ClientError
 
 from anel.limits import DROPPED_TABLES_REMEMBERED
 from tests.clients.s3.kit.policies import public_read
+from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
@@ -540,6 +541,43 @@ class PublicObjects(Sample):
         return found
 
 
+class Versions(Sample):
+    """An object's history: the version `null`, versions with ids, and markers among and above them."""
+
+    name = "s3-versions"
+    bucket = "promised-versions"
+    since = (0, 7)
+
+    def write(self, clients):
+        s3, place = client(clients, "s3"), {"Bucket": self.bucket, "Key": SECRET}
+        s3.create_bucket(Bucket=self.bucket)
+        s3.put_object(**place, Body=SECRET.encode() * 100)
+        set_versioning(s3, self.bucket)
+        removed = s3.put_object(**place, Body=b"removed" * 100)["VersionId"]
+        s3.delete_object(**place)
+        s3.copy_object(**place, CopySource=place | {"VersionId": removed})
+        s3.delete_object(**place, VersionId=removed)
+        self.change(clients, -1)
+
+    def change(self, clients, number):
+        s3, place = client(clients, "s3"), {"Bucket": self.bucket, "Key": f"hidden/{SECRET}"}
+        s3.put_object(**place, Body=f"{SECRET} {number}".encode(), Tagging=f"t={number}")
+        s3.delete_object(**place)
+
+    def read(self, clients):
+        s3, place = client(clients, "s3"), {"Bucket": self.bucket}
+        listing = s3.list_object_versions(**place)
+        found = [s3.get_bucket_versioning(**place)["Status"]]
+        found += (each["Key"] for each in s3.list_objects_v2(**place)["Contents"])
+        for each in (*listing["Versions"], *listing["DeleteMarkers"]):
+            version = place | {"Key": each["Key"], "VersionId": each["VersionId"]}
+            found.append((version, each["IsLatest"], each["LastModified"].timestamp()))
+            if "ETag" in each:
+                found.append(sha256(s3.get_object(**version)["Body"].read()).hexdigest())
+                found.append(s3.get_object_tagging(**version)["TagSet"])
+        return found
+
+
 class OpenUpload(Sample):
     """A multipart upload that has not been completed."""
 
@@ -652,6 +690,7 @@ SAMPLES = [
     WaitingEvents(),
     Objects(),
     PublicObjects(),
+    Versions(),
     OpenUpload(),
     LimitedBucket(),
     Notifications(),
