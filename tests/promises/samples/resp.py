@@ -233,6 +233,28 @@ class Stream(Key):
         )
 
 
+class Consumers(Sample):
+    """The times at which consumers were seen and active; some never were active."""
+
+    name = "redis-consumers"
+    since = (0, 7)
+    _KEY = f"{SECRET}:Consumers"
+
+    def write(self, clients: Clients) -> None:
+        clients.redis().xgroup_create(self._KEY, "workers", 0, mkstream=True)
+        self.change(clients, -1)
+
+    def change(self, clients: Clients, number: int) -> None:
+        door = clients.redis()
+        door.xgroup_createconsumer(self._KEY, "workers", f"{SECRET} {number}")
+        door.xadd(self._KEY, {"field": SECRET})
+        door.xreadgroup("workers", f"{SECRET} {number - 1}", {self._KEY: ">"})
+
+    def read(self, clients: Clients) -> object:
+        (group,) = clients.redis().xinfo_stream(self._KEY, full=True)["groups"]
+        return group["consumers"]
+
+
 class Scripts(Sample):
     """Scripts of SCRIPT LOAD; each change loads one more."""
 
@@ -366,6 +388,7 @@ _TYPES = (
 )
 SAMPLES = [
     *(kind(database) for database in (0, 1) for kind in _TYPES),
+    Consumers(),
     Scripts(),
     Functions(),
     Limited(),
