@@ -106,8 +106,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:RESP_SCAN_BYTES_MAX": (100,),
     "limits:RESP_SCAN_KEYS_MAX": (2, 20),
     "limits:RESP_SCAN_DELETED_MAX": (2, 20),
-    # Not 0: a cursor on a deleted row in a gap is found only by the node that remembers it.
-    "limits:RESP_CURSORS_MAX": (1, 2),
+    "limits:RESP_CURSORS_MAX": (0, 1),
     "limits:RESP_SCRIPT_COMPILED_BYTES_MAX": (2_000,),
     "doors.resp.layout:SHORT_KEY_BYTES": (0, 3),
     "doors.resp.plan:ROW_BYTES_MAX": (200, 2_000),

@@ -84,9 +84,11 @@ class Database:
         return store_key[: end - 1] + b"\1"
 
     def first_row(self, store_key: bytes) -> bytes:
-        """Return the store key of the head of a row's key. A scan may skip its other rows."""
+        """Return one store key for all rows that `past` skips together: for a key, its head's."""
         prefix = prefix_of_key(store_key)
-        if _is_other(store_key) or store_key[len(prefix) :] == STATIC:
+        if _is_other(store_key):
+            return prefix + STATIC
+        if store_key[len(prefix) :] == STATIC:
             return store_key
         return store_key[: decode_bytes(store_key, len(prefix) + 1)[1]] + NO_ELEMENT
 

@@ -165,8 +165,8 @@ async def scan(client: Client, words: list[bytes]) -> bytes:
     if isinstance(options, bytes):
         return options
     rows_max = min(options.count, RANGE_RECORDS_MAX)
-    start = await _start_of(client, cursor, rows_max)
-    found, last = await _scan_page(client, pages_of(client, start, rows_max), options)
+    start, searched = await _start_of(client, cursor, rows_max)
+    found, last = await _scan_page(client, pages_of(client, start, rows_max), options, searched)
     if last is None:
         cursor = 0
     elif client.database.tag is None:
@@ -177,11 +177,15 @@ async def scan(client: Client, words: list[bytes]) -> bytes:
 
 
 async def _scan_page(
-    client: Client, pages: Scan, options: ScanOptions
+    client: Client, pages: Scan, options: ScanOptions, searched: int | None
 ) -> tuple[list[bytes], bytes | None]:
     """Read the keys for one SCAN reply.
 
     Return them with the last store key examined, or with None if the scan is complete.
+
+    Args:
+        searched: The first token of another node's cursor. Among that cursor's rows, the reply ends
+            only on a live key: the next node may not find a deleted row, and would begin them again.
     """
     found: list[bytes] = []
     live = deleted = read_bytes = 0
@@ -204,29 +208,37 @@ async def _scan_page(
                 or deleted >= RESP_SCAN_DELETED_MAX
                 or read_bytes >= RESP_SCAN_BYTES_MAX
             )
-            if is_enough and (page.resume is not None or at < len(page.rows)):
+            if not is_enough or (page.resume is None and at == len(page.rows)):
+                continue
+            if head is not None or first_token(cursor_of_row(store_key)) != searched:
                 return found, store_key
     return found, None
 
 
-async def _start_of(client: Client, cursor: int, rows_max: int) -> bytes:
-    """Return the store key at which a cursor resumes."""
+async def _start_of(client: Client, cursor: int, rows_max: int) -> tuple[bytes, int | None]:
+    """Return the store key at which a cursor resumes, and its first token if it was searched for."""
     database = client.database
-    if database.tag is not None:
-        return _start_at(client, cursor)
+    if database.tag is not None or not 0 < cursor < 1 << CURSOR_BITS:
+        return _start_at(client, cursor), None
     if (last := client.door.cursors.place(cursor)) is not None:
-        return database.past(last)
-    if 0 < cursor < 1 << CURSOR_BITS:  # Another node issued it: find its row.
-        pages = pages_of(client, _start_at(client, first_token(cursor)), rows_max)
-        async for page in pages:
-            _check_connected(client)
-            pages.rows_max = RANGE_RECORDS_MAX  # Many keys may share a hash tag.
-            for store_key, _ in page.rows:
-                if cursor_of_row(store_key) == cursor:
-                    return database.past(store_key)
-                if first_token(cursor_of_row(store_key)) > first_token(cursor):
-                    return _start_at(client, cursor)
-    return _start_at(client, cursor)
+        return database.past(last), None
+    return await _search(client, cursor, rows_max), first_token(cursor)
+
+
+async def _search(client: Client, cursor: int, rows_max: int) -> bytes:
+    """Return the store key at which another node's cursor resumes."""
+    database, first = client.database, _start_at(client, first_token(cursor))
+    pages = pages_of(client, first, rows_max)
+    async for page in pages:
+        _check_connected(client)
+        pages.rows_max = RANGE_RECORDS_MAX  # Many keys may share a hash tag.
+        for store_key, _ in page.rows:
+            # Release 0.6 names the very row at which its reply has ended.
+            if cursor in map(cursor_of_row, (database.first_row(store_key), store_key)):
+                return database.past(store_key)
+            if first_token(cursor_of_row(store_key)) > first_token(cursor):
+                return first
+    return first
 
 
 def _start_at(client: Client, place: int) -> bytes:

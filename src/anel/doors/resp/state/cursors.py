@@ -9,8 +9,8 @@ A node remembers the exact positions of the cursors that it has returned. Any ot
 the row by scanning from the first token with those 20 bits. That scan reads only a few rows,
 unless many keys share one hash tag.
 
-A cursor that has more than 53 bits, or matches no row, is read as the 64-bit token at which to
-continue. A scan may then return keys twice, but misses none.
+If the row is gone, as a deleted one may be, the scan continues from that first token. It may then
+return keys twice, but misses none. A cursor that has more than 53 bits is itself read as the token.
 """
 
 from anel.data.mutation import KEY_TOKEN

@@ -117,12 +117,24 @@ def test_a_cursor_that_a_node_of_the_first_release_gave_is_the_token_to_go_on_fr
         assert set(answer[1:]) == {each for each in keys if tokens[each] >= tokens[key]}
 
 
-def test_a_cursor_that_names_no_row_misses_none(client: FakeConnection) -> None:
-    keys = [b"k%d" % at for at in range(100)]
+def test_a_cursor_whose_row_is_gone_misses_no_key_and_does_not_begin_again(
+    client: FakeConnection,
+) -> None:
+    keys = sorted((b"k%d" % at for at in range(100)), key=murmur3_token)
     fill(client, keys)
-    for cursor in (b"1", b"17", b"9007199254740991"):
-        answer = BULK.findall(client.send([b"SCAN", cursor, b"COUNT", b"100"]))
-        assert sorted(answer[1:]) == sorted(keys)
+    cursor = BULK.findall(client.send(b"SCAN 0 COUNT 60"))[0]
+    of_no_row = b"%d" % (int(cursor) ^ 1)
+    assert BULK.findall(client.send([b"SCAN", of_no_row, b"COUNT", b"100"]))[1:] == keys[59:]
+
+
+def test_another_nodes_cursor_is_not_answered_with_one_on_a_deleted_key_of_its_tag(
+    client: FakeConnection, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scan_module, "RESP_SCAN_DELETED_MAX", 2)
+    keys = [b"{t}%d" % at for at in range(10)]
+    fill(client, keys)
+    client.send([b"DEL", *keys[:-1]])
+    assert scan_by([client, FakeConnection(client.node)]) == [[], [keys[-1]]]
 
 
 def test_a_page_is_about_as_large_as_asked(client: FakeConnection) -> None:
