@@ -5,12 +5,14 @@ messages between nodes and the same stored bytes, with the short paths and witho
 """
 
 from random import Random
+from unittest.mock import patch
 
 import pytest
 
 from anel.doors.resp.execution import running, short_paths
 from anel.doors.resp.layout import place, string_row
 from anel.doors.resp.plan import plan_of
+from anel.doors.resp.programs.payload import one_command
 from anel.raft.evaluation import Evaluation
 from anel.simulation.workloads.aws_sdk import Sdk
 from tests.kit.redis_doors import Doors
@@ -35,7 +37,12 @@ TABLE = {
 
 def planned_set(operation, key, value):
     plan = plan_of([b"set", key, value], [key], writes=True, database=operation.client.database)
-    running.start_program(operation.client, plan, plan.parts[0], operation.done)
+    # SET is the same in every version of Redis, so the short path does not ask for the version.
+    payload = one_command(
+        plan.parts[0].words, protocol=operation.client.protocol, is_read=False
+    )
+    with patch.object(running, "one_command", return_value=payload):
+        running.start_program(operation.client, plan, plan.parts[0], operation.done)
 
 
 def assert_same_without_short_paths(monkeypatch, play):

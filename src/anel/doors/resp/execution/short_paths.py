@@ -85,7 +85,7 @@ class _PlainSet(PartRun):
     """SET key value as a program, while keyspace notifications are off.
 
     It sends what `run_planned` would, without a plan and its callbacks: that saves executing 50
-    lines.
+    lines. It leaves out the flag of Redis's version, on which SET does not depend.
     """
 
     def start(self, key: bytes, value: bytes) -> None:
