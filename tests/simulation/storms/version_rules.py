@@ -140,7 +140,8 @@ class KeyHistory:
             for since, entry in known.values()
             if since < began and not self._may_be_removed(entry, ended)
         ]
-        if self.expires:  # A marker may have been alone, unless an older object has outlasted it.
+        if self.expires:
+            # A marker may have been alone, unless an older object has outlasted it.
             oldest = min((each.stamp for each in found if not each.is_marker), default=inf)
             return [each for each in found if each.stamp >= oldest]
         return found
