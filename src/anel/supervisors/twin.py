@@ -80,8 +80,9 @@ def choose_offset(ring: Mapping[str, Any], nodes: int, wanted: int | None) -> in
                 "omit --port-offset to use the next free offset"
             )
         return ports.choose_offset(nodes, wanted)[0]
-    usual = range(FIRST_OFFSET, OFFSET_MAX + 1, ports.OFFSET_STEP)
-    for offset in (int(ring.get("port_offset", FIRST_OFFSET)), *usual):
+    offsets: list[int] = [ring.get("port_offset", FIRST_OFFSET)]
+    offsets += range(FIRST_OFFSET, OFFSET_MAX + 1, ports.OFFSET_STEP)
+    for offset in offsets:
         is_free = not of_parent(offset) and ports.first_taken(nodes, offset) is None
         if is_free and ports.claim(offset):
             return offset
