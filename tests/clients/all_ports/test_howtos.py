@@ -61,6 +61,7 @@ NOT_RUN = [
     ("compose", "", "it needs containers: tests/containers"),
     ("branch-a-ring", "pytest ", "tests/process/testing/test_starting_data.py runs it"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
+    ("deploy", "python -m bench.large_store", "it writes stores of 1 and 10 GiB"),
     (
         "backup-and-restore",
         r"anel backup --target s3|\[backup\]",
