@@ -108,3 +108,14 @@ def test_a_twin_beside_its_parent_exchanges_no_packet_with_it(tmp_path):
         counted = packets()
         print(counted)
         assert (counted["within"] > 0, counted["leaving"], counted["arriving"]) == (True, 0, 0)
+
+        # The counters would have noticed either direction.
+        knock = "import socket; socket.create_connection(({!r}, {})).close()".format
+        run(*as_twin("-c", knock(address_of(1), access.port("resp"))))
+        run(
+            *INSIDE,
+            sys.executable,
+            "-c",
+            knock("127.0.0.1", access.port("resp") + FIRST_OFFSET),
+        )
+        assert all(packets().values())
