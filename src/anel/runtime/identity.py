@@ -129,7 +129,7 @@ def note_store(data: Path, identity: Identity) -> None:
 
 
 def inherit(data: Path, node: NodeId, generation: int, cluster_name: str) -> None:
-    """Give a twin's node its identity. If it has no store, it will be refilled."""
+    """Write the identity file of a twin's node. If its store is absent, it will be refilled."""
     data.mkdir(exist_ok=True)
     _write(data, Identity(node, generation, cluster_name, has_store=True))
 

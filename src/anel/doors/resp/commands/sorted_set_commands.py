@@ -32,7 +32,7 @@ _PER_FIRST = "O(N) for N members of the first set, for each set"
 
 
 def _with_own_step(command: Command) -> Command:
-    """Give a rank's WITHSCORE a step of its own, which release 0.6 refuses instead of ignoring."""
+    """Run ZRANK and ZREVRANK with WITHSCORE as separate steps: 0.6 would ignore the option."""
     make_plan = command.plan
     if make_plan is None or command.name not in ("zrank", "zrevrank"):
         return command
