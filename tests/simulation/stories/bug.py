@@ -1,0 +1,26 @@
+"""A planted bug, the story that shows it, and the storm that may meet it by chance."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tests.kit.schedules import Plant, Schedule
+
+
+class Bug(NamedTuple):
+    """One of the gravest bugs.
+
+    Attributes:
+        plant: Puts it into the code.
+        story: Waits for conditions, asserts that they came, and returns what a client finds wrong.
+        sign: Words of that complaint.
+        storm: Returns the complaints of a seed. The soak counts the seeds that catch the bug.
+    """
+
+    plant: Plant
+    story: Schedule
+    sign: str
+    storm: Callable[[int], list[str]]
+
+    @property
+    def name(self) -> str:
+        return self.plant.__name__
