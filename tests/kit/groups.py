@@ -1,11 +1,9 @@
 """Three nodes that agree by groups, and a key counted up through them while messages are lost."""
 
-from collections.abc import Callable
 from random import Random
 
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.programs.payload import one_command
-from anel.env import NodeId
 from anel.errors import AnelError
 from anel.node.node import Node
 from anel.raft.groups import Groups
@@ -20,7 +18,8 @@ from anel.simulation.workloads.conditional_clients import (
     Workload,
     partition_of,
 )
-from anel.simulation.world import SimEnv, World
+from anel.simulation.world import World
+from tests.kit.links import Links
 
 WAIT_MS = 5_000
 
@@ -37,28 +36,21 @@ class Least(Random):
         return min(a, b)
 
 
-class GroupRing:
+class GroupRing(Links):
     """The ring, with its nodes in the order in which the key's group names them.
 
     Attributes:
         indexes: The machines of the group's members, then the others.
         ids: Their nodes.
         prefix: The key's partition in a store.
-        loses: Tells whether a message from one node to another is lost, by its bytes.
-        delays: Likewise whether it is held back until `deliver`.
     """
 
     def __init__(self, seed: int = 7, *, nodes: int = 3, copies: int = 3, **ring) -> None:
-        self.world = World(seed)
+        super().__init__(World(seed))
         self.ring = SimulatedRing(self.world, nodes, replication=copies, **ring)
         self.ring.start_all()
         self.clients = ConditionalClients(self.ring)
         self.partition = partition_of(0, Workload.COUNT)
-        self.loses: Callable[[int, int, bytes], bool] = lambda *_: False
-        self.delays: Callable[[int, int, bytes], bool] = lambda *_: False
-        self._delayed: list[tuple[SimEnv, NodeId, bytes]] = []
-        self._transmit = self.world.transmit
-        self.world.transmit = self._pass_on  # type: ignore[method-assign]
         running = [machine.node for machine in self.ring.machines if machine.node]
         self.prefix = prefix_of_tag(table_of(running[0]).id, self.partition.tag)
         owners = (node.groups.owner_of(self.prefix) for node in running)
@@ -67,21 +59,6 @@ class GroupRing:
         self.ids = [*self.group.members, *(id_ for id_ in ids if id_ not in self.group.members)]
         self.indexes = [ids.index(id_) for id_ in self.ids]
         assert self.world.run(WAIT_MS, lambda: self.leaders() == [0])
-
-    def _pass_on(self, source: SimEnv, peer: NodeId, message: bytes) -> None:
-        link = self.ids.index(source.node_id), self.ids.index(peer)
-        if self.delays(*link, message):
-            self._delayed.append((source, peer, message))
-        elif not self.loses(*link, message):
-            self._transmit(source, peer, message)
-
-    def deliver(self) -> None:
-        """Deliver what was held back, in its order, and hold back nothing more."""
-        self.delays = lambda *_: False
-        delayed, self._delayed = self._delayed, []
-        for source, peer, message in delayed:
-            self._pass_on(source, peer, message)
-            self.world.run(2)
 
     def groups(self, index: int) -> Groups:
         """Return the groups of a node."""
@@ -104,14 +81,6 @@ class GroupRing:
     def _leads(self, index: int) -> bool:
         member = self.groups(index).members.get(self.group.id)
         return member is not None and member.lead is not None
-
-    def cut_off(self, *alone: int) -> None:
-        """Lose everything between some nodes and the others."""
-        self.loses = lambda source, peer, _: (source in alone) != (peer in alone)
-
-    def heal(self) -> None:
-        """Lose nothing any more."""
-        self.loses = lambda *_: False
 
     def stop(self, index: int, *, unsynced_stays: bool = True) -> None:
         """Kill a node.

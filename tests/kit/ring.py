@@ -16,6 +16,8 @@ from anel.ring.ring_view import RingView
 from anel.simulation.ring import Parts, SimulatedRing, suffix_of, value_of
 from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import World
+from tests.kit.groups import Least
+from tests.kit.links import Links
 
 QUORUM = ConsistencyLevel.QUORUM
 WAIT_MS = 60_000
@@ -45,7 +47,7 @@ Question = Callable[[Callable[[AnelError | None], None]], None]
 """A call into a node that tells its outcome: `lambda done: node.schema.drop_table(..., done)`."""
 
 
-class WholeRing:
+class WholeRing(Links):
     """A ring of whole nodes, with some rows.
 
     Args:
@@ -75,7 +77,7 @@ class WholeRing:
         parts: Parts | None = None,
         settle_ms: int = 1_500,
     ) -> None:
-        self.world = World(seed)
+        super().__init__(World(seed))
         self.ring = SimulatedRing(
             self.world,
             nodes,
@@ -124,6 +126,27 @@ class WholeRing:
         """Lose everything that one node sends to another."""
         for source, target in links:
             self.world.cut(self.ids[source], self.ids[target])
+
+    def lose_power(self, *indexes: int) -> None:
+        """Kill nodes at one instant; their disks keep only what was synced."""
+        for index in indexes:
+            machine = self.ring.machines[index]
+            random, machine.random = machine.random, Least(0)
+            self.ring.crash(index)
+            machine.random = random
+
+    def start(self, *indexes: int) -> None:
+        """Start nodes again, and wait until they serve and all running nodes are linked."""
+        for index in indexes:
+            self.ring.start(index)
+        machines = [self.ring.machines[index] for index in indexes]
+        envs = [machine.env for machine in self.ring.machines if machine.env is not None]
+
+        def is_up() -> bool:
+            is_linked = all(a is b or b.node_id in a.links for a in envs for b in envs)
+            return is_linked and all(machine.serves for machine in machines)
+
+        assert self.world.run(WAIT_MS, is_up)
 
     def node(self, index: int) -> Node:
         """Return a running node."""

@@ -69,7 +69,7 @@ def test_ranges_that_the_lost_target_handed_on_are_not_taken_back(monkeypatch, i
     if not is_open:
         town.delays = lambda _, peer, message: peer == 2 and is_take(message)
     third = town.wish(2)
-    town.until(lambda: town.has(2, third) if is_open else town._delayed)
+    town.until(lambda: town.has(2, third) if is_open else town.delayed)
     town.wished = None
     lose_and_accept(town, 1)
     town.heal()
