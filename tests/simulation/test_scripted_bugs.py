@@ -20,6 +20,7 @@ from anel.simulation.shrinking import shrink, with_steps
 from anel.simulation.transcript import transcript
 from tests.simulation import test_cql_storms as planted_in_cql
 from tests.simulation import test_planted_bugs as planted
+from tests.simulation.stories.of_acknowledgements import repeated_ack_counted_twice
 
 SEEDS = 100
 PAGE = Path(__file__).resolve().parents[2] / "docs/design/simulation.md"
@@ -29,35 +30,26 @@ Plant = Callable[[pytest.MonkeyPatch], None]
 
 
 class Hunt(NamedTuple):
-    """Where a bug is looked for: the seed that catches it today comes first."""
+    """Where a bug is looked for."""
 
-    first: int = 0
     cql: bool = False
     faults: tuple[Fault, ...] | None = None
 
 
 NETWORK, CRASHES, CLOCKS = Fault.NETWORK, Fault.CRASHES, Fault.CLOCKS
 HUNTS: dict[Plant, Hunt] = {
-    planted.ack_before_sync: Hunt(0),
-    planted.merge_that_changed_nothing_acked_early: Hunt(0),
-    planted.repeated_ack_counted_twice: Hunt(5),
-    planted.hint_dropped: Hunt(3, faults=(NETWORK,)),
-    planted.short_read: Hunt(10),
-    planted.range_tombstone_depends_on_order: Hunt(7, faults=(NETWORK, CRASHES)),
-    planted.expiry_by_the_replicas_clock: Hunt(6, faults=(NETWORK, CLOCKS)),
-    planted.ties_keep_what_came_first: Hunt(1),
-    planted.read_repair_lost: Hunt(3),
-    planted.clock_reset_on_restart: Hunt(9, faults=(CRASHES, CLOCKS)),
-    planted.read_before_sync: Hunt(1),
-    planted.unknown_outcome_told_as_failure: Hunt(1, cql=True),
-    planted.anti_entropy_that_only_pretends: Hunt(3),
-    planted.quorum_of_one: Hunt(1),
-    planted.ring_forgotten_on_restart: Hunt(0),
-    planted_in_cql.logged_batches_without_a_log: Hunt(5, cql=True),
-    planted_in_cql.a_batch_log_never_read_again: Hunt(5, cql=True),
-    planted_in_cql.an_overwritten_map_keeps_its_elements: Hunt(1, cql=True),
-    planted_in_cql.an_overwritten_map_loses_its_new_elements: Hunt(1, cql=True),
-    planted_in_cql.a_range_deletion_that_ends_too_early: Hunt(3, cql=True, faults=(NETWORK,)),
+    planted.range_tombstone_depends_on_order: Hunt(faults=(NETWORK, CRASHES)),
+    planted.expiry_by_the_replicas_clock: Hunt(faults=(NETWORK, CLOCKS)),
+    planted.ties_keep_what_came_first: Hunt(),
+    planted.unknown_outcome_told_as_failure: Hunt(cql=True),
+    planted.anti_entropy_that_only_pretends: Hunt(),
+    planted.quorum_of_one: Hunt(),
+    planted.ring_forgotten_on_restart: Hunt(),
+    planted_in_cql.logged_batches_without_a_log: Hunt(cql=True),
+    planted_in_cql.a_batch_log_never_read_again: Hunt(cql=True),
+    planted_in_cql.an_overwritten_map_keeps_its_elements: Hunt(cql=True),
+    planted_in_cql.an_overwritten_map_loses_its_new_elements: Hunt(cql=True),
+    planted_in_cql.a_range_deletion_that_ends_too_early: Hunt(cql=True, faults=(NETWORK,)),
 }
 
 
@@ -78,8 +70,7 @@ def is_caught(seed: int, hunt: Hunt) -> bool:
 def test_a_planted_bug_is_caught(plant: Plant, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(monkeypatch)
     hunt = HUNTS[plant]
-    seeds = [hunt.first, *(seed for seed in range(SEEDS) if seed != hunt.first)]
-    assert any(is_caught(seed, hunt) for seed in seeds), f"{SEEDS} seeds did not notice"
+    assert any(is_caught(seed, hunt) for seed in range(SEEDS)), f"{SEEDS} seeds did not notice"
 
 
 def told(seed: int, steps: tuple[int, ...]) -> str:
@@ -102,7 +93,7 @@ def shrunk() -> str:
 def test_the_page_shows_a_bug_as_it_is_shrunk_and_played(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    planted.repeated_ack_counted_twice(monkeypatch)
+    repeated_ack_counted_twice(monkeypatch)
     page = PAGE.read_text()
     if os.environ.get("ANEL_REWRITE"):
         PAGE.write_text(BLOCK.sub(lambda match: f"{match[1]}{shrunk()}{match[3]}", page))
