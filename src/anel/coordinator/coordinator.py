@@ -245,8 +245,7 @@ class Coordinator:
                     single_copy.on_ack(status, dominant)
 
             origin = _CLIENT if server_stamped else _CLIENT_STAMPED
-            in_time = services.await_own_write(level, on_ack, done)
-            self._replica.mutate(self._ring.epoch, origin, mutation, in_time)
+            services.write_own_copy(origin, mutation, level, on_ack, done)
         elif keyspace.first_copy:
             load(FIRST_COPY)(
                 services, keyspace, mutation, done, server_stamped=server_stamped

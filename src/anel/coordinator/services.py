@@ -11,7 +11,7 @@ from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingMap, RingPort, SchemaPort
 from anel.coordinator.quorums import Quorums
-from anel.coordinator.replica import Replica
+from anel.coordinator.replica import Mutated, Replica
 from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import TABLE_SIZE, token_of_key
 from anel.data.schema.schema import Keyspace, Table
@@ -28,7 +28,7 @@ from anel.errors import (
     Unavailable,
     WriteTimeout,
 )
-from anel.internode.messages import Status
+from anel.internode.messages import Origin, Status
 from anel.internode.requests import Requests
 from anel.membership.membership import Membership
 from anel.repair.hint_store import HintStore
@@ -192,15 +192,30 @@ class Services:
         wait = DiskWait(self.requests, timeout_ms, partial(answer, take), partial(answer, late))
         return cast("Callable[[*Results], None]", wait)  # It passes any arguments on to `take`.
 
-    def await_own_write(
+    def write_own_copy(
         self,
+        origin: Origin,
+        mutation: bytes,
         level: ConsistencyLevel,
-        take: Callable[[*Results], None],
+        take: Mutated,
         fail: Callable[[WriteTimeout], None],
-    ) -> Callable[[*Results], None]:
-        """Return a callback for the local replica's ack, which fails the write if it is late."""
-        timeout_ms = self.write_timeout_ms
-        return self.await_own_disk(timeout_ms, take, lambda: fail(WriteTimeout(level, 1, 0)))
+    ) -> None:
+        """Write to the local replica; pass its ack to `take`, or fail the write if that is late.
+
+        A store that waits for no fsync acks at once, and is spared the cost of a deadline.
+        """
+        is_acked = False
+
+        def on_ack(status: Status, dominant: int | None) -> None:
+            nonlocal is_acked
+            is_acked = True
+            take(status, dominant)
+
+        self.replica.mutate(self.ring.epoch, origin, mutation, on_ack)
+        if not is_acked:  # From now on `on_ack` calls the stand-in.
+            take = self.await_own_disk(
+                self.write_timeout_ms, take, lambda: fail(WriteTimeout(level, 1, 0))
+            )
 
     def await_own_read(
         self,

@@ -82,8 +82,9 @@ class SingleCopyWrite:
                 return
             self._reissues += 1
             self._mutation = reissued(services, self._mutation, dominant)
-            on_ack = services.await_own_write(self._level, self.on_ack, self._done)
-            services.replica.mutate(services.ring.epoch, Origin.CLIENT, self._mutation, on_ack)
+            services.write_own_copy(
+                Origin.CLIENT, self._mutation, self._level, self.on_ack, self._done
+            )
             return
         if status == _WRONG_EPOCH:
             self._wait_for_epoch()

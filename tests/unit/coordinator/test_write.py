@@ -286,6 +286,19 @@ def test_one_copy_here_needs_no_message_and_waits_for_its_sync() -> None:
     assert node.coordinator.in_flight == 0
 
 
+def test_one_copy_here_gets_a_deadline_only_if_it_has_to_wait() -> None:
+    cluster = Cluster(nodes=1, replication=1)
+    node = cluster.nodes[0]
+    last = node.requests.last
+    assert node.put(b"soap") == [None]
+    assert node.requests.last == last
+    node.disk.pause()
+    outcome = node.put(b"milk")
+    cluster.advance(WRITE_TIMEOUT_MS)
+    node.disk.resume()
+    assert [type(each) for each in outcome] == [WriteTimeout]
+
+
 def test_one_copy_here_is_issued_again_above_what_hides_it() -> None:
     cluster = Cluster(nodes=1, replication=1)
     node = cluster.nodes[0]
