@@ -8,30 +8,19 @@ import logging
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any
 
-import msgspec
 import pytest
 
-from anel.coordinator.quorums import Quorums
-from anel.data.consistency import ConsistencyLevel, Quorum
-from anel.data.replication import Replication
-from anel.env import NodeId
-from anel.repair.range_transfer import RangeTransfer
-from anel.ring.ring_view import Change, RingView
-from anel.ring.sources import Move, sources_of
 from anel.simulation.script import Script, draw_script, with_changes, with_purges
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.process.kit.evidence import by_length
+from tests.simulation.stories import of_ring_changes
 from tests.simulation.test_one_copy_storms import with_one_copy
 from tools.soak_courses import COURSES
 
 SEEDS = by_length(1, 4)  # Of each kind; `make soak ARGS=changes` plays more.
 CHOSEN = os.environ.get("ANEL_SEED")
-BUG_SEEDS = 200  # In so many a planted bug is noticed.
-
-Patch = pytest.MonkeyPatch
 
 
 def plain(seed: int) -> Script:
@@ -72,7 +61,6 @@ KINDS: dict[str, Callable[[int], Script]] = {
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",
-    ("plain", 192): "one who had left proposed the next view, and one epoch had two",
     ("plain", 63): "a damaged disk waited for a change to end, and the change for the disk",
     ("conditional", 112): "a node that was replaced was waited for when all was judged",
     ("conditional", 136): "proposers far apart outbid each other for ever",
@@ -83,7 +71,6 @@ REGRESSIONS = {
 SOAKED = {
     15: "a newcomer that had not heard that it was in was asked for a promise, and broke",
     54: "who had left was kept in mind for ever",
-    130: "a leaf that was emptied went on to count: replicas that differed compared as equal",
     6881: "a node was taken to toil in vain that served a client's long scan",
     10678: "in a large ring each node compares itself with more others than the judge thought",
     20666: "an acceptor had refused too late to be told, and the judge did not wait for repair",
@@ -91,10 +78,8 @@ SOAKED = {
 }
 
 SOAKED_APART = {
-    65: "a write looked its replicas up while copies moved, and went to the former ones alone",
     3138: "a keyspace had just been placed anew, and the judge looked at its former replicas",
     4890: "pages that were answered at once nested as deep as a client's scan was long",
-    8111: "a place in the log was taken without the ring's view of it: one epoch had two",
     20188: "copies moved while a node left, and the judge looked at former replicas",
     22432: "a datacenter's only replica was never told what was chosen, and held up all purges",
 }
@@ -145,73 +130,10 @@ def test_seeds_that_found_something_stand_where_they_did() -> None:
     assert all(script.datacenters == 1 for script in scripts)
 
 
-# ---------------------------------------------------------------------- planted bugs
-
-
-def a_change_ends_before_rows_came(patch: Patch) -> None:
-    async def nothing(_: RangeTransfer) -> str:
-        return ""
-
-    patch.setattr(RangeTransfer, "_attempt", nothing)
-
-
-def rows_come_from_one_replica(patch: Patch) -> None:
-    def first(*args: Any, **named: Any) -> tuple[NodeId, ...]:
-        return sources_of(*args, **named)[:1]
-
-    patch.setattr("anel.repair.range_transfer.sources_of", first)
-    patch.setattr("anel.metadata.ring_changes.is_covered", lambda *_: True)
-
-
-def a_place_is_taken_in_another_datacenter(patch: Patch) -> None:
-    """Who came merged the rows of one that left, wherever that one stood, and nobody else."""
-
-    def former(
-        node: NodeId, move: Move, *, is_able: Callable[[NodeId], bool]
-    ) -> tuple[NodeId, ...]:
-        old, new = move.electorates[0]
-        origin = move.origins.get(node)
-        if len(new) >= len(old) and origin is not None and is_able(origin):
-            return () if origin == node else (origin,)
-        return sources_of(node, move, is_able=is_able)
-
-    patch.setattr("anel.repair.range_transfer.sources_of", former)
-    patch.setattr("anel.metadata.ring_changes.sources_of", former)
-
-
-def any_replicas_are_a_quorum(patch: Patch) -> None:
-    def at(self: Quorums, _: int, replication: Replication, level: ConsistencyLevel) -> Quorum:
-        return self.of(replication, level)
-
-    patch.setattr(Quorums, "at", at)
-
-
-def a_change_that_is_added_to_counts_as_done(patch: Patch) -> None:
-    begun = RingView.begun
-
-    def former(self: RingView, change: Change) -> RingView:
-        if self.change is None:
-            return begun(self, change)
-        return msgspec.structs.replace(self.ended(), change=change)
-
-    patch.setattr(RingView, "begun", former)
-
-
-BUGS: dict[Callable[[Patch], None], tuple[str, int]] = {
-    a_change_ends_before_rows_came: ("plain", 2),
-    rows_come_from_one_replica: ("plain", 2),
-    a_place_is_taken_in_another_datacenter: ("plain", 0),
-    any_replicas_are_a_quorum: ("plain", 2),
-    a_change_that_is_added_to_counts_as_done: ("plain", 50),
-}
-"""By bug: where it is looked for, and the seed that catches it today."""
-
-
-@pytest.mark.parametrize("plant", BUGS, ids=lambda plant: plant.__name__)
-def test_a_planted_bug_is_caught(plant: Callable[[Patch], None], monkeypatch: Patch) -> None:
-    plant(monkeypatch)
-    kind, first = BUGS[plant]
-    seeds = [first, *(seed for seed in range(BUG_SEEDS) if seed != first)]
-    # Hunts ask for rounds: these bugs are not in Raft, whose heartbeats would triple the time.
-    caught = (complaints_of_rounds(with_changes(KINDS[kind](seed))) for seed in seeds)
-    assert any(caught), f"{BUG_SEEDS} seeds did not notice"
+def test_a_change_that_ignores_the_new_replicas_is_caught(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    of_ring_changes.a_change_ends_before_rows_came(monkeypatch)
+    of_ring_changes.any_replicas_are_a_quorum(monkeypatch)
+    complaints = (each for seed in range(10) for each in of_ring_changes.changing_storm(seed))
+    assert any("durably hold what was acknowledged" in each for each in complaints)

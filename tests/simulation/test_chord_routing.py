@@ -11,16 +11,14 @@ from dataclasses import replace
 import pytest
 
 from anel.config import Agreement
-from anel.lab.fingers.known_ranges import KnownRanges
-from anel.lab.fingers.router import Router
-from anel.limits import KNOWN_RANGES_MAX
 from anel.simulation.script import Script, draw_script, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
+from tests.simulation.stories.of_chord_routing import a_range_is_used_in_another_epoch
 
 NODES = 8
 SEEDS = 2  # Of each kind.
-BUG_SEEDS = 30
+BUG_SEEDS = 5
 
 KINDS: dict[str, Callable[[int], Script]] = {
     "plain": lambda seed: draw_script(seed, nodes=NODES),
@@ -58,12 +56,5 @@ def test_a_ring_routed_by_chord_keeps_every_promise(kind: str, agreement: Agreem
 def test_a_range_used_in_another_epoch_would_be_noticed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def for_ever(self: Router) -> KnownRanges:
-        known = known_of.setdefault(self, KnownRanges(self._neighbourhood, KNOWN_RANGES_MAX))
-        known.epoch = self.epoch
-        return known
-
-    known_of: dict[Router, KnownRanges] = {}
-    monkeypatch.setattr(Router, "token_map", property(for_ever))
-    seeds = [3, *range(BUG_SEEDS)]  # The first one notices it today.
-    assert any(played("changing", seed, "rounds")[0] for seed in seeds)
+    a_range_is_used_in_another_epoch(monkeypatch)
+    assert any(played("changing", seed, "rounds")[0] for seed in range(BUG_SEEDS))

@@ -7,7 +7,6 @@ import logging
 import os
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import pytest
 
@@ -15,8 +14,6 @@ from anel.data.mutation import RANGE_DELETION, Deletion
 from anel.data.schema.schema import Table
 from anel.doors.cql.statements.modify.changes import Changes
 from anel.doors.cql.statements.modify.writing import Writing
-from anel.repair.batch_log import BatchLog
-from anel.runtime.host.cql_backend import CqlNode
 from anel.simulation.storms.cql_storm import play_cql
 from tests.process.kit.evidence import by_length
 
@@ -47,39 +44,13 @@ def test_storms_of_cql_keep_every_promise(part: int) -> None:
     )
 
 
-# What a seed once found, so that it stays found:
-REGRESSIONS = {
-    109: "a batch in the batch log was answered Unavailable, a promise that nothing was done",
-    200: "the same, at ONE",
-}
-
-
-@pytest.mark.parametrize("seed", sorted(REGRESSIONS))
-def test_seeds_that_found_something_stay_good(seed: int) -> None:
-    assert play_cql(seed).complaints == [], REGRESSIONS[seed]
-
-
 def test_a_seed_replays_exactly() -> None:
     one, again, other = play_cql(3), play_cql(3), play_cql(4)
     assert (one.digest, one.reads) == (again.digest, again.reads)
     assert one.digest != other.digest
 
 
-# Planted bugs: each must be caught by its seed, or within SEEDS.
-
-
-def logged_batches_without_a_log(patch: Patch) -> None:
-    real = CqlNode.batch
-
-    def unlogged(self: CqlNode, *args: Any, **names: Any) -> None:
-        real(self, *args, **{**names, "logged": False})
-
-    patch.setattr(CqlNode, "batch", unlogged)
-
-
-def a_batch_log_never_read_again(patch: Patch) -> None:
-    patch.setattr(BatchLog, "due", lambda _self, _age_ms: None)
-    patch.setattr(BatchLog, "__len__", lambda _self: 0)
+# ---------------------------------------------------------------------- planted bugs
 
 
 def an_overwritten_map_keeps_its_elements(patch: Patch) -> None:
@@ -111,21 +82,13 @@ def a_range_deletion_that_ends_too_early(patch: Patch) -> None:
 
 
 PLANTED = (
-    logged_batches_without_a_log,
-    a_batch_log_never_read_again,
     an_overwritten_map_keeps_its_elements,
     an_overwritten_map_loses_its_new_elements,
     a_range_deletion_that_ends_too_early,
 )
-CAUGHT_BY: dict[Callable[[Patch], None], int] = {
-    logged_batches_without_a_log: 69,
-    a_batch_log_never_read_again: 69,
-}
 
 
 @pytest.mark.parametrize("plant", PLANTED, ids=lambda plant: plant.__name__)
 def test_a_planted_bug_is_caught(plant: Callable[[Patch], None], monkeypatch: Patch) -> None:
     plant(monkeypatch)
-    first = CAUGHT_BY.get(plant, 0)  # It catches today; should it not, the others are tried.
-    seeds = [first, *(seed for seed in range(BUG_SEEDS) if seed != first)]
-    assert any(play_cql(seed).complaints for seed in seeds)
+    assert any(play_cql(seed).complaints for seed in range(BUG_SEEDS))

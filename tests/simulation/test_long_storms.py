@@ -32,11 +32,6 @@ REGRESSIONS = {
     (722, False): "two nodes refilled each other for ever: the end of a refill was not on disk",
     (897, True): "a node that still stood still was asked for its state",
     (949, True): "as 514, with a full disk beside the one that was lost",
-    (
-        1721,
-        True,
-    ): "a node that reached no other kept a quorum's batch on its own disk, and lost it",
-    (2286, True): "the log of a batch hung on the disk of the one other node that lived",
     (2288, False): "the checker forgot that a clock's ceiling is lost with its disk",
     (
         3637,

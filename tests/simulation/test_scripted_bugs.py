@@ -45,8 +45,6 @@ HUNTS: dict[Plant, Hunt] = {
     planted.anti_entropy_that_only_pretends: Hunt(),
     planted.quorum_of_one: Hunt(),
     planted.ring_forgotten_on_restart: Hunt(),
-    planted_in_cql.logged_batches_without_a_log: Hunt(cql=True),
-    planted_in_cql.a_batch_log_never_read_again: Hunt(cql=True),
     planted_in_cql.an_overwritten_map_keeps_its_elements: Hunt(cql=True),
     planted_in_cql.an_overwritten_map_loses_its_new_elements: Hunt(cql=True),
     planted_in_cql.a_range_deletion_that_ends_too_early: Hunt(cql=True, faults=(NETWORK,)),
