@@ -12,13 +12,17 @@ from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 
+import pytest
+
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW
 from anel.errors import AnelError, OutcomeUnknown
 from anel.internode.messages import MessageType
 from anel.node.node import Node
+from anel.paxos import unpruned
 from anel.programs.program import Language, Moment, Outcome, Program
+from anel.rounds import pruning
 from anel.simulation.ring import Machine, Parts, SimulatedRing, table_of
 from anel.simulation.world import CALM, MS, Weather, World, uncollected
 
@@ -40,6 +44,14 @@ class Call:
     ended: int = 0
     answer: int | None = None
     is_unknown: bool = False
+
+
+def prune_soon(patch: pytest.MonkeyPatch) -> None:
+    """Let pruning meet rounds, as it would once in hours."""
+    for module in (unpruned, pruning):
+        patch.setattr(module, "CALM_MS", 60)
+        patch.setattr(module, "LATER_MS", 120)
+    patch.setattr(pruning, "IDLE_MS", 30)
 
 
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:

@@ -6,55 +6,35 @@ cases in tests/unit/paxos/test_acceptor_refill.py do.
 
 import pytest
 
-from anel.coordinator.replica import Replica
 from anel.data import row
 from anel.data.mutation import ROW
-from anel.paxos import unpruned
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_state import is_pruned
 from anel.paxos.ballot import NO_BALLOT, ballot_at, time_of
 from anel.paxos.messages import Accept, Ask
 from anel.paxos.state_store import STATE
 from anel.paxos.value import Change, pack_value
-from anel.rounds import pruning
 from anel.simulation.ring import SimulatedRing, table_of
 from anel.simulation.world import World, uncollected
 from tests.process.kit.evidence import by_length
-from tests.simulation.acceptor_storm import KEYS, AcceptorStorm, Call, judged
+from tests.simulation.acceptor_storm import KEYS, AcceptorStorm, Call, judged, prune_soon
 
 PARTITIONS = 10_000
 SECOND = 1_000
 
 
-@pytest.fixture
-def prunes_soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let pruning meet rounds, as it would once in hours."""
-    for module in (unpruned, pruning):
-        monkeypatch.setattr(module, "CALM_MS", 60)
-        monkeypatch.setattr(module, "LATER_MS", 120)
-    monkeypatch.setattr(pruning, "IDLE_MS", 30)
-
-
-@pytest.mark.usefixtures("prunes_soon")
 @pytest.mark.parametrize("seed", range(by_length(2, 4)))
-def test_counters_outlive_the_loss_of_disks(seed: int) -> None:
+def test_counters_outlive_the_loss_of_disks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    prune_soon(monkeypatch)
     storm = AcceptorStorm(seed)
     assert storm.play() == []
     assert storm.losses > 0
     assert storm.pruned > 0
 
 
-@pytest.mark.usefixtures("prunes_soon")
-def test_a_node_that_votes_at_once_with_an_empty_disk_is_caught(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    def never(_: object) -> bool:
-        return False
-
-    monkeypatch.setattr(Acceptor, "has_lost", property(never, lambda *_: None), raising=False)
-    monkeypatch.setattr(Replica, "is_recovering", property(never))
-    seeds = (26, *range(8, 20))  # The one that catches it today comes first.
-    assert any(AcceptorStorm(seed).play() for seed in seeds)
+def test_an_acceptor_that_keeps_no_promise_is_caught(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Acceptor, "_limit", lambda *_: NO_BALLOT)
+    assert any(AcceptorStorm(seed).play() for seed in range(3))
 
 
 def test_a_counter_that_repeats_or_forgets_a_number_is_caught() -> None:

@@ -9,13 +9,13 @@ from anel.data.mutation import prefix_of
 from anel.paxos.proposers import Proposers
 from anel.programs import single_copy
 from anel.raft.evaluation import AppliedRows, OneRow
-from anel.raft.write_batch import WriteBatch
 from anel.simulation.script import with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.kit.ring import WholeRing
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
+from tests.simulation.stories.of_raft import acked_before_the_sync
 
 SEEDS = by_length(2, 5)
 REGRESSIONS = {
@@ -49,13 +49,6 @@ def test_what_a_seed_once_found_stays_mended(seed: int) -> None:
     assert complaints(seed) == [], REGRESSIONS[seed]
 
 
-def programs_answered_before_the_sync(patch: pytest.MonkeyPatch) -> None:
-    def when_synced(journal: WriteBatch, callback: Callable[[], None], **_: object) -> None:
-        journal.env.post(callback)
-
-    patch.setattr(WriteBatch, "when_synced", when_synced)
-
-
 def reads_of_what_is_not_on_disk(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(AppliedRows, "are_durable", True)
     patch.setattr(OneRow, "are_durable", True)
@@ -75,7 +68,7 @@ def overwrites_answered_at_once(patch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     "plant",
     [
-        programs_answered_before_the_sync,
+        acked_before_the_sync,
         reads_of_what_is_not_on_disk,
         overwrites_answered_at_once,
     ],
@@ -84,7 +77,7 @@ def test_a_planted_bug_is_caught(
     monkeypatch: pytest.MonkeyPatch, plant: Callable[[pytest.MonkeyPatch], None]
 ) -> None:
     plant(monkeypatch)
-    assert any(complaints(seed) for seed in (2, 5, 9))
+    assert any(complaints(seed) for seed in range(20))
 
 
 def test_a_ring_with_groups_does_not_ask_paxos_whether_a_single_copy_is_free(monkeypatch):

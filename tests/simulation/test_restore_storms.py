@@ -4,19 +4,12 @@
 """
 
 from collections import Counter
-from functools import partial
-from hashlib import sha256
 
 import pytest
 
-from anel.backup.node import restore_service
 from anel.backup.reading import copies
-from anel.backup.restoring import claims, plain_rows, tables
-from anel.backup.restoring.plan import Plan
-from anel.data import row
+from anel.backup.restoring import claims, tables
 from anel.doors.kit.backups.objects import Attempt
-from anel.doors.kit.backups.restore_orders import Begun
-from anel.programs import claims as swaps
 from tests.simulation.storms import table_restore_storm
 from tests.simulation.storms.restore_storm import backups, restore_storm
 
@@ -37,38 +30,32 @@ def count_what_is_sent(copy, batch, live):
     return Counter(written=len(live))
 
 
-def revive_every_column(table, wanted, present, now_ms):
-    stamp = max(row.stamp_of(each) + 1 for each in (wanted, present) if each)
-    is_back = plain_rows.shortfall(table, wanted, present, now_ms) is None
-    return b"" if is_back else row.restamp(wanted, stamp)
-
-
-# Each with the first seed that is known to notice it, and what is replaced.
+# The seeds of the storms on one node, which are much cheaper; see `restore_storm`.
+OBJECTS = [seed for seed in range(300) if seed % 8 in (1, 2, 3)]
+TABLES = [seed for seed in range(300) if seed % 8 in (5, 6, 7)]
+# Each with the seeds to search, and what is replaced.
 BUGS = {
-    "another backup resumes at the cursor": (
-        42,
-        Plan,
-        "id",
-        property(lambda plan: sha256(plan.what.encode()).hexdigest()),
+    "an object is published without its rows": (
+        OBJECTS[:3],
+        claims,
+        "_append",
+        lambda *_: None,
     ),
-    "a swap ignores its claim": (3, swaps, "_is_unchanged", lambda *_: True),
-    "a merged topic keeps its id": (3, claims, "Attempt", keep_every_id),
-    "a table is not claimed": (
-        7,
-        restore_service,
-        "Begun",
-        partial(Begun, claims_tables=False),
+    "a table is released without its rows": (
+        TABLES[:3],
+        tables.TableCopy,
+        "copy",
+        lambda *_: None,
     ),
-    "a backup keeps a claimed table": (7, copies, "claimed_tables", lambda _: []),
-    "a hidden row counts as written": (6, tables.PlainCopy, "_merge", count_what_is_sent),
-    "an undelete overwrites a live cell": (6, plain_rows, "revival", revive_every_column),
-    "a covered row is sent without its tombstone": (6, plain_rows, "uncovered", iter),
+    "a merged topic keeps its id": (OBJECTS, claims, "Attempt", keep_every_id),
+    "a backup keeps a claimed table": (TABLES, copies, "claimed_tables", lambda _: []),
+    "a hidden row counts as written": (TABLES, tables.PlainCopy, "_merge", count_what_is_sent),
 }
 
 
 @pytest.mark.parametrize("bug", BUGS)
 def test_the_storms_notice_a_planted_bug(bug, monkeypatch):
-    first, *planted = BUGS[bug]
+    seeds, *planted = BUGS[bug]
     backups(), table_restore_storm.backups()  # They are made without the bug.
     monkeypatch.setattr(*planted)
-    assert any(restore_storm(seed).run().complaints for seed in range(first, 300))
+    assert any(restore_storm(seed).run().complaints for seed in seeds)

@@ -12,6 +12,7 @@ from anel.backup.restoring.link import Link
 from anel.backup.restoring.restore import discard
 from anel.backup.unfinished import runs_in, unfinished_in
 from anel.errors import AnelError, CommandFailed, NoSpace, RequestFailed
+from anel.simulation.ring import SimulatedRing
 from anel.simulation.script import Script, Step
 from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storms.service_storm import ServiceStorm
@@ -36,6 +37,12 @@ _FIGURES = "writes reads refused requests interrupted overtaken discarded finish
 
 class KilledError(Exception):
     """The restore's process has been killed."""
+
+
+def copies_of(ring: SimulatedRing) -> Copies:
+    """Return a backup of this instant."""
+    stores = ((each.settings.node, MemoryCopy(each.store)) for each in ring.machines)
+    return Copies([NodeCopy.of(*each) for each in stores])
 
 
 class OperatorStorm(ServiceStorm):
@@ -70,9 +77,7 @@ class OperatorStorm(ServiceStorm):
         return storm
 
     def copies(self) -> Copies:
-        """Return a backup of this instant."""
-        stores = ((each.settings.node, MemoryCopy(each.store)) for each in self.ring.machines)
-        return Copies([NodeCopy.of(*each) for each in stores])
+        return copies_of(self.ring)
 
     def _play(self, step: Step) -> None:
         """Schedule all steps at the first one, because a restore blocks until it has ended."""

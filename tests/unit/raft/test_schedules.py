@@ -38,6 +38,12 @@ from anel.simulation.workloads.conditional_clients import (
 from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing, Least, read_at_leaders_only
 from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
+from tests.simulation.stories.of_raft import (
+    a_heartbeat_of_an_old_term_comes_late,
+    acked_before_the_sync,
+    followers_echo_old_heartbeats,
+    sequences_restart_in_each_term,
+)
 
 
 def entry_in(town: GroupRing, message: bytes) -> bytes:
@@ -265,68 +271,6 @@ def reads_join_the_present_question(patch: Patch) -> None:
     patch.setattr(ReadIndex, "confirm_queued", go)
 
 
-def heartbeat_of_an_old_term_comes_late(_: Patch) -> list[str]:
-    """A follower answers it in the present term, which the same node leads again."""
-    town = GroupRing()
-    town.add(0)
-    town.world.run(3_000)  # The first term's sequence numbers grow past those of the next.
-    town.get(0)  # The group was quiet.
-    town.delays = lambda source, peer, message: (
-        (source, peer) == (0, 2) and message[0] == MessageType.GROUP_HEARTBEAT
-    )
-    town.world.run(60)
-    town.delays = lambda *_: False
-    town.elect(0)
-    town.add(0)
-    town.deliver()
-    town.world.run(10)
-    town.delays = lambda _, peer, message: (
-        peer == 0 and message[0] == MessageType.GROUP_HEARTBEAT_REPLY
-    )
-    town.world.run(60)
-    town.cut_off(0)
-    town.elect(1)
-    town.add(1)
-    town.ask(0, Get())
-    town.world.run(1)
-    town.loses = lambda source, peer, message: (
-        source == 0 or (peer == 0 and message[0] != MessageType.GROUP_HEARTBEAT_REPLY)
-    )
-    town.deliver()
-    town.world.run(20)
-    town.heal()
-    town.get(2)
-    return town.complaints()
-
-
-def followers_echo_old_heartbeats(patch: Patch) -> None:
-    real = Follower.on_heartbeat
-
-    def on_beat(
-        follower: Follower,
-        peer: NodeId,
-        term: int,
-        committed: int,
-        sequence: int,
-        **quiet: bool,
-    ) -> tuple[int, ...]:
-        group, own_term, _, matched, applied = real(
-            follower, peer, term, committed, sequence, **quiet
-        )
-        return group, own_term, sequence, matched, applied
-
-    patch.setattr(Follower, "on_heartbeat", on_beat)
-
-
-def sequences_restart_in_each_term(patch: Patch) -> None:
-    patch.setattr("anel.raft.heartbeat.first_sequence", lambda _: 0)
-
-
-def old_heartbeats_confirm_reads(patch: Patch) -> None:
-    followers_echo_old_heartbeats(patch)
-    sequences_restart_in_each_term(patch)
-
-
 def leader_sleeps(_: Patch) -> list[str]:
     """It stands still while another one takes over, and wakes with a read waiting."""
     town = GroupRing()
@@ -400,13 +344,6 @@ def only_copy_is_read_early(_: Patch) -> list[str]:
     request = clients.ask(machine, partition, Get())
     assert world.run(2_000, lambda: request.result is Result.ANSWER)
     return linearizability.check(clients.operations(partition)).complaints
-
-
-def nothing_waits_for_the_fsync(patch: Patch) -> None:
-    def when_synced(journal: WriteBatch, callback: Callable[[], None], **_: object) -> None:
-        journal.env.post(callback)
-
-    patch.setattr(WriteBatch, "when_synced", when_synced)
 
 
 # ------------------------------------------------------------------ programs sent again
@@ -591,10 +528,9 @@ SCHEDULES: Schedules = {
     deposed_leader_has_a_tail: (logs_are_not_matched,),
     old_append_comes_late: (old_terms_are_obeyed,),
     answer_to_an_older_question: (reads_join_the_present_question,),
-    heartbeat_of_an_old_term_comes_late: (old_heartbeats_confirm_reads,),
     leader_sleeps: (reads_are_from_memory,),
     new_leader_is_read_at_once: (leaders_serve_before_their_first_entry,),
-    only_copy_is_read_early: (nothing_waits_for_the_fsync,),
+    only_copy_is_read_early: (acked_before_the_sync,),
     late_no: (any_answer_is_believed,),
     answer_is_forgotten: (forgotten_programs_are_run,),
     next_leader_has_a_slow_clock: (stamps_are_the_clock_alone,),
@@ -625,4 +561,4 @@ def test_reads_are_fresh_beside_a_node_of_the_older_release(
     monkeypatch: Patch, older_release: Plant
 ) -> None:
     older_release(monkeypatch)
-    assert heartbeat_of_an_old_term_comes_late(monkeypatch) == []
+    assert a_heartbeat_of_an_old_term_comes_late(monkeypatch) == []
