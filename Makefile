@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -152,6 +152,9 @@ files: $(VENV)/.test  ## aria2, Transmission and libtorrent in one swarm with a 
 
 soak: $(VENV)/.test  ## New simulated rings until stopped, from where the last soak ended; ARGS=changes
 	@$(BIN)/python -m tools.soak $(ARGS)
+
+soak-bugs: $(VENV)/.test  ## How often the storms catch each bug that has a story; ARGS='--seeds 100'
+	@$(BIN)/python -m tools.soak_bugs $(ARGS)
 
 soak-tests:  ## The seeds and cases of make sim and make pythons that CI leaves out, with all the others
 	ANEL_LONG=1 $(MAKE) sim pythons

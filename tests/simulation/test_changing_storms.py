@@ -57,7 +57,7 @@ KINDS: dict[str, Callable[[int], Script]] = {
     "purged": purged,
     "purged conditional": purged_conditional,
 }
-# What a seed once found in a ring of rounds, so that it stays found:
+# Faults under which a ring of rounds has shown a bug; the interleaving may differ (decision 0142).
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",

@@ -14,12 +14,14 @@ class Bug(NamedTuple):
         story: Waits for conditions, asserts that they came, and returns what a client finds wrong.
         sign: Words of that complaint.
         storm: Returns the complaints of a seed. The soak counts the seeds that catch the bug.
+        prepare: Makes what that storm caches, before the bug is planted.
     """
 
     plant: Plant
     story: Schedule
     sign: str
     storm: Callable[[int], list[str]]
+    prepare: Callable[[], object] = lambda: None
 
     @property
     def name(self) -> str:

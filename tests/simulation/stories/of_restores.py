@@ -23,8 +23,9 @@ from anel.programs import claims
 from anel.storage import summary
 from tests.kit.ring import WAIT_MS, WholeRing
 from tests.simulation.stories.bug import Bug
+from tests.simulation.storms import table_restore_storm
 from tests.simulation.storms.restore_operator import KilledError, copies_of
-from tests.simulation.storms.restore_storm import restore_storm
+from tests.simulation.storms.restore_storm import backups, restore_storm
 from tests.simulation.storms.restored_objects import Clients, RefusedError, Topic
 from tests.simulation.storms.restored_tables import PlainTable
 from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
@@ -238,35 +239,45 @@ def storm(seed):
     return restore_storm(seed).run().complaints
 
 
+def take_backups():
+    backups()
+    table_restore_storm.backups()
+
+
 BUGS = (
     Bug(
         another_backup_resumes_at_the_cursor,
         a_restore_is_killed_halfway_and_another_backup_is_restored,
         OLD[0],
         storm,
+        take_backups,
     ),
     Bug(
         a_swap_ignores_its_claim,
         a_restore_goes_on_after_another_one_has_overtaken_it,
         OLD[-1],
         storm,
+        take_backups,
     ),
     Bug(
         an_undelete_overwrites_a_live_cell,
         one_row_is_deleted_and_one_updated_before_an_undelete,
         "an update is undone",
         storm,
+        take_backups,
     ),
     Bug(
         a_covered_row_is_sent_without_its_tombstone,
         a_restored_tombstone_is_purged_before_the_restore_goes_on,
         "was deleted before the backup, and is back",
         storm,
+        take_backups,
     ),
     Bug(
         a_table_is_not_claimed,
         a_table_is_read_when_its_first_row_is_restored,
         "a client reads only [(1, 1)]",
         storm,
+        take_backups,
     ),
 )
