@@ -1,5 +1,6 @@
 """What all tests share: programs that may be absent, slow tests, Hypothesis's profile, options."""
 
+import gc
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -44,6 +45,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     if record := config.getoption("--costs"):
         config.pluginmanager.register(Costs(record))
+
+
+def pytest_collection_finish() -> None:
+    """Spare the garbage collector the modules and the tests, which live until the end."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(scope="session", autouse=True)
