@@ -1,4 +1,4 @@
-# A ring of three without Helm, kept as it is for the rings that it has made: docs/howto/kubernetes.md.
+# A ring of three without Helm, kept as it is for the rings that it has made: README.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:

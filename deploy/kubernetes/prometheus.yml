@@ -1,4 +1,4 @@
-# How a Prometheus in the cluster scrapes the pods of anel.yaml; see docs/howto/kubernetes.md.
+# How a Prometheus in the cluster scrapes the pods of anel.yaml; see README.md.
 scrape_configs:
   - job_name: anel
     scheme: https

@@ -49,7 +49,7 @@ def test_a_ring_of_the_manifest_gets_backups_and_commands_by_the_new_image_alone
         assert old in manifest
         manifest = manifest.replace(old, new)
     (ring.folder / "anel.yaml").write_text(manifest)
-    page = (ROOT / "docs/howto/kubernetes.md").read_text()
+    page = (ROOT / "deploy/kubernetes/README.md").read_text()
     script = re.search(r"```sh\n(anel certs ca.*?)```", page, re.DOTALL)[1]
     path = f"{ANEL.parent}:{os.environ['PATH']}"
     script = f"cd {ring.folder}\n" + script.replace("deploy/kubernetes/", "")

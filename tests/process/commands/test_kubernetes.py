@@ -21,7 +21,7 @@ from tests.process.kit.waiting import wait_until
 
 ROOT = Path(__file__).resolve().parents[3]
 MANIFEST = (ROOT / "deploy/kubernetes/anel.yaml").read_text()
-HOW_TO = (ROOT / "docs/howto/kubernetes.md").read_text()
+HOW_TO = (ROOT / "deploy/kubernetes/README.md").read_text()
 SERVICES = re.findall(r"kind: Service\nmetadata:\n  name: (\S+)", MANIFEST)
 PODS = [f"anel-{number}.anel-nodes" for number in range(3)]
 DOMAINS = ("", ".default", ".default.svc", ".default.svc.cluster.local")
