@@ -197,7 +197,8 @@ def check_hello(own: Hello, peer: Hello) -> None:
     if own.ring_id and peer.ring_id and own.ring_id != peer.ring_id:
         raise PeerRefused(
             f"another ring: the peer at {_at(peer)} belongs to a ring of the same name that "
-            "began separately; start one of them anew with the other's addresses as seeds"
+            "began separately; only one ring's data can stay, so choose it, and let the other "
+            "ring's nodes join it with empty folders"
         )
     if is_too_old(peer.release, own.release):
         raise PeerRefused(upgrade_advice(peer.name, peer.release, own.release))
