@@ -45,14 +45,14 @@ def play(name: str, seed: int) -> tuple[bool, float]:
     bug, began_s = BUGS[name], time.process_time()
     bug.prepare()
     signal.setitimer(signal.ITIMER_PROF, CPU_S_MAX)
-    try:
-        with pytest.MonkeyPatch.context() as patch:
-            bug.plant(patch)
+    with pytest.MonkeyPatch.context() as patch:
+        bug.plant(patch)
+        try:
             is_caught = bool(bug.storm(seed))
-    except (AssertionError, TimeoutError):
-        is_caught = True  # A broken invariant, or a loop without end.
-    finally:
-        signal.setitimer(signal.ITIMER_PROF, 0)
+        except Exception:  # noqa: BLE001
+            is_caught = True  # A broken invariant, a crash, or a loop without end.
+        finally:
+            signal.setitimer(signal.ITIMER_PROF, 0)
     return is_caught, time.process_time() - began_s
 
 

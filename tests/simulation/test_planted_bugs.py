@@ -39,10 +39,13 @@ from tests.simulation.plain_storms import (
     with_lost_disks,
     with_scans,
 )
+from tests.simulation.stories.of_acknowledgements import read_before_sync, with_two_hanging_disks
 from tests.simulation.stories.of_stale_replicas import (
     damaged_store_counts_at_once,
     hint_dropped,
 )
+from tests.simulation.stories.of_timestamps import MINUTE_US, clock_reset_on_restart
+from tests.simulation.stories.plain_ring import PlainRing
 
 Patch = pytest.MonkeyPatch
 
@@ -233,6 +236,26 @@ BLUNT = {
 def test_a_storm_catches_a_blunt_bug(plant: Plant, monkeypatch: Patch) -> None:
     plant.bug(monkeypatch)
     assert any(plant.play(seed) for seed in range(plant.within))
+
+
+def test_the_clients_of_storms_notice_a_read_of_what_is_not_durable(monkeypatch: Patch) -> None:
+    read_before_sync(monkeypatch)
+    ring = with_two_hanging_disks()
+    ring.await_copies(ring.begin_write(), 1, 2)
+    ring.lose_power(0)
+    ring.get(through=1)
+    assert "replicas durably hold it" in "\n".join(ring.ring.complaints)
+
+
+def test_the_clients_of_storms_notice_a_timestamp_that_goes_back(monkeypatch: Patch) -> None:
+    clock_reset_on_restart(monkeypatch)
+    ring = PlainRing()
+    ring.lose_power(0)
+    ring.cut_off(0)  # Any message would tell it of the later time.
+    ring.ring.skew(0, -MINUTE_US)
+    ring.start(0)
+    ring.begin_write()
+    assert "gave out" in "\n".join(ring.ring.complaints)
 
 
 @pytest.mark.parametrize(
