@@ -98,6 +98,18 @@ def ring_name(load: dict[str, Any]) -> str:
     return f"RF {load['copies']}, {load['durability']}"
 
 
+def beside_peer(result: dict[str, Any]) -> str:
+    """Write the ratio to a result's peer, and the peer's CPU, from which it follows."""
+    peer = result["peer"]
+    return f"{peer['cpu_us'] / result['cpu_us']:.2f} ({peer['cpu_us']:,.1f})" if peer else "-"
+
+
+def beside_peers(result: dict[str, Any], names: Iterable[str]) -> list[str]:
+    """Write the same for each of several peers, of which a result keeps only the ratios."""
+    ratios = (result["ratios"].get(name) for name in names)
+    return [f"{each:.2f} ({each * result['cpu_us']:,.0f})" if each else "-" for each in ratios]
+
+
 def summary_table(results: list[dict[str, Any]]) -> str:
     """Write what SET and GET cost beside the peers that promise the same; three copies first."""
     rows = [
@@ -142,7 +154,6 @@ def load_table(
     head = ["operation", "ops/s", "p99 ms", "CPU us/op", f"to {peer_name}"]
     rows = []
     for load in loads:
-        peer = load.get("peer")
         word = (words or {}).get(load["operation"], load["operation"])
         rows.append(
             [
@@ -150,7 +161,7 @@ def load_table(
                 thousands(load["ops_per_s"]),
                 f"{load['p99_us'] / 1000:.1f}",
                 f"{load['cpu_us']:.1f}",
-                f"{peer['cpu_us'] / load['cpu_us']:.2f}" if peer else "-",
+                beside_peer(load),
             ]
         )
     return table(head, rows)
@@ -237,7 +248,7 @@ def _cost_rows(results: list[dict[str, Any]], size: str) -> list[list[str]]:
             thousands(each["ops_per_s"]),
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.1f}",
-            f"{each['peer']['cpu_us'] / each['cpu_us']:.2f}" if each["peer"] else "-",
+            beside_peer(each),
         ]
         for each in results
     ]
@@ -278,7 +289,7 @@ def sqs_table(results: list[dict[str, Any]]) -> str:
             thousands(each["ops_per_s"]),
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.1f}",
-            *(f"{each['ratios'][n]:.2f}" if n in each["ratios"] else "-" for n in SQS_PEERS),
+            *beside_peers(each, SQS_PEERS),
         ]
         for each in results
     ]
@@ -291,7 +302,7 @@ def s3_table(results: list[dict[str, Any]]) -> str:
         [
             f"{each['method']} of {each['size']}, RF {each['copies']}",
             f"{each['cpu_us']:.0f} a {each['unit']}",
-            *(f"{each['ratios'][n]:.2f}" if n in each["ratios"] else "-" for n in S3_PEERS),
+            *beside_peers(each, S3_PEERS),
         ]
         for each in results
     ]
@@ -406,9 +417,10 @@ def flood_name(row: dict[str, Any]) -> str:
 
 def flood_table(floods: list[dict[str, Any]]) -> str:
     """Write what the ring acknowledged under each flood, and what quiet clients met."""
-    head = ["connections x depth", "to saturation", "cores", "refused", "in doubt", "elections"]
-    forms = "{share:.0%} {cores:.1f} {refused:.0%} {in_doubt:.1%} {elections} {peak_mib:.0f}"
-    forms += " {quiet_served:.0%} {quiet_p99_ms:.0f}"
+    head = ["connections x depth", "writes a CPU s", "to saturation", "cores", "refused"]
+    head += ["in doubt", "elections"]
+    forms = "{per_cpu_s:,.0f} {share:.0%} {cores:.1f} {refused:.0%} {in_doubt:.1%} {elections}"
+    forms += " {peak_mib:.0f} {quiet_served:.0%} {quiet_p99_ms:.0f}"
     rows = [[flood_name(each), *forms.format_map(each).split()] for each in floods]
     return table([*head, "peak MiB", "quiet, in 5 s", "quiet p99 ms"], rows)
 

@@ -39,7 +39,10 @@ from tests.simulation.plain_storms import (
     with_lost_disks,
     with_scans,
 )
-from tests.simulation.stories.of_acknowledgements import read_before_sync, with_two_hanging_disks
+from tests.simulation.stories.of_acknowledgements import (
+    read_before_sync,
+    with_two_hanging_disks,
+)
 from tests.simulation.stories.of_stale_replicas import (
     damaged_store_counts_at_once,
     hint_dropped,

@@ -115,7 +115,7 @@ def test_dynamodb_misses_its_aims_beside_dynalite_and_as_it_grows() -> None:
         "GetItem, RF 1: to dynalite",
         "PutItem, 1,000 items: CPU to that of 10",
     ]
-    assert "| PutItem, RF 1 | 10 | 1 | 0.0 | 100.0 | 3.00 |" in report.dynamodb_table(
+    assert "| PutItem, RF 1 | 10 | 1 | 0.0 | 100.0 | 3.00 (300.0) |" in report.dynamodb_table(
         run["dynamodb"]
     )
 
