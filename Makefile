@@ -153,7 +153,7 @@ files: $(VENV)/.test  ## aria2, Transmission and libtorrent in one swarm with a 
 soak: $(VENV)/.test  ## New simulated rings until stopped, from where the last soak ended; ARGS=changes
 	@$(BIN)/python -m tools.soak $(ARGS)
 
-soak-bugs: $(VENV)/.test  ## How often the storms catch each bug that has a story; ARGS='--seeds 100'
+soak-bugs: $(VENV)/.test  ## How often the storms catch each bug that has a story; ARGS='--seeds 10'
 	@$(BIN)/python -m tools.soak_bugs $(ARGS)
 
 soak-tests:  ## The seeds and cases of make sim and make pythons that CI leaves out, with all the others

@@ -1,7 +1,7 @@
 """Plant each bug that has a story, and say how often its storm catches it by chance.
 
-    python -m tools.soak_bugs                          20 seeds of each bug
-    python -m tools.soak_bugs short_read --seeds 200   more of one
+    python -m tools.soak_bugs                          100 seeds of each bug: over an hour of CPU
+    python -m tools.soak_bugs short_read --seeds 500   more of one
     python -m tools.soak_bugs --first 1000             other seeds
 
 The stories in tests/simulation/stories guard these bugs. The rates measure the storms: if one
@@ -22,7 +22,7 @@ import pytest
 from tests.simulation.stories.all_bugs import BUGS
 from tools.soak import CPU_S_MAX, commit, prepare
 
-SEEDS = 20
+SEEDS = 100  # Many of the bugs are caught by fewer than one seed in ten.
 
 
 class Rate(NamedTuple):
