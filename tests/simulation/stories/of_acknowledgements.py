@@ -19,7 +19,7 @@ from tests.simulation.stories.plain_ring import PlainRing
 
 MUTATE, ACK = MessageType.MUTATE, MessageType.MUTATE | REPLY
 BURST = 20  # More than the requests that a node makes of its own while it starts.
-LOST = "saw b'v1', older than"
+LOST = "older than b'v"  # An early acknowledgement may lose v1 as well.
 
 
 def acks_for_a_coordinator_arrive_after_its_restart(_):
