@@ -12,6 +12,7 @@ import argparse
 import gc
 import multiprocessing
 import signal
+import sys
 import time
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -49,8 +50,10 @@ def play(name: str, seed: int) -> tuple[bool, float]:
         bug.plant(patch)
         try:
             is_caught = bool(bug.storm(seed))
-        except Exception:  # noqa: BLE001
-            is_caught = True  # A broken invariant, a crash, or a loop without end.
+        except Exception as error:  # noqa: BLE001 - A broken invariant or a crash is a catch.
+            # The storm's own code may be at fault instead, which the rate would hide.
+            print(f"{name}, seed {seed}, counts as caught: {error!r}", file=sys.stderr)
+            is_caught = True
         finally:
             signal.setitimer(signal.ITIMER_PROF, 0)
     return is_caught, time.process_time() - began_s
@@ -83,10 +86,8 @@ def main() -> None:
         parser.error(f"no bug is named {unknown[0]!r}: use {', '.join(BUGS)}")
     if options.seeds < 1:
         parser.error("--seeds must be at least 1")
-    names, seeds = (
-        options.bugs or list(BUGS),
-        range(options.first, options.first + options.seeds),
-    )
+    names = options.bugs or list(BUGS)
+    seeds = range(options.first, options.first + options.seeds)
     missed = 0
     for rate in rates(names, seeds, options.processes):
         print(rate.line(), flush=True)

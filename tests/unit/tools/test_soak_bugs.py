@@ -18,11 +18,12 @@ def storm(seed):
     return ["a write was lost"] if Product.is_broken and seed == 1 else []
 
 
-def test_a_complaint_or_a_broken_invariant_is_a_catch(monkeypatch):
+def test_a_complaint_or_a_broken_invariant_is_a_catch(monkeypatch, capsys):
     bug = Bug(lambda patch: patch.setattr(Product, "is_broken", True), list, "", storm)
     monkeypatch.setitem(BUGS, "fake", bug)
     assert [soak_bugs.play("fake", seed)[0] for seed in range(3)] == [False, True, True]
     assert not Product.is_broken
+    assert "fake, seed 2, counts as caught: AssertionError" in capsys.readouterr().err
 
 
 def test_each_bug_gets_its_rate(monkeypatch, capsys):
