@@ -47,7 +47,7 @@ class Call:
 
 
 def prune_soon(patch: pytest.MonkeyPatch) -> None:
-    """Let pruning meet rounds, as it would once in hours."""
+    """Shorten the delays of pruning, so that it overlaps with Paxos rounds in a short run."""
     for module in (unpruned, pruning):
         patch.setattr(module, "CALM_MS", 60)
         patch.setattr(module, "LATER_MS", 120)

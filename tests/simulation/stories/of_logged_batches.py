@@ -69,7 +69,7 @@ class Batch(Shop, Links):
         assert self.has_row(self.keys[0], replica.index)
 
     def complaints(self, through):
-        """Give the batch logs their time, and judge what a client then reads."""
+        """Wait for the replay of the batch logs, then check what a client reads."""
         logs = [machine.node.batches for machine in self.ring.machines if machine.node]
         self.world.run(WAIT_MS, lambda: not any(log.batches() for log in logs))
         rows = self.rows(through)

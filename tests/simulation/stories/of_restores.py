@@ -74,7 +74,7 @@ class Site(WholeRing):
         return self._wait(attempt)
 
     def change(self, request, *arguments):
-        """See a client's change acknowledged, and known to all nodes if it is of the schema."""
+        """Make a change as a client, assert that it succeeds, and wait for schema agreement."""
         assert self.do(request, *arguments) is None
         assert self.world.run(WAIT_MS, self.ring.has_one_schema)
 
