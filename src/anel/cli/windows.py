@@ -7,7 +7,7 @@ from anel.system import IS_WINDOWS
 # them, or work on their folders.
 COMMANDS = {
     *("status", "ring", "lookup", "why", "top", "functions"),
-    *("get", "put", "update", "del", "keyspace"),
+    *("get", "put", "update", "del", "keyspace", "limit"),
     *("explore", "sim", "scenario", "lab"),
     *("config", "completion", "version"),
 }

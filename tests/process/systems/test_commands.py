@@ -17,6 +17,7 @@ def test_commands_reach_a_ring():
         output_of("put", "colour", "green", *contact)
         assert output_of("get", "colour", *contact).strip() == "green"
         assert "redis" in output_of("keyspace", "list", *contact)
+        assert "database 1" in output_of("limit", "database", "1", "64MiB", *contact)
         assert ring.nodes[0].id.hex() in output_of("status", "--json", *contact)
 
 

@@ -71,13 +71,13 @@ def have_leave(
     contact: Contact, folder: DataFolder, name: str, *, say: Say = tell_person
 ) -> Node:
     """Tell a node to hand over its data, and wait until it has left."""
-    return _have_all_leave(contact, folder, [name], say)[0]
+    return _have_all_leave(contact, folder, gather(contact, folder), [name], say)[0]
 
 
 def _have_all_leave(
-    contact: Contact, folder: DataFolder, names: Sequence[str], say: Say
+    contact: Contact, folder: DataFolder, report: Node, names: Sequence[str], say: Say
 ) -> list[Node]:
-    nodes = _have_out(contact, folder, "leave", names, say=say)
+    nodes = _have_out(contact, folder, report, "leave", names, say=say)
     for node in nodes:
         if node["id"] in _ids(folder):
             _wait_until_forgotten(folder, node["node"])
@@ -156,9 +156,8 @@ def replace(folder: DataFolder, number: int, *, as_json: bool) -> None:
     emit({"node": heir, "replaces": number, "text": text}, as_json=as_json, text=lambda: text)
 
 
-def members_among(contact: Contact, folder: DataFolder, names: Sequence[str]) -> list[str]:
+def _members_among(report: Node, names: Sequence[str]) -> list[str]:
     """Return those of the names that a node or a machine of the ring has."""
-    report = gather(contact, folder)
     if not report["ring_id"]:
         raise CommandFailed("the node that answered is not in a ring yet: use another node")
     return [
@@ -172,17 +171,20 @@ def leave(
     contact: Contact, folder: DataFolder, *names: str, if_member: bool = False, as_json: bool
 ) -> None:
     """Tell nodes to hand over their data in one change, and wait until they have left."""
-    if if_member and not (names := tuple(members_among(contact, folder, names))):
+    report = gather(contact, folder)
+    if if_member and not (names := tuple(_members_among(report, names))):
         text = "none of these nodes is in the ring"
         emit({"nodes": [], "text": text}, as_json=as_json, text=lambda: text)
         return
-    nodes = _have_all_leave(contact, folder, names, tell_person)
+    nodes = _have_all_leave(contact, folder, report, names, tell_person)
     _emit_gone(nodes, f"{_subject(names, nodes)} left the ring", as_json)
 
 
 def remove(contact: Contact, folder: DataFolder, *names: str, as_json: bool) -> None:
     """Remove dead nodes from the ring permanently, in one change."""
-    nodes = _have_out(contact, folder, "remove", names, say=tell_person)
+    nodes = _have_out(
+        contact, folder, gather(contact, folder), "remove", names, say=tell_person
+    )
     for node in nodes:
         if node["id"] in _ids(folder) and folder.is_locked():
             tell(folder, {"do": "forget", "node": node["node"]})
@@ -269,10 +271,15 @@ def _wait_until_forgotten(folder: DataFolder, number: int) -> None:
 
 
 def _have_out(
-    contact: Contact, folder: DataFolder, do: str, names: Sequence[str], *, say: Say
+    contact: Contact,
+    folder: DataFolder,
+    report: Node,
+    do: str,
+    names: Sequence[str],
+    *,
+    say: Say,
 ) -> list[Node]:
     """Request that nodes leave or be removed, and wait until they are out of the ring."""
-    report = gather(contact, folder)
     nodes = _named(report, names)
     ids = [node["id"] for node in nodes]
     others = [
@@ -297,11 +304,24 @@ def _have_out(
     # The nodes' own addresses may be out of reach, or may refuse our login.
     first = [] if others[0] in contact.addresses else [contact.answered]
     asked = Contact([*first, *others], "start another node of the ring first")
-    _announce(asked, {"do": do, "nodes": ids}, say)
-    _request(asked, {"do": do, "nodes": ids}, say, patience_s=math.inf)
+    _request_out(asked, looker, do, ids)
     for node_id in ids:
         looker.until_gone(node_id)
     return nodes
+
+
+def _request_out(contact: Contact, looker: "Looker", do: str, ids: list[str]) -> None:
+    """Request that nodes go, except those that an earlier request takes out meanwhile."""
+    while ids:
+        _announce(contact, {"do": do, "nodes": ids}, looker.say)
+        try:
+            _request(contact, {"do": do, "nodes": ids}, looker.say, patience_s=math.inf)
+        except InvalidRequest:
+            if not (gone := looker.gone_among(ids)):
+                raise
+            ids = [each for each in ids if each not in gone]
+        else:
+            return
 
 
 def _check_first_processes(leaving: list[Node], everyone: list[Node]) -> None:
@@ -346,6 +366,12 @@ class Looker:
             self._said = line
             self._write(line)
 
+    def gone_among(self, nodes: list[str]) -> set[str]:
+        """Return those of the nodes that are known not to be members."""
+        reports = self._reports()
+        members = [each["id"] for each in _latest(reports)["nodes"]] if reports else nodes
+        return set(nodes).difference(members)
+
     def until_in(self, nodes: list[str]) -> None:
         """Wait until the change is complete and the new nodes own their tokens.
 
@@ -355,8 +381,7 @@ class Looker:
         is_given_up = _Lasting()
 
         def are_in(reports: list[Node]) -> bool:
-            latest = max(reports, key=lambda report: int(report["epoch"]))
-            holders = [each["id"] for each in latest["nodes"] if each["tokens"]]
+            holders = [each["id"] for each in _latest(reports)["nodes"] if each["tokens"]]
             is_stable = all(report["change"] is None for report in reports)
             is_done = all(node in holders for node in nodes)
             if is_given_up(is_stable and not is_done):
@@ -397,7 +422,7 @@ class Looker:
         has_died = _Lasting()  # A node that has left stops before all have heard of it.
 
         def is_gone(reports: list[Node]) -> bool:
-            latest = max(reports, key=lambda report: int(report["epoch"]))
+            latest = _latest(reports)
             found = [each for each in latest["nodes"] if each["id"] == node]
             is_stable = latest["change"] is None
             stays = bool(found and (found[0]["tokens"] or found[0].get("is_out")))
@@ -441,11 +466,14 @@ class Looker:
         return reports
 
     def _until(self, holds: Callable[[list[Node]], bool]) -> None:
+        """Wait until a condition holds and all nodes know it: the next command may ask any."""
         heard_at = time.monotonic()
+        is_rest_cut_off = _Lasting()
         while True:
             if reports := self._reports():
                 heard_at = time.monotonic()
-                if holds(reports):
+                is_so, epochs = holds(reports), {report["epoch"] for report in reports}
+                if is_rest_cut_off(is_so) or (is_so and len(epochs) == 1):
                     return
                 self._tell(reports)
             elif time.monotonic() - heard_at > SILENCE_SECONDS_MAX:
@@ -458,6 +486,10 @@ class Looker:
             return
         self._begun = change["what"]
         self.say(change_text(change, numbered(self._folder, reports[0]["nodes"])))
+
+
+def _latest(reports: list[Node]) -> Node:
+    return max(reports, key=lambda report: int(report["epoch"]))
 
 
 class _Lasting:

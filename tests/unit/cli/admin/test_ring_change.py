@@ -1,5 +1,6 @@
 """Under test: anel.cli.admin.ring_change: what is made of a change that ends otherwise than asked."""
 
+import math
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +9,7 @@ import pytest
 from anel.cli.admin import ring_change
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
-from anel.errors import NotReady
+from anel.errors import InvalidRequest, NotReady
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NodeFailed
 
@@ -140,6 +141,71 @@ def test_a_change_that_has_ended_does_not_begin_again(ring, monkeypatch):
     said = []
     ring_change.add_nodes(ring.folder, 1, say=said.append)
     assert said == ["it joins: starting", "it joins: node 2 is 40 % done"]
+
+
+def status_of(epoch, *members):
+    nodes = [
+        {"id": f"id{at}", "node": at, "tokens": 16, "state": "up", "doors": {"http": f"h:{at}"}}
+        for at in members
+    ]
+    return {"ring_id": "r", "epoch": epoch, "nodes": nodes, "change": None}
+
+
+@pytest.mark.parametrize(
+    "wait",
+    [lambda looker: looker.until_gone("id7"), lambda looker: looker.until_in(["id2"])],
+    ids=["gone", "in"],
+)
+def test_a_command_ends_once_every_node_knows_the_result(ring, monkeypatch, wait):
+    before, after = status_of(5, 0, 1, 7), status_of(6, 0, 1, 2)
+    looks = [{"h:0": after, "h:1": before}] * 3 + [{"h:0": after, "h:1": after}]
+    monkeypatch.setattr(ring_change, "HEARSAY_SECONDS_MAX", math.inf)
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: looks.pop(0))
+    wait(ring_change.Looker(["h:0", "h:1"], ring.folder, print))
+    assert not looks
+
+
+def test_a_node_that_is_cut_off_does_not_hold_a_command_for_ever(ring, monkeypatch):
+    answers = {"h:0": status_of(6, 0, 1), "h:1": status_of(5, 0, 1, 7)}
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: answers)
+    said = []
+    ring_change.Looker(["h:0", "h:1"], ring.folder, said.append).until_gone("id7")
+    assert not said
+
+
+@pytest.mark.parametrize("names", [["7"], ["7", "8"]])
+@pytest.mark.parametrize("if_member", [False, True])
+def test_a_node_that_has_just_left_does_not_fail_the_command(
+    ring, monkeypatch, capsys, names, if_member
+):
+    members = [0, 8]  # Node 7 has left, which the node that is asked first does not know.
+
+    def change(_contact, _method, path, body):
+        if "id7" in body["nodes"]:
+            raise InvalidRequest("node 'id7' is not in the ring")
+        if path == "/ring":
+            members.remove(8)
+        return {"receivers": 0}
+
+    first_looks = [status_of(5, 0, 7, 8)]
+    monkeypatch.setattr(ring_change, "gather", lambda *_: first_looks.pop())
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: {"h:0": status_of(6, *members)})
+    monkeypatch.setattr(Contact, "change", change)
+    contact = Contact(["h:0", "h:8"], "")
+    ring_change.leave(contact, ring.folder, *names, if_member=if_member, as_json=False)
+    assert "left the ring" in capsys.readouterr().out
+    assert members == ([0] if "8" in names else [0, 8])
+
+
+def test_the_refusal_to_let_a_member_leave_is_passed_on(ring, monkeypatch):
+    def change(*_):
+        raise InvalidRequest("no room")
+
+    monkeypatch.setattr(ring_change, "gather", lambda *_: status_of(5, 0, 7))
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: {"h:0": status_of(5, 0, 7)})
+    monkeypatch.setattr(Contact, "change", change)
+    with pytest.raises(InvalidRequest, match="no room"):
+        ring_change.have_leave(Contact(["h:0"], ""), ring.folder, "7")
 
 
 def test_process_0_does_not_leave_before_the_rest_of_its_machine(
