@@ -11,6 +11,7 @@ from cassandra.cluster import NoHostAvailable
 from cassandra.policies import ConstantReconnectionPolicy
 from cassandra.query import SimpleStatement
 
+from anel.runtime.identity import has_left
 from tests.process.kit.init_machine import succeed
 from tests.process.kit.pods import PASSWORD, USER, Cluster, output
 from tests.process.kit.up_process import anel
@@ -137,6 +138,7 @@ def test_a_pod_that_has_left_waits_and_joins_anew_once_the_ring_confirms(cluster
     done = cluster.outside("leave", pod.name, "anel-3", "--if-member")
     assert output(done) == f"node {pod.name} has left the ring\n"
     assert "this moves" in done.stderr
+    wait_until(lambda: has_left(pod.volume))  # Until then the service may choose this pod.
     assert "none of these" in output(cluster.outside("leave", pod.name, "--if-member"))
     for _ in ("after leaving", "after a restart of its container"):
         wait_until(lambda: "waits to be stopped" in pod.logs(), showing=pod.logs)

@@ -305,8 +305,7 @@ def _have_out(
     first = [] if others[0] in contact.addresses else [contact.answered]
     asked = Contact([*first, *others], "start another node of the ring first")
     _request_out(asked, looker, do, ids)
-    for node_id in ids:
-        looker.until_gone(node_id)
+    looker.until_gone(*ids)
     return nodes
 
 
@@ -391,15 +390,16 @@ class Looker:
                 )
             return is_stable and is_done
 
-        self._until(are_in)
+        self._until_all_know(self._until(are_in))
 
     def until_stable(self, epoch: int) -> None:
         """Wait until every node has reached an epoch, and no change is under way."""
-        self._until(
+        reports = self._until(
             lambda reports: all(
                 report["epoch"] >= epoch and report["change"] is None for report in reports
             )
         )
+        self._until_all_know(reports)
 
     def until_dead(self, node: str) -> None:
         """Wait until every node considers `node` dead."""
@@ -412,12 +412,18 @@ class Looker:
             )
         )
 
-    def until_gone(self, node: str) -> None:
-        """Wait until `node` is no longer a member of the ring.
+    def until_gone(self, *nodes: str) -> None:
+        """Wait until none of the nodes is a member of the ring.
 
         Raises:
             NodeFailed: The change was cancelled.
         """
+        reports: list[Node] = []
+        for node in nodes:
+            reports = self._until_one_is_gone(node)
+        self._until_all_know(reports)
+
+    def _until_one_is_gone(self, node: str) -> list[Node]:
         is_given_up = _Lasting()
         has_died = _Lasting()  # A node that has left stops before all have heard of it.
 
@@ -444,20 +450,27 @@ class Looker:
             return not found and all(report["change"] is None for report in reports)
 
         try:
-            self._until(is_gone)
+            return self._until(is_gone)
         except NoAnswer:
             # The login from a folder ends with its node, whose folder then has the answer.
             own = [node_of(each) for each in process_folders(self._folder.path)]
             is_own = any(each is not None and each.hex() == node for each in own)
             if not (is_own and have_all_left(self._folder.path)):
                 raise
+            return []
+
+    def _until_all_know(self, reports: list[Node]) -> None:
+        """Give every node time to reach the latest report's epoch: the next command may ask any."""
+        epoch = max((report["epoch"] for report in reports), default=0)
+        is_cut_off = _Lasting()
+        with suppress(NoAnswer):  # The node whose login we use has left.
+            while any(report["epoch"] < epoch for report in reports) and not is_cut_off(True):
+                time.sleep(LOOK_SECONDS)
+                reports = self._reports()
 
     def _reports(self) -> list[Node]:
         relayed = self._contact.relayed(self._doors) if self._contact else {}
-        # A node that waits to join knows no members, so every node would seem to be gone.
-        if reports := [report for report in relayed.values() if report.get("epoch")]:
-            return reports
-        reports = [report for report in ask_all(self._doors, "/status").values() if report]
+        reports = _of_members(relayed) or _of_members(ask_all(self._doors, "/status"))
         if not reports and have_all_left(self._folder.path):
             raise NoAnswer(
                 f"the node in {self._folder.path} has left, and the change goes on without it; "
@@ -465,16 +478,14 @@ class Looker:
             )
         return reports
 
-    def _until(self, holds: Callable[[list[Node]], bool]) -> None:
-        """Wait until a condition holds and all nodes know it: the next command may ask any."""
+    def _until(self, holds: Callable[[list[Node]], bool]) -> list[Node]:
+        """Wait until a condition holds for the nodes' reports, and return those."""
         heard_at = time.monotonic()
-        is_rest_cut_off = _Lasting()
         while True:
             if reports := self._reports():
                 heard_at = time.monotonic()
-                is_so, epochs = holds(reports), {report["epoch"] for report in reports}
-                if is_rest_cut_off(is_so) or (is_so and len(epochs) == 1):
-                    return
+                if holds(reports):
+                    return reports
                 self._tell(reports)
             elif time.monotonic() - heard_at > SILENCE_SECONDS_MAX:
                 raise NoAnswer("no node of the ring answers any more; check `anel status`")
@@ -486,6 +497,11 @@ class Looker:
             return
         self._begun = change["what"]
         self.say(change_text(change, numbered(self._folder, reports[0]["nodes"])))
+
+
+def _of_members(answers: dict[str, Node]) -> list[Node]:
+    """Leave out nodes that wait to join: they know no members, so all would seem to be gone."""
+    return [report for report in answers.values() if report and report["epoch"]]
 
 
 def _latest(reports: list[Node]) -> Node:

@@ -165,12 +165,26 @@ def test_a_command_ends_once_every_node_knows_the_result(ring, monkeypatch, wait
     assert not looks
 
 
-def test_a_node_that_is_cut_off_does_not_hold_a_command_for_ever(ring, monkeypatch):
+def test_a_node_that_never_hears_the_result_does_not_hold_a_command(ring, monkeypatch):
     answers = {"h:0": status_of(6, 0, 1), "h:1": status_of(5, 0, 1, 7)}
     monkeypatch.setattr(ring_change, "ask_all", lambda *_: answers)
     said = []
     ring_change.Looker(["h:0", "h:1"], ring.folder, said.append).until_gone("id7")
     assert not said
+
+
+def test_the_result_stands_if_the_commands_own_node_stops_before_all_know(ring, monkeypatch):
+    looks = [{"h:0": status_of(6, 0, 1), "h:1": status_of(5, 0, 1, 7, 8)}] * 2 + [{}]
+    monkeypatch.setattr(ring_change, "HEARSAY_SECONDS_MAX", math.inf)
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: looks.pop(0))
+    monkeypatch.setattr(ring_change, "have_all_left", lambda _: True)
+    ring_change.Looker(["h:0", "h:1"], ring.folder, print).until_gone("id7", "id8")
+    assert not looks
+
+
+def test_a_node_that_waits_to_join_does_not_say_who_is_gone(ring, monkeypatch):
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: {"h:0": status_of(0, 0)})
+    assert not ring_change.Looker(["h:0"], ring.folder, print).gone_among(["id7"])
 
 
 @pytest.mark.parametrize("names", [["7"], ["7", "8"]])
