@@ -215,6 +215,7 @@ def test_two_listed_nodes_that_have_lost_their_disks_go_on_with_the_third_one_s_
 
     at = "{}:{}".format(*survivor.addresses["http"])
     anel("ring", "--begin-log-anew", "--contact", at, folder=tmp_path)
+    wait_until(lambda: all(log_lines(each, "recovery waits for") for each in lost))
     for machine in lost:
         anel("accept-loss", machine.node_id, "--yes", "--contact", at, folder=tmp_path)
     wait_until(lambda: is_at_rest(survivor))
