@@ -37,9 +37,6 @@ MISSED = (
 Take = Callable[[NodeId, bytes], None]
 
 SEEDS = by_length(10, 30)
-CAUGHT_BY = (
-    127  # It catches the planted bug: a row put back by a replica that missed its deletion.
-)
 STATEMENTS = 40
 QUORUM = ConsistencyLevel.QUORUM
 ANSWER_MS = 3_000
@@ -165,10 +162,14 @@ class Played:
         self.rows(TABLE)
 
     def rows(self, statement: str, timestamp: int | None = None, page_size: int = 0) -> object:
-        """Run a statement while one replica can not be reached; give its rows."""
+        """Run a statement while some replica cannot be reached; give its rows."""
         machine = self.random.choice(self.ring.machines)
         others = [each for each in self.ring.machines if each is not machine]
         gap = self.random.choice(others) if others and timestamp is not None else None
+        return self.rows_through(machine, gap, statement, timestamp, page_size)
+
+    def rows_through(self, machine, gap, statement, timestamp, page_size=0) -> object:
+        """Run a statement at a machine, while the machine `gap` cannot be reached."""
         state: bytes | None = None
         found: list[object] = []
         while True:
@@ -241,6 +242,20 @@ def test_a_ring_of_replicas_with_gaps_answers_as_one_node() -> None:
         assert not differs, f"seed {seed}:\n" + "\n".join(differs)
 
 
+def read_backward_after_a_missed_deletion() -> object:
+    played = Played(0, 3)
+    first, second, stale = played.ring.machines
+    played.rows_through(stale, first, "INSERT INTO g.t (p, c, d) VALUES (0, 1, 0)", 1)
+    played.rows_through(first, stale, "DELETE FROM g.t WHERE p = 0 AND c >= 1", 2)
+    return played.rows_through(
+        stale, second, "SELECT c FROM g.t WHERE p = 0 ORDER BY c DESC", 0
+    )
+
+
+def test_a_row_stays_deleted_when_it_is_read_backward_through_a_stale_replica() -> None:
+    assert read_backward_after_a_missed_deletion() == []
+
+
 def test_a_replica_that_says_nothing_of_a_slice_without_rows_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -254,4 +269,4 @@ def test_a_replica_that_says_nothing_of_a_slice_without_rows_is_caught(
         return records if has_rows or not page.backward else []
 
     monkeypatch.setattr(Replica, "_with_tombstones", page)
-    assert play(CAUGHT_BY)
+    assert read_backward_after_a_missed_deletion() == [{"c": (1).to_bytes(4, "big")}]

@@ -13,6 +13,8 @@ from tests.simulation.seeds import seeds
 
 pytestmark = pytest.mark.sim
 
+TRIES = 16  # About every second seed catches the planted bug, and the test ends with the first.
+
 
 @pytest.fixture(autouse=True)
 def quiet():
@@ -30,4 +32,5 @@ def test_a_flooded_ring_goes_on_serving(seed):
 
 def test_doors_that_take_in_everything_are_caught(monkeypatch):
     monkeypatch.setattr(Admission, "_tighten", lambda self: None)
-    assert any("ended in doubt" in line for line in FloodStorm(1).run())
+    lines = (line for seed in range(TRIES) for line in FloodStorm(seed).run())
+    assert any("ended in doubt" in line for line in lines)

@@ -75,6 +75,7 @@ def test_a_receiver_gets_its_room_back_although_the_dead_node_stays_away(seed):
 
 def test_a_member_that_never_hears_of_a_dropped_range_is_caught(monkeypatch):
     monkeypatch.setattr(LostRanges, "_outrun", lambda _: [])
+    # The seed only chooses the ring and a serial table. The order of messages does not matter.
     complaints = aimed(3, (Moment.GOING_OUT, Trouble.LARGE_PARTITION)).complaints
     assert "has filled the disk" in complaints[0]
 

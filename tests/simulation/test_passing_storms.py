@@ -14,6 +14,7 @@ FOUND_BUGS = (
     15,  # An old image of a disk went unnoticed while its rows were still being counted.
     42,  # A new disk took its fence from the passed node, and was never refilled.
 )
+TRIES = 8  # Most seeds catch the planted bug, and the test ends with the first that does.
 
 
 @pytest.mark.parametrize("seed", [*seeds(by_length(3, 200)), *FOUND_BUGS])
@@ -26,4 +27,5 @@ def test_a_storm_notices_a_node_that_keeps_its_rows(monkeypatch):
         pass
 
     monkeypatch.setattr(PassedNode, "_remove", keep)
-    assert any("was purged" in each for each in passing_storm(6).run().complaints)
+    verdicts = (passing_storm(seed).run() for seed in range(TRIES))
+    assert any("was purged" in each for verdict in verdicts for each in verdict.complaints)
