@@ -271,6 +271,28 @@ def test_a_bucket_and_its_objects_show_what_is_public(console: Page, ring: Sampl
     expect(console.get_by_text("everyone may read it")).to_be_visible()
 
 
+def test_a_deleted_object_is_found_among_the_versions(console: Page, ring: SampleRing) -> None:
+    ring.s3.create_bucket(Bucket="drafts")
+    ring.s3.put_bucket_versioning(
+        Bucket="drafts", VersioningConfiguration={"Status": "Enabled"}
+    )
+    first, _ = (
+        ring.s3.put_object(Bucket="drafts", Key="plan.txt", Body=text)["VersionId"]
+        for text in ("the first plan", "the second plan")
+    )
+    ring.s3.delete_object(Bucket="drafts", Key="plan.txt")
+    go_to(console, f"{ring.url}#/data?path=s3&path=drafts")
+    expect(console.get_by_role("row", name="plan.txt")).to_have_count(0)
+    follow(console, "All versions")
+    expect(console.get_by_role("row", name="plan.txt")).to_have_count(3)
+    expect(console.get_by_role("row", name="delete marker")).to_contain_text("yes")
+    audit(console)
+    console.get_by_role("row", name=first).get_by_role("link").click()
+    expect(console.get_by_role("region", name="Content", exact=True)).to_have_text(
+        "the first plan"
+    )
+
+
 def test_a_slow_page_shows_that_it_is_loading(console: Page) -> None:
     held = []
     console.route("**/data", lambda route: held.append(route))
