@@ -62,6 +62,11 @@ def facts_text(pairs: Sequence[tuple[str, str]]) -> str:
     return table.facts(pairs, width_max=_width() if sys.stdout.isatty() else None)
 
 
+def nodes_text(count: int) -> str:
+    """Format a number of nodes."""
+    return "1 node" if count == 1 else f"{count} nodes"
+
+
 def share_text(part: float) -> str:
     """Format a fraction as a percentage."""
     return f"{100 * part:.1f} %"

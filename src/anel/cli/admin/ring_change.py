@@ -21,7 +21,7 @@ from anel.cli.admin.status import (
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.node_numbers import numbered, short_name
-from anel.cli.screen import bytes_text, emit, tell_person
+from anel.cli.screen import bytes_text, emit, nodes_text, tell_person
 from anel.errors import InvalidRequest, NotReady
 from anel.runtime.identity import have_all_left, node_of
 from anel.runtime.process_settings import process_folders
@@ -116,7 +116,7 @@ def _warn(plan: Node, say: Say) -> None:
 def _plan_text(plan: Node) -> str:
     if not plan["receivers"]:
         return "no rows"
-    nodes = "1 node" if plan["receivers"] == 1 else f"{plan['receivers']} nodes"
+    nodes = nodes_text(plan["receivers"])
     size = bytes_text(plan["moved_bytes"])
     return f"{plan['moved_percent']:g} % of all copies, about {size}, to {nodes}"
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from anel.cli.contact import Contact
-from anel.cli.screen import bytes_text, emit, table_text
+from anel.cli.screen import bytes_text, emit, nodes_text, table_text
 from anel.printable import printable
 
 _KEY_CHARS_MAX = 48  # So that a line fits a terminal; --json has more.
@@ -21,8 +21,7 @@ def _hottest(report: dict[str, Any]) -> str:
     period = "the last minute" if minutes == 1 else f"the last {minutes} minutes"
     title = f"Hottest keys of {period}, estimated from one request in {report['one_in']}"
     if silent:
-        nodes = "1 node" if silent == 1 else f"{silent} nodes"
-        title += f"\nThis leaves out the clients of {nodes}, which did not answer."
+        title += f"\nThis leaves out the clients of {nodes_text(silent)}, which did not answer."
     rows = [
         (
             each["kind"],

@@ -37,7 +37,7 @@ from anel.backup.reading.backup_set import is_instant
 from anel.backup.reading.copies import opened_schema, opened_view
 from anel.backup.unfinished import runs_of, unfinished_of
 from anel.cli.failures import CommandFailed
-from anel.cli.screen import bytes_text, emit
+from anel.cli.screen import bytes_text, emit, nodes_text
 from anel.config import OPERATOR_SOCKET
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
@@ -349,7 +349,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
 
 def _text(target: Path, copies: Manifests, reason: str) -> str:
     size = sum(sum(copy["files"].values()) for copy in copies.values())
-    lines = [f"{target}: {len(copies)} nodes, {bytes_text(size)}"]
+    lines = [f"{target}: {nodes_text(len(copies))}, {bytes_text(size)}"]
     instant = next(iter(copies.values())).get("instant")
     if not is_instant(list(copies.values())):
         lines.append(

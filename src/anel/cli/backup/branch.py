@@ -20,7 +20,7 @@ from anel.backup.targets.fetching import LocalBackup
 from anel.backup.twin import TwinNode, twin_nodes
 from anel.cli.backup.backup import copy_nodes
 from anel.cli.failures import CommandFailed
-from anel.cli.screen import emit
+from anel.cli.screen import emit, nodes_text
 from anel.config import parse_address
 from anel.data.schema.schema import REDIS
 from anel.printable import printable
@@ -191,9 +191,7 @@ def _facts_of(number: int, member: Member) -> dict[str, Any]:
 
 def _text(twin: DataFolder, report: dict[str, Any]) -> str:
     nodes, refilled = len(report["nodes"]), report["refilled"]
-    lines = [
-        f"{twin.path}: a twin of {parent_text(report)}, with {nodes} node{'s' * (nodes > 1)}"
-    ]
+    lines = [f"{twin.path}: a twin of {parent_text(report)}, with {nodes_text(nodes)}"]
     if refilled:
         lines.append(
             f"the backup has no whole copy of node {numbers_text(refilled)}, which the others refill"

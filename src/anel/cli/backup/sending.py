@@ -20,7 +20,7 @@ from anel.backup.unfinished import unfinished_of
 from anel.cli.backup.target_commands import ARCHIVE_ADVICE, facts_of, pruned_facts, pruned_text
 from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer
-from anel.cli.screen import bytes_text, emit
+from anel.cli.screen import bytes_text, emit, nodes_text
 from anel.errors import AnelError, RequestFailed
 from anel.printable import printable
 
@@ -62,8 +62,8 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
     answer |= {"missing": instant["missing"], "pause_ms": instant["pause_ms"]}
     answer["archived_chunks"] = archived
     lines = [
-        f"{entry.name} in {target}: {entry.nodes} nodes, {bytes_text(entry.size_bytes)}, of "
-        f"which {bytes_text(entry.sent_bytes)} were sent; writes paused for "
+        f"{entry.name} in {target}: {nodes_text(entry.nodes)}, {bytes_text(entry.size_bytes)}, "
+        f"of which {bytes_text(entry.sent_bytes)} were sent; writes paused for "
         f"{instant['pause_ms']} ms",
         *(f"node {node[:8]} was away; the others hold its rows" for node in instant["missing"]),
         *(printable(each.warning()) for each in entry.unfinished),
