@@ -1,6 +1,6 @@
 """`pytest --anel-from`: every test of every fixture starts with a backup's data."""
 
-from pathlib import Path
+import os
 
 import boto3
 import pytest
@@ -86,8 +86,8 @@ def test_each_fixture_starts_with_the_backups_data(pytester, backup):
 
 def test_a_suite_starts_with_the_backups_data(pytester, backup):
     pytester.makepyfile(CHANGES + SUITE)
-    Path("seed").symlink_to(backup)
-    pytester.makeini("[pytest]\nanel_from = seed\nanel_redis_ports = none")
+    seed = os.path.relpath(backup)
+    pytester.makeini(f"[pytest]\nanel_from = {seed}\nanel_redis_ports = none")
     pytester.runpytest_subprocess("--anel").assert_outcomes(passed=2)
 
 
