@@ -6,15 +6,21 @@ simulation can run this same code on a simulated loop and machine.
 
 import asyncio
 import contextlib
+from collections.abc import Callable
 from random import Random
 
 from anel.env import Address, Callback, NodeId, Timer
+from anel.errors import DiskFailed
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.transport import Transport
 
 
 class RuntimeEnv:
     """Implements `anel.env.Env`.
+
+    Args:
+        fatal: Stops the node after a callback's write has failed. A loop that several nodes share
+            would only log that, and leave a leader that can commit nothing.
 
     Attributes:
         random: Seeded with random bytes from the machine.
@@ -28,8 +34,10 @@ class RuntimeEnv:
         loop: asyncio.AbstractEventLoop,
         transport: Transport,
         machine: Machine = THIS_MACHINE,
+        fatal: Callable[[BaseException], None] | None = None,
     ) -> None:
         self._loop = loop
+        self._fatal = fatal
         self._transport = transport
         self._random = Random(machine.draw(32))
         self._wall_ns = machine.wall_ns
@@ -101,7 +109,12 @@ class RuntimeEnv:
     def _run(self, callback: Callback) -> None:
         if self._is_closed:
             return
-        if self.held is None:
-            callback()
-        else:
+        if self.held is not None:
             self.held.append(callback)
+            return
+        try:
+            callback()
+        except DiskFailed as error:
+            if self._fatal is None:
+                raise
+            self._fatal(error)

@@ -346,7 +346,7 @@ class NodeServer:
             self._certificates = Certificates(config.tls, loop, self._settings)
             self._certificates.when_changed.append(self._tls_changed)
         self.transport = self.links(loop, self._hello, self._chance(), self._guard_of_nodes())
-        self.env = env = RuntimeEnv(loop, self.transport, machine)
+        self.env = env = RuntimeEnv(loop, self.transport, machine, self._fatal)
         self._password_threads = ThreadPool(env, PASSWORD_THREADS, "anel-password")
         self._vector_thread = ThreadPool(env, 1, "anel-vectors")
         self.store = store = self._disk.open(

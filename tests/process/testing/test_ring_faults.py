@@ -60,6 +60,17 @@ def test_a_ring_whose_disks_are_full_refuses_writes_until_there_is_room(
     wait_until(lambda: answers(ring.nodes[1].address(), b"GET", b"k", reply=X))
 
 
+def test_a_leader_stops_at_a_refused_write_and_the_others_go_on(ring: LocalRing) -> None:
+    wait_until(lambda: answers(ring.nodes[0].address(), b"SET", b"k", b"y", reply=OK))
+    leader = wait_until(lambda: next((n for n in ring.nodes if n.server.node.groups.led), None))
+    # A failed fsync stops a node too, but an idle one may not ask for any.
+    leader.server.store.commit._fatal = lambda _: None
+    ring.fill_disk(leader.index)
+    other = ring.nodes[leader.index - 1].address()
+    wait_until(lambda: answers(other, b"SET", b"k", b"x", reply=OK))
+    wait_until(lambda: not leader.server.is_running)
+
+
 def test_what_a_dead_node_lacks_is_in_the_debt_of_the_others_once(ring: LocalRing) -> None:
     def debt(node: Node, tell: Callable[[int], None]) -> None:
         tell(node.debt.now().writes)
