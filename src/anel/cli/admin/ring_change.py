@@ -460,11 +460,13 @@ class Looker:
             return []
 
     def _until_all_know(self, reports: list[Node]) -> None:
-        """Give every node time to reach the latest report's epoch: the next command may ask any."""
+        """Wait a limited time for lagging nodes, since the next command may contact one of them."""
         epoch = max((report["epoch"] for report in reports), default=0)
-        is_cut_off = _Lasting()
+        deadline = time.monotonic() + HEARSAY_SECONDS_MAX
         with suppress(NoAnswer):  # The node whose login we use has left.
-            while any(report["epoch"] < epoch for report in reports) and not is_cut_off(True):
+            while (
+                any(each["epoch"] < epoch for each in reports) and time.monotonic() <= deadline
+            ):
                 time.sleep(LOOK_SECONDS)
                 reports = self._reports()
 

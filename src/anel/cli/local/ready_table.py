@@ -4,7 +4,7 @@ import json
 from typing import Any
 
 import anel
-from anel.cli.screen import facts_text, table_text
+from anel.cli.screen import facts_text, nodes_text, table_text
 from anel.registry import base_ports, data_doors
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.member import SERVING
@@ -35,7 +35,7 @@ def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
     """Return the table of nodes and the usage hints of a ring that has started."""
     members = supervisor.members
     up = sum(member.state == SERVING for member in members)
-    count = f"{len(members)} node{'s' * (len(members) > 1)}"
+    count = nodes_text(len(members))
     how_many = f"{count} up" if up == len(members) else f"{up} of {count} up"
     doors = [door for door in data_doors() if door.name in members[0].facts]
     rows = [
