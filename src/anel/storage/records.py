@@ -347,20 +347,26 @@ class RecordStore(KeySpaces):
         for leaf in range(first, last + 1):
             if not summary.records[leaf] and summary.is_complete:
                 continue
-            page = self._last_page(*leaf_bounds(summary.table, leaf), left)
+            page = self._last_page(summary, leaf, left)
             self._store([(key, value, b"") for key, value in page.records])
             summary.removed += len(page.records)
             left -= len(page.records)
+            if page.more and summary.is_known(leaf):
+                summary.removing[leaf] = page.records[-1][0], summary.leaf(leaf)
             if page.more or left <= 0:
                 return True
         return False
 
-    def _last_page(self, start: bytes, end: bytes, records_max: int) -> Page:
-        """Return what `page_back` would, but read backwards only if more records remain.
+    def _last_page(self, summary: TableSummary, leaf: int, records_max: int) -> Page:
+        """Read a leaf backwards, but not over the deletion markers that earlier removals have left.
 
-        Leaves are removed in their order, so a backward scan would run into the deletion markers
-        of the previous ones, and have to begin again.
+        Those of this leaf lie above the last removed key, and those of the previous leaves below
+        its first record. A write since the last removal may lie above that key too.
         """
+        start, end = leaf_bounds(summary.table, leaf)
+        removed_key, digest = summary.removing.pop(leaf, (end, None))
+        if digest == summary.leaf(leaf):
+            return self.page_back(start, removed_key, records_max, _REMOVED_BYTES_MAX)
         page = self.page(start, end, records_max, _REMOVED_BYTES_MAX)
         if page.more:
             return self.page_back(start, end, records_max, _REMOVED_BYTES_MAX)

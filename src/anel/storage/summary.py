@@ -138,6 +138,7 @@ class TableSummary:
             checkpoint.
         pending: The number of leaves that must still be re-read after a crash.
         removed: The number of records removed since disk space was last reclaimed.
+        removing: For each leaf that is partly removed, the last removed key and the XOR of the rest.
         purgeable: 1 for each leaf that may hold something for a purge to remove.
         looked: For tables whose rows have elements, what the last purge found in each leaf: its
             number of records, and its XOR if there were any elements.
@@ -157,6 +158,7 @@ class TableSummary:
         "purgeable",
         "records",
         "removed",
+        "removing",
         "rows",
         "states",
         "sums",
@@ -176,6 +178,7 @@ class TableSummary:
         self.looked: dict[int, tuple[int, int | None]] = {}
         self.rows = 0
         self.removed = 0
+        self.removing: dict[int, tuple[bytes, int]] = {}
         self.pending = 0
         self._cursor = b""
         self._scan_xor = 0

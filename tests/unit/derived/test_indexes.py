@@ -190,6 +190,32 @@ def test_small_leaves_are_removed_without_a_walk_back_over_the_removed_ones(stor
     assert len(walks) <= steps  # Only a step's last leaf may not fit into it.
 
 
+def test_the_removal_of_a_large_leaf_goes_on_where_it_stopped_unless_a_row_arrived(
+    store, monkeypatch
+):
+    book = Book()
+    book.index("v")
+    Indexes(BareMachine, store, book).load()
+    table, prefix = book.shape.table.id, book.shape.prefix(number(1))
+    raw = row.encode([row.cell(b"v", b"a", 5)])
+    for each in range(1_000):
+        store.apply(one_row(5, prefix, ROW + b"%04d" % each, raw))
+    store.remove(table, 0, LEAVES - 1)
+    scan_back, ends = type(store)._scan_back, []
+    monkeypatch.setattr(
+        type(store), "_scan_back", lambda *given: ends.append(given[2]) or scan_back(*given)
+    )
+    for _ in range(3):
+        store.remove(table, 0, LEAVES - 1)
+    assert ends == [prefix + ROW + each for each in (b"0900", b"0800", b"0700")]
+    store.apply(one_row(5, prefix, ROW + b"0950", raw))
+    store.remove(table, 0, LEAVES - 1)
+    assert store.get(prefix + ROW + b"0950") is None
+    while store.remove(table, 0, LEAVES - 1):
+        check(store, book)
+    assert store.page(table, after(table), 1, 1).records == []
+
+
 def test_rows_are_found_in_the_order_of_their_keys_page_by_page(store: RecordStore) -> None:
     book = Book()
     book.index("v")
