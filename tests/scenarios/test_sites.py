@@ -9,7 +9,7 @@ from anel.data.schema.schema import KAFKA, REDIS, S3
 from anel.metadata import change_draft
 from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.placement import grown
-from anel.ring.ring_view import HEALING_FORMAT, Location, Member, encode, ring_view
+from anel.ring.ring_view import PASSING_FORMAT, Location, Member, encode, ring_view
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from tests.kit.ring import WAIT_MS, WholeRing
 
@@ -114,7 +114,7 @@ def test_the_main_site_gets_its_majorities_back_with_its_node():
 
 def test_a_ring_with_the_previous_release_heals_into_a_view_that_it_can_read():
     ring = healed_without_a_main_node(feature_level=PREVIOUS_LEVEL)
-    assert encode(ring.node(0).ring.view)[0] == HEALING_FORMAT
+    assert encode(ring.node(0).ring.view)[0] == PASSING_FORMAT
 
 
 def test_a_node_that_is_down_leaves_fewer_losses_to_survive():

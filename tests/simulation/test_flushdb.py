@@ -14,10 +14,6 @@ from tests.kit.schedules import each_bug, each_schedule
 
 def open_ring(seed=7, **options):
     ring = Doors(seed, **options)
-    backends = [door.backend for door in ring.doors]
-    assert ring.world.run(
-        60_000, lambda: all(each.all_nodes_support("RELEASE_0_7") for each in backends)
-    )
     ring.ask(0, "MSET a 1 b 2")
     return ring
 
@@ -109,10 +105,8 @@ def test_flushdb_truncates_also_after_the_groups_have_gone_quiet():
     assert truncated_at(ring)
 
 
-def test_flushdb_deletes_key_by_key_while_a_node_is_down_or_old():
+def test_flushdb_deletes_key_by_key_while_a_node_is_down():
     ring = open_ring()
-    ring.doors[1].backend.all_nodes_support = lambda _: False
-    assert ring.ask(1, "FLUSHDB", "DBSIZE") == "0"
     ring.stop(2)
     assert ring.ask(0, "SET a 1", "FLUSHDB", "DBSIZE") == "0"
     assert not truncated_at(ring)

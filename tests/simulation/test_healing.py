@@ -324,18 +324,6 @@ def test_a_keyspace_holds_up_healing_only_once_it_has_a_table():
     assert (obstacle.cause, obstacle.keyspace) == (Cause.QUORUM_WRITES, "scratch")
 
 
-def test_an_empty_keyspace_holds_up_healing_while_an_older_release_might_drive():
-    town = HealingRing(4, settings={"feature_level": PREVIOUS_LEVEL})
-    town.ask(lambda done: town.first.schema.create_keyspace("scratch", 1, done=done))
-    assert town.first.healing.forecast(town.ids[3]).cause is Cause.OLDER_RELEASE
-    town.settings["feature_level"] = max(Feature)
-    town.ring.crash_all()
-    for index in range(3):  # The dead node keeps the older release, and drives nothing.
-        town.ring.start(index)
-    assert town.world.run(WAIT_MS, lambda: all(each.serves for each in town.ring.machines[:3]))
-    town.has_out(3)
-
-
 def test_one_copy_in_each_site_heals_only_without_local_writes():
     town = HealingRing(6, layout=in_sites("aabbcc"))
     everywhere = by_datacenter({"a": 1, "b": 1, "c": 1})
@@ -452,7 +440,7 @@ def test_a_leaver_of_the_previous_release_holds_new_forms_back_until_it_has_left
     town.leave(3)
     assert town.world.run(WAIT_MS, lambda: not town.first.ring.view.member(town.ids[3]).tokens)
     town.world.run(3_000)
-    assert not town.first.history.all_support(Feature.RELEASE_0_7)
+    assert not town.first.history.all_support(max(Feature))
     monkeypatch.undo()
     town.becomes(0, 1, 2)
-    assert town.first.history.all_support(Feature.RELEASE_0_7)
+    assert town.first.history.all_support(max(Feature))

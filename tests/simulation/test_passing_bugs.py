@@ -1,7 +1,6 @@
 """Under test: each safeguard of CORRECTNESS 33, by a story that ends badly without it."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 
 import msgspec
@@ -14,9 +13,7 @@ from anel.doors.cql.call import Rows
 from anel.errors import AnelError
 from anel.internode.messages import REPLY, MessageType
 from anel.node import passed_node, passing
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.node.passed_node import PassedNode
-from anel.node.ring_history import RingHistory
 from anel.raft import snapshot
 from anel.raft.dispatch import Dispatcher
 from anel.raft.groups import Groups
@@ -328,23 +325,6 @@ def an_old_image_is_put_back_after_the_return():
     return ring.ask(1, "GET gone")
 
 
-def a_member_runs_the_previous_release():
-    with Patch.context() as patch:
-        start = simulated_ring.SimulatedRing.start
-
-        def start_one_old(ring, index):
-            machine = ring.machines[index]
-            if index == 1:
-                machine.settings = replace(machine.settings, feature_level=PREVIOUS_LEVEL)
-            start(ring, index)
-
-        patch.setattr(simulated_ring.SimulatedRing, "start", start_one_old)
-        ring = Story()
-    dead = ring.indexes.index(2)
-    ring.stop(dead)
-    return ring.is_marked(dead, AMPLE_MS)
-
-
 # ------------------------------------------------------------------ the bugs
 
 
@@ -430,10 +410,6 @@ def only_the_plain_purge_notices_old_images(patch: Patch):
     patch.setattr(PassedNode, "_is_old_copy", lambda *_: False)
 
 
-def the_release_is_not_checked(patch: Patch):
-    patch.setattr(RingHistory, "all_support", lambda *_: True)
-
-
 CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]] = [
     (a_node_returns, None, it_keeps_its_rows, "1"),
     (the_power_fails_after_the_drop, None, it_ends_the_mark_before_the_sync, "1"),
@@ -455,7 +431,6 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
         only_the_plain_purge_notices_old_images,
         "1",
     ),
-    (a_member_runs_the_previous_release, False, the_release_is_not_checked, True),
 ]
 """Each story with its outcome, and a bug with the outcome that it causes."""
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from anel.node.own_states import PREVIOUS_LEVEL
-from anel.ring.ring_view import HEALING_FORMAT, encode
+from anel.ring.ring_view import PASSING_FORMAT, encode
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
@@ -238,7 +238,7 @@ def test_a_replacement_beside_the_previous_release_leaves_a_view_that_it_can_rea
     ring = named_ring(feature_level=PREVIOUS_LEVEL)
     ring.ring.crash(2)
     ring.becomes(0, 1, empty_disk(ring, 2))
-    assert encode(ring.node(0).ring.view)[0] == HEALING_FORMAT
+    assert encode(ring.node(0).ring.view)[0] == PASSING_FORMAT
     assert turn_up(ring, 2)
 
 

@@ -28,10 +28,6 @@ def open_ring(layout=ONE_TAG, seed=7):
         "news",
     ]
     ring.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)  # Links keep their order.
-    assert ring.world.run(
-        60_000,
-        lambda: all(door.backend.all_nodes_support("RELEASE_0_7") for door in ring.doors),
-    )
     ring.ask(0, ["EVAL", ANNOUNCE, 1, "other", "nobody"])  # The leader learns the text.
     ring.listeners = [ring.connect(node) for node in range(3)]
     for listener in ring.listeners:

@@ -84,7 +84,6 @@ class Coordinator:
         batches: The local batch log, used when too few peers can log a batch.
         replica: The local replica, which is called without a message.
         before_page: Makes committed programs visible before a scan reads a page.
-        can_skip_gaps: Returns whether all nodes know `PageRequest.skips_gaps`.
         in_flight_max: The number of unanswered requests above which new ones get `Overloaded`.
 
     Attributes:
@@ -106,7 +105,6 @@ class Coordinator:
         replica: Replica,
         clock: HybridClock,
         before_page: BeforePage,
-        can_skip_gaps: Callable[[], bool] = bool,
         in_flight_max: int = REQUESTS_IN_FLIGHT_MAX,
         write_timeout_ms: int = WRITE_TIMEOUT_MS,
         read_timeout_ms: int = READ_TIMEOUT_MS,
@@ -129,7 +127,6 @@ class Coordinator:
             Credit(env),
             HotKeys(env.now_ns),
             before_page=before_page,
-            can_skip_gaps=can_skip_gaps,
             permits=Permits(in_flight_max),
             write_timeout_ms=write_timeout_ms,
             read_timeout_ms=read_timeout_ms,

@@ -58,7 +58,7 @@ class TruncateStep(msgspec.Struct, frozen=True, array_like=True, omit_defaults=T
         fence: The truncation's id: its coordinator's node id and a timestamp.
         stage: A `Stage`.
         at: The hybrid-clock time of the truncation; 0 until it is chosen.
-        spared: The prefixes of partitions that must be empty. Needs `Feature.RELEASE_0_7`.
+        spared: The prefixes of partitions that must be empty.
     """
 
     epoch: int

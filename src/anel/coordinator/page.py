@@ -213,7 +213,7 @@ class PageOperation(ReadExecutor):
         all committed deletions itself.
         """
         is_single = self._required == 1 and self._joint is None
-        return (is_single or self._is_finished) and self._services.can_skip_gaps()
+        return is_single or self._is_finished
 
     def _request(self) -> PageRequest:
         extent = self._extent

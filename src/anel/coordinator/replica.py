@@ -132,8 +132,6 @@ class Replica:
 
     Args:
         ring: Every request must carry the epoch of this ring view.
-        all_trim_tombstones: Returns whether all members leave out of a page the tombstones that
-            cover none of its keys. Release 0.6 sends all those of the partition.
 
     Attributes:
         has_tombstones: Returns whether a table may have partition or range tombstones here.
@@ -155,9 +153,7 @@ class Replica:
         *,
         clock: HybridClock,
         indexes: Indexes,
-        all_trim_tombstones: Callable[[], bool] = lambda: True,
     ) -> None:
-        self._all_trim_tombstones = all_trim_tombstones
         self.fences = Fences(env, store, ring, schema, clock=clock)
         self.has_tombstones = store.has_tombstones
         self._fenced = self.fences.standing
@@ -621,8 +617,6 @@ class Replica:
         cut = records[-1][0] if page.backward and more else page.start
         if len(cut) <= PREFIX_HEAD_SIZE:
             return records
-        if not self._all_trim_tombstones():  # Unequal pages would be repaired on every read.
-            return [*self._tombstones_before(cut), *records]
         end = records[-1][0] + b"\0" if more and not page.backward else page.end
         return [*self._tombstones_over(cut, end), *records]
 
@@ -642,17 +636,3 @@ class Replica:
             last = end[len(rows) :] if end.startswith(rows) else None
             found = tombstones.between(prefix, first, last)
         return [(prefix + suffix, value) for suffix, value in found if prefix + suffix < start]
-
-    def _tombstones_before(self, key: bytes) -> list[Record]:
-        """Read all tombstones of a key's partition that sort before the key."""
-        prefix = prefix_of_key(key)
-        end = min(key, prefix + STATIC)
-        tombstones: list[Record] = []
-        start = prefix
-        more = start < end
-        while more and len(tombstones) <= TOMBSTONES_SCANNED_MAX:
-            page = self.store.page(start, end, RANGE_RECORDS_MAX, RANGE_BYTES_MAX)
-            tombstones += page.records
-            more = page.more
-            start = tombstones[-1][0] + b"\0" if tombstones else end
-        return tombstones

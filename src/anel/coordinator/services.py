@@ -141,7 +141,6 @@ class Services:
     credit: Credit
     hot_keys: HotKeys
     before_page: BeforePage
-    can_skip_gaps: Callable[[], bool]
     permits: Permits
     write_timeout_ms: int
     read_timeout_ms: int

@@ -37,7 +37,7 @@ STAMP = slice(2, 10)
 SHAPE_SIZE = slice(10, 14)
 HEADER_SIZE = 14
 NO_EXPIRY = 0
-PRUNING = b"\0"  # Release 0.6 does not prune, so this path needs `Feature.RELEASE_0_7`.
+PRUNING = b"\0"  # The path of a collection's deletion that drops the elements which it covers.
 
 _HEADER = Struct(">BBQI")
 _STAMP = Struct(">Q")

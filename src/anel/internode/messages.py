@@ -218,7 +218,7 @@ class PageRequest(NamedTuple):
     Attributes:
         skips_gaps: If a gap (`anel.storage.gaps`) goes on beyond the page, the replica ends the
             page with its first row there, and appends the gap's far end as a record with an empty
-            value. Needs `Feature.RELEASE_0_7`.
+            value.
     """
 
     epoch: int

@@ -17,7 +17,6 @@ from anel.metadata.change_requests import Apply, RingChangeRequests
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import replication_in
 from anel.node.fitting import Fitting
-from anel.node.own_states import Feature
 from anel.node.settings import NodeSettings
 from anel.raft.groups import Groups
 from anel.ring.harm import Moved, harm, lost_redundancy, outage
@@ -60,32 +59,18 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
         view, objection = node.change_requests.drafted(_requests(node, plan))
     except (RequestRefused, NotReady) as refusal:
         return Obstacle(Cause.REFUSED, refusal.text)
-    harm_to = partial(harm, view, dead=dead, recovering=_recovering(node))
-    if obstacle := harm_to(_keyspaces(node, view, is_empty=False)):
+    if obstacle := harm(view, _keyspaces(node, view), dead=dead, recovering=_recovering(node)):
         return obstacle
     assert view.change is not None
     if obstacle := node.fitting.crowding(node.ring.view, view.change) or objection:
         return obstacle
-    if obstacle := _exhaustion(node, dead):
-        return obstacle
-    # A driver of release 0.6 waits for the replicas of a keyspace without tables too.
-    older = _older_members(node, dead)
-    if older and (obstacle := harm_to(_keyspaces(node, view, is_empty=True))):
-        return Obstacle(
-            Cause.OLDER_RELEASE,
-            f"node {short(older[0])} runs an older release, which would wait for the copies of "
-            f"keyspace {obstacle.keyspace} although it has no tables",
-            "upgrade that node, or drop the keyspace",
-            obstacle.keyspace,
-            older,
-        )
-    return view
+    return _exhaustion(node, dead) or view
 
 
 def damage(node: Judged) -> Obstacle | None:
     """Return how the change in progress would leave a keyspace fewer copies or failure domains."""
     view, token_map = node.ring.view, node.ring.token_map
-    names = {moved.replication: name for name, moved in _keyspaces(node, view, is_empty=False)}
+    names = {moved.replication: name for name, moved in _keyspaces(node, view)}
     return next(
         filter(None, (lost_redundancy(view, token_map, *it) for it in names.items())), None
     )
@@ -94,7 +79,7 @@ def damage(node: Judged) -> Obstacle | None:
 def blockage(node: Judged) -> Obstacle | None:
     """Return why the change in progress could not begin now, with the nodes that are down."""
     view, dead = node.ring.view, node.membership.dead
-    keyspaces = _keyspaces(node, view, is_empty=False)
+    keyspaces = _keyspaces(node, view)
     obstacle = harm(view, keyspaces, dead=dead, recovering=_recovering(node))
     return obstacle or outage(view, dead) or _exhaustion(node, dead)
 
@@ -145,24 +130,13 @@ def _requests(node: Judged, plan: Plan) -> Iterator[Apply]:
         yield partial(Draft.take_out, node=each)
 
 
-def _keyspaces(node: Judged, view: RingView, *, is_empty: bool) -> Iterator[tuple[str, Moved]]:
-    """Yield the keyspaces that have rows or Raft groups to move, or else all the others."""
+def _keyspaces(node: Judged, view: RingView) -> Iterator[tuple[str, Moved]]:
+    """Yield the keyspaces that have rows or Raft groups to move."""
     placed = (view.change or view).placed
     for keyspace, drops, _ in node.schema.placed():
         present, name = keyspace.replication, keyspace.name
         has_groups = node.groups.number_of(name) is not None
-        if is_empty != (has_groups or may_hold_rows(keyspace)):
+        if has_groups or may_hold_rows(keyspace):
             target = replication_in(placed, keyspace, drops)
             replication = MovingReplication(present.factors, present.strategy, target)
             yield name, Moved(replication, has_groups, name not in BUILT_IN)
-
-
-def _older_members(node: Judged, dead: Collection[NodeId]) -> tuple[NodeId, ...]:
-    """List the live members that run the previous release, and so might drive the change."""
-    return tuple(
-        each.node
-        for each in node.membership.endpoints()
-        if each.node in node.ring.members
-        and each.node not in dead
-        and int(each.states.get("level", 0)) < Feature.RELEASE_0_7
-    )

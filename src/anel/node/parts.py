@@ -46,7 +46,7 @@ from anel.node.fitting import Fitting
 from anel.node.healing import Healing
 from anel.node.healing_watch import HealingWatch
 from anel.node.membership_check import MembershipCheck
-from anel.node.own_states import Feature, level_of
+from anel.node.own_states import level_of
 from anel.node.passed_node import PassedNode
 from anel.node.passing import Passing
 from anel.node.place import Place
@@ -87,7 +87,6 @@ from anel.ring.admission import Joining
 from anel.ring.first_disks import FirstDisks
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Ring
-from anel.ring.ring_view import PASSING_FORMAT, RingView, format_of
 from anel.storage.store import Store
 from anel.storage.syncer import Syncer
 
@@ -239,7 +238,6 @@ class NodeParts:
             self.schema,
             clock=self.clock,
             indexes=self.indexes,
-            all_trim_tombstones=partial(self.history.all_support, Feature.RELEASE_0_7),
         )
         self.hints = HintStore(
             env,
@@ -262,7 +260,6 @@ class NodeParts:
             replica=self.replica,
             clock=self.clock,
             before_page=lambda *asked: self.programs.before_page(*asked),
-            can_skip_gaps=partial(self.history.all_support, Feature.RELEASE_0_7),
             in_flight_max=settings.requests_in_flight_max,
             write_timeout_ms=settings.write_timeout_ms,
             read_timeout_ms=settings.read_timeout_ms,
@@ -475,7 +472,7 @@ class NodeParts:
             keyspaces=self.schema.placed,
             shortage=self.fitting.shortage,
             is_any_full=lambda: bool(self.replica.room.full),
-            complete=self._complete_view,
+            complete=self.schema.record_built_in,
         )
         self.ring_changes = RingChanges(
             env=env,
@@ -489,7 +486,7 @@ class NodeParts:
             groups=self.groups,
             will_go_out=lambda node: self.healing.will_take_out(node),
             objection=lambda: self.healing_watch.objection(),
-            complete=self._complete_view,
+            complete=self.schema.record_built_in,
         )
         self.healing = Healing(self)
         self.healing_watch = HealingWatch(self)
@@ -584,15 +581,6 @@ class NodeParts:
         """Ask the engine about a single copy; Paxos has a say only while it has tables' states."""
         engine = self.groups if self.loaded_rounds is None else self.proposers
         return engine.is_settled(prefix)
-
-    def _complete_view(self, following: RingView) -> RingView:
-        """Record the built-in keyspaces in the next view, and nothing that a member cannot read."""
-        view = self.schema.record_built_in(following)
-        # What it has must not be forgotten.
-        is_new = format_of(self.ring.view) == PASSING_FORMAT
-        if is_new or self.history.all_support(Feature.RELEASE_0_7):
-            return view
-        return view.for_previous_release()
 
     def _is_moving(self, *, only_serial: bool = False) -> bool:
         """Return whether rows may be moving between nodes, or wait here to be handed over."""

@@ -24,7 +24,6 @@ from anel.env import NodeId, short
 from anel.errors import RequestFailed, RequestRefused
 from anel.node import healing
 from anel.node.disk_space import DiskSpace, Purgeable
-from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
 from anel.repair.purging import LAG_US, Purging
 from anel.repair.serial_purging import SerialPurging
@@ -83,8 +82,6 @@ class Passing:
             return "healing is turned off or suspended"
         if not view.uses_raft or view.is_switching:
             return "the ring agrees by Paxos rounds: run `anel ring --use-groups`"
-        if older := node.history.obstacle_to(Feature.RELEASE_0_7):
-            return older
         if view.change is not None:
             return "the ring is changing"
         token_map, membership = node.ring.token_map, node.membership

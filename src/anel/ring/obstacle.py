@@ -25,7 +25,6 @@ class Cause(StrEnum):
     FEWER_DOMAINS = auto()
     SHARED_MACHINE = auto()
     NO_ROOM = auto()
-    OLDER_RELEASE = auto()
     REFUSED = auto()  # The ring's view admits no such change.
 
 

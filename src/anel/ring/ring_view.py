@@ -89,7 +89,7 @@ class Placed(msgspec.Struct, frozen=True, array_like=True):
             name.
         grows: The ring chose the replication, and adds replicas as it grows.
         home: The datacenter that has lost the majority of the replicas for want of machines, and
-            gets it back; otherwise empty. Needs `Feature.RELEASE_0_7`.
+            gets it back; otherwise empty.
     """
 
     keyspace: str
@@ -385,16 +385,6 @@ class RingView(msgspec.Struct, frozen=True, array_like=True):
 
         change = self.change and replace(self.change, members=nowhere(self.change))
         return replace(self, ring_id=ring_id, members=nowhere(self), change=change)
-
-    def for_previous_release(self) -> "RingView":
-        """Return this view without what it only records, and release 0.6 cannot read."""
-        replace = msgspec.structs.replace
-
-        def homeless(side: RingView | Change) -> tuple[Placed, ...]:
-            return tuple(replace(each, home="") for each in side.placed)
-
-        change = self.change and replace(self.change, placed=homeless(self.change))
-        return replace(self, placed=homeless(self), change=change, taken=(), vacated=())
 
     def digest(self) -> bytes:
         """Return 16 bytes that are equal exactly when two views are."""

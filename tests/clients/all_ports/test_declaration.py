@@ -1,6 +1,5 @@
 """Under test: what a node's settings declare exists for real clients, and what was revoked does not."""
 
-import dataclasses
 import json
 import tomllib
 from base64 import b64encode
@@ -20,8 +19,6 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from msgspec.structs import replace
 
 from anel.config import check
-from anel.node.own_states import PREVIOUS_LEVEL, Feature
-from anel.runtime import server
 from anel.runtime.declared import creator
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.redis_client import redis_client
@@ -289,26 +286,6 @@ def test_a_node_stops_if_the_ring_refuses_a_new_declaration(tmp_path):
         assert "role app: Resource <keyspace shop> doesn't exist" in str(failure)
         restart(node, "")
         assert not roles(node)
-
-
-def test_a_rolling_upgrade_does_not_wait_for_the_roles(tmp_path, monkeypatch, caplog):
-    settings_of, old = server.settings_of, {1}
-
-    def of_release(config, *others, **named):
-        level = PREVIOUS_LEVEL if config.number in old else None
-        return dataclasses.replace(settings_of(config, *others, **named), feature_level=level)
-
-    monkeypatch.setattr(server, "settings_of", of_release)
-    with DeclaredRing(2, "", tmp_path) as ring:
-        first, second = ring.nodes
-        wait_until(lambda: not first.server.node.history.all_support(max(Feature)))
-        restart(first, 'buckets = ["photos"]\n' + ROLES)
-        assert "roles will be created later" in caplog.text
-        assert not roles(first)
-        old.clear()
-        restart(second)
-        wait_until(lambda: roles(second).get("app", {}).get("access_keys"))
-        assert buckets(second) == ["photos"]
 
 
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):

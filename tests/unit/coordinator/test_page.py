@@ -290,17 +290,15 @@ def test_a_page_carries_only_the_tombstones_over_its_keys(
     assert sorted(live_keys(found)) == [b"cart" + ROW + b"%03d" % n for n in range(1, 60, 2)]
 
 
-@pytest.mark.parametrize(("all_trim", "count"), [(True, 1), (False, 30)])
-def test_pages_are_those_of_release_0_6_while_it_serves(all_trim: bool, count: int) -> None:
+def test_a_page_has_only_the_tombstones_over_its_keys() -> None:
     cluster = Cluster()
     delete_every_other_row(cluster, 30)
     replica, key = cluster.nodes[0].replica, cluster.prefix(b"cart") + ROW + b"020"
-    replica._all_trim_tombstones = lambda: all_trim
     request = PageRequest(cluster.nodes[0].ring.epoch, False, 1, 1_000, key, key + b"\0")
     sizes: list[int] = []
     replica.read_page(request, lambda _status, _more, records: sizes.append(len(records)))
     cluster.run()
-    assert sizes == [count]
+    assert sizes == [1]
 
 
 def test_an_empty_extent_is_the_end() -> None:

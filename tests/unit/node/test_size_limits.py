@@ -290,10 +290,3 @@ def test_a_limit_needs_alter_which_allows_no_other_setting(
     ):
         reply = ring.ask(1, "AUTH ana secret", f"CONFIG SET {setting}")
         assert ("OK" if is_allowed else "NOPERM") in str(reply)
-
-
-def test_a_limit_waits_until_all_nodes_know_limits():
-    ring = Doors()
-    ring.doors[0].backend.all_nodes_support = lambda _: False
-    assert "upgrade all nodes" in str(ring.ask(0, "CONFIG SET maxmemory 1mb"))
-    assert ring.ask(0, "CONFIG SET maxmemory 0 maxmemory-policy noeviction") == "OK"

@@ -50,7 +50,6 @@ from anel.errors import AnelError, InvalidRequest, NotSupported
 from anel.files.rows import LISTS
 from anel.flow import gather
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.programs import restore as absent_rows
 from anel.programs.partitions import REFUSED
 from anel.programs.program import Language, Program
@@ -116,8 +115,7 @@ class Loader:
 
     async def _put_rows(self, table: Table, partitions: _Partitions) -> Outcome:
         # The claim may be released before the programs run, so they check it too.
-        checks_claim = table.claim and self._node.history.all_support(Feature.RELEASE_0_7)
-        claimed = table if checks_claim else None
+        claimed = table if table.claim else None
         parts = [
             Part(
                 prefix,

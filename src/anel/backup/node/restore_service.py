@@ -54,7 +54,6 @@ from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, Unk
 from anel.flow import gather
 from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
 from anel.security.audit import Actor
@@ -158,8 +157,7 @@ class Restoring:
             name_of(table): TableFacts(life_of(table), table.is_serial, table.claim)
             for table in tables
         }
-        runs_0_7 = self._node.history.all_support(Feature.RELEASE_0_7)
-        return Begun(view.ring_id.hex(), facts, view.is_database_0_single, runs_0_7=runs_0_7)
+        return Begun(view.ring_id.hex(), facts, view.is_database_0_single, runs_0_7=True)
 
     def _find(self, name: str) -> Table | None:
         keyspace, _, table = name.partition(".")

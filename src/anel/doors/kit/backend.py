@@ -154,7 +154,7 @@ class Backend(Protocol):
 
         Args:
             spared: The prefixes of partitions that must lose nothing. Unless all are certainly
-                empty, nothing is done and the error is `NotReady`. Needs "RELEASE_0_7".
+                empty, nothing is done and the error is `NotReady`.
         """
 
     @property
@@ -261,7 +261,7 @@ class Backend(Protocol):
         """Return whether every node that owns tokens runs a release with a feature.
 
         Args:
-            feature: The name of a member of `anel.node.own_states.Feature`, such as "RELEASE_0_7".
+            feature: The name of a member of `anel.node.own_states.Feature`, such as "RELEASE_0_8".
         """
 
     @property

@@ -159,8 +159,6 @@ class Ring:
         if change.is_first and table is not None and was_ever_limited(table, change.name):
             return False
         self.require_groups("a size limit", has_tables=True)
-        if not self.backend.all_nodes_support("RELEASE_0_7"):
-            raise InvalidRequest("size limits need release 0.7: upgrade all nodes first")
         await self.change_schema(
             f"change the limit of {change.kind} {change.name}", change.apply
         )

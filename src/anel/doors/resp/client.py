@@ -20,7 +20,6 @@ from anel.doors.resp.plan import Part, Plan
 from anel.doors.resp.programs.payload import Flag
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import NULLS
-from anel.doors.resp.protocol.versions import EARLIER_REDIS_VERSION, REDIS_VERSION
 from anel.doors.resp.pubsub.keyspace_events import KeyspaceEvents
 from anel.doors.resp.pubsub.subscriptions import Names, Subscriptions
 from anel.doors.resp.pubsub.tracking import Mode, Tracking
@@ -179,15 +178,6 @@ class RespDoor:
     meter: Meter
     statistics: Statistics
     key_counts: KeyCounts
-
-    @property
-    def version_flag(self) -> int:
-        """The flag that makes a program behave as Redis 7.2; 0 while a node would refuse it."""
-        return Flag.REDIS_7_2 if self.backend.all_nodes_support("RELEASE_0_7") else 0
-
-    @property
-    def redis_version(self) -> str:
-        return REDIS_VERSION if self.version_flag else EARLIER_REDIS_VERSION
 
     @property
     def is_cluster_down(self) -> bool:
@@ -389,8 +379,8 @@ class Client:
 
     @property
     def dialect(self) -> int:
-        """The RESP version with `RespDoor.version_flag`, for a program's payload."""
-        return self.protocol | self.door.version_flag
+        """The RESP version with `Flag.REDIS_7_2`, for a program's payload."""
+        return self.protocol | Flag.REDIS_7_2
 
     @property
     def host(self) -> str:

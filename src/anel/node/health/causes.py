@@ -19,10 +19,8 @@ from anel.metadata.built_in_placement import may_hold_rows
 from anel.metadata.change_draft import MACHINE
 from anel.node.disk_space import Level, Purgeable
 from anel.node.health.vitals import HEALTHY, Disk, Vitals
-from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
-from anel.ring.ring_view import PASSING_FORMAT, format_of
 
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
 
@@ -103,29 +101,6 @@ def old_releases(evidence: Evidence) -> Iterator[Finding]:
             text = f"{name} is refused, because its release {hello.release} is too old"
             remedy = f"stop {name}, and start it with {own}"
             yield Finding(text, remedy, is_problem=True, splits_ring=True)
-
-
-def outdated_nodes(evidence: Evidence) -> Iterator[Finding]:
-    node = evidence.node
-    for each in unable_to_follow(node):
-        yield Finding(
-            f"{_name(each)} runs an earlier release, which cannot read the ring's present state",
-            f"stop {_name(each)}, and start it with {node.settings.release}",
-            absent=[each],
-            is_problem=True,
-        )
-
-
-def unable_to_follow(node: NodeParts) -> list[NodeId]:
-    """List the live members whose release does not know the format of the ring's view."""
-    if format_of(node.ring.view) < PASSING_FORMAT:
-        return []
-    return [
-        each.node
-        for each in node.membership.endpoints()
-        if each.is_alive and "release" in each.states
-        if int(each.states.get("level", 0)) < Feature.RELEASE_0_7
-    ]
 
 
 def separate_rings(evidence: Evidence) -> Iterator[Finding]:
@@ -284,7 +259,7 @@ def out_nodes(evidence: Evidence) -> Iterator[Finding]:
             absent=dead,
         )
     for node in out:
-        if node not in dead and node not in unable_to_follow(evidence.node):
+        if node not in dead:
             yield Finding(
                 f"{_name(node)} is back, but still out",
                 f"keep {_name(node)} running: it takes its share again by itself",
@@ -305,8 +280,7 @@ def refills(evidence: Evidence) -> Iterator[Finding]:
 def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
     """A node that was passed serves plain tables at once, and serial ones once it has copied them."""
     node = evidence.node
-    outdated = unable_to_follow(node)
-    for each in (it.node for it in evidence.members if it.is_alive and it.node not in outdated):
+    for each in (it.node for it in evidence.members if it.is_alive):
         vitals, name = evidence.ailing.get(each, HEALTHY), _name(each)
         is_passed = each in node.ring.token_map.passed
         if is_passed and vitals.drop_obstacle:
@@ -457,7 +431,6 @@ def failed_requests(evidence: Evidence) -> Iterator[Finding]:
 CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     wrong_clocks,
     old_releases,
-    outdated_nodes,
     separate_rings,
     log_without_majority,
     lack_of_space,

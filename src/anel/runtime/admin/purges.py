@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 
 from anel.doors.http.backend import PurgeReport
 from anel.env import NodeId, short
-from anel.node.health.causes import unable_to_follow
 from anel.node.node import Node
 from anel.printable import bytes_text, duration_text
 from anel.runtime.admin.disks import live_spaces
@@ -20,9 +19,7 @@ def purge_report(node: Node) -> PurgeReport:
     passed = node.ring.token_map.passed
     for each in away:
         name = f"node {short(each)}"
-        if each in unable_to_follow(node):
-            report.notes.append(f"{name} stays passed until it has been upgraded")
-        elif each in passed and node.membership.is_alive(each):
+        if each in passed and node.membership.is_alive(each):
             report.notes.append(f"{name} stays passed until it has dropped its serial rows")
         elif each in passed:
             report.notes.append(

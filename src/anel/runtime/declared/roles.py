@@ -17,7 +17,6 @@ from anel.doors.kit.door import PostponedError
 from anel.doors.kit.ring import call
 from anel.errors import ConfigurationError, InvalidRequest, NotReady
 from anel.node.node import Node
-from anel.node.own_states import Feature
 from anel.runtime.admin.role_orders import check_resource, shared_key
 from anel.security import access_keys, changes
 from anel.security.encryption import EncryptionKeys
@@ -147,8 +146,6 @@ class DeclaredRoles:
 
     async def _commit(self, what: str, items: list[Item]) -> bool:
         roles, has_changed = self._node.roles, False
-        if obstacle := self._node.history.obstacle_to(Feature.RELEASE_0_7):
-            raise PostponedError(obstacle)  # That node would drop the record.
 
         def make() -> Changes:
             nonlocal has_changed

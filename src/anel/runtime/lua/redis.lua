@@ -18,7 +18,6 @@ local catchers  -- How many calls of pcall and xpcall are under way.
 local null  -- How its client's version of the protocol writes nothing.
 local is_resp3  -- Its client speaks version 3.
 local calls_resp3  -- It has called redis.setresp(3).
-local is_7_2  -- It sees Redis 7.2 or later.
 
 -------------------------------------------------------------------------------- replies and words
 
@@ -52,9 +51,7 @@ local function is_whole(value)
   return value == floor(value) and value > -2 ^ 63 and value < 2 ^ 63
 end
 
-local function double_text(value)
-  return is_7_2 and native.double_text(value) or format("%.17g", value)
-end
+local double_text = native.double_text
 
 -- Redis takes these texts for C's, which a zero byte ends.
 local function line_of(text)
@@ -177,7 +174,6 @@ local redis = {
 local function set_version(version)
   local _, _, major, minor, patch = find(version, "(%d+)%.(%d+)%.(%d+)")
   redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = version, major * 2 ^ 16 + minor * 2 ^ 8 + patch
-  is_7_2 = redis.REDIS_VERSION_NUM >= 0x070200
 end
 
 local SHORT_WORDS_MAX, SHORT_BYTES_MAX = 255, 2 ^ 14
@@ -191,7 +187,7 @@ local function call(place, ...)
   for index = 1, count do
     local word = words[index]
     if type(word) == "number" then
-      words[index] = is_whole(word) and format("%.0f", is_7_2 and word + 0 or word)  -- Not -0.
+      words[index] = is_whole(word) and format("%.0f", word + 0)  -- Not -0.
         or double_text(word)
     elseif type(word) ~= "string" then
       return {err = "ERR Lua redis lib command arguments must be strings or integers"}

@@ -8,10 +8,8 @@ import pytest
 
 from anel.cli.admin.purges import reclaim_outcome
 from anel.limits import DISK_HEADROOM_BYTES, MIB
-from anel.node import disk_space, own_states
-from anel.node.health.causes import unable_to_follow
+from anel.node import disk_space
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
-from anel.node.passed_node import PassedNode
 from anel.runtime.admin.readiness import Readiness
 from tests.unit.node.test_disk_space import PLENTY, SHORT, batch_writer
 from tests.unit.runtime.admin.test_healing import AFTER_S, HealingRing
@@ -108,35 +106,18 @@ def test_the_forecast_does_not_count_waiting_garbage_as_free(shown, monkeypatch)
     assert seconds == pytest.approx((ring.free_bytes - DISK_HEADROOM_BYTES) * 6 / 2e6, rel=0.4)
 
 
-def test_the_status_names_the_dead_node_that_keeps_a_gate_closed(shown):
+def test_a_dead_node_keeps_a_gate_closed_and_its_disk_is_not_shown(shown):
     ring = Ring()
     ring.node(DEAD).membership.update(level=PREVIOUS_LEVEL)
     history = ring.node(0).history
     ring.until(lambda: not history.all_support(max(Feature)))
     assert history.obstacle_to(max(Feature)).endswith("runs an earlier release: upgrade it")
     ring.kill(DEAD)
-    text = shown(ring)
-    assert "node 2 is down, and is not known to have been upgraded" in text
-    assert "if it is lost for good, `anel remove 2`" in text
+    obstacle, text = history.obstacle_to(max(Feature)), shown(ring)
+    assert "is down, and is not known to have been upgraded" in obstacle
+    assert "if it is lost for good, `anel remove " in obstacle
     assert "which has the least" in text
     assert "on node 2, which has the least" not in text
-
-
-def test_a_passed_node_that_returns_with_the_earlier_release_is_a_problem(shown, monkeypatch):
-    ring = Ring()
-    ring.pass_node()
-    monkeypatch.setattr(PassedNode, "beat", lambda _: None)
-    monkeypatch.setattr(own_states, "level_of", lambda _: PREVIOUS_LEVEL)
-    ring.ring.start(DEAD)
-    ring.until(lambda: unable_to_follow(ring.node(0)))
-    report = ring.status(0)
-    assert [each for each in report.problems if "node 2" in each] == [
-        "node 2 runs an earlier release, which cannot read the ring's present state"
-    ]
-    assert report.next_step.startswith("stop node 2, and start it with")
-    assert "node 2 stays passed until it has been upgraded" in report.purge.notes
-    monkeypatch.setattr("anel.node.healing.Healing.returns_in_s", 0)  # As if it were out too.
-    assert "takes its share again" not in shown(ring)
 
 
 def test_no_level_is_said_to_work_plainly_while_disks_are_full(shown):

@@ -37,9 +37,9 @@ def test_a_member_of_the_previous_release_closes_the_gate() -> None:
     env = town.ring.machines[0].env
     assert env is not None
     backend = CqlNode(town.node(0), env, "c", logins())
-    assert backend.all_nodes_support("RELEASE_0_7")
+    assert backend.all_nodes_support(max(Feature).name)
     other = town.node(0).membership.endpoint(town.ring.machines[2].settings.node)
     assert other is not None
-    other.states["level"] = Feature.RELEASE_0_7 - 1
+    other.states["level"] = max(Feature) - 1
     town.node(0).history.update()  # As gossip would have it do.
-    assert not backend.all_nodes_support("RELEASE_0_7")
+    assert not backend.all_nodes_support(max(Feature).name)

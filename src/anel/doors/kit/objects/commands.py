@@ -57,10 +57,7 @@ class Drop(Record, frozen=True, tag=5):
 
 
 class SetRules(Record, frozen=True, tag=6):
-    """Replaces those of a bucket's rules that are not None.
-
-    `versioning` needs `Feature.RELEASE_0_7`.
-    """
+    """Replaces those of a bucket's rules that are not None."""
 
     rules: tuple[Rule, ...] | None
     notifications: tuple[Notification, ...] | None
@@ -83,8 +80,7 @@ class Describe(Record, frozen=True, tag=8):
     pass
 
 
-# On the shard of a key. Without a `version_id`, a command is about the current version. Release 0.6
-# ignores that field, so any id but "null" needs `Feature.RELEASE_0_7`.
+# On the shard of a key. Without a `version_id`, a command is about the current version.
 
 
 class Get(Record, frozen=True, tag=9):
@@ -193,7 +189,7 @@ class SettleEvent(Record, frozen=True, tag=19):
 class Scan(Record, frozen=True, tag=20):
     """Lists up to `count` objects or uploads and common prefixes, from suffix `start` on.
 
-    The kind HISTORY lists all versions, by their places. It needs `Feature.RELEASE_0_7`.
+    The kind HISTORY lists all versions, by their places.
     """
 
     kind: bytes
@@ -219,10 +215,7 @@ Removal: TypeAlias = Put | Delete | PutPart | Complete | Abort | Expire
 
 
 class Reclaiming(Record, frozen=True, tag=24):
-    """Runs a command, and answers with its answer and the versions that it has given up.
-
-    Needs `Feature.RELEASE_0_7`.
-    """
+    """Runs a command, and answers with its answer and the versions that it has given up."""
 
     command: Removal
 

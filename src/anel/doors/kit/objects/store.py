@@ -20,7 +20,7 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.body import Incoming
 from anel.doors.kit.objects import commands
 from anel.doors.kit.objects.commands import Command, Scanned, read_answer
-from anel.doors.kit.objects.evaluator import common_prefix, no_such_version, not_empty
+from anel.doors.kit.objects.evaluator import common_prefix, not_empty
 from anel.doors.kit.objects.records import (
     NULL,
     Bucket,
@@ -169,9 +169,6 @@ class ObjectStore:
         the same transaction. If the bucket is not as `expected`, the error is OperationAborted.
         """
         shards, change = shards_of(name), commands.SetDocument(kind, document, expected)
-        if versioning is not None and not await self._may_have_versions(name):
-            wrong = "Versioning needs release 0.7: upgrade all nodes first"
-            raise ObjectError("NotImplemented", wrong)
         if all(each is None for each in (rules, notifications, public, versioning)):
             return await self.run(shards[0], change, NoneType)
         new = commands.SetRules(
@@ -202,16 +199,6 @@ class ObjectStore:
             if is_last:
                 raise OverLimit(refusal.text)
             await self.ring.sleep(2 * SIZE_REPORT_MS)
-
-    async def _may_have_versions(self, bucket: str) -> bool:
-        """Return whether all nodes know versions, which another node may have learnt first."""
-        if self.backend.all_nodes_support("RELEASE_0_7"):
-            return True
-        return bool((await self.get_bucket(bucket)).versioning)
-
-    async def _is_impossible(self, bucket: str, version_id: str) -> bool:
-        """Return whether an id names no version, and a leader might take it for the object."""
-        return version_id not in ("", NULL) and not await self._may_have_versions(bucket)
 
     # Bytes.
 
@@ -293,8 +280,6 @@ class ObjectStore:
 
     async def get(self, bucket: str, key: str, version_id: str = "") -> Object:
         """Return a version, by default the current one; a delete marker is a `MarkerError`."""
-        if version_id and await self._is_impossible(bucket, version_id):
-            raise no_such_version()
         with self._reclaimer.downloads.lookup():
             raw = await self.run(shard_of(bucket, key), commands.Get(key, version_id), Raw)
         if self._latest_large is not None and self._latest_large[0] == raw:
@@ -335,8 +320,6 @@ class ObjectStore:
         A bucket with versioning answers with the version that it has removed instead, or, if none
         is named, with the delete marker that it has added.
         """
-        if await self._is_impossible(bucket, version_id):
-            return False
         command = commands.Delete(key, condition, cause, version_id)
         return await self.run(shard_of(bucket, key), command, _DELETED)
 
@@ -385,8 +368,6 @@ class ObjectStore:
 
     async def _amend(self, bucket: str, command: commands.SetTags | commands.SetAcl) -> str:
         """Change a version, and return its id if the bucket has versioning."""
-        if await self._is_impossible(bucket, command.version_id):
-            raise no_such_version()
         return await self.run(shard_of(bucket, command.key), command, _AMENDED) or ""
 
     # Multipart uploads.
@@ -495,10 +476,6 @@ class ObjectStore:
         limit: int = 1000,
     ) -> Listing[Entry]:
         """Return the versions of keys after `after`, and those of that key older than `after_id`."""
-        if not await self._may_have_versions(bucket):
-            return await self.list_objects(
-                bucket, prefix=prefix, delimiter=delimiter, after=after, limit=limit
-            )
         last = place_of(after, await self._stamp_of(bucket, after, after_id))
         start = _start(HISTORY, prefix, delimiter, after, last + b"\0")
         scan = commands.Scan(HISTORY, prefix, delimiter, start, limit)

@@ -74,10 +74,9 @@ class Reclaimer:
     def is_enabled(self) -> bool:
         """Whether versions may be given up to it.
 
-        Nodes of release 0.6 neither report their downloads nor read a copy's source twice. And
-        without fsync, a power loss could bring an object back after its parts were deleted.
+        Without fsync, a power loss could bring an object back after its parts were deleted.
         """
-        return self._backend.waits_for_fsync and self._backend.all_nodes_support("RELEASE_0_7")
+        return self._backend.waits_for_fsync
 
     def take(self, versions: list[bytes]) -> None:
         """Take versions that have each lost a reference by a committed program."""

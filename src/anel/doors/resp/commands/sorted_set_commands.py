@@ -1,10 +1,6 @@
 """The table of sorted set commands; `programs.types.sorted_sets` implements them."""
 
-from dataclasses import replace
-from functools import partial
-
 from anel.doors.resp.commands.data_command import data_command
-from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import (
     DELETE,
     FAST_WRITE,
@@ -13,11 +9,8 @@ from anel.doors.resp.declarations.command import (
     SLOW_READ,
     TWO_KEYS,
     WRITE,
-    Command,
     CountedKeys,
 )
-from anel.doors.resp.execution.running import run_planned
-from anel.doors.resp.plan import Plan
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER
 from anel.doors.resp.protocol.reply import error
 
@@ -31,21 +24,6 @@ _PER_LEAST = "O(N) for N members of the smallest set, for each set"
 _PER_FIRST = "O(N) for N members of the first set, for each set"
 
 
-def _with_own_step(command: Command) -> Command:
-    """Run ZRANK and ZREVRANK with WITHSCORE as separate steps: 0.6 would ignore the option."""
-    make_plan = command.plan
-    if make_plan is None or command.name not in ("zrank", "zrevrank"):
-        return command
-
-    def plan(words: list[bytes], database: Database) -> Plan | bytes:
-        made = make_plan(words, database)
-        if isinstance(made, Plan) and len(words) > 3:
-            made.parts[0].words[0] += b" withscore"
-        return made
-
-    return replace(command, plan=plan, run=partial(run_planned, plan), step=b"")
-
-
 def _inputs(name: str) -> CountedKeys:
     none = error(f"ERR at least 1 input key is needed for '{name}' command")
     stores = name.endswith("store")
@@ -55,7 +33,7 @@ def _inputs(name: str) -> CountedKeys:
 
 
 COMMANDS = tuple(
-    _with_own_step(data_command("sorted-set", *row))
+    data_command("sorted-set", *row)
     for row in (
         (
             "zadd",

@@ -22,7 +22,7 @@ from anel.doors.resp.execution.submitting import run_program
 from anel.doors.resp.execution.write_effects import NOTHING
 from anel.doors.resp.layout import SHORT_KEY_BYTES, check_keys
 from anel.doors.resp.plan import Part, Plan
-from anel.doors.resp.programs.payload import one_command, replies_of, transaction
+from anel.doors.resp.programs.payload import Flag, one_command, replies_of, transaction
 from anel.errors import AnelError, RequestRefused
 
 Skip = Callable[[], bytes | None]
@@ -61,7 +61,7 @@ def _submit(
 def _execute(name: BatchKey, commands: Sequence[BatchedCommand], done: BatchDone) -> None:
     _, protocol, key = name
     client, words = commands[0]
-    tag, dialect = client.database.tag_of(key), protocol | client.door.version_flag
+    tag, dialect = client.database.tag_of(key), protocol | Flag.REDIS_7_2
     if len(commands) == 1:
         payload = one_command(words, protocol=dialect, is_read=False)
         run_program(client, tag, (key,), payload, partial(answer_one, done), writes=True)

@@ -20,7 +20,7 @@ from anel.doors.resp.client import Client, SharedPipeline
 from anel.doors.resp.execution.submitting import TagProgram, run_together
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.plan import Part
-from anel.doors.resp.programs.payload import DONE, framed, replies_of, transaction
+from anel.doors.resp.programs.payload import DONE, Flag, framed, replies_of, transaction
 from anel.errors import AnelError, InvalidRequest
 
 _TAG_BYTES = 2_048  # Counted for each tag, so that a batch has at most 512 of them.
@@ -62,7 +62,7 @@ def _execute(
     for _, parts in pipelines:
         for tag, some in parts.items():
             by_tag.setdefault(tag, []).extend(some)
-    dialect = key[0] | pipelines[0][0].door.version_flag
+    dialect = key[0] | Flag.REDIS_7_2
     programs = [
         TagProgram(
             tag,

@@ -84,8 +84,6 @@ def _encoding(view: KeyView, key: bytes, head: Head) -> bytes:
             return b"int"
         return b"embstr" if len(head.value) <= _EMBEDDED_BYTES else b"raw"
     length = State.unpack(head.value).length
-    if not view.is_7_2:
-        return _encoding_in_7_0(head, is_packed=length <= _PACKED_LENGTH)
     match head.type:
         case KeyType.LIST:
             values = List.open(view, key).values(0, min(length, _PACKED_LIST_BYTES))
@@ -108,22 +106,17 @@ def _encoding(view: KeyView, key: bytes, head: Head) -> bytes:
             is_packed = _are_short(chain.from_iterable(Hash.open(view, key).items()))
         case KeyType.SORTED_SET if length <= _PACKED_LENGTH:
             is_packed = _are_short(member for member, _ in SortedSet.open(view, key).walk())
+        case KeyType.STREAM:
+            return b"stream"
         case _:
             is_packed = False
-    return _encoding_in_7_0(head, is_packed=is_packed)
+    if is_packed:
+        return b"listpack"
+    return b"skiplist" if head.type == KeyType.SORTED_SET else b"hashtable"
 
 
 def _are_short(words: Iterable[bytes]) -> bool:
     return all(len(word) <= _PACKED_WORD_BYTES for word in words)
-
-
-def _encoding_in_7_0(head: Head, *, is_packed: bool) -> bytes:
-    return {
-        KeyType.LIST: b"quicklist",
-        KeyType.STREAM: b"stream",
-        KeyType.SET: b"hashtable",
-        KeyType.HASH: b"listpack" if is_packed else b"hashtable",
-    }.get(KeyType(head.type), b"listpack" if is_packed else b"skiplist")
 
 
 def _unknown(words: list[bytes]) -> bytes:

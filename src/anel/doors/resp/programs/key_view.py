@@ -112,8 +112,6 @@ class KeyView:
         is_ordered: Whether the database is one partition, with its keys in the order of their
             hashes (`anel.doors.resp.databases`).
         takes_any_key: Whether a command may ask for a key of any hash tag.
-        is_7_2: Whether commands behave as in Redis 7.2. If not, they reply and write exactly as
-            in release 0.6, which behaves as Redis 7.0.
         touches: The commands' changes to the heads of keys, in order.
         now_ms: The wall clock; in a script, the time at which the script began.
         chance: The random seed, which differs for each command.
@@ -138,7 +136,6 @@ class KeyView:
         self._rows = rows
         self.is_ordered = bool(flags & Flag.ORDERED)
         self.takes_any_key = bool(flags & ~(Flag.TELLS | Flag.REDIS_7_2))
-        self.is_7_2 = bool(flags & Flag.REDIS_7_2)
         self._tag = _tag_in(rows) if flags & Flag.ANY_TAGS else None
         self._stored = ordered_key if self.is_ordered else _itself
         self._moment = moment._replace(skew_ms=0) if is_read else moment

@@ -72,7 +72,7 @@ class Flag:
     An earlier release that does not know a flag therefore refuses the payload.
     """
 
-    REDIS_7_2 = 0x08  # Behave as Redis 7.2, not as 7.0. Needs `Feature.RELEASE_0_7`.
+    REDIS_7_2 = 0x08  # Without it, a leader of release 0.7 answers like Redis 7.0.
     TELLS = 0x10  # The answer must include the keyspace events.
     ORDERED = 0x20  # Keys are stored in the order of their hashes.
     ANY_TAGS = 0x40  # A key of another hash tag ends the program with OTHER_TAGS.

@@ -4,7 +4,6 @@ The names are sent between nodes. A node answers an unknown name with an error.
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from types import ModuleType
 from typing import NamedTuple, TypeAlias
 
@@ -56,10 +55,6 @@ def _publish(view: KeyView, words: list[bytes]) -> bytes:
     return ZERO
 
 
-def _since_7_2(run: Run, view: KeyView, words: list[bytes]) -> bytes:
-    return run(view, words) if view.is_7_2 else _unknown(words[0])
-
-
 def _unknown(name: bytes) -> bytes:
     shown = name.decode("latin-1")
     return error(
@@ -89,8 +84,9 @@ _READS: dict[bytes, Run] = {
     **_named(sets, "scard sismember smismember smembers srandmember sscan"),
     **_named(sets, "sinter sunion sdiff sintercard"),
     **_named(sorted_sets, "zcard zscore zmscore zrank zrevrank zrandmember zscan"),
-    b"zrank withscore": partial(_since_7_2, sorted_sets.zrank),
-    b"zrevrank withscore": partial(_since_7_2, sorted_sets.zrevrank),
+    # Release 0.7 sends these two names.
+    b"zrank withscore": sorted_sets.zrank,
+    b"zrevrank withscore": sorted_sets.zrevrank,
     **_named(sorted_sets, "zrange zrevrange zrangebyscore zrevrangebyscore zcount"),
     **_named(sorted_sets, "zrangebylex zrevrangebylex zlexcount"),
     **_named(streams, "xlen xrange xrevrange xread"),

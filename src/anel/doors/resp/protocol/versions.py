@@ -1,4 +1,4 @@
-"""The versions of Redis that a ring reports, and whose replies it gives.
+"""The version of Redis that a ring reports, and whose replies it gives.
 
 Clients detect features by the version, so it rises only when every node has them.
 
@@ -6,4 +6,3 @@ Code that runs at the leader uses this module.
 """
 
 REDIS_VERSION = "7.2.11"
-EARLIER_REDIS_VERSION = "7.0.15"  # While a node runs release 0.6.

@@ -12,8 +12,7 @@ listener tells its clients to drop their whole caches.
 
 No write causes the event `expired`. Each listening node finds it out for its own clients
 (`expiries`), and writers tell it the expiries that they set. These messages are numbered, so that
-it can scan the keys again if one is lost. Until all nodes run release 0.7, a writer instead watches
-its own keys and sends the event to all listeners.
+it can scan the keys again if one is lost.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -244,18 +243,12 @@ class KeyspaceEvents:
 
     # Expiries.
 
-    @property
-    def _listeners_watch(self) -> bool:
-        """Whether expiries are watched by the nodes that listen, rather than those that write."""
-        return self._backend.all_nodes_support("RELEASE_0_7")
-
     def _needs_expiries(self, wants: Wants) -> bool:
         return bool(wants & Wants.KEYS) or (bool(wants) and is_wanted(b"expired", self.classes))
 
     def _watch_expiries(self) -> None:
         """Begin or end watching; scan the keys once all writers know of a subscriber here."""
-        listeners_watch = self._listeners_watch
-        if not (self._needs_expiries(self._wants) if listeners_watch else self.are_wanted):
+        if not self._needs_expiries(self._wants):
             if self._expiries is not None:
                 self._expiries.close()
             self._expiries, self._has_scanned = None, False
@@ -265,7 +258,7 @@ class KeyspaceEvents:
             self._expiries = Expiries(self._backend, self._databases, self._on_expired)
         subscribed = self._registered & self._wants & Wants.EVENTS
         had_scanned = self._has_scanned
-        self._has_scanned = listeners_watch and self._needs_expiries(subscribed)
+        self._has_scanned = self._needs_expiries(subscribed)
         if not had_scanned:
             self._scan_again()
 
@@ -276,7 +269,7 @@ class KeyspaceEvents:
     def _tell_expiries(
         self, peer: NodeId, listener: _Listener, expiries: list[tuple[int, bytes, int]]
     ) -> None:
-        if self._needs_expiries(listener.wants) and self._listeners_watch:
+        if self._needs_expiries(listener.wants):
             listener.told_expiries += 1
             self._calls.tell([peer], "expiries", listener.told_expiries, expiries)
 
@@ -292,10 +285,7 @@ class KeyspaceEvents:
         self._heard_expiries[peer] = number
 
     def _on_expired(self, database: int, key: bytes) -> None:
-        if self._listeners_watch:
-            self._deliver(database, b"expired", key, None)
-        else:
-            self.changed(database, b"expired", key)
+        self._deliver(database, b"expired", key, None)
 
     # Delivery to local clients.
 

@@ -22,7 +22,7 @@ from anel.doors.resp.client import BatchedScript, Client, Lane
 from anel.doors.resp.execution.batching import answer_one, batch_replies
 from anel.doors.resp.execution.submitting import run_program
 from anel.doors.resp.plan import ACROSS_TAGS, Part
-from anel.doors.resp.programs.payload import SCRIPT, Kind, Payload, encode, one_command
+from anel.doors.resp.programs.payload import SCRIPT, Flag, Kind, Payload, encode, one_command
 from anel.doors.resp.scripts.questions import run_scripts
 from anel.doors.resp.scripts.runner import DROPPED
 from anel.doors.resp.scripts.runs import RUNNERS, script_in
@@ -136,5 +136,5 @@ def _execute(lane: Lane, scripts: Sequence[BatchedScript], done: BatchDone) -> N
         run_program, client, first.tag, keys, writes=True, is_open=True, is_shared=is_shared
     )
     commands = [part.words for _, part in scripts]
-    payload = Payload(Kind.BATCH, lane.protocol, False, (), commands, client.door.version_flag)
+    payload = Payload(Kind.BATCH, lane.protocol, False, (), commands, Flag.REDIS_7_2)
     run_scripts(client, submit, encode(payload), lambda answer: done(batch_replies(answer)))

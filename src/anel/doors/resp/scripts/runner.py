@@ -26,7 +26,6 @@ from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import NULLS, OK, ZERO, bulk, error, time_reply
-from anel.doors.resp.protocol.versions import EARLIER_REDIS_VERSION
 from anel.doors.resp.pubsub.subscriptions import RESERVED_CHANNEL, SENTINEL_CHANNELS
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.runs import (
@@ -53,18 +52,6 @@ _UNKNOWN = error("ERR Unknown Redis command called from script")
 _WRONG_ARITY = error("ERR Wrong number of args calling Redis command from script")
 _NOT_ALLOWED = error("ERR This Redis command is not allowed from script")
 _READ_ONLY = error("ERR Write commands are not allowed from read-only scripts.")
-_NO_COMMAND = error("ERR The user executing the script can't run this command or subcommand")
-_NO_KEY = error(
-    "ERR The user executing the script can't access at least one of the keys mentioned in the "
-    "command arguments"
-)
-_NO_CHANNEL = error(
-    "ERR The user executing the script can't publish to the channel mentioned in the command"
-)
-_DENIALS_IN_7_0 = {"command": _NO_COMMAND, "key": _NO_KEY, "channel": _NO_CHANNEL}
-_NOT_ALLOWED_IN_7_0 = frozenset(
-    ["blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax", "wait"]
-)
 _PUBLISH = ("publish", "spublish")
 _PUBLISHING = re.compile(rb"""["']s?publish["']""", re.IGNORECASE)
 # In Lua only a statement can follow these tokens.
@@ -254,8 +241,6 @@ class _Running:
             return _WRONG_ARITY
         if "noscript" in command.flags and command.name not in {"ping", "echo"}:
             return _NOT_ALLOWED
-        if command.name in _NOT_ALLOWED_IN_7_0 and not self._view.is_7_2:
-            return _NOT_ALLOWED
         if self._script.is_read and ("write" in command.flags or command.name in _PUBLISH):
             return _READ_ONLY
         if command.name in _PUBLISH and words[1] in SENTINEL_CHANNELS:
@@ -265,8 +250,6 @@ class _Running:
         denial = self._guard.denial(words)
         if denial is None:
             return self._guard.sort_refusal(words)
-        if self._script.redis_version == EARLIER_REDIS_VERSION:
-            return _DENIALS_IN_7_0[denial.reason]
         return error(f"ERR ACL failure in script: {refusal_text(denial, self._script.user)}")
 
     def _run(self, command: Command, words: list[bytes]) -> bytes:

@@ -18,7 +18,7 @@ from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.payload import RAN, SCRIPT
 from anel.doors.resp.programs.steps import run_step
 from anel.doors.resp.protocol.reply import OK
-from anel.doors.resp.protocol.versions import EARLIER_REDIS_VERSION
+from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.errors import CorruptData, InvalidRequest
 
 T = TypeVar("T")
@@ -59,7 +59,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
         answers: The replies to the script's commands about the server, such as INFO.
         digest: The SHA-1 of the text.
         ticket: Tells this call from all others, equal ones too; empty if it has none.
-        redis_version: The version of Redis that it sees, and whose behaviour it gets.
+        redis_version: The version of Redis that it sees.
         user: The caller's name, if it has `rights`.
     """
 
@@ -76,7 +76,7 @@ class Script(msgspec.Struct, array_like=True, frozen=True):
     answers: dict[Question, bytes] = {}
     digest: bytes = b""
     ticket: bytes = b""
-    redis_version: str = EARLIER_REDIS_VERSION
+    redis_version: str = REDIS_VERSION
     user: str = ""
 
 

@@ -61,7 +61,7 @@ async def _truncate_if_alone(client: Client) -> bool:
     spared = [prefix_of_tag(table.id, tag) for tag in others if tag is not None]
     if len(spared) < len(others):  # A spread database is no partition that could be spared.
         return False
-    if not (client.door.has_transactions and backend.all_nodes_support("RELEASE_0_7")):
+    if not client.door.has_transactions:
         return False
     # Look first, since the truncation's own check pauses the clients of all databases.
     read = partial(Ring(backend).read_page, table, rows_max=1)

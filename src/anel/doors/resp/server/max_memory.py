@@ -42,9 +42,7 @@ async def change(client: Client, size_bytes: int | None, policy: Policy | None) 
     may_alter = client.principal.may(Permission.ALTER, _KEYS)
     # Applications repeat their settings at each start, which any role may do on any ring.
     is_same = size_bytes in (None, present.size_bytes) and policy in (None, present.policy)
-    if is_same and not (
-        may_alter and backend.uses_raft and backend.all_nodes_support("RELEASE_0_7")
-    ):
+    if is_same and not (may_alter and backend.uses_raft):
         return None
     if not may_alter:
         return error(

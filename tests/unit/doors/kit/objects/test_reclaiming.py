@@ -132,10 +132,6 @@ def test_a_live_node_that_does_not_answer_is_waited_for(site):
     assert reclaimer_module.reclaimer_of(site.store.parts).deleted == 0
 
 
-def release_0_6_serves(patch):
-    patch.setattr(DoorBackend, "all_nodes_support", lambda _, name: name != "RELEASE_0_7")
-
-
 def writes_are_not_synced(patch):
     patch.setattr(DoorBackend, "waits_for_fsync", False)
 
@@ -152,7 +148,6 @@ def too_many_versions_wait(patch):
 @pytest.mark.parametrize(
     "reason",
     [
-        release_0_6_serves,
         writes_are_not_synced,
         release_0_6_has_stored_it,
         too_many_versions_wait,

@@ -5,19 +5,17 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.restoring.restore import Restore
 from anel.doors.kit.backups.objects import Verdict, Wanted
 from anel.doors.kit.objects import evaluator, history, restored
 from anel.doors.kit.objects.records import ENABLED, NULL, SUSPENDED, Metadata, Rule
-from anel.doors.kit.objects.store import ObjectStore
 from anel.errors import CommandFailed
-from anel.node.ring_history import RingHistory
 from anel.programs.rows import Rows
 from tests.simulation.storms.backup_storm import MemoryCopy
 from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
-from tests.unit.doors.kit.objects.site import Site, refused
-from tests.unit.doors.kit.objects.test_reclaiming import release_0_6_serves
+from tests.unit.doors.kit.objects.site import Site
 
 
 class Bucket:
@@ -186,28 +184,6 @@ def test_no_id_returns_above_a_version_whose_stamp_is_ahead_of_the_clock(site, m
     assert bucket.sizes("key") == [2, 0]
 
 
-def test_a_ring_with_release_0_6_has_no_versions(site, monkeypatch):
-    bucket, versioned = Bucket(site, "mixed"), Bucket(site, "ahead").set(ENABLED)
-    bucket.put("key")
-    release_0_6_serves(monkeypatch)
-    with refused("NotImplemented"):
-        bucket.set(ENABLED)
-    versioned.delete("key", versioned.put("key", 1))  # Another node has seen the upgrade end.
-    assert versioned.sizes("key") == []
-    run = ObjectStore._run
-
-    def to_an_old_leader(store, partition, command):
-        assert not getattr(getattr(command, "command", command), "version_id", "")
-        assert getattr(command, "kind", None) != b"h"
-        return run(store, partition, command)
-
-    monkeypatch.setattr(ObjectStore, "_run", to_an_old_leader)
-    assert bucket.delete("key", "0" * 32) is False
-    with refused("NoSuchVersion"):
-        site.run(site.store.get("mixed", "key", "0" * 32))
-    assert bucket.sizes("key") == [0]
-
-
 def test_a_setting_may_be_expected_with_the_rules_that_release_0_6_reads(site):
     Bucket(site, "expected").apply(Rule(noncurrent_after_ms=1))
     read = replace(site.run(site.store.get_bucket("expected")), rules=(Rule(),))
@@ -288,6 +264,9 @@ def test_versions_are_restored_only_where_they_can_be_kept(site, monkeypatch):
     with pytest.raises(CommandFailed, match="the ring's bucket plain has no versioning"):
         backup.merge("source", "plain")
     assert plain.listed() == []
-    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it.name != "RELEASE_0_7")
+    begun = Restoring._begun
+    monkeypatch.setattr(
+        Restoring, "_begun", lambda *given: replace(begun(*given), runs_0_7=False)
+    )
     with pytest.raises(CommandFailed, match=r"upgrade all nodes to release 0\.7"):
         backup.merge("source", "new")

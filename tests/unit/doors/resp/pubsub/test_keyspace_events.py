@@ -100,21 +100,6 @@ def test_other_settings_are_refused_unless_they_are_so(client: FakeConnection) -
     )
 
 
-def test_beside_the_previous_release_a_writer_tells_the_end_of_its_keys(
-    ring: list[FakeConnection],
-) -> None:
-    for client in ring:
-        client.node.is_beside_old = True
-    ring[2].send(b"CONFIG SET notify-keyspace-events Ex")
-    ring[0].send(b"SUBSCRIBE __keyevent@0__:expired")
-    ring[1].send(b"SET a 1 PX 9000", b"SET b 1 PX 9000", b"PERSIST b", b"SET c 1 EX 100")
-    ring[1].node.ring_timers(9_001)
-    ring[1].node.settle()
-    assert ring[0].take() == (
-        b"*3\r\n$7\r\nmessage\r\n$22\r\n__keyevent@0__:expired\r\n$1\r\na\r\n"
-    )
-
-
 def test_the_settings_file_counts_until_config_set() -> None:
     node = FakeNode()
     client = FakeConnection(node, open_door(node, notify_keyspace_events="KEA"))

@@ -23,7 +23,6 @@ from anel.doors.cql.conditional.payload import (
     AddTo,
     AnyStep,
     Append,
-    Clear,
     ConditionColumn,
     Count,
     DeleteRow,
@@ -154,8 +153,7 @@ class ProgramWriting(Writing):
 
     def clear(self, name: bytes, *, is_overwrite: bool) -> None:
         """Delete a collection's cells; an overwrite deletes only older ones."""
-        step = Prune if self.run.prunes else Clear
-        self._steps.append(step(name, is_final=not is_overwrite))
+        self._steps.append(Prune(name, is_final=not is_overwrite))
 
     def liveness(self) -> None:
         """Write the liveness marker, so that the row exists even without cells."""

@@ -122,11 +122,6 @@ class Run:
             self._node = blake2b(node, digest_size=8).digest()
         return self._node
 
-    @property
-    def prunes(self) -> bool:
-        """Whether all replicas drop from a row the elements that a PRUNING deletion covers."""
-        return self.catalog.backend.all_nodes_support("RELEASE_0_7")
-
     def next_elements(self) -> None:
         """Take a new timestamp, so that the next list elements sort after all earlier ones."""
         self._list_us = self.catalog.backend.now()
@@ -187,9 +182,8 @@ class Writing:
     def clear(self, name: bytes, *, is_overwrite: bool) -> None:
         """Delete a collection's cells; an overwrite deletes only older ones."""
         timestamp = self.timestamp - is_overwrite
-        path = PRUNING if self.run.prunes else b""
         self._add(
-            Entry(Kind.COLLECTION_DELETION, name, path, timestamp, issued=self.run.issued)
+            Entry(Kind.COLLECTION_DELETION, name, PRUNING, timestamp, issued=self.run.issued)
         )
 
     def liveness(self) -> None:

@@ -246,7 +246,7 @@ def _store_string(value: bytes, view: KeyView, key: bytes) -> None:
 
 def _store_stream(dumped: DumpedStream, view: KeyView, key: bytes) -> None:
     stream = Stream.replace(view, key)
-    dumped.fill(stream, has_active_times=view.is_7_2)
+    dumped.fill(stream)
     stream.save()
 
 

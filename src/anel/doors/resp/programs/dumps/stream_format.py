@@ -86,7 +86,7 @@ class DumpedStream:
             _, _, producers, _, _ = (reader.length() for _ in range(5))
             require(producers == 0)
 
-    def fill(self, stream: Stream, *, has_active_times: bool) -> None:
+    def fill(self, stream: Stream) -> None:
         """Copy the entries and groups into a new stream."""
         for entry in self._entries:
             stream.add(*entry)
@@ -96,8 +96,7 @@ class DumpedStream:
             group = Group.numbered(stream, name, dumped.last, read, stream.elements.life + at)
             consumers = {each: group.add_consumer(each) for each in dumped.consumers}
             for consumer in consumers.values():
-                consumer.seen_ms, active_ms = dumped.consumers[consumer.name]
-                consumer.active_ms = active_ms if has_active_times else consumer.seen_ms
+                consumer.seen_ms, consumer.active_ms = dumped.consumers[consumer.name]
             for id_, (owner, at_ms, times) in sorted(dumped.pending.items()):
                 group.deliver(id_, consumers[owner], at_ms, times)
             group.save()

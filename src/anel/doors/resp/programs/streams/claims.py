@@ -98,8 +98,7 @@ class _Claim:
 
     def save(self) -> None:
         """Write the group. The consumer has been seen, even if it has claimed nothing."""
-        if self._view.is_7_2:
-            consumer_of(self._view, self.stream, self.group, self._name)
+        consumer_of(self._view, self.stream, self.group, self._name)
         self.group.save()
 
 

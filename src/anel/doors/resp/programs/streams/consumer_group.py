@@ -26,7 +26,7 @@ from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Id, Stream
 _GROUP, _CONSUMER, _PENDING = b"g", b"c", b"p"  # On disk: never change one.
 _GROUP_VALUE = Struct(">QQQqQQQQ")
 _CONSUMER_VALUE = Struct(">QQQQQQ")
-_ACTIVE = Struct(">q")  # Release 0.6 cannot read it, so it needs `KeyView.is_7_2`.
+_ACTIVE = Struct(">q")
 _PENDING_VALUE = Struct(">QQQQQQQQQQ")
 _ROWS_CLEARED_MAX = 10_000  # Pending rows deleted with a group; the rest go with the stream.
 NEVER = -1

@@ -83,9 +83,7 @@ def consumer_of(view: KeyView, stream: Stream, group: Group, name: bytes) -> Con
         view.tell(stream.key)
         consumer = group.add_consumer(name)
         consumer.seen_ms, consumer.active_ms = view.now_ms, NEVER
-    if not view.is_7_2:
-        consumer.seen_ms = consumer.active_ms = view.now_ms
-    elif view.now_ms - consumer.seen_ms >= _SEEN_EVERY_MS:
+    if view.now_ms - consumer.seen_ms >= _SEEN_EVERY_MS:
         consumer.seen_ms = view.now_ms
     return consumer
 
@@ -197,8 +195,6 @@ def xreadgroup(view: KeyView, words: list[bytes]) -> bytes:
         fresh = []
         if after is None:
             fresh = _some(stream.between(group.last.next(), LAST_ID), options.limit)
-            if not fresh and not view.is_7_2:
-                continue
         consumer = consumer_of(view, stream, group, options.consumer)
         if fresh:
             _deliver(stream, group, consumer, fresh, view.now_ms, acks=options.acks)

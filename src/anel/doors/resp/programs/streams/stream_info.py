@@ -37,15 +37,13 @@ def xinfo(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def _consumer(view: KeyView, consumer: Consumer) -> Value:
-    found: dict[str, Value] = {
+    active_ms = consumer.active_ms
+    return {
         "name": consumer.name,
         "pending": consumer.pending,
         "idle": max(view.now_ms - consumer.seen_ms, 0),
+        "inactive": NEVER if active_ms == NEVER else max(view.now_ms - active_ms, 0),
     }
-    if view.is_7_2:
-        active_ms = consumer.active_ms
-        found["inactive"] = NEVER if active_ms == NEVER else max(view.now_ms - active_ms, 0)
-    return found
 
 
 def _stream(view: KeyView, stream: Stream, words: list[bytes]) -> bytes:
@@ -126,7 +124,7 @@ def _full(view: KeyView, stream: Stream, group: Group, count: int | None) -> Val
             {
                 "name": each.name,
                 "seen-time": each.seen_ms,
-                **({"active-time": each.active_ms} if view.is_7_2 else {}),
+                "active-time": each.active_ms,
                 "pel-count": each.pending,
                 "pending": [
                     [bytes(id_), pending.at_ms, pending.times]

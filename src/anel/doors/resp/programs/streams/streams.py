@@ -201,7 +201,7 @@ def xsetid(view: KeyView, words: list[bytes]) -> bytes:
     found = Stream.find(view, words[1])
     if found is None:
         return NO_SUCH_KEY
-    if last < found.deleted and view.is_7_2:
+    if last < found.deleted:
         return _BELOW_DELETED
     if last < found.top:
         return _SET_TOO_SMALL

@@ -157,7 +157,7 @@ def lpos(view: KeyView, words: list[bytes]) -> bytes:
             rank = _integer(words[at + 1])
             if rank == 0:
                 return _ZERO_RANK
-            if number == -INTEGER_MAX - 1 and view.is_7_2:
+            if number == -INTEGER_MAX - 1:
                 return out_of_range(-INTEGER_MAX, INTEGER_MAX)
         elif number is None or number < 0:
             return _NEGATIVE[name]

@@ -38,13 +38,13 @@ _NO_SCORES = error("ERR syntax error, WITHSCORES not supported in combination wi
 _ADD_OPTIONS = (b"NX", b"XX", b"GT", b"LT", b"CH", b"INCR")
 
 
-def _shown(view: KeyView, score: bytes) -> bytes:
+def _shown(score: bytes) -> bytes:
     """Return a stored score as clients see it."""
-    return score if score.isdigit() or not view.is_7_2 else double_text(float(score))
+    return score if score.isdigit() else double_text(float(score))
 
 
 def score_reply(view: KeyView, score: bytes) -> bytes:
-    score = _shown(view, score)
+    score = _shown(score)
     return b",%b\r\n" % score if view.protocol == 3 else bulk(score)
 
 
@@ -54,7 +54,7 @@ def scored_reply(view: KeyView, found: Sequence[Scored], *, has_scores: bool) ->
         return bulks(member for member, _ in found)
     if view.protocol == 3:
         return nested_reply(view, found)
-    return bulks(part for member, score in found for part in (member, _shown(view, score)))
+    return bulks(part for member, score in found for part in (member, _shown(score)))
 
 
 def nested_reply(view: KeyView, found: Sequence[Scored]) -> bytes:

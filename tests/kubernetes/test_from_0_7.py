@@ -1,8 +1,7 @@
-"""Rings that run the image of release 0.6 are updated: one of the chart, one of the manifest."""
+"""Rings that run the image of release 0.7 are updated: one of the chart, one of the manifest."""
 
 import os
 import re
-import shutil
 
 from tests.kubernetes.clients import Clients
 from tests.kubernetes.release import ANEL, CHART, NEW, OLD, Release, Ring, eventually, run
@@ -11,15 +10,13 @@ from tools.source import ROOT
 
 def test_a_release_is_updated_and_then_heals_a_lost_volume(tmp_path):
     release = Release("former", "anel", "anel")
-    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "be06431f:deploy/helm")
+    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "5e4a41a7:deploy/helm")
     run("tar", "-xf", tmp_path / "chart.tar", "-C", tmp_path)
-    # On the image's Python, the script of 0.6 rejects this cluster's authority.
-    shutil.copy(CHART / "scripts/kubernetes_api.py", tmp_path / "anel/scripts")
     try:
         release.chart = tmp_path / "anel"
         release.install(image=OLD)
         release.chart, secrets = CHART, release.secrets()
-        assert "0.6" in release.anel("version").stdout
+        assert "0.7" in release.anel("version").stdout
         with Clients(release, release.access()) as clients:
             clients.check()
             release.upgrade(image=NEW)
