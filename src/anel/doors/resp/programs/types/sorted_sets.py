@@ -4,7 +4,6 @@ Source: redis-server 7.2.11's answers.
 """
 
 from collections.abc import Sequence
-from functools import partial
 from math import inf, isnan
 from typing import NamedTuple
 
@@ -197,7 +196,7 @@ def zrandmember(view: KeyView, words: list[bytes]) -> bytes:
 
 def zscan(view: KeyView, words: list[bytes]) -> bytes:
     """ZSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, SortedSet, partial(_shown, view))
+    return members.scan(view, words, SortedSet, _shown)
 
 
 # ------------------------------------------------------------------ the ends
