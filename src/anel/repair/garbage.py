@@ -6,26 +6,31 @@ and the tombstones wait for the purge.
 Source: CORRECTNESS 1, 4 and 31; decision 0095.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from operator import add
 from typing import NamedTuple
 
-from anel.data.element_lives import ElementLives
+from anel.data.element_lives import ElementLives, head_suffix
 from anel.data.erasing import erased
-from anel.data.mutation import FIRST_ROW_KIND, covered_to, prefix_of_key
+from anel.data.mutation import FIRST_ROW_KIND, ROW, STATIC, covered_to, prefix_of_key
 from anel.data.purging import purged
 from anel.data.row_expiry import RowExpiry
 from anel.flow import pause
-from anel.limits import KIB, SLICE_NS_MAX
+from anel.limits import KIB, LEAVES, SLICE_NS_MAX
 from anel.repair.purging import PAUSE_MS
 from anel.repair.services import RepairServices, RepairTable
 from anel.storage.store import Record, Tombstones
-from anel.storage.summary import leaf_bounds
+from anel.storage.summary import after, leaf_bounds
 
-_SAMPLED_LEAVES = 64  # Of each table.
-_PAGES_MAX = 100  # Of one leaf.
+_SAMPLED_LEAVES = 64  # Of each table and size class.
+_PAGES_MAX = 100  # Of one ordinary leaf.
 _PAGE = 100, 256 * KIB  # In records and bytes: about a millisecond.
+_LARGE_FROM = 4  # Times the average: tokens are even, so such a leaf holds a large partition.
+_PROBES = 32  # For the large leaves of one size class together,
+_PROBES_MIN = 4  # but so many for each.
+_DENSE_SHARE = 1 / 8  # Of a page: half the share of garbage that starts a purge.
 
 
 class Garbage(NamedTuple):
@@ -80,8 +85,26 @@ class _Tally:
         self._partitions = _Partitions(tombstones)
         self.read = self.rows = self.size_bytes = 0
 
-    def add(self, records: list[Record]) -> None:
+    def add(self, records: list[Record]) -> float:
+        """Count a page; return its share of garbage, by rows or by bytes, whichever is greater."""
+        rows = size_bytes = 0
+        for removed_bytes, is_whole in self._removals(records):
+            rows += is_whole
+            size_bytes += removed_bytes
         self.read += len(records)
+        self.rows += rows
+        self.size_bytes += size_bytes
+        if not size_bytes:
+            return 0
+        page_bytes = sum(len(key) + len(value) for key, value in records)
+        return max(rows / len(records), size_bytes / page_bytes)
+
+    def skip(self, records: list[Record]) -> None:
+        """Take note of records on which the next page depends, without counting them."""
+        list(self._removals(records))
+
+    def _removals(self, records: list[Record]) -> Iterator[tuple[int, bool]]:
+        """Yield for each row the bytes that a purge would free, and whether the row would go."""
         for key, value, covered in self._partitions.rows(records):
             left = purged(value, self._instant, covered)
             if (
@@ -93,8 +116,7 @@ class _Tally:
             suffix = key[len(prefix_of_key(key)) :]
             if self._lives is not None and self._lives.is_left_over(suffix, value, left):
                 left = b""
-            self.rows += not left
-            self.size_bytes += len(value) - len(left) + (0 if left else len(key))
+            yield len(value) - len(left) + (0 if left else len(key)), not left
 
 
 class GarbageScan:
@@ -117,7 +139,7 @@ class GarbageScan:
         """Estimate from a sample of leaves what a purge up to `instant` would remove.
 
         Args:
-            is_thorough: Read many pages of each leaf. The first says little about a large partition.
+            is_thorough: Read more of each leaf, and also follow garbage that is thinly spread.
         """
         tables = list(self._services.tables.all())
         serial = [table for table in tables if table.is_serial]
@@ -132,23 +154,88 @@ class GarbageScan:
     ) -> Garbage:
         rows = size_bytes = 0.0
         for table in tables:
-            summary = self._store.summary(table.id)
-            leaves = summary.purgeable_leaves()
-            sample = leaves[:: len(leaves) // _SAMPLED_LEAVES + 1]
-            for leaf in sample:
-                found = _Tally(instant, table.row_expiry, self._store.tombstones)
-                await self._breathe()
-                for records in islice(
-                    self._pages(table, leaf), _PAGES_MAX if is_thorough else 1
-                ):
-                    found.add(records)
+            for size_class, leaves in self._by_size(table).items():
+                sample = leaves[:: len(leaves) // _SAMPLED_LEAVES + 1]
+                probes = _PROBES if is_thorough else max(_PROBES_MIN, _PROBES // len(sample))
+                for leaf, records in sample:
+                    found = _Tally(instant, table.row_expiry, self._store.tombstones)
+                    weight = len(leaves) / len(sample)
                     await self._breathe()
-                [in_leaf] = summary.records_between(leaf, leaf + 1)
-                weight = len(leaves) / len(sample) * in_leaf / max(1, found.read)
-                rows += weight * found.rows
-                size_bytes += weight * found.size_bytes
+                    if size_class:
+                        await self._probe(table, leaf, found, probes, is_thorough=is_thorough)
+                    else:
+                        await self._read_front(table, leaf, found, is_thorough=is_thorough)
+                        weight *= records / max(1, found.read)
+                    rows += weight * found.rows
+                    size_bytes += weight * found.size_bytes
             await self._breathe()
         return Garbage(round(rows), round(size_bytes))
+
+    def _by_size(self, table: RepairTable) -> dict[int, list[tuple[int, int]]]:
+        """Group the leaves that may hold garbage by size class, each with its number of records.
+
+        Class 0 has the ordinary ones. In their sample, a large leaf would be missed or multiplied.
+        """
+        summary = self._store.summary(table.id)
+        leaves = summary.purgeable_leaves()
+        counts = summary.records_between(0, LEAVES) if leaves else []
+        large = max(_PAGE[0], _LARGE_FROM * summary.rows // LEAVES)
+        classes: dict[int, list[tuple[int, int]]] = {}
+        for leaf in leaves:
+            size_class = (counts[leaf] // large).bit_length()
+            classes.setdefault(size_class, []).append((leaf, counts[leaf]))
+        return classes
+
+    async def _read_front(
+        self, table: RepairTable, leaf: int, found: _Tally, *, is_thorough: bool
+    ) -> None:
+        """Count a leaf's first partitions. Each is read whole, since its front is no fair sample."""
+        start, end = leaf_bounds(table.id, leaf)
+        first = self._store.page(start, end, *_PAGE)
+        found.add(first.records)
+        if first.more:
+            last = first.records[-1][0]
+            rest = self._pages(last + b"\0", end if is_thorough else after(prefix_of_key(last)))
+            for records in islice(rest, _PAGES_MAX):
+                found.add(records)
+                await self._breathe()
+
+    async def _probe(
+        self, table: RepairTable, leaf: int, found: _Tally, probes: int, *, is_thorough: bool
+    ) -> None:
+        """Look for garbage at a large leaf's front, and then in the middle of each unread range.
+
+        A probe reads on for as long as it finds garbage, so the cost follows the garbage and not
+        the live rows. Only garbage that was read counts: a queue has all of its own at one end.
+        """
+        unread = deque([leaf_bounds(table.id, leaf)])
+        while unread and probes:
+            bounds = unread.popleft()
+            if not (front := self._store.page(*bounds, 1, 1).records):
+                continue
+            first, last = front[0][0], self._store.page_back(*bounds, 1, 1).records[0][0]
+            start, end = _middle(first, last) if found.read else first, last + b"\0"
+            probes -= 1
+            unread.append((first, start))
+            for records in filter(None, self._pages(start, end)):
+                found.skip(self._context_of(table, records[0][0]))
+                share = found.add(records)
+                await self._breathe()
+                if share <= (0 if is_thorough else _DENSE_SHARE):
+                    unread.append((records[-1][0] + b"\0", end))
+                    break
+
+    def _context_of(self, table: RepairTable, key: bytes) -> list[Record]:
+        """Return the first tombstone of a row's partition, and the row's head if it is an element."""
+        store, prefix = self._store, prefix_of_key(key)
+        records: list[Record] = []
+        if store.has_tombstones(table.id):
+            records += store.page(prefix, prefix + STATIC, 1, 1).records
+        if table.row_expiry and table.row_expiry.life_of and key.startswith(prefix + ROW):
+            head_key = prefix + head_suffix(key[len(prefix) :])
+            if head_key != key and (head := store.get(head_key)):
+                records.append((head_key, head))
+        return records
 
     async def erase(self) -> int:
         """Replace the values that deletions cover with tombstones; return the bytes saved."""
@@ -163,7 +250,7 @@ class GarbageScan:
         store, bounds = self._store, self._services.bounds
         summary, fences = store.summary(table.id), (bounds.fence, bounds.serial.fence)
         partitions, saved = _Partitions(store.tombstones), 0
-        for records in self._pages(table, leaf):
+        for records in self._pages(*leaf_bounds(table.id, leaf)):
             # A purge or a truncation may have removed the tombstones of earlier pages.
             is_purged = bounds.is_dropping or fences != (bounds.fence, bounds.serial.fence)
             if is_purged or store.summary(table.id) is not summary:
@@ -179,9 +266,8 @@ class GarbageScan:
             await self._breathe()
         return saved
 
-    def _pages(self, table: RepairTable, leaf: int) -> Iterator[list[Record]]:
-        """Yield a leaf's records. Each page is read when it is asked for."""
-        start, end = leaf_bounds(table.id, leaf)
+    def _pages(self, start: bytes, end: bytes) -> Iterator[list[Record]]:
+        """Yield the records of a key range. Each page is read when it is asked for."""
         while True:
             page = self._store.page(start, end, *_PAGE)
             yield page.records
@@ -194,3 +280,10 @@ class GarbageScan:
             self.busy_ns += spent_ns
             await pause(self._env, PAUSE_MS)
             self._slice_ns = self._env.now_ns()
+
+
+def _middle(first: bytes, last: bytes) -> bytes:
+    """Return a key halfway from `first` to `last`."""
+    size = max(len(first), len(last))
+    low, high = (int.from_bytes(key.ljust(size, b"\0"), "big") for key in (first, last))
+    return min(((low + high) // 2).to_bytes(size, "big"), last)
