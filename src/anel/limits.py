@@ -198,6 +198,7 @@ FILE_PATH_BYTES_MAX = 1_024  # As in S3.
 FILE_BYTES_MAX = 1 << 50  # 2**30 parts: an int counts them.
 FILE_CACHE_BYTES = 8 * MIB  # Parts read last, whoever asked; slow clients have them read again.
 FILE_PIECE_BYTES = 256 * KIB  # Sent at once: what a client that does not read holds at least.
+PART_FILE_BYTES_MIN = 64 * KIB  # A smaller part is not worth an inode and an fsync.
 FILE_PARTS_UNDER_WAY = 3  # Of one upload, on their way to disks: 1 MiB each.
 FILE_WRITE_TRIES_MAX = 20  # Of one part, 250 ms apart: a burst of uploads outruns the disks.
 FILE_PART_MS_MAX = 30 * 60_000  # For a client to send one part; then the upload is ended.

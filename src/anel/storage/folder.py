@@ -6,6 +6,7 @@
     FORMAT          the folder's format number; written last when a store is created
     CREATING        exists while a store is being created; says why the previous one was lost
     live/db/        RocksDB
+    live/parts/     the large parts of objects, files and logs (anel.storage.parts.folder)
     live/synced     how far the last fsync reached (anel.storage.ledger)
     live/logs/      while RocksDB opens: its commit logs as they were found
     live/DAMAGED    exists after a process found damage, and describes it
@@ -28,7 +29,8 @@ from anel.system.files import lock, open_descriptor, sync_folder
 # One number covers rows, keys, states and side files; raise it when any of them changes. A
 # folder gets the number of the newest feature that it uses, so that earlier releases can read
 # it for as long as possible.
-FORMAT = 2  # Adds pending changes of large rows.
+FORMAT = 2  # Adds part files.
+_WITH_CHANGES = 2  # Adds pending changes of large rows.
 _FIRST_FORMAT = 1
 _FORMAT_TEXT = "anel store format "
 
@@ -45,6 +47,7 @@ class StoreFolder:
         self.root = root
         self.live = root / "live"
         self.database = self.live / "db"
+        self.parts = self.live / "parts"
         self.synced = self.live / "synced"
         self.logs = self.live / "logs"
         self.options = root / "options"
@@ -52,7 +55,7 @@ class StoreFolder:
         self._creating = root / "CREATING"
         self._note = self.live / "DAMAGED"
         self._lock = _lock(root / "LOCK")
-        self._has_changes = False
+        self._allowed = _FIRST_FORMAT
 
     def close(self) -> None:
         """Release the lock."""
@@ -80,10 +83,17 @@ class StoreFolder:
 
         Earlier releases, which would miss those changes, then refuse the folder.
         """
-        if not self._has_changes:
-            if self._format.read_text() != f"{_FORMAT_TEXT}{FORMAT}\n":
-                write_durably(self._format, f"{_FORMAT_TEXT}{FORMAT}\n")
-            self._has_changes = True
+        self._raise_format(_WITH_CHANGES)
+
+    def allow_parts(self) -> None:
+        """Raise the folder's format number before it gets part files."""
+        self._raise_format(FORMAT)
+
+    def _raise_format(self, number: int) -> None:
+        if self._allowed < number:
+            if int(self._format.read_text().removeprefix(_FORMAT_TEXT)) < number:
+                write_durably(self._format, f"{_FORMAT_TEXT}{number}\n")
+            self._allowed = number
 
     def is_unfinished(self) -> bool:
         """Return whether the store does not exist yet, or its creation was interrupted."""

@@ -35,6 +35,7 @@ from anel.data.mutation import TABLE_SIZE
 from anel.data.row import HEADER_SIZE, SIMPLE
 from anel.data.row_expiry import EXPIRY, FIRST_CELLS_END
 from anel.limits import LEAF_BITS, LEAVES
+from anel.storage.parts.stubs import STUB, hash_in
 from anel.storage.store import RowChanges
 
 CLEAN = 0
@@ -67,6 +68,8 @@ _token_head = itemgetter(slice(TABLE_SIZE, TABLE_SIZE + _U16.size))
 
 def record_hash(key: bytes, value: bytes) -> int:
     """Return a record's 128-bit hash; seeding with the key's size separates key from value."""
+    if value[:1] == STUB:
+        return hash_in(value)
     return _hash128(key + value, HASH_SEED + len(key))
 
 

@@ -1,0 +1,157 @@
+"""Part files on a real disk.
+
+::
+
+    parts/HOLD                  no file is removed while any process has a lock on this one
+    parts/SHARD/NUMBER.part     the bytes of one part, which never change
+    parts/SHARD/NUMBER.new      a file that is still being written
+
+A *shard* holds consecutive numbers, so one fsync of a folder covers a whole group of new files,
+and no folder takes long to list.
+"""
+
+import errno
+import os
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from anel.errors import CorruptData, DiskFailed
+from anel.storage.parts.stubs import PartFile
+from anel.system.files import lock, open_descriptor, sync_folder
+
+SHARD_FILES = 1_024  # On disk since format 3: never change.
+SUFFIX, _NEW, _HOLD = ".part", ".new", "HOLD"
+# Linux's file systems report their own damage as EBADMSG, or as EUCLEAN, which is 117.
+_DAMAGE = (errno.ENOENT, errno.EIO, errno.EBADMSG, 117)
+
+
+def crc_of(data: bytes) -> int:
+    import google_crc32c  # Not at the start of a node.
+
+    return int(google_crc32c.value(data))
+
+
+def name_of(number: int) -> str:
+    """Return a file's path within the folder of parts."""
+    return f"{number // SHARD_FILES}/{number}{SUFFIX}"
+
+
+def read_part(parts: Path, file: PartFile) -> bytes:
+    """Read and verify a part.
+
+    Raises:
+        CorruptData: The file is damaged or missing.
+        DiskFailed: It cannot be read for another reason, such as its permissions.
+    """
+    name = name_of(file.number)
+    try:
+        with open(f"{parts}/{name}", "rb", buffering=0) as opened:
+            return verified(opened.readall(), file)
+    except OSError as error:
+        kind = CorruptData if error.errno in _DAMAGE else DiskFailed
+        raise kind(f"the part file {name} cannot be read: {error.strerror}") from error
+
+
+def verified(data: bytes, file: PartFile) -> bytes:
+    if (len(data), crc_of(data)) != (file.size_bytes, file.crc):
+        raise CorruptData(f"the part file {name_of(file.number)} fails its checksum")
+    return data
+
+
+def hold(parts: Path, *, is_shared: bool = True) -> int | None:
+    """Keep a store from removing files until the returned descriptor is closed.
+
+    Returns:
+        None for the store of an earlier release, which has no such files.
+
+    Raises:
+        BlockingIOError: The store is removing a few files; try again shortly.
+    """
+    try:
+        descriptor = open_descriptor(parts / _HOLD, os.O_RDONLY if is_shared else os.O_RDWR)
+    except FileNotFoundError:
+        return None
+    try:
+        lock(descriptor, is_shared=is_shared)
+    except OSError:
+        os.close(descriptor)
+        raise
+    return descriptor
+
+
+class PartFolder:
+    """Implements `anel.storage.parts.disk.Disk` in a store's folder.
+
+    Args:
+        allow: Raises the store's format number.
+    """
+
+    def __init__(self, path: Path, allow: Callable[[], None]) -> None:
+        self._path = path
+        self.allow = allow
+        self._shard = -1  # The last one whose folder is known to be durable.
+        with suppress(OSError):  # A full disk must not prevent the start; `write` tries again.
+            self._create()
+
+    def _create(self) -> None:
+        self._path.mkdir(exist_ok=True)
+        os.close(open_descriptor(self._path / _HOLD, os.O_RDWR | os.O_CREAT))
+
+    def write(self, files: Mapping[int, bytes]) -> None:
+        for number, data in files.items():
+            self._enter(number // SHARD_FILES)
+            stem = self._stem(number)
+            with open(stem + _NEW, "xb") as file:
+                file.write(data)
+                file.flush()
+                os.fsync(file.fileno())
+            os.rename(stem + _NEW, stem + SUFFIX)
+        for shard in _shards_of(files):
+            sync_folder(f"{self._path}/{shard}")
+
+    def _enter(self, shard: int) -> None:
+        if shard != self._shard or not os.path.isdir(f"{self._path}/{shard}"):
+            self._create()
+            (self._path / str(shard)).mkdir(exist_ok=True)
+            sync_folder(self._path)
+            sync_folder(self._path.parent)
+            self._shard = shard
+
+    def read(self, file: PartFile) -> bytes:
+        return read_part(self._path, file)
+
+    def remove(self, numbers: list[int]) -> None:
+        descriptor = hold(self._path, is_shared=False)
+        try:
+            for number in numbers:
+                for suffix in (SUFFIX, _NEW):
+                    with suppress(FileNotFoundError):
+                        os.unlink(self._stem(number) + suffix)
+            for shard in _shards_of(numbers):
+                with suppress(OSError):  # It still has files.
+                    os.rmdir(f"{self._path}/{shard}")
+        finally:
+            if descriptor is not None:
+                os.close(descriptor)
+
+    def shards(self) -> list[int]:
+        return _numbers_in(self._path)
+
+    def numbers(self, shard: int) -> list[int]:
+        return _numbers_in(self._path / str(shard))
+
+    def _stem(self, number: int) -> str:
+        return f"{self._path}/{number // SHARD_FILES}/{number}"
+
+
+def _shards_of(numbers: Iterable[int]) -> Iterable[int]:
+    return dict.fromkeys(number // SHARD_FILES for number in numbers)
+
+
+def _numbers_in(folder: Path) -> list[int]:
+    try:
+        stems = [name.partition(".")[0] for name in sorted(os.listdir(folder))]
+    except FileNotFoundError:
+        return []
+    return [int(stem) for stem in stems if stem.isdecimal()]
