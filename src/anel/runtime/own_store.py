@@ -112,6 +112,7 @@ class OwnStore:
             buffers_log=True,
             cache_bytes=self._config.limits.cache_bytes,
         )
+        store.blobs.quota_bytes = self._config.disk_quota_bytes
         self.log_buffer = store.log_buffer
         note_store(folder, identity)
         return store

@@ -19,12 +19,12 @@ Source: CORRECTNESS 5, 6 and 7.
 
 import logging
 import shutil
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import pairwise
-from math import floor, log2
+from itertools import groupby, pairwise
 from pathlib import Path
 from typing import Any, cast
 
@@ -49,8 +49,6 @@ from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.records import RecordStore
 from anel.storage.rocks_options import (
-    BLOBS_MOVE,
-    BUFFER_BYTES,
     FAMILIES,
     SHORT_DISK_BYTES,
     STATES_FAMILY,
@@ -60,6 +58,7 @@ from anel.storage.rocks_options import (
     write_options,
 )
 from anel.storage.row_cache import RowCache
+from anel.storage.space.blob_collector import BlobCollector
 from anel.storage.space.disk_usage import database_bytes
 from anel.storage.space.freed_ranges import FreedRanges, PurgedRanges
 from anel.storage.space.full_disk import FullDisk
@@ -71,12 +70,7 @@ from anel.storage.syncer import Syncer
 from anel.system.files import free_inodes
 
 _SIZE_PERIOD_NS = 1_000_000_000
-_GARBAGE_PERIOD_NS = 2 * _SIZE_PERIOD_NS
-_GARBAGE_BYTES_MIN = 8 * MIB
-# Large values are moved while more than this share of their files is garbage. After a purge or a
-# drop the share is just above the tenth at which RocksDB stops by itself.
-_GARBAGE_SHARE = 1 / 2
-_RECLAIMED_GARBAGE_SHARE = 1 / 8
+_ADAPT_PERIOD_NS = 2 * _SIZE_PERIOD_NS
 # Smaller values spread over all leaves, which no checkpoint keeps clean.
 _BULK_BYTES_MIN = 8 * KIB
 _COMPACTED_BYTES = 32 * MIB  # Per compaction: half a second, for which `close` waits.
@@ -111,12 +105,8 @@ class RocksStore(RecordStore):
     ) -> None:
         self.log_buffer = log_buffer
         self.compactor = compactor
-        self.garbage_due_ns = 0
-        # By family: the share of its blob files from which compactions move the large values.
-        self._moving: dict[str, float] = {}
-        self._garbage_bytes = self._free_bytes = 0
+        self._adapt_due_ns = self._free_bytes = 0
         self._must_compact = False
-        self._garbage_share = _GARBAGE_SHARE
         self._to_compact: deque[Callable[[], None]] = deque()
         self.freed = FreedRanges(_COMPACTED_BYTES)
         self.purged = PurgedRanges()
@@ -127,6 +117,7 @@ class RocksStore(RecordStore):
         self._states: Rdict = opened.database.get_column_family(STATES_FAMILY)
         self._states_handle = opened.database.get_column_family_handle(STATES_FAMILY)
         self._guard = SpaceGuard(self._families, self.free_bytes, compactions)
+        self.blobs = BlobCollector(self, self._families, self._guard, folder.database)
         self._patience = WriteOptions()
         self._disk_bytes = 0
         self._disk_bytes_due_ns = 0
@@ -267,7 +258,7 @@ class RocksStore(RecordStore):
 
     def garbage_bytes(self) -> int:
         """Return the size of the large values that are known to be obsolete."""
-        return self._garbage_bytes
+        return self.blobs.garbage_bytes
 
     def erased_bytes(self) -> int:
         """Return the size of the large rows that were deleted since the last `compact`."""
@@ -276,6 +267,7 @@ class RocksStore(RecordStore):
     def compact(self) -> None:
         """Compact the whole store, one part after the other; a second call only waits its turn."""
         self._must_compact = True
+        self.blobs.request(is_thorough=True)
 
     def write_log(self) -> None:
         """Write the buffered commit log to the kernel, so that a checkpoint includes it.
@@ -300,10 +292,9 @@ class RocksStore(RecordStore):
     def reclaim(self, table: bytes) -> None:
         """Free a table's disk space by compacting its key range, one part after the other.
 
-        That removes the blob files without a live value; `_collect_garbage` handles the others.
+        That removes the blob files without a live value; `BlobCollector` handles the others.
         """
-        if self.compactor is not None:
-            self._garbage_share = _RECLAIMED_GARBAGE_SHARE
+        self.blobs.request()
         runs = _runs_of(table, self.disk_bytes())
         # In a small store, a file of deletion markers may overlap nothing, and only move down.
         self._reclaim(runs, is_forced=len(runs) == 1)
@@ -313,7 +304,7 @@ class RocksStore(RecordStore):
         self._must_compact = False
         self.freed.erased_bytes = 0
         self._guard.written_bytes, self._guard.wants_compaction = 0, False
-        self._garbage_share = _RECLAIMED_GARBAGE_SHARE
+        self.blobs.request()
         rows = {table: self.summary(table).rows for table in self.tables()}
         row_bytes = self.disk_bytes() / max(1, sum(rows.values()))
         bounds, size_bytes = [b""], 0.0
@@ -329,13 +320,30 @@ class RocksStore(RecordStore):
     ) -> None:
         if self.compactor is None or not ranges:
             return
+        compact = partial(self._compact, self.database, is_forced=is_forced)
+        self.run_in_compactor(
+            *(partial(compact, *each) for each in ranges),
+            # Conditional writes keep values among the states for a while.
+            partial(self._compact, self._states, b"", b"\xff"),
+        )
+
+    def compact_keys(self, family: Rdict, keys: list[bytes]) -> None:
+        """Compact the ranges that hold some keys, which drops their earlier values."""
+        if family is self._states:
+            self.run_in_compactor(partial(self._compact, family, min(keys), max(keys)))
+            return
+        size_bytes = family.property_int_value("rocksdb.live-sst-files-size") or 0
+        keys, ranges = sorted(keys), []
+        for table, _ in groupby(key[:TABLE_SIZE] for key in keys):
+            for start, end in _runs_of(table, size_bytes):
+                if inside := keys[bisect_left(keys, start) : bisect_left(keys, end)]:
+                    ranges.append((inside[0], inside[-1]))
+        self._reclaim(ranges)
+
+    def run_in_compactor(self, *jobs: Callable[[], None]) -> None:
+        """Queue jobs for the compactor's thread. If one fails, the whole queue is given up."""
         is_busy = bool(self._to_compact)
-        for start, end in ranges:
-            self._to_compact.append(
-                partial(self._compact, self.database, start, end, is_forced=is_forced)
-            )
-        # Conditional writes keep values among the states for a while.
-        self._to_compact.append(partial(self._compact, self._states, b"", b"\xff"))
+        self._to_compact += jobs
         if not is_busy:
             self._compact_next()
 
@@ -379,27 +387,35 @@ class RocksStore(RecordStore):
         now_ns = self._now_ns()
         guard = self._guard
         guard.expire()
-        if now_ns >= self.garbage_due_ns:
-            self.garbage_due_ns = now_ns + _GARBAGE_PERIOD_NS
+        if now_ns >= self._adapt_due_ns:
+            self._adapt_due_ns = now_ns + _ADAPT_PERIOD_NS
             self._adapt_to_disk()
         if not self.found_corrupt:
             self._reclaim(self.freed.take(now_ns))
             if (self._must_compact or guard.wants_compaction) and not self._to_compact:
                 self._compact_all()
-        return super().work(until_ns)
+        return super().work(until_ns) | self._collect_blobs(until_ns)
+
+    def _collect_blobs(self, until_ns: int) -> bool:
+        if self.compactor is None or self.found_corrupt:
+            return False
+        try:
+            return self.blobs.work(until_ns)
+        except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
+            _log.warning("could not reclaim disk space: %s", self._write_fault(error))
+            return False
 
     def _families(self) -> tuple[Rdict, Rdict]:
         return self.database, self._states
 
     def _adapt_to_disk(self) -> None:
-        """Change RocksDB's options to suit the free space and the garbage; compact after a purge."""
+        """Change RocksDB's options to suit the free space, and compact after a purge."""
         if self.compactor is None or self._to_compact or self.found_corrupt:
             return
         if (fitting := self._guard.fitting_compactions()) is not self._guard.compactions:
             self._to_compact.append(partial(self._set_compactions, fitting))
             # Tables from before may each overlap too much for a small compaction.
             self._must_compact |= fitting is Compactions.SMALL
-        self._collect_garbage()
         if self._options.should_repeat():
             self._to_compact.append(self._options.repeat)
         if self._guard.compactions is not Compactions.PAUSED and (
@@ -413,44 +429,6 @@ class RocksStore(RecordStore):
         for name in FAMILIES:
             self._options.set(name, compaction_options(name, compactions))
         self._guard.compactions = compactions
-
-    def _collect_garbage(self) -> None:
-        """Turn RocksDB's blob garbage collection on or off, by the share of garbage.
-
-        While it is on, RocksDB's own compactions move the live values, oldest files first. One
-        compaction may move from only so many files as fit into half of the free space.
-        """
-        self._garbage_bytes = self._guard.moving_bytes = 0
-        files_max = self.free_bytes() // 2 // BUFFER_BYTES
-        for name, family in zip(FAMILIES, self._families(), strict=True):
-            size, garbage = (
-                family.property_int_value(f"rocksdb.live-blob-file-{what}") or 0
-                for what in ("size", "garbage-size")
-            )
-            self._garbage_bytes += garbage
-            share = 0.0
-            if files_max and garbage > max(size * self._garbage_share, _GARBAGE_BYTES_MIN):
-                files = family.property_int_value("rocksdb.num-blob-files") or 1
-                # A power of two, so that the option seldom changes.
-                share = min(1.0, 2.0 ** floor(log2((files_max + 1) / files)))
-                self._guard.moving_bytes = min(size - garbage, files_max * BUFFER_BYTES)
-            if share != self._moving.get(name, 0.0):
-                self._to_compact.append(partial(self._set_moving, name, share))
-        if not self._to_compact and not any(self._moving.values()):
-            self._garbage_share = _GARBAGE_SHARE
-
-    def _set_moving(self, name: str, share: float) -> None:
-        self._options.set(
-            name,
-            {
-                BLOBS_MOVE: str(share > 0).lower(),
-                "blob_garbage_collection_age_cutoff": str(share),
-                "blob_file_size": str(BUFFER_BYTES),  # As flushes leave them: all count alike.
-                # The oldest files may hold no garbage, and must move for the others to follow.
-                "blob_garbage_collection_force_threshold": "0.1" if share == 1 else "0",
-            },
-        )
-        self._moving[name] = share
 
     def _compact_next(self) -> None:
         assert self.compactor is not None
@@ -494,7 +472,7 @@ class RocksStore(RecordStore):
         elif self._to_compact:
             self._compact_next()
         else:
-            self.garbage_due_ns = 0
+            self._adapt_due_ns = 0
 
     def close(self, *, flush: bool = True) -> None:
         """Close the store. Stop the syncer first: no fsync may be running.
@@ -509,6 +487,7 @@ class RocksStore(RecordStore):
         if self.log_buffer is not None:
             self.log_buffer.close()
         self._to_compact.clear()  # They hold the families open.
+        self.blobs.close()
         try:
             if flush and not self.found_corrupt:
                 self.upkeep.checkpoint_all()

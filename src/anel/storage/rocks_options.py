@@ -28,10 +28,8 @@ _CACHE_BYTES_PER_TABLE = 64 << 10
 LOGS_BYTES_MAX = 24 << 20  # Beyond this size of the commit logs, RocksDB flushes.
 _TABLES_OPEN_MIN = 20  # RocksDB's lowest limit. It then opens two tables at the start, not 16.
 # Larger values go to blob files; otherwise each seek, in any table, would read some of them.
-# Compactions do not move them, except while disk space is being reclaimed: writing 1 GB in
-# values of 1 MiB takes 53 s of CPU with moving, and 20 s without.
+# Compactions do not move them; `anel.storage.space.blob_collector` frees their garbage.
 BLOB_BYTES = 64 << 10
-BLOBS_MOVE = "enable_blob_garbage_collection"
 STATES_FAMILY = "meta"  # On disk since format 1: never rename.
 FAMILIES = "default", STATES_FAMILY
 # A node's own logs are read up to the first broken record, because a power loss may tear
@@ -79,9 +77,6 @@ _FAMILY = """
   enable_blob_files=true
   min_blob_size={blob_bytes}
   blob_compression_type=kLZ4Compression
-  {blobs_move}=false
-  blob_garbage_collection_age_cutoff=1.0
-  blob_garbage_collection_force_threshold=0.1
 [TableOptions/BlockBasedTable "{name}"]
   filter_policy=bloomfilter:10:false
   block_size=4096
@@ -152,7 +147,6 @@ def write_options(
                 map("=".join, compaction_options(name, compactions).items())
             ),
             blob_bytes=BLOB_BYTES,
-            blobs_move=BLOBS_MOVE,
         )
         for name in FAMILIES
     )

@@ -14,7 +14,7 @@ import pytest
 from anel.errors import ConfigurationError, CorruptData, DiskFailed, UnknownFormat
 from anel.storage.opening import missing_values
 from anel.storage.rocks import RocksStore
-from anel.storage.rocks_options import BLOBS_MOVE, STATES_FAMILY
+from anel.storage.rocks_options import STATES_FAMILY
 from tests.unit.storage.rows import key_of, numbers_in, open_store, put
 
 ROWS = 300
@@ -229,7 +229,9 @@ def test_a_rotten_block_is_never_served_and_noted_for_the_next_open(
 
 def test_a_compaction_while_large_values_are_looked_for_is_no_damage(path: Path) -> None:
     store = open_store(path)
-    store.database.set_options({BLOBS_MOVE: "true"})
+    store.database.set_options(
+        {"enable_blob_garbage_collection": "true", "blob_garbage_collection_age_cutoff": "1"}
+    )
     database = path / "live/db"
 
     class Compacted:

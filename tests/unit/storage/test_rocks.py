@@ -144,11 +144,10 @@ def test_large_values_that_are_overwritten_take_little_disk(tmp_path: Path) -> N
     for stamp in range(40):
         store.apply(put(1, random.randbytes(MIB), stamp + 1))
         store.database.flush()
-    store.garbage_due_ns = 0
-    store.work(0)
     deadline = time.monotonic() + PATIENCE_S
     while sum(map(size_of, tmp_path.rglob("*.blob"))) > 8 * MIB:
         assert time.monotonic() < deadline
+        store.work(0)
         time.sleep(0.01)
     store.close()
 
@@ -164,11 +163,10 @@ def test_large_values_beside_overwritten_ones_are_moved(tmp_path: Path) -> None:
             if number % 10 == 9:
                 store.database.flush()  # A slow disk would have later writes refused.
     store.database.compact_range(None, None)  # Nothing is left for a compaction to do.
-    store.garbage_due_ns = 0
-    store.work(0)
     deadline = time.monotonic() + PATIENCE_S
     while sum(map(size_of, tmp_path.rglob("*.blob"))) > 11 * MIB:
         assert time.monotonic() < deadline
+        store.work(0)
         time.sleep(0.01)
     store.close()
 
@@ -252,7 +250,7 @@ def options_of(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.rglob("OPTIONS-*"))
 
 
-def test_reclaiming_sets_no_option_unless_large_values_have_to_move(tmp_path: Path) -> None:
+def test_reclaiming_sets_no_option(tmp_path: Path) -> None:
     store = open_store(tmp_path)
     store.compactor = ImmediateSyncer()
     random = Random(1)

@@ -1,25 +1,19 @@
 """Cuts a store's files into chunks, so that a target keeps each large value only once.
 
-Replicas put a large value into different blob files, and a compaction moves it to yet another, but
-its record has the same bytes everywhere. Such a record therefore gets chunks of its own::
-
-    blob file = header(30) record* footer(32)
-    record    = key size(8) value size(8) expiry(8) checksums(8) key value
+Replicas put a large value into different blob files, and the collector moves it to yet another, but
+its record has the same bytes everywhere. Such a record therefore gets chunks of its own.
 
 Chunks cover a file whatever it holds, so a damaged one is merely shared less.
 
-Source: RocksDB 9.8 (db/blob/blob_log_format.h); decision 0077.
+Source: decision 0077.
 """
 
 from collections.abc import Iterator
 from itertools import pairwise, repeat
 from pathlib import Path
-from struct import Struct
 
 from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_OWN_CHUNK_BYTES
-
-_HEADER_BYTES, _FOOTER_BYTES = 30, 32
-_RECORD = Struct("<QQ16x")
+from anel.storage.rocks_files.blob_format import blob_records
 
 
 def chunk_sizes(path: Path) -> Iterator[int]:
@@ -29,20 +23,16 @@ def chunk_sizes(path: Path) -> Iterator[int]:
         for start in range(0, file_bytes, BACKUP_CHUNK_BYTES):
             yield min(BACKUP_CHUNK_BYTES, file_bytes - start)
         return
-    for start, end in pairwise(sorted({0, *_large_records(path, file_bytes), file_bytes})):
+    for start, end in pairwise(sorted({0, *_large_records(path), file_bytes})):
         # The last chunk takes the rest, since the record of a part is just over one chunk.
         count = max(0, (end - start) // BACKUP_CHUNK_BYTES - 1)
         yield from repeat(BACKUP_CHUNK_BYTES, count)
         yield end - start - count * BACKUP_CHUNK_BYTES
 
 
-def _large_records(path: Path, file_bytes: int) -> Iterator[int]:
+def _large_records(path: Path) -> Iterator[int]:
     """Yield the offsets at which large records start and end."""
-    start, last = _HEADER_BYTES, file_bytes - _FOOTER_BYTES
     with path.open("rb", buffering=0) as file:
-        while start + _RECORD.size <= last:
-            file.seek(start)
-            end = start + _RECORD.size + sum(_RECORD.unpack(file.read(_RECORD.size)))
-            if end - start >= BACKUP_OWN_CHUNK_BYTES and end <= last:
-                yield from (start, end)
-            start = end
+        for record in blob_records(file):
+            if record.end - record.start >= BACKUP_OWN_CHUNK_BYTES:
+                yield from (record.start, record.end)

@@ -18,9 +18,10 @@ from anel.storage.rocks_options import BUFFER_BYTES, SHORT_DISK_BYTES, Compactio
 _LOG_BYTES = 5 * MIB  # A new commit log allocates nearly so much at once.
 _FLOOR_BYTES = _LOG_BYTES + MIB  # Writes always leave this beside their flush.
 _COMPACTION_BYTES = 20 * MIB  # A small one: a table, and two of the usual size below it.
-_MOVING_BYTES = 2 * BUFFER_BYTES  # Writes that can wait leave this too, to move large values.
+MOVING_BYTES = 2 * BUFFER_BYTES  # Writes that can wait leave this too, to move large values.
 _UNMEASURED_BYTES_MAX = MIB  # Written between two measurements of the free space.
 _DELETIONS_BYTES = 256 * KIB  # Taken from the room of compactions, if they cannot free more.
+_NO_ROOM = "the disk has no room until it is compacted; retry shortly"
 
 
 class SpaceGuard:
@@ -32,7 +33,6 @@ class SpaceGuard:
 
     Attributes:
         compactions: How the database compacts now.
-        moving_bytes: How many bytes of large values one compaction may move.
         is_compacting: Whether the store's own compactions are under way.
         written_bytes: What was written since they last began.
         wants_compaction: A write did not fit, and a compaction may change that.
@@ -48,14 +48,14 @@ class SpaceGuard:
         self._free_bytes = free_bytes
         self._budget_bytes = 0
         self.compactions = compactions
-        self.moving_bytes = self.written_bytes = 0
+        self.written_bytes = 0
         self.is_compacting = self.wants_compaction = False
 
     def charge(self, size_bytes: int) -> None:
         """Account for a write, or raise Overloaded if the disk has no room for it."""
         if size_bytes > self._budget_bytes:
             if (spare := self._spare_bytes(size_bytes)) < 0:
-                raise Overloaded("the disk has no room until it is compacted; retry shortly")
+                raise Overloaded(_NO_ROOM)
             self._budget_bytes = size_bytes + min(spare // 4, _UNMEASURED_BYTES_MAX)
         self._budget_bytes -= size_bytes
         self.written_bytes += size_bytes
@@ -66,7 +66,12 @@ class SpaceGuard:
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether the disk has room for a write that could as well wait."""
-        return self._spare_bytes(size_bytes, _MOVING_BYTES) >= 0
+        return self._spare_bytes(size_bytes, MOVING_BYTES) >= 0
+
+    def check_move(self, size_bytes: int) -> None:
+        """Raise Overloaded unless large values can be written again and then be compacted."""
+        if self.compactions is Compactions.PAUSED or self._spare_bytes(size_bytes) < 0:
+            raise Overloaded(_NO_ROOM)
 
     def can_flush(self) -> bool:
         """Return whether a flush fits, with the new commit log that it begins."""
@@ -97,7 +102,7 @@ class SpaceGuard:
             self.written_bytes + size_bytes <= _DELETIONS_BYTES
         )
         if not (is_paused or is_last_chance):
-            spare -= self._compaction_bytes() + is_running * self.moving_bytes
+            spare -= self._compaction_bytes()
         self.wants_compaction |= spare < 0 < self.written_bytes
         return spare
 
