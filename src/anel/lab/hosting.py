@@ -1,10 +1,8 @@
 """Runs overlay protocols as nodes of the simulator.
 
-    Machine      the interface of an overlay protocol: `start`, `take`, `lost`
-    Hosted       one such machine as a simulated node
-    host(...)    creates many, connected by the given links
-
-Source: DESIGN section 1: every protocol is a machine over a port.
+Machine      the interface of an overlay protocol: `start`, `take`, `lost`
+Hosted       one such machine as a simulated node
+host(...)    creates many, connected by the given links
 """
 
 from collections.abc import Callable, Sequence

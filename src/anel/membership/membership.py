@@ -9,7 +9,7 @@ A node that starts presumes every member alive until a probe says otherwise: a r
 without a link fails at once anyway and becomes a hint, whereas presuming them dead would refuse
 every QUORUM until the first round of probes is over.
 
-Source: SWIM (DSN 2002); Lifeguard (DSN 2018); DESIGN section 4.
+Source: SWIM (DSN 2002); Lifeguard (DSN 2018).
 """
 
 from collections.abc import Callable

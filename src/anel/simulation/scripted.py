@@ -4,7 +4,7 @@
     verdict        the checks of a storm, and also: all ring views are equal, all nodes see
                    each other as alive, no message was malformed, and every request ended
 
-Source: FoundationDB's and TigerBeetle's simulators for the method; DESIGN section 1.
+Source: FoundationDB's and TigerBeetle's simulators for the method.
 """
 
 import traceback

@@ -9,7 +9,7 @@ that link), so that removing one step from a run does not affect all later messa
 function of its seed: `World.digest` is a checksum of every (time, receiver, message), and two
 runs of one seed must have the same digest, whatever PYTHONHASHSEED is.
 
-Source: FoundationDB's and TigerBeetle's simulators for the method; DESIGN section 1.
+Source: FoundationDB's and TigerBeetle's simulators for the method.
 """
 
 import gc

@@ -2,8 +2,6 @@
 
 `Network` creates the nodes, advances time, and adds and removes nodes. `learn` opens a link
 immediately, and the receiver of a message can always reply. Nodes leave without notice.
-
-Source: DESIGN section 1.
 """
 
 from collections.abc import Sequence
