@@ -222,7 +222,9 @@ def test_expiring_keys_do_not_starve_a_program_that_reads_old_rows(ring):
     ring.member(0).lead.own_since = ring.node(0).clock.now()  # As after an election.
     ring.ask(0, "SET c 1 PX 1")
     ring.world.run(5)
-    assert ring.begin(0, "DEL a c").is_answered
+    deletion = ring.begin(0, "DEL a c")
+    assert deletion.is_answered
+    assert deletion.reply() == "1"
 
 
 @pytest.mark.parametrize("through", [0, 1])

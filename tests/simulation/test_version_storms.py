@@ -69,7 +69,7 @@ BUGS = [
 
 @pytest.mark.parametrize(
     ("bug", "complaint"),
-    BUGS[: by_length(1, len(BUGS))],
+    BUGS,
     ids=lambda it: getattr(it, "__name__", ""),
 )
 def test_a_planted_bug_is_caught(bug, complaint):

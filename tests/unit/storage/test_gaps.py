@@ -152,7 +152,7 @@ def test_the_least_recently_used_gap_makes_room(store, monkeypatch):
     monkeypatch.setattr(gaps, "GAPS_BYTES_MAX", 1_000)
     for partition in PREFIXES[1:]:
         write(store, range(100), deleted(2), partition)
-    for partition in (PREFIXES[0], PREFIXES[1], PREFIXES[0], PREFIXES[2]):
+    for partition in (*[PREFIXES[0]] * 3, PREFIXES[1], PREFIXES[0], PREFIXES[2]):
         Scan(store, partition=partition).numbers()
     kept = [mutation.prefix_of_key(start) for start in store.gaps.bounds[::2]]
     assert kept == [PREFIXES[0], PREFIXES[2]]
