@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from anel.backup.reading.selection import Keyspaces
 from anel.backup.restoring.claims import Claims, overtaken
-from anel.backup.restoring.left_out import other_state
+from anel.backup.restoring.left_out import NONCURRENT, other_state
 from anel.backup.restoring.link import ALL_TABLES, Link
 from anel.backup.restoring.plain_rows import hinted
 from anel.backup.restoring.plan import Plan
@@ -135,11 +135,13 @@ class Restore:
             rest = iter(kind.find(self._reader, self._plan.only))
             while some := list(islice(rest, RESTORE_GETS_MAX)):
                 raws = self._writer.read(each.root for each in some)
-                for each, raw, fits in zip(some, raws, self._writer.fits(some), strict=True):
-                    verdict = self._judge(each, b"" if self._plan.replace else raw, schema)
-                    if verdict is Verdict.ABSENT and not (fits or self._plan.replace):
-                        verdict = Verdict.CHANGED
-                    verdicts[kind.finding(each, verdict)] += 1
+                judged = [
+                    self._judge(each, b"" if self._plan.replace else raw, schema)
+                    for each, raw in zip(some, raws, strict=True)
+                ]
+                if not self._plan.replace:
+                    judged = list(self._writer.foresee(some, judged))
+                verdicts.update(map(kind.finding, some, judged))
         return verdicts
 
     def run(self) -> dict[str, dict[str, int]]:
@@ -372,9 +374,10 @@ class Restore:
 
     def _note(self, kind: Kind, found: Small | Large, verdict: Verdict) -> None:
         self.verdicts[kind.finding(found, verdict)] += 1
-        if verdict is Verdict.CHANGED and found.name:
+        if verdict in (Verdict.CHANGED, Verdict.NONCURRENT) and found.name:
             name = found.own_name if isinstance(found, Small) else ""
-            self.left_out.add(other_state(kind.option), [name or f"{kind.noun} {found.name}"])
+            reason = NONCURRENT if verdict is Verdict.NONCURRENT else other_state(kind.option)
+            self.left_out.add(reason, [name or f"{kind.noun} {found.name}"])
 
     def _restoring_large(self, kind: Kind, objects: Iterable[Small | Large]) -> Iterator[Small]:
         """Restore the large objects, and yield the small ones."""

@@ -80,15 +80,19 @@ class Writer:
         wanted = ((each.table, partition_prefix(each.key) + each.suffix) for each in roots)
         return list(self.link.get(wanted))
 
-    def fits(self, objects: Sequence[Small | Large]) -> Iterator[bool]:
-        """Yield for each object whether the ring would have a place for it (`Small.fit`)."""
+    def foresee(
+        self, objects: Sequence[Small | Large], verdicts: Sequence[Verdict]
+    ) -> Iterator[Verdict]:
+        """Correct the verdicts on some objects' roots by the ring's rows `Small.beside` them."""
         smalls = [each for each in objects if isinstance(each, Small)]
         places = (each.root._replace(suffix=it) for each in smalls for it in each.beside)
         raws = iter(self.read(places))
-        for each in objects:
-            yield isinstance(each, Large) or bool(
-                _fitted(each, [next(raws) for _ in each.beside])
-            )
+        for each, verdict in zip(objects, verdicts, strict=True):
+            if isinstance(each, Large):
+                yield verdict
+            else:
+                present = [next(raws) for _ in each.beside]
+                yield _as_read(each, _as_placed(each, verdict, present), present)
 
     def insert(
         self,
@@ -125,13 +129,12 @@ class Writer:
                 verdict = each.judge(each.root, read.rows[0], read.now_ms)
                 if each.needs and content(read.rows[1]) is None:
                     verdict = Verdict.OTHER
-                if verdict is Verdict.ABSENT and not _fitted(each, read.rows):
-                    verdict = Verdict.CHANGED
+                verdict = _as_placed(each, verdict, read.rows)
                 if verdict is Verdict.ABSENT:
                     absent.append((each, read.rows))
                 else:
                     self.count_small(each, verdict)
-                    yield each, verdict
+                    yield each, _as_read(each, verdict, read.rows)
             if not absent:
                 return
             not_after_ms = self._put_bytes([each for each, _ in absent])
@@ -139,10 +142,10 @@ class Writer:
             swaps = [one for pair in absent for one in _swaps(*pair, not_after_ms)]
             results = self.link.swap(swaps, is_atomic=len(swaps) > len(absent))
             objects = []
-            for (each, _), result in zip(absent, results, strict=False):
+            for (each, present), result in zip(absent, results, strict=False):
                 if result.is_done:
                     self.count_small(each, Verdict.ABSENT)
-                    yield each, Verdict.ABSENT
+                    yield each, _as_read(each, Verdict.ABSENT, present)
                 else:
                     objects.append(each)
             if not objects:
@@ -202,6 +205,19 @@ def _seen(found: Small, present: Iterable[bytes]) -> list[tuple[bytes, int]]:
 def _fitted(found: Small, present: Sequence[bytes]) -> Sequence[Row]:
     """Return the rows to write, given the ring's rows in the places of `_seen`."""
     return found.rows if found.fit is None else found.fit(present[-len(found.beside) :])
+
+
+def _as_placed(found: Small, verdict: Verdict, present: Sequence[bytes]) -> Verdict:
+    """Correct the verdict on an absent object for which the ring has no place."""
+    has_no_place = verdict is Verdict.ABSENT and not _fitted(found, present)
+    return Verdict.CHANGED if has_no_place else verdict
+
+
+def _as_read(found: Small, verdict: Verdict, present: Sequence[bytes]) -> Verdict:
+    """Correct the verdict on a version that clients do not read, although the ring has it."""
+    if found.is_superseded is None or verdict not in (Verdict.ABSENT, Verdict.SAME):
+        return verdict
+    return Verdict.NONCURRENT if found.is_superseded(present[-len(found.beside) :]) else verdict
 
 
 def _swaps(

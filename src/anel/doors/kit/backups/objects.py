@@ -104,6 +104,7 @@ class Verdict(StrEnum):
     ABSENT = "restored"
     SAME = "same"
     CHANGED = "kept"  # The same object, in another state.
+    NONCURRENT = "noncurrent"  # The ring has it, or gets it, but clients read a later version.
     OTHER = "hidden"  # Another object of that name.
 
 
@@ -150,6 +151,7 @@ class Small(NamedTuple):
         beside, fit: If what to write depends on other rows of the root's partition: their
             suffixes, and a function that takes the ring's raw rows there. It returns the rows to
             write in place of `rows`, or none if the ring's state leaves no place for the object.
+        is_superseded: Takes the same rows, and returns whether clients read a later version.
     """
 
     name: str
@@ -164,6 +166,7 @@ class Small(NamedTuple):
     own_name: str = ""
     beside: Sequence[bytes] = ()
     fit: Callable[[Sequence[bytes]], Sequence[Row]] | None = None
+    is_superseded: Callable[[Sequence[bytes]], bool] | None = None
 
     @property
     def root(self) -> Row:

@@ -153,6 +153,7 @@ def _find_keys(reader: Reader, wanted: Wanted | None) -> Iterator[Small]:
                     name=name,
                     remark="public" if is_public and not entry.is_marker else "",
                     own_name=f"object {entry.key} of bucket {name}",
+                    is_superseded=None if entry.is_marker else partial(_is_superseded, entry),
                 )
             if wanted is None or not wanted.is_part:
                 yield from _uploads(reader, (old, new), name, public)
@@ -212,7 +213,7 @@ def _fit(
     head = object_in(in_ring[0], Bucket, 0)
     if head is not None and not head.versioning and (entry.stamp or entry.noncurrent_ms):
         return []
-    if current := object_in(in_ring[1], Entry, 0) or object_in(in_ring[2], Entry, 0):
+    if current := _current(in_ring):
         if current.stamp <= entry.stamp:
             return []
         since_ms = entry.noncurrent_ms or current.modified_ms
@@ -222,6 +223,16 @@ def _fit(
         return _listed(root, replace(entry, noncurrent_ms=None))
     # A lifecycle rule removes a restored marker while it is alone. The key must stay deleted.
     return [*_listed(root, entry), *_version(reader, (shard, root.key), marker).rows]
+
+
+def _is_superseded(entry: Entry, in_ring: Sequence[bytes]) -> bool:
+    current = _current(in_ring)
+    return current is not None and current.version_id != entry.version_id
+
+
+def _current(in_ring: Sequence[bytes]) -> Entry | None:
+    """Return a key's current version or delete marker, given the ring's rows `Small.beside` it."""
+    return object_in(in_ring[1], Entry, 0) or object_in(in_ring[2], Entry, 0)
 
 
 def _listed(root: Row, entry: Entry) -> list[Row]:

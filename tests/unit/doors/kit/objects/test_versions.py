@@ -204,9 +204,8 @@ class Backup:
         foreseen = Restore(self._copies, plan, self._link, print).survey()
         report = restore(self._copies, plan, self._link)
         names = [name for each in report.left_out for name in each["names"]]
-        assert sum(n for it, n in foreseen.items() if it.verdict is Verdict.CHANGED) == len(
-            names
-        )
+        lacking = (Verdict.CHANGED, Verdict.NONCURRENT)
+        assert sum(n for it, n in foreseen.items() if it.verdict in lacking) == len(names)
         return names
 
 
@@ -230,8 +229,28 @@ def test_a_restore_keeps_every_version_and_a_merge_every_current_one(site):
     bucket.delete("pruned", NULL)
     for key, size in ("pruned", 2), ("reverted", 2), ("emptied", 1), ("emptied", 2):
         bucket.delete(key, ids[key, size])
-    assert backup.merge("backed-up") == ["object reverted of bucket backed-up"]
+    assert sorted(backup.merge("backed-up")) == [
+        f"object {key} of bucket backed-up" for key in ("pruned", "reverted")
+    ]
     assert list(map(bucket.sizes, keys)) == [[3, 2, 1, 9], [1], [2, 1], [None, 2, 1]]
+
+
+def test_a_restore_names_the_objects_that_stay_deleted_or_overwritten(site):
+    bucket = Bucket(site, "undone")
+    bucket.put("null")
+    bucket.set(ENABLED)
+    for key in ("deleted", "overwritten", "untouched"):
+        bucket.put(key, 1)
+    backup = Backup(site)
+    marker = bucket.delete("deleted")
+    bucket.delete("null")
+    bucket.put("overwritten", 2)
+    names = [f"object {key} of bucket undone" for key in ("deleted", "null", "overwritten")]
+    assert sorted(backup.merge("undone")) == names
+
+    bucket.delete("deleted", marker.version_id)  # As the report advises.
+    assert sorted(backup.merge("undone")) == names[1:]
+    assert site.read("undone", "deleted") == bytes(1)
 
 
 def test_a_restore_by_prefix_brings_the_key_that_equals_the_prefix(site):
