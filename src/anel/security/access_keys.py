@@ -43,6 +43,11 @@ def ids_of(role: Role) -> list[str]:
     return [name.removeprefix(_SCHEME) for name in role.secrets if name.startswith(_SCHEME)]
 
 
+def fingerprints_of(role: Role) -> dict[str, str]:
+    """Return the fingerprint of the encryption key that each access key of a role needs, by id."""
+    return {each: fingerprint_of(role.secrets[_SCHEME + each]) for each in ids_of(role)}
+
+
 def check_id(key_id: str) -> None:
     """Raise `InvalidRequest` unless a given id can stand unescaped in headers and in SCRAM."""
     if not re.fullmatch(r"[A-Za-z0-9_.@-]{1,128}", key_id):
@@ -61,7 +66,7 @@ def secrets_of_only(key: AccessKey, role: Role, keys: EncryptionKeys) -> dict[st
 
 def add(roles: Roles, name: str, key_id: str, encrypted: bytes) -> Changes:
     role = _known(roles, name)
-    if len(ids_of(role)) >= KEYS_MAX:
+    if key_id not in ids_of(role) and len(ids_of(role)) >= KEYS_MAX:
         raise InvalidRequest(f"{name} has {KEYS_MAX} access keys, the most allowed; drop one")
     return {name: replace(role, secrets={**role.secrets, _SCHEME + key_id: encrypted})}
 

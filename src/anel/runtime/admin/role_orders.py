@@ -14,6 +14,7 @@ first superuser, or regains access to a ring whose passwords are lost.
 import asyncio
 import logging
 import os
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -279,6 +280,19 @@ def shared_key(node: Node, encryption: EncryptionKeys) -> str:
             f"have not responded: {_lacking(node, keys[-1])}; set encryption_keys there"
         )
     return found
+
+
+def key_warnings(node: Node) -> list[str]:
+    """Warn of the access keys that this node cannot decrypt. Every role may read the status."""
+    needed = Counter(
+        each for role in node.roles for each in access_keys.fingerprints_of(role).values()
+    )
+    return [
+        f"node {short(node.settings.node)} lacks the encryption key {fingerprint}, and so refuses "
+        f"{count:,} of the access keys: add it to encryption_keys, or replace those access keys"
+        for fingerprint, count in needed.items()
+        if fingerprint not in node.settings.encryption_keys
+    ]
 
 
 def _lacking(node: Node, key: str) -> str:

@@ -17,6 +17,7 @@ from anel.doors.kit.door import PostponedError
 from anel.doors.kit.ring import call
 from anel.errors import ConfigurationError, InvalidRequest, NotReady
 from anel.node.node import Node
+from anel.node.own_states import nodes_without_key
 from anel.runtime.admin.role_orders import check_resource, shared_key
 from anel.security import access_keys, changes
 from anel.security.encryption import EncryptionKeys
@@ -126,11 +127,36 @@ class DeclaredRoles:
         if self._missing(self.items):
             raise PostponedError("their roles do not exist yet")
         missing = self._missing(self.keys)
-        if missing:
+        if missing or self._unreadable_keys():
             self._fingerprint = self._shared_key()
         has_changed = bool(missing) and await self._commit("access keys", missing)
+        for name, key_id in self._unreadable_keys():
+            summary = f"the access key {key_id} has its declared secret again"
+            await call(
+                partial(
+                    self._node.roles.change, summary, partial(self._renew_key, name, key_id)
+                )
+            )
         self._warn_of_other_secrets()
         return has_changed
+
+    def _unreadable_keys(self) -> list[tuple[str, str]]:
+        """List the role and id of each declared key that no node can decrypt, as after a restore."""
+        node = self._node
+        peers = [each for each in node.ring.members if each != node.settings.node]
+        return [
+            (role.name, key_id)
+            for role in filter(None, map(node.roles.get, self._declared))
+            for key_id, fingerprint in access_keys.fingerprints_of(role).items()
+            if key_id in self._declared[role.name].access_key
+            and fingerprint not in self._encryption.fingerprints
+            and nodes_without_key(fingerprint, peers, node.membership) == peers
+        ]
+
+    def _renew_key(self, name: str, key_id: str) -> Changes:
+        # An operator may have dropped the key meanwhile.
+        is_needed = (name, key_id) in self._unreadable_keys()
+        return self._put_key(name, key_id, self._node.roles) if is_needed else {}
 
     def _missing(self, items: list[Item]) -> list[Item]:
         """Return the items that are not recorded. The record only grows, so this needs no quorum."""
@@ -211,8 +237,9 @@ class DeclaredRoles:
         owner = next((role for role in roles if key_id in access_keys.ids_of(role)), None)
         if owner is not None and owner.name != name:
             raise InvalidRequest(f"the access key {key_id} belongs to {owner.name}")
-        if owner is not None:
-            return {}
+        return self._put_key(name, key_id, roles) if owner is None else {}
+
+    def _put_key(self, name: str, key_id: str, roles: Roles) -> Changes:
         secret = self._declared[name].access_key[key_id].secret.encode()
         encrypted = self._encryption.encrypt(secret, self._fingerprint)
         return access_keys.add(roles, name, key_id, encrypted)
