@@ -65,6 +65,7 @@ from anel.runtime.net.wiretap import Wiretap
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
 from anel.runtime.reserve import Reserve
+from anel.runtime.scrub_progress import ScrubProgress
 from anel.runtime.siblings import Siblings
 from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, load
 from anel.runtime.upkeep import Upkeep
@@ -155,6 +156,7 @@ class NodeServer:
         self.store: RecordStore | None = None
         self._reserve: Reserve | None = None
         self._upkeep: Upkeep | None = None
+        self._scrub: ScrubProgress | None = None
         self._cpu_wait: CpuWait | None = None
         self._password_threads: ThreadPool | None = None
         self._vector_thread: ThreadPool | None = None
@@ -380,6 +382,9 @@ class NodeServer:
                 worker=thread,
             )
             node.checkpoints.participant.files = self._checkpoints
+            self._scrub = ScrubProgress(
+                store.upkeep, self._data / STORE / "live", env.wall_us, thread
+            )
         self._readiness = Readiness(
             node, self._takes_requests, lambda: self._creator.lacks if self._creator else ""
         )
@@ -516,6 +521,7 @@ class NodeServer:
             faults_at=self._faults_at,
             backups=self._backups,
             role_orders=self._role_orders(),
+            scrub_age_s=lambda: self._scrub.age_s if self._scrub else -1,
             advice_when_down=self.config.advice_when_down,
             function_states=lambda: self.functions.states() if self.functions else {},
         )
@@ -675,6 +681,8 @@ class NodeServer:
         if self._node is not None:
             self._overload.look(self._node.membership)
         self._keep_reserve()
+        if self._scrub is not None:
+            self._scrub.look()
         if self._node is not None and self._node.is_ready:
             self._node.disk_space.look()
         store, links = self.store, self.transport
@@ -746,7 +754,7 @@ class NodeServer:
         if self._orders is not None:
             self._orders.close()
             self._orders = None
-        self.store = None
+        self.store = self._scrub = None
         self._disk.close(flush=flush)
         if node is not None:
             log.info("node stopped flush=%s", "yes" if flush else "no")

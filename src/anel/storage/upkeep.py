@@ -16,7 +16,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from enum import Enum, auto
 from itertools import accumulate
-from typing import Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.limits import LEAVES
 from anel.storage.store import Page, Record
@@ -59,6 +59,14 @@ class WorkKind(Enum):
     IDLE = auto()  # Nothing was done.
 
 
+class ScrubPosition(NamedTuple):
+    """The next leaf that the scrub reads. The states come first, from `state` on, if that is set."""
+
+    table: bytes
+    leaf: int
+    state: bytes
+
+
 class _Kept(Protocol):
     scrub_corrections: int
 
@@ -86,6 +94,7 @@ class Upkeep:
         self._scrub_record_ns_max = _S // scrub_records_per_s
         self.scrub_period_s_max = scrub_period_s_max
         self.scrub_record_ns = self._scrub_record_ns_max
+        self.scrubs_finished = 0
         self._scanned: TableSummary | None = None
         self._scanned_leaf = 0
         self._scan_steps = 0
@@ -110,6 +119,16 @@ class Upkeep:
     def scrub_period_s(self) -> float:
         """The time within which the scrub reads every record."""
         return self._scrub_cost() * self.record_ns() / _S
+
+    @property
+    def scrub_position(self) -> ScrubPosition:
+        leaf = max(0, self._scrub_leaf - (self._scanned is not None))  # It may be half read.
+        return ScrubPosition(self._scrub_table, leaf, self._scrub_state)
+
+    def resume_scrub(self, position: ScrubPosition) -> None:
+        """Go on from where the scrub of an earlier process was."""
+        self._scrub_table, self._scrub_leaf, self._scrub_state = position
+        self.scrub_record_ns = self.record_ns()
 
     def _scrub_cost(self) -> int:
         """Return the most that one pass of the scrub costs, measured in record reads."""
@@ -302,6 +321,7 @@ class Upkeep:
         else:
             self._states, self._states_read = self._states_read, 0
             self._scrub_state = b""
+            self.scrubs_finished += 1
         self._scrubbed(SCRUB_LEAF_RECORDS + len(states), now)
 
     def _scrubbed(self, records: int, now: int) -> None:

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,7 +15,7 @@ import yaml
 
 from anel.registry import base_ports
 from anel.runtime.net.reached import TELLING_DOORS
-from tests.clients.kit.compose_clients import clients_of, fetch
+from tests.clients.kit.compose_clients import Clients, clients_of, fetch
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 from tools.source import ROOT
@@ -124,3 +125,22 @@ def test_a_settings_file_turns_the_mode_off(node):
     done = node.anel("node", "--config-if-present", "anel.toml", **FIRST)
     assert done.returncode == 2
     assert "without passwords and TLS between nodes" in done.stderr
+
+
+def test_a_restore_without_the_encryption_key_renews_declared_keys_and_counts_the_others(node):
+    keys = "".join(f'access_key.{each}.secret = "secret"\n' for each in ("KEPT", "DROPPED"))
+    (node.folder / "declared.toml").write_text(f"[role.app]\nsuperuser = true\n{keys}")
+    declared = FIRST | {"ANEL_DECLARE_FILE": "declared.toml"}
+    with node.running(declared):
+        node.anel("role", "drop-key", "app", "DROPPED").check_returncode()
+        node.anel("role", "add-key", "app").check_returncode()
+        node.anel("backup", "--to", "saved").check_returncode()
+    shutil.rmtree(node.folder / "node")
+    with node.running(FIRST):
+        node.anel("restore", "saved", "--roles").check_returncode()
+        assert "refuses 2 of the access keys" in node.anel("status").stdout
+    with node.running(declared):
+        assert "refuses 1 of the access keys" in node.anel("status").stdout
+        assert "DROPPED" not in node.anel("role", "list", "--json").stdout
+        with Clients("127.0.0.1", node.ports, "", "KEPT", "secret").aws("s3") as s3:
+            assert s3.list_buckets()["Buckets"] == []

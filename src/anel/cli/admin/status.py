@@ -343,6 +343,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
     if space := _space(nodes):
         pairs.append(("disk space", space))
+    if scrub := _scrub(nodes):
+        pairs.append(("scrub", scrub))
     pairs.append(("measured", measurements_text(report, nodes)))
     if report["change"]:
         pairs.append(("changing", change_text(report["change"], nodes)))
@@ -391,6 +393,19 @@ def _space(nodes: list[dict[str, Any]]) -> str:
         first = min(filling, key=itemgetter("full_in_seconds"))
         line += f"; node {first['id'][:8]} is full in {duration_text(first['full_in_seconds'])}"
     return by_number(line, nodes)
+
+
+def _scrub(nodes: list[dict[str, Any]]) -> str:
+    """Say when the node that has gone longest without a whole scrub last finished one."""
+    ages = {it["id"][:8]: it["scrub_age_seconds"] for it in nodes if "scrub_age_seconds" in it}
+    if not ages:
+        return ""
+    if unfinished := [name for name, age_s in ages.items() if age_s == UNKNOWN]:
+        where = f"{len(unfinished)} nodes" if unfinished[1:] else f"node {unfinished[0]}"
+        return by_number(f"the first check of all stored data is under way on {where}", nodes)
+    oldest = max(ages, key=ages.__getitem__)
+    line = f"last finished {duration_text(ages[oldest])} ago on node {oldest}"
+    return by_number(line, nodes) + ", and since then on the others" * (len(ages) > 1)
 
 
 def _backup(report: dict[str, Any]) -> str:

@@ -59,6 +59,8 @@ class NodeReport(msgspec.Struct):
         return_obstacle: Why it cannot take its share although that is due; only it knows this too.
         is_passed: Serial tables are purged without it.
         lacks_serial_rows: It is passed, or has returned and not yet copied its serial tables anew.
+        scrub_age_seconds: How long ago its scrub last finished, or -1 if none has. Only the
+            answering node has this field.
     """
 
     id: str
@@ -95,6 +97,7 @@ class NodeReport(msgspec.Struct):
     is_passed: bool = False
     lacks_serial_rows: bool = False
     waiting_bytes: int = -1
+    scrub_age_seconds: int | msgspec.UnsetType = msgspec.UNSET
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id[:8]

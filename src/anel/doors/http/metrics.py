@@ -159,6 +159,7 @@ _TABLE: Final = {
     "anel_debt_bytes": "Estimated size of the writes that have not reached every replica, in bytes.",
     "anel_debt_heal_seconds": "Estimated seconds until all writes are fully replicated; +Inf while a replica is down.",
     "anel_scrub_period_seconds": "Seconds in which the scrub rereads every stored record.",
+    "anel_scrub_age_seconds": "Seconds since the scrub last finished reading the store; -1 until it has.",
     "anel_scrub_corrections_total": "Merkle tree leaves corrected by the scrub because they did not match the stored records.",
     "anel_ring_changing": "1 while this node sees a ring change in progress.",
     "anel_ring_change_percent": "Progress of this node's incoming data in the current ring change; 100 when complete.",

@@ -79,7 +79,7 @@ from anel.runtime.admin.ring_orders import (
     plan_ring,
     way_of,
 )
-from anel.runtime.admin.role_orders import RoleOrders
+from anel.runtime.admin.role_orders import RoleOrders, key_warnings
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
@@ -111,6 +111,7 @@ class NodeAdmin:
         function_states: Returns the state of each of the node's functions.
         backups: The node's backup service, or None if the node has no data folder.
         advice_when_down: The setting of that name.
+        scrub_age_s: Returns how long ago the scrub last finished, or -1.
     """
 
     def __init__(
@@ -129,7 +130,9 @@ class NodeAdmin:
         backups: BackupPort | None = None,
         advice_when_down: str = "",
         role_orders: RoleOrders | None = None,
+        scrub_age_s: Callable[[], int] = lambda: -1,
     ) -> None:
+        self._scrub_age_s = scrub_age_s
         self._advice_when_down = advice_when_down
         self._role_orders = role_orders
         self._logins = backend.logins
@@ -202,6 +205,7 @@ class NodeAdmin:
                 *shared_machine_warnings(node),
                 *datacenter_warnings(node),
                 *disk_warnings(node),
+                *key_warnings(node),
                 *limit_warnings(node, names_buckets=self._logins.at_first is not None),
             ],
             survives=survivals(node, verdict.absent),
@@ -432,6 +436,7 @@ class NodeAdmin:
         yield from self._own_measures()
         yield from backup_measures(self.backups.report() if self.backups else None)
         yield from node_measures(self._node)
+        yield "anel_scrub_age_seconds", "", self._scrub_age_s()
         yield from health_measures(self._node)
 
     def _replicas(self, token: int, keyspace: Keyspace) -> list[NodeReport]:
@@ -492,6 +497,7 @@ class NodeAdmin:
             report.returns_in_seconds = seconds
             report.return_obstacle = "" if seconds else self._node.healing.obstacle
         report.damage = store.damage
+        report.scrub_age_seconds = self._scrub_age_s()
         report.lacks_serial_rows = self._node.replica.bounds.lacks_serial
         report.doors = {
             name: address for name, address in self._node.settings.doors if name in DOORS
