@@ -592,7 +592,9 @@ FUNCTION_LOG_REPLY_CHARS_MAX = 256 * KIB  # One node's lines go to another in on
 
 # Backups.
 BACKUP_PAUSE_MS_MAX = 400  # A round trip between continents fits, and no request times out.
-CHECKPOINT_WORK_MS_MAX = 300_000  # To link or to sync a node's files.
+CHECKPOINT_WORK_MS_MAX = 300_000  # To link a node's tables.
+CHECKPOINT_KEEP_MS_MAX = 3_600_000  # To link its part files, of which it may have millions.
+BACKUP_TAKE_S = (CHECKPOINT_WORK_MS_MAX + CHECKPOINT_KEEP_MS_MAX) // 1_000  # A command's wait.
 # A slow upload has a day; meanwhile old files take up the disk.
 CHECKPOINT_KEPT_MS = 86_400_000
 CHECKPOINTS_MAX = 4  # On one node; a further one replaces the oldest.
@@ -601,7 +603,9 @@ CHECKPOINTS_MAX = 4  # On one node; a further one replaces the oldest.
 BACKUP_CHUNK_BYTES = 1 * MIB  # One message and one object; a growing log repeats its last.
 BACKUP_OWN_CHUNK_BYTES = 256 * KIB  # A value that is worth an object of its own in a target.
 BACKUP_TRANSFERS_MAX = 4  # Chunks under way at once; they share the links with replication.
-BACKUP_LISTED_FILES_MAX = 128  # In one answer; a file has up to 2,048 chunks of 70 bytes each.
+BACKUP_LISTED_CHUNKS_MAX = (
+    4_096  # Of 100 bytes each; an answer ends with the file that has more.
+)
 BACKUP_LISTINGS_MAX = 4  # Checkpoints that a node hashes at once; then the oldest is given up.
 BACKUP_CALL_MS = 15_000  # For a chunk from another node, whose disk and link may be busy.
 BACKUP_LEASE_S = 3_600  # So long the chunks of a backup whose command has died are spared.

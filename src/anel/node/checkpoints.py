@@ -5,7 +5,7 @@
     PREPARE   link the files that will not change; nodes that do not answer are left out
     PAUSE     report no further fsync, so that nothing new is acknowledged; take the checkpoint
     RESUME    sent once all have answered PAUSE: go on, and confirm that the pause lasted
-    KEEP      sent once all have confirmed: complete the files, and write the manifest
+    KEEP      sent once all have confirmed: link the part files, complete the others, and write the manifest
 
 All nodes were paused when the last answer to PAUSE arrived. Each checkpoint holds all that its node
 had reported durable by then, and a prefix of the rest. So together they are what a power failure at
@@ -35,6 +35,7 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, body
 from anel.limits import (
     BACKUP_PAUSE_MS_MAX,
+    CHECKPOINT_KEEP_MS_MAX,
     CHECKPOINT_KEPT_MS,
     CHECKPOINT_WORK_MS_MAX,
     CHECKPOINTS_MAX,
@@ -397,7 +398,9 @@ class Checkpoints:
 
     async def _insist(self, order: Order, nodes: Sequence[NodeId]) -> dict[NodeId, Report]:
         """Ask until each node has finished the step or seems absent; return the final reports."""
-        deadline_ns = self._env.now_ns() + CHECKPOINT_WORK_MS_MAX * _NS
+        is_keep = order.step is CheckpointStep.KEEP
+        limit_ms = CHECKPOINT_KEEP_MS_MAX if is_keep else CHECKPOINT_WORK_MS_MAX
+        deadline_ns = self._env.now_ns() + limit_ms * _NS
         reports: dict[NodeId, Report] = {}
         misses = dict.fromkeys(nodes, 0)
         while True:

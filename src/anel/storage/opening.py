@@ -26,6 +26,7 @@ from anel.storage.checkpoint import copy_checkpoint, is_table, link
 from anel.storage.folder import StoreFolder, size_of
 from anel.storage.key_spaces import META, RECOVERING
 from anel.storage.ledger import Ledger, Mark, manifest_in_use, manifest_path, read_mark
+from anel.storage.parts.copies import PARTS, link_parts
 from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_files.manifest import cut_torn_change
 from anel.storage.rocks_options import (
@@ -101,7 +102,7 @@ def create_from_copy(
     *,
     has_changes: bool,
 ) -> None:
-    """Create a store that shares the tables of a backup's copy, which stays as it is.
+    """Create a store that shares the tables and part files of a backup's copy, which stays as it is.
 
     Args:
         root: The new store's folder.
@@ -119,11 +120,14 @@ def create_from_copy(
             for name in names:
                 if not is_table(name):  # They need no sync, since opening replaces them.
                     shutil.copyfile(copy / name, folder.database / name)
+            link_parts(copy.with_name(PARTS), folder.parts)
             write_options(folder.options, STRICT, compactions=Compactions.PAUSED)
             _put_metas(folder, metas)
             folder.end_creating()
             if has_changes:
                 folder.allow_changes()
+            if folder.parts.exists():
+                folder.allow_parts()
     except Exception as error:  # rocksdict raises plain Exceptions.
         raise DiskFailed(f"cannot create a store in {root} from {copy}: {error}") from error
 

@@ -3,6 +3,7 @@
 A copy may lack tables (sstables and blob files) that are stored elsewhere. A dangling link holds
 the place of each, so a read that needs one fails with an error that names it. The table is then
 fetched and the read repeated. RocksDB thus decides which files a key needs, and caches no error.
+A part file is fetched when its stub is read.
 
 Source: `anel.storage.checkpoint` makes such copies.
 """
@@ -20,6 +21,9 @@ from anel.errors import CorruptData, DiskFailed
 from anel.storage.key_spaces import META, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.opening import damage_in, missing_values, release
+from anel.storage.parts.copies import PARTS
+from anel.storage.parts.folder import name_of, read_part
+from anel.storage.parts.stubs import file_of, filled, hollow, is_stub
 from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_options import STATES_FAMILY, STRICT, write_options
 from anel.storage.store import Record
@@ -46,7 +50,8 @@ class StoreCopy:
     """A backup's copy of one node's store, opened read-only.
 
     Args:
-        fetch: Replaces a deferred table with its file. Its errors pass through.
+        fetch: Replaces a deferred table with its file, or fetches a part file. Its errors
+            pass through.
 
     Raises:
         CorruptData: The copy is damaged or incomplete.
@@ -55,6 +60,7 @@ class StoreCopy:
 
     def __init__(self, database: Path, fetch: Callable[[Path], None] | None = None) -> None:
         self._path, self._fetch = database, fetch
+        self._parts = database.with_name(PARTS)
         for path in [*sorted(database.glob("*.log")), *sorted(database.glob("MANIFEST-*"))]:
             if broken_header(path) is not None:
                 raise CorruptData(f"the copy in {database} is damaged: {path.name}")
@@ -89,8 +95,25 @@ class StoreCopy:
 
     def records(self, start: bytes, end: bytes) -> Iterator[Record]:
         """Read records with start <= key < end, in order."""
-        stored = self._run(self.database, start, end)
+        stored = map(self._with_part, self._run(self.database, start, end))
         return map(self._with_changes, stored) if self._changes else stored
+
+    def _with_part(self, record: Record) -> Record:
+        key, value = record
+        if not is_stub(value):
+            return record
+        file = file_of(value)
+        if (
+            self._fetch is not None
+            and not (path := self._parts / name_of(file.number)).exists()
+        ):
+            self._fetch(path)
+        try:
+            return key, filled(hollow(value), read_part(self._parts, file))
+        except CorruptData as error:
+            raise CorruptData(
+                f"the copy in {self._path.parent} is damaged: {error.text}"
+            ) from error
 
     def _with_changes(self, record: Record) -> Record:
         changes = self._changes.get(record[0])

@@ -3,7 +3,8 @@
 ::
 
     DATA/checkpoints/ID/db/              the store: hard links, where the disk allows it
-    DATA/checkpoints/ID/manifest.json    node, time, ring and list of files; written last
+    DATA/checkpoints/ID/parts/           its part files, which are linked after the pause
+    DATA/checkpoints/ID/manifest.json    node, time, ring, and the files of db/; written last
 
     {"do": "checkpoint-probe"}                     ->   {"members": [...]}
     {"do": "checkpoint-take", "stopped": [...]}    ->   an `Instant`
@@ -14,9 +15,12 @@ Source: `anel.node.checkpoints`.
 
 import json
 import logging
+import os
 import shutil
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any, Literal
@@ -28,20 +32,24 @@ from anel.backup.restoring.runs import Run
 from anel.backup.unfinished import runs_in, unfinished_in
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
-from anel.errors import AnelError
+from anel.errors import AnelError, DiskFailed
 from anel.node.checkpoints import Instant
 from anel.node.node import Node
 from anel.ring.ring_view import RingView
 from anel.storage.checkpoint import Checkpoint, sizes
 from anel.storage.folder import write_durably
+from anel.storage.parts.copies import PARTS, link_parts, measure_parts
+from anel.storage.parts.folder import hold
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done, Syncer
 
 FORMAT = 1  # The format of manifest.json and of the checkpoint's folder.
 # The format if large rows have pending changes, which earlier releases would miss.
 WITH_CHANGES = 2
+WITH_PARTS = 3  # It has part files, and may have such changes too.
 MANIFEST = "manifest.json"
 _FOLDER = "checkpoints"
+_HOLD_TRIES_MAX, _HOLD_PAUSE_S = 10_000, 0.002  # A store removes a few files at a time.
 
 log = logging.getLogger("anel.server")
 
@@ -80,6 +88,36 @@ def manifest_of(
     }
 
 
+def with_files(manifest: dict[str, Any], copy: Path) -> dict[str, Any]:
+    """Add a complete copy's files to its manifest. Part files are only counted."""
+    manifest = manifest | {"files": sizes(copy / "db")}
+    if (copy / PARTS).exists():
+        manifest |= {"format": WITH_PARTS, "parts": measure_parts(copy / PARTS)}
+    return manifest
+
+
+def stored_bytes(manifest: dict[str, Any]) -> int:
+    """Return the size of a copy's files."""
+    return int(sum(manifest["files"].values()) + manifest.get("parts", {}).get("size_bytes", 0))
+
+
+@contextmanager
+def held(parts: Path) -> Iterator[None]:
+    """Keep a store from removing part files, from before a copy's instant until it has them."""
+    for _ in range(_HOLD_TRIES_MAX):
+        with suppress(BlockingIOError):
+            descriptor = hold(parts)
+            break
+        time.sleep(_HOLD_PAUSE_S)
+    else:
+        raise DiskFailed(f"another process keeps the files in {parts} locked; try again")
+    try:
+        yield
+    finally:
+        if descriptor is not None:
+            os.close(descriptor)
+
+
 def write_manifest(copy: Path, manifest: dict[str, Any]) -> None:
     """Write the manifest, which completes a checkpoint. Its files must be durable first."""
     write_durably(copy / MANIFEST, json.dumps(manifest, indent=1) + "\n")
@@ -89,6 +127,15 @@ class _Order(msgspec.Struct):
     do: Literal["checkpoint-probe", "checkpoint-take", "checkpoint-drop"]
     stopped: list[str] = []
     id: str = ""
+
+
+@dataclass(slots=True)
+class _Begun:
+    """A checkpoint that has not been dropped. `resources` are its hold and its open files."""
+
+    checkpoint: Checkpoint
+    resources: ExitStack = field(default_factory=ExitStack)
+    manifest: dict[str, Any] = field(default_factory=dict)
 
 
 class DiskCheckpoints:
@@ -116,21 +163,27 @@ class DiskCheckpoints:
         self._data, self._database = data, database
         self._cluster_name = cluster_name
         self._worker = worker
-        self._begun: dict[str, Checkpoint] = {}
-        self._manifests: dict[str, dict[str, Any]] = {}
+        self._parts = database.with_name(PARTS)
+        self._begun: dict[str, _Begun] = {}
         if (data / _FOLDER).exists():
             worker.run(partial(shutil.rmtree, data / _FOLDER), _deleted)
 
     def prepare(self, id_: str, done: Done) -> None:
         target = checkpoint_folder(self._data, id_) / "db"
-        self._begun[id_] = checkpoint = Checkpoint(self._database, target)
-        self._worker.run(checkpoint.prepare, done)
+        self._begun[id_] = begun = _Begun(Checkpoint(self._database, target))
+
+        def prepare() -> None:
+            begun.resources.callback(begun.checkpoint.close)
+            begun.checkpoint.prepare()
+            begun.resources.enter_context(held(self._parts))
+
+        self._worker.run(prepare, done)
 
     def take(self, id_: str) -> None:
-        node, store = self._node, self._store
+        node, store, begun = self._node, self._store, self._begun[id_]
         store.write_log()
-        self._begun[id_].pin()
-        self._manifests[id_] = manifest_of(
+        begun.checkpoint.pin()
+        begun.manifest = manifest_of(
             self._cluster_name,
             node.settings.node,
             node.ring.view,
@@ -141,26 +194,32 @@ class DiskCheckpoints:
         )
 
     def keep(self, instant: Instant, done: Done) -> None:
-        checkpoint, manifest = self._begun.pop(instant.id), self._manifests.pop(instant.id)
-        folder = checkpoint_folder(self._data, instant.id)
+        begun, folder = self._begun[instant.id], checkpoint_folder(self._data, instant.id)
+        resources = begun.resources.pop_all()  # From now on only the thread may release them.
+
+        def is_wanted(path: str) -> bool:
+            if instant.id not in self._begun:
+                raise DiskFailed("the checkpoint was dropped")
+            return True
 
         def complete() -> None:
-            checkpoint.complete()
-            files, own = sizes(folder / "db"), msgspec.to_builtins(instant)
-            write_manifest(folder, manifest | {"instant": own, "files": files})
+            with resources:
+                begun.checkpoint.complete()
+                link_parts(self._parts, folder / PARTS, is_wanted)
+            manifest = begun.manifest | {"instant": msgspec.to_builtins(instant)}
+            write_manifest(folder, with_files(manifest, folder))
 
         self._worker.run(complete, done)
 
     def drop(self, id_: str) -> None:
-        self._manifests.pop(id_, None)
-        if (checkpoint := self._begun.pop(id_, None)) is not None:
-            checkpoint.close()
+        if (begun := self._begun.pop(id_, None)) is not None:
+            self._worker.run(begun.resources.close, _deleted)  # It may still be preparing.
         self._worker.run(partial(shutil.rmtree, checkpoint_folder(self._data, id_)), _deleted)
 
     def close(self) -> None:
         """Release the files of checkpoints that will never be completed."""
         while self._begun:
-            self._begun.popitem()[1].close()
+            self._begun.popitem()[1].resources.close()
 
     def take_order(self, line: bytes, answer: Callable[[bytes], None]) -> bool:
         """Serve a checkpoint request from the local socket; return False for other lines."""

@@ -13,12 +13,16 @@ from itertools import pairwise, repeat
 from pathlib import Path
 
 from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_OWN_CHUNK_BYTES
+from anel.storage.parts.folder import SUFFIX
 from anel.storage.rocks_files.blob_format import blob_records
 
 
 def chunk_sizes(path: Path) -> Iterator[int]:
     """Yield the sizes of a file's chunks, each less than twice `BACKUP_CHUNK_BYTES`."""
     file_bytes = path.stat().st_size
+    if path.suffix == SUFFIX and 0 < file_bytes < 2 * BACKUP_CHUNK_BYTES:
+        yield file_bytes
+        return
     if path.suffix != ".blob":
         for start in range(0, file_bytes, BACKUP_CHUNK_BYTES):
             yield min(BACKUP_CHUNK_BYTES, file_bytes - start)

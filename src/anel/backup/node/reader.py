@@ -1,45 +1,76 @@
 """Lists and reads the files of this node's checkpoints, and hashes them in a thread."""
 
+import json
 import threading
-from hashlib import sha256
+import time
+from collections import deque
+from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 
-from anel.backup.node.checkpoint_files import checkpoint_folder
-from anel.backup.node.chunking import chunk_sizes
+from anel.backup.node.checkpoint_files import MANIFEST, checkpoint_folder, stored_bytes
+from anel.backup.node.digests import Digests, Hashed, chunks_of
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
-from anel.limits import BACKUP_LISTED_FILES_MAX, BACKUP_LISTINGS_MAX
+from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX
+
+_AHEAD_FILES_MAX = 2 * BACKUP_LISTED_CHUNKS_MAX  # Hashed and not yet asked for.
+_WAIT_S = 0.05
+_UNASKED_S_MAX = 600  # Then the command has died.
 
 
 class _Hashing:
-    """Hashes one checkpoint's files, chunk by chunk, in a background thread.
+    """Hashes one checkpoint's files in a background thread, a little ahead of the requests.
 
-    Only that thread appends to `files`.
+    Args:
+        skip: The number of files that the command has already.
     """
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
-        self.files: list[tuple[str, list[tuple[str, int]]]] = []
-        self.total_bytes = 0
-        self.error: OSError | None = None
-        self.is_done = self.is_abandoned = False
-        threading.Thread(target=self._run, name="anel-backup", daemon=True).start()
+    def __init__(self, folder: Path, digests: Digests, skip: int) -> None:
+        self._folder, self._digests, self._skip = folder, digests, skip
+        self._ahead: deque[Hashed] = deque()  # Only the thread appends.
+        self._page: list[Hashed] = []  # The last answer, which may be asked for again.
+        self._total_bytes = 0
+        self._error: OSError | None = None
+        self._is_done = self.is_abandoned = False
+        threading.Thread(target=self._run, args=[skip], name="anel-backup", daemon=True).start()
 
-    def _run(self) -> None:
+    def can_answer(self, skip: int) -> bool:
+        return not self.is_abandoned and 0 <= skip - self._skip <= len(self._page)
+
+    def listing(self, skip: int) -> Listing:
+        if self._error is not None:
+            raise self._error
+        is_done = self._is_done  # Read before `_ahead`, or the last files could be missed.
+        self._page, self._skip = self._page[skip - self._skip :], skip
+        count = sum(len(chunks) for _, chunks in self._page)
+        while self._ahead and count < BACKUP_LISTED_CHUNKS_MAX:
+            self._page.append(self._ahead.popleft())
+            count += len(self._page[-1][1])
+        return Listing(dict(self._page), self._total_bytes, is_done and not self._ahead)
+
+    def _run(self, skip: int) -> None:
         try:
-            paths = [*sorted((self._folder / "db").iterdir()), self._folder / "manifest.json"]
-            self.total_bytes = sum(path.stat().st_size for path in paths)
-            for path in paths:
-                chunks = []
-                with path.open("rb") as file:
-                    for data in map(file.read, chunk_sizes(path)):
-                        if self.is_abandoned:
-                            return
-                        chunks.append((sha256(data).hexdigest(), len(data)))
-                self.files.append((str(path.relative_to(self._folder)), chunks))
+            for file in islice(self._files(), skip, None):
+                self._ahead.append(file)
+                deadline_s = time.monotonic() + _UNASKED_S_MAX
+                while len(self._ahead) >= _AHEAD_FILES_MAX and not self.is_abandoned:
+                    time.sleep(_WAIT_S)
+                    if time.monotonic() > deadline_s:
+                        self.is_abandoned = True
+                if self.is_abandoned:
+                    return
         except OSError as error:
-            self.error = error
+            self._error = error
+        except ValueError as error:
+            self._error = OSError(f"{MANIFEST} is damaged: {error}")
         else:
-            self.is_done = True
+            self._is_done = True
+
+    def _files(self) -> Iterator[Hashed]:
+        text = (self._folder / MANIFEST).read_bytes()
+        self._total_bytes = stored_bytes(json.loads(text)) + len(text)
+        yield from self._digests.files(self._folder)
+        yield MANIFEST, chunks_of(self._folder / MANIFEST)
 
 
 class CheckpointReader:
@@ -50,28 +81,30 @@ class CheckpointReader:
 
     def __init__(self, data: Path) -> None:
         self._data = data
+        self._digests = Digests(data / "store" / "digests")
         self._hashings: dict[str, _Hashing] = {}
 
     def listing(self, order: ListFiles) -> Listing:
         instant, skip = order.instant, order.skip
+        if instant in self._hashings and not self._hashings[instant].can_answer(skip):
+            self._hashings.pop(instant).is_abandoned = True
         if instant not in self._hashings:
             if len(self._hashings) == BACKUP_LISTINGS_MAX:
                 self._hashings.pop(next(iter(self._hashings))).is_abandoned = True
-            self._hashings[instant] = _Hashing(checkpoint_folder(self._data, instant))
-        hashing = self._hashings[instant]
-        if hashing.error is not None:
-            raise hashing.error
-        is_done = hashing.is_done  # Read before `files`, or the last files could be missed.
-        files = hashing.files[skip : skip + BACKUP_LISTED_FILES_MAX]
-        is_complete = is_done and skip + len(files) >= len(hashing.files)
-        if is_complete:
-            del self._hashings[instant]  # A repeated request hashes again.
-        return Listing(dict(files), hashing.total_bytes, is_complete)
+            folder = checkpoint_folder(self._data, instant)
+            self._hashings[instant] = _Hashing(folder, self._digests, skip)
+        listing = self._hashings[instant].listing(skip)
+        if listing.is_complete:
+            del self._hashings[instant]  # A repeated request begins again.
+        return listing
 
     def read(self, order: Read) -> Data:
         with (checkpoint_folder(self._data, order.instant) / order.path).open("rb") as file:
             file.seek(order.offset)
-            return Data(file.read(order.size))
+            data = file.read(order.size)
+        if order.has_changed:
+            self._digests.forget(order.path)
+        return Data(data)
 
     def close(self) -> None:
         for hashing in self._hashings.values():

@@ -6,10 +6,17 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from anel.backup.node.checkpoint_files import FORMAT, MANIFEST, WITH_CHANGES
+from anel.backup.node.checkpoint_files import (
+    FORMAT,
+    MANIFEST,
+    WITH_CHANGES,
+    WITH_PARTS,
+    stored_bytes,
+)
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.env import NodeId
 from anel.errors import CommandFailed
+from anel.storage.parts.copies import PARTS, measure_parts
 from anel.storage.store_copy import StoreCopy, is_deferred
 
 
@@ -37,7 +44,7 @@ class BackupSet(Copies):
         found = _manifests_in(folder, 0, 1) or _collected_in(folder)
         if not found:
             raise CommandFailed(f"there is no backup in {folder}: no {MANIFEST} in it")
-        manifests = [_manifest(path) for path in found]
+        manifests = [_manifest(path, with_parts=fetch is None) for path in found]
         self._stores = [StoreCopy(path.parent / "db", fetch) for path in found]
         nodes = [NodeId(bytes.fromhex(manifest["node_id"])) for manifest in manifests]
         copies = list(map(NodeCopy.of, nodes, self._stores))
@@ -47,7 +54,7 @@ class BackupSet(Copies):
         self.manifests = dict(zip(nodes, manifests, strict=True))
         self.folders = {node: path.parent for node, path in zip(nodes, found, strict=True)}
         self.member_count = len(self.view.members) - len(self.view.out)
-        node_bytes = sum(sum(each["files"].values()) for each in manifests) // len(manifests)
+        node_bytes = sum(map(stored_bytes, manifests)) // len(manifests)
         self.stored_bytes: int = node_bytes * self.member_count
         texts = sorted(json.dumps(manifest, sort_keys=True) for manifest in manifests)
         self.id = sha256("".join(texts).encode()).hexdigest()
@@ -84,7 +91,7 @@ def _collected_in(folder: Path) -> list[Path]:
     return list(by_node.values())
 
 
-def _manifest(path: Path) -> dict[str, Any]:
+def _manifest(path: Path, *, with_parts: bool = False) -> dict[str, Any]:
     """Read a manifest and check that its files are present.
 
     Raises:
@@ -92,7 +99,7 @@ def _manifest(path: Path) -> dict[str, Any]:
     """
     try:
         manifest = json.loads(path.read_bytes())
-        if manifest["format"] not in (FORMAT, WITH_CHANGES):
+        if manifest["format"] not in (FORMAT, WITH_CHANGES, WITH_PARTS):
             raise CommandFailed(
                 f"{path} has a format unknown to this release; use the release that created "
                 f"the backup, {manifest.get('release', 'unknown')}"
@@ -102,6 +109,13 @@ def _manifest(path: Path) -> dict[str, Any]:
             file = path.parent / "db" / name
             if not is_deferred(file) and (found := file.stat().st_size) != size:
                 raise CommandFailed(f"{file} has {found} bytes, not {size}")
+        if with_parts and "parts" in manifest:
+            listed, present = manifest["parts"], measure_parts(path.parent / PARTS)
+            if present != listed:
+                raise ValueError(
+                    f"it has {present['count']:,} part files with {present['size_bytes']:,} bytes, "
+                    f"not {listed['count']:,} with {listed['size_bytes']:,}"
+                )
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise CommandFailed(f"the backup in {path.parent} is incomplete: {error}") from error
     return dict(manifest)

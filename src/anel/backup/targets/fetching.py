@@ -21,6 +21,7 @@ from anel.backup.targets.stored import UnreadableError
 from anel.backup.targets.target import open_private
 from anel.errors import CommandFailed
 from anel.printable import bytes_text
+from anel.storage.parts.folder import SUFFIX
 from anel.storage.store_copy import defer, is_deferred
 
 
@@ -51,7 +52,7 @@ def local_backup(
 
     Args:
         which: The backup's name, or the time before which it is the last; None for the newest.
-        on_demand: Fetch the stores' tables only when they are read.
+        on_demand: Fetch the stores' tables and part files only when they are read.
         interruptions: The errors after which the same command would go on; see `fetched`.
     """
     if Path(place).is_dir() and not _is_target(Path(place)):
@@ -118,11 +119,14 @@ class _Copy:
 
     def fetch_all_but_tables(self) -> None:
         with self._writing():
-            paths = [path for path in self._entry.files if not defer(self._place_of(path))]
+            others = (path for path in self._entry.files if not path.endswith(SUFFIX))
+            paths = [path for path in others if not defer(self._place_of(path))]
         self.fetch(paths)
 
     def fetch_file(self, file: Path) -> None:
-        self.fetch([str(file.relative_to(self._folder))])
+        # A part file that its node had lost stays absent, which its reader reports.
+        if (path := file.relative_to(self._folder).as_posix()) in self._entry.files:
+            self.fetch([path])
 
     def fetch(self, paths: Collection[str]) -> None:
         sizes = {path: sum(chunk.size for chunk in self._entry.files[path]) for path in paths}

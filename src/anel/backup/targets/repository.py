@@ -63,6 +63,14 @@ _LEFTOVER_NAME = re.compile(
 _WAIT_S = 0.5
 
 
+class FileChanged(CommandFailed):
+    """A node's file does not match the digest that the node has listed."""
+
+    def __init__(self, piece: Piece) -> None:
+        super().__init__(f"{piece.path} changed after it was hashed")
+        self.piece = piece
+
+
 class _Retention(msgspec.Struct):
     daily: int = 0
     weekly: int = 0
@@ -207,7 +215,7 @@ class Repository:
             def send(piece: Piece) -> int:
                 data = read(piece)
                 if not piece.chunk.matches(data):
-                    raise CommandFailed(f"{piece.path} changed while it was being backed up")
+                    raise FileChanged(piece)
                 self.target.write(_chunk_name(self._stored(piece.chunk)), data)
                 lease.renew()
                 return len(data)

@@ -4,6 +4,7 @@
 
     TO/node0/manifest.json      the node, time, ring, instant and files; written last
     TO/node0/db/                the store: hard links, where the disk allows it
+    TO/node0/parts/             its part files, likewise
 
 Running nodes take checkpoints (`anel.node.checkpoints`), which this process links into the
 backup. This process copies the store of a stopped node itself. That copy belongs to the instant
@@ -30,7 +31,10 @@ import msgspec
 from anel.backup.node.checkpoint_files import (
     MANIFEST,
     checkpoint_folder,
+    held,
     manifest_of,
+    stored_bytes,
+    with_files,
     write_manifest,
 )
 from anel.backup.reading.backup_set import is_instant
@@ -42,7 +46,7 @@ from anel.config import OPERATOR_SOCKET
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
 from anel.errors import AnelError, DiskFailed
-from anel.limits import CHECKPOINT_WORK_MS_MAX
+from anel.limits import BACKUP_TAKE_S
 from anel.node.checkpoints import Instant
 from anel.printable import printable
 from anel.repair.purging import META as PURGE_META
@@ -51,8 +55,9 @@ from anel.repair.serial_purging import META as SERIAL_PURGE_META
 from anel.runtime.identity import STORE, has_left
 from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders
-from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint, sizes
+from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
 from anel.storage.folder import write_durably
+from anel.storage.parts.copies import PARTS, link_parts
 from anel.storage.store_copy import StoreCopy
 from anel.supervisors.data_folder import DataFolder
 
@@ -60,7 +65,6 @@ _AGAIN_MAX = 10  # A live node catches up with the others within about a second.
 _AGAIN_PAUSE_S = 0.5  # A node that is down does not change.
 _ATTEMPTS = 3  # Each through another node, since one may be cut off or be killed.
 _PROBE_S = 3.0
-_TAKE_S = 2 * CHECKPOINT_WORK_MS_MAX / 1000
 _OLDER = "some nodes run an earlier release"
 _FULL = "a node's disk has no room for a checkpoint"
 _OTHERS = "the ring has other nodes too"
@@ -260,7 +264,9 @@ def _of_stopped_ring(
 def take_instant(node_folder: Path, stopped: Collection[str] = ()) -> Instant:
     """Ask a local node to checkpoint its whole ring; see `Checkpoints.take`."""
     try:
-        answer = _order(node_folder, {"do": "checkpoint-take", "stopped": [*stopped]}, _TAKE_S)
+        answer = _order(
+            node_folder, {"do": "checkpoint-take", "stopped": [*stopped]}, BACKUP_TAKE_S
+        )
     except OSError as error:
         raise CommandFailed(f"the node in {node_folder} does not answer: {error}") from error
     if "error" not in answer:
@@ -284,6 +290,7 @@ def _collect(checkpoint: Path, target: Path) -> dict[str, Any]:
         text = (checkpoint / MANIFEST).read_text()
         manifest: dict[str, Any] = json.loads(text)
         copy_checkpoint(checkpoint / "db", target / "db", manifest["files"])
+        link_parts(checkpoint / PARTS, target / PARTS)
         StoreCopy(target / "db").close()
         write_durably(target / MANIFEST, text)
     except (OSError, AnelError) as error:
@@ -326,7 +333,13 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             f"the store in {source} is missing or damaged: start its node, which recovers "
             "from the other replicas, or back up the other nodes one by one with --node K"
         )
-    copy_database(_database(source), target / "db")
+    parts = _database(source).with_name(PARTS)
+    try:
+        with held(parts):
+            copy_database(_database(source), target / "db")
+            link_parts(parts, target / PARTS)
+    except OSError as error:
+        raise DiskFailed(f"the files in {parts} cannot be copied: {error}") from error
     identity = json.loads((source / "node.json").read_bytes())
     with closing(StoreCopy(target / "db")) as store:
         schema = opened_schema(store)
@@ -342,13 +355,13 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
         )
     if instant is not None:
         manifest["instant"] = msgspec.to_builtins(instant)
-    manifest["files"] = sizes(target / "db")
+    manifest = with_files(manifest, target)
     write_manifest(target, manifest)
     return _Copy(manifest, schema, [unpack_kept(each) if each else None for each in purges])
 
 
 def _text(target: Path, copies: Manifests, reason: str) -> str:
-    size = sum(sum(copy["files"].values()) for copy in copies.values())
+    size = sum(map(stored_bytes, copies.values()))
     lines = [f"{target}: {nodes_text(len(copies))}, {bytes_text(size)}"]
     instant = next(iter(copies.values())).get("instant")
     if not is_instant(list(copies.values())):

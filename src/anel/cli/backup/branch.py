@@ -1,4 +1,4 @@
-"""`anel branch`: makes a folder for `anel up` from a backup, whose tables it links.
+"""`anel branch`: makes a folder for `anel up` from a backup, whose tables and part files it links.
 
 `anel.backup.twin` chooses the nodes. ring.json is written last, so an unfinished twin cannot start.
 """
@@ -111,7 +111,7 @@ def _fill(twin: DataFolder, copies: Path, parent: Mapping[str, Any]) -> dict[str
                     backup.folders[id_] / "db",
                     manifest["files"],
                     node.metas,
-                    has_changes=manifest["format"] == WITH_CHANGES,
+                    has_changes=manifest["format"] >= WITH_CHANGES,
                 )
             inherit(own, id_, node.generation, ring["cluster_name"])
         report = {

@@ -13,7 +13,7 @@ from anel import __version__
 from anel.backup.node.checkpoint_files import MANIFEST
 from anel.backup.targets.entries import Chunk, Entry, Piece
 from anel.backup.targets.progress import Step
-from anel.backup.targets.repository import Repository
+from anel.backup.targets.repository import FileChanged, Repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.searching import needed_for_restores
 from anel.backup.unfinished import unfinished_of
@@ -22,9 +22,10 @@ from anel.cli.contact import Contact, Json, ask, why
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.cli.screen import bytes_text, emit, nodes_text
 from anel.errors import AnelError, RequestFailed
+from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_TAKE_S
 from anel.printable import printable
 
-_ANSWER_S = 60.0  # Longer than a node waits for another, or tries to take an instant.
+_ANSWER_S = 60.0  # Longer than a node waits for another.
 _TRIES_MAX = 4  # For one read. A node that has restarted has lost its checkpoint anyway.
 _PAUSE_S = 0.5
 _POLL_S, _POLL_S_MAX = 0.05, 1.0
@@ -50,6 +51,13 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
             ring.manifest(entry, node) for node in instant["nodes"]
         )
         archived = repository.add(entry, lambda piece: ring.read(instant["id"], piece))
+    except FileChanged as error:
+        with suppress(AnelError):  # Otherwise the next run tells the node.
+            ring.read(instant["id"], error.piece, has_changed=True)
+        raise CommandFailed(
+            f"no backup was made: {error.text}, so its node's disk may be damaged; see `anel "
+            "status`, and run the backup again"
+        ) from error
     except AnelError as error:
         raise CommandFailed(
             f"no backup was made: {error.text}; the next run sends only what is still missing"
@@ -93,36 +101,42 @@ class _Ring:
 
     def files(self, instant: str, nodes: list[str]) -> dict[str, list[Chunk]]:
         """Wait until all nodes have hashed their files; a path begins with its node's id."""
-        found: dict[str, dict[str, list[Chunk]]] = {node: {} for node in nodes}
+        found: dict[str, list[Chunk]] = {}
+        shared: dict[Chunk, Chunk] = {}  # Replicas have the same parts, which take memory once.
+        counts = dict.fromkeys(nodes, 0)
         total_bytes = dict.fromkeys(nodes, 0)
         waiting, step, done_bytes = list(nodes), Step("hashing"), 0
         poll_s = _POLL_S
         while waiting:
             time.sleep(poll_s)
-            poll_s = min(_POLL_S_MAX, 1.25 * poll_s)
+            poll_s = min(_POLL_S_MAX, max(_POLL_S, 1.25 * poll_s))
             for node in list(waiting):
                 page = self._insist(
                     "list",
                     node=node,
                     instant=instant,
-                    skip=len(found[node]),
+                    skip=counts[node],
                     knows_encryption=True,
                     knows_sizes=True,
                 )
                 files = msgspec.convert(page["files"], dict[str, list[Chunk]])
-                found[node] |= files
+                for path, chunks in files.items():
+                    found[f"{node}/{path}"] = [shared.setdefault(each, each) for each in chunks]
+                counts[node] += len(files)
+                if sum(map(len, files.values())) >= BACKUP_LISTED_CHUNKS_MAX:
+                    poll_s = 0  # The node has more.
                 total_bytes[node] = page["total_bytes"]
                 done_bytes += sum(chunk.size for chunks in files.values() for chunk in chunks)
                 if page["is_complete"]:
                     waiting.remove(node)
             step.report(done_bytes, sum(total_bytes.values()))
-        return {f"{node}/{path}": each for node in nodes for path, each in found[node].items()}
+        return found
 
     def manifest(self, entry: Entry, node: str) -> dict[str, Any]:
         pieces = entry.pieces_of(f"{node}/{MANIFEST}")
         return dict(json.loads(b"".join(self.read(entry.name, piece) for piece in pieces)))
 
-    def read(self, instant: str, piece: Piece) -> bytes:
+    def read(self, instant: str, piece: Piece, *, has_changed: bool = False) -> bytes:
         node, _, path = piece.path.partition("/")
         answer = self._insist(
             "read",
@@ -132,6 +146,7 @@ class _Ring:
             offset=piece.offset,
             size=piece.chunk.size,
             is_raw=True,
+            has_changed=has_changed,
         )
         if not isinstance(answer, bytes):
             raise CommandFailed(
@@ -141,8 +156,9 @@ class _Ring:
 
     def ask(self, do: str, **fields: object) -> Json:
         body = {"do": do, **fields}
+        seconds = BACKUP_TAKE_S if do == "take" else _ANSWER_S
         try:
-            return ask(self._address, "POST", "/backup", body=body, seconds=_ANSWER_S)
+            return ask(self._address, "POST", "/backup", body=body, seconds=seconds)
         except (OSError, HTTPException) as error:
             raise NoAnswer(
                 f"the node at {self._address} stopped answering ({why(error)})"

@@ -23,7 +23,9 @@ from anel.printable import duration_text
 
 _NodeId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{32}\Z")]
 _Name = Annotated[str, msgspec.Meta(pattern=r"^[0-9][0-9A-Za-z-]{0,63}\Z")]
-_Path = Annotated[str, msgspec.Meta(pattern=r"^(db/)?[0-9A-Za-z][0-9A-Za-z._-]{0,127}\Z")]
+_Path = Annotated[
+    str, msgspec.Meta(pattern=r"^(db/|parts/[0-9]{1,20}/)?[0-9A-Za-z][0-9A-Za-z._-]{0,127}\Z")
+]
 _Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
 
 
@@ -51,6 +53,7 @@ class Read(msgspec.Struct, tag_field="do", tag="read"):
 
     Attributes:
         is_raw: Answer with the bytes themselves, and not with JSON.
+        has_changed: An earlier answer did not match the listing, so the file is damaged.
     """
 
     node: _NodeId
@@ -59,6 +62,7 @@ class Read(msgspec.Struct, tag_field="do", tag="read"):
     offset: _Count
     size: Annotated[int, msgspec.Meta(gt=0, lt=2 * BACKUP_CHUNK_BYTES)] = BACKUP_CHUNK_BYTES
     is_raw: bool = False
+    has_changed: bool = False
 
 
 class Drop(msgspec.Struct, tag_field="do", tag="drop"):
