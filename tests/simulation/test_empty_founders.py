@@ -23,8 +23,8 @@ def all_at(value):
 class Founders(CountingRing):
     """Three founders whose counters stand at 2."""
 
-    def __init__(self, started=(0, 1, 2)):
-        self.world = World(11)
+    def __init__(self, started=(0, 1, 2), seed=11):
+        self.world = World(seed)
         self.ring = SimulatedRing(self.world, 3)
         self.asked = ConditionalClients(self.ring)
         self.start(*started)
@@ -76,6 +76,25 @@ def test_two_empty_founders_give_way_to_a_survivor(survivor):
     if survivor == "returns soon":
         town.world.run(5_000)
         town.start(2)
+    town.go_on_with_the_survivor()
+    assert town.count(2) == all_at(3)
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_founder_that_gave_way_does_not_return_to_the_ring_that_it_left(seed):
+    town = Founders(seed=seed)
+    town.ring.crash(2)
+    town.wipe(0, 1)
+    town.start(0, 1)
+    town.world.run(3_000)
+    town.world.cut(town.ids[1], town.ids[2])
+    town.start(2)
+    assert town.world.run(WAIT_MS, lambda: town.ring.machines[0].store.found_corrupt)
+    town.world.cut(town.ids[0], town.ids[2])
+    town.world.run(4_000)
+    assert town.recovering() == [0]
+    assert not town.is_linked(0, 1)
+    town.world.heal()
     town.go_on_with_the_survivor()
     assert town.count(2) == all_at(3)
 

@@ -8,7 +8,8 @@ each founder marks its first disk, and every handshake tells all marks that the 
     two marks differ         the nodes refuse each other
     ... one of them its own  a node that has only just begun sets its store aside, and is refilled
 
-A store that is being refilled has no mark, because it is a new member everywhere.
+A store that is being refilled has no mark, because it is a new member everywhere. It learns the marks
+from its peers, but not from the ring that the node has just left: that ring may yet give way too.
 
 Source: CORRECTNESS 17; decision 0121.
 """
@@ -118,10 +119,12 @@ class FirstDisks:
             return True  # The peer has no ring yet, or is refused for having another one.
         own = self._marks_in(ring_id)
         theirs = marks_of(told, position_of(peer, self._first), own)
+        if self._has_left(theirs):
+            return False
         if _differ(own, theirs):
             if self._is_contradicted(own, theirs) and self.gives_way_to(peer, told):
                 reason = f"node {short(peer)} knows an earlier disk of this node"
-                self._store.distrust(f"the store was lost: {reason}")
+                self._store.distrust(f"the store was lost: {reason} {self._note_of(own)}")
             return False
         merged = tuple(one or other for one, other in zip_longest(own, theirs, fillvalue=0))
         # A node without a mark must not take the side of a founder that may yet give way.
@@ -133,7 +136,8 @@ class FirstDisks:
         """Return whether a peer's ring began separately from this node's."""
         if ring_id != self._ring.view.ring_id:
             return bool(ring_id)
-        return _differ(self.marks, marks_of(told, position_of(peer, self._first), self.marks))
+        theirs = marks_of(told, position_of(peer, self._first), self.marks)
+        return _differ(self.marks, theirs) or self._has_left(theirs)
 
     def gives_way_to(self, peer: NodeId, told: Marks | None) -> bool:
         """Return whether this node may give up its store for the ring of a peer that it refuses.
@@ -156,6 +160,20 @@ class FirstDisks:
         """Return whether the peer knows another first disk of this very node."""
         at = self._position
         return at is not None and _mark_at(theirs, at) not in (0, _mark_at(own, at))
+
+    def _has_left(self, theirs: Marks) -> bool:
+        """Return whether the peer takes the store that this node has set aside for its first disk."""
+        at = self._position
+        return (
+            at is not None
+            and has_disk(theirs, at)
+            and self._note_of(theirs) in self._store.damage
+        )
+
+    def _note_of(self, marks: Marks) -> str:
+        """Name this node's mark in the report of damage, which alone outlives a store."""
+        assert self._position is not None
+        return f"(not disk {_mark_at(marks, self._position):x})"
 
     def _marks_in(self, ring_id: bytes) -> Marks:
         return self._known.marks if self._known.ring_id == ring_id else ()
