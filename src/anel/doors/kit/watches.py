@@ -6,6 +6,7 @@
     LongPoll finds nothing     its node subscribes to the key at all nodes, then it tries again
     a write completes          the door that ran it calls `Watches.notify`
     a notification arrives     the poll that has waited longest on that node tries again
+    a poll starts meanwhile    it waits until the older ones have had their turn
 
 A key is any name that the door chooses. A notification carries no data and may be spurious: it
 only causes another attempt. Polls on different nodes are served in no particular order.
@@ -17,6 +18,7 @@ shows a gap, or a node does not reply, all polls try again.
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import Any, Generic, TypeVar
 
 from anel.coordinator.fault import fault
@@ -54,6 +56,9 @@ class LongPoll(Generic[T]):
 
     Attributes:
         is_cancelled: It has timed out or was cancelled, and starts no further attempt.
+        written: The keys that it has not found empty since a write.
+        is_waiting: Its first attempt has found nothing.
+        followers: The new polls that wait for its next attempt, each with its remaining keys.
     """
 
     def __init__(
@@ -74,14 +79,36 @@ class LongPoll(Generic[T]):
         self.group = group
         self.is_cancelled = False
         self._timer: Timer | None = None
-        self._written: dict[bytes, None] = {}  # Keys that were not found empty since a write.
-        self._is_attempting = self._must_retry = self._is_subscribed = self._is_done = False
+        self.written: dict[bytes, None] = {}
+        self._is_attempting = self._must_retry = self.is_waiting = self._is_done = False
+        self.followers: list[tuple[LongPoll[Any], Sequence[bytes]]] = []
+        self._answerable = 0  # So many of the followers came before its running attempt.
 
     def start(self) -> None:
         """Join the queue of each key, and make the first attempt."""
         if not self._is_done:
             self._watches.add(self, self._keys)
-            self._try()
+            self.take_turn(self._keys)
+
+    def take_turn(self, keys: Sequence[bytes]) -> None:
+        """Make the first attempt, once no older poll has a claim to a write of these keys."""
+        if self.is_cancelled:
+            self._finish(None)
+            return
+        for at, key in enumerate(keys if self.group is not None else ()):
+            if (older := self._watches.claimant_before(self, key)) is not None:
+                self._is_attempting = True
+                older.followers.append((self, keys[at:]))
+                older.wake(key)
+                return
+        self._try()
+
+    def _release_followers(self, count: int, *, is_key_empty: bool) -> None:
+        for poll, keys in self.followers[:count]:
+            self._watches.backend.post(
+                partial(poll.take_turn, keys[1:] if is_key_empty else keys)
+            )
+        del self.followers[:count]
 
     def cancel(self) -> None:
         """Stop waiting; call it when the client has gone, or the poll would consume an item."""
@@ -91,7 +118,7 @@ class LongPoll(Generic[T]):
 
     def wake(self, key: bytes) -> None:
         """Try again because a key was written: now, or after the running attempt."""
-        self._written[key] = None
+        self.written[key] = None
         if self._is_attempting:
             self._must_retry = True
         elif not self._is_done:
@@ -99,6 +126,7 @@ class LongPoll(Generic[T]):
 
     def _try(self) -> None:
         self._is_attempting, self._must_retry = True, False
+        self._answerable = len(self.followers)
         try:
             self._attempt(self._on_attempt)
         except Exception as error:
@@ -110,13 +138,14 @@ class LongPoll(Generic[T]):
         if result is not None or self.is_cancelled:
             self._finish(result)
             return
+        self._release_followers(self._answerable, is_key_empty=True)
         if not self._must_retry:
-            self._written.clear()
+            self.written.clear()
         if self._timeout_ms == 0:
             self._finish(None)
             return
-        if not self._is_subscribed:
-            self._is_subscribed = True
+        if not self.is_waiting:
+            self.is_waiting = True
             if self._timeout_ms is not None:
                 self._timer = self._watches.backend.set_timer(self._timeout_ms, self.cancel)
             self._watches.subscribe(self._keys)
@@ -140,7 +169,8 @@ class LongPoll(Generic[T]):
         if (
             self.group is not None
         ):  # Items may be left, and only this poll of its group was woken.
-            self._watches.notify(self._written)
+            self._watches.notify(self.written)
+        self._release_followers(len(self.followers), is_key_empty=False)
         self._done(result)
 
 
@@ -293,6 +323,22 @@ class Watches:
         """Append a poll to the queue of each key."""
         for key in keys:
             self._polls.setdefault(key, {})[poll] = None
+
+    def claimant_before(self, new: LongPoll[Any], key: bytes) -> LongPoll[Any] | None:
+        """Return an older poll that must try a key before a new one, because it was written.
+
+        Each new poll gets another one if there is any, so a burst is still served in parallel.
+        """
+        claimant, is_written = None, key in self._unsent
+        for poll in takewhile(lambda each: each is not new, self._polls[key]):
+            if poll.group == new.group and not poll.is_cancelled:
+                is_written = is_written or key in poll.written
+                if not (is_written and poll.is_waiting):
+                    break
+                claimant = poll
+                if not poll.followers:
+                    break
+        return claimant
 
     def remove(self, poll: LongPoll[Any], keys: Iterable[bytes]) -> None:
         """Take a poll out of the queue of each key."""

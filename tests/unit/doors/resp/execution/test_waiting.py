@@ -3,6 +3,7 @@
 import pytest
 
 from anel.doors.resp.execution.waiting import timeout_of
+from tests.kit.redis_doors import Doors
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 POPPED = b"*2\r\n$1\r\nk\r\n$1\r\n%b\r\n"
@@ -18,6 +19,31 @@ def test_who_came_first_is_served_first_and_each_element_once() -> None:
     writer.send(b"LPUSH k b c")
     assert [each.take() for each in (second, third)] == [POPPED % b"b", POPPED % b"c"]
     assert writer.send(b"EXISTS k") == b":0\r\n"
+
+
+@pytest.mark.parametrize("copies", [1, 3])
+@pytest.mark.parametrize(
+    ("push", "pop"),
+    [
+        ("RPUSH k {}", "BLPOP k 2"),
+        ("RPUSH k {}", "BLPOP other k 2"),
+        ("RPUSH k {}", "BLMOVE k active LEFT LEFT 2"),
+        ("ZADD k 1 {}", "BZPOPMIN k 2"),
+        ("XADD s * job {}", "XREADGROUP GROUP g me COUNT 1 BLOCK 2000 STREAMS s >"),
+    ],
+)
+def test_a_worker_that_pushes_and_pops_gets_only_what_the_waiting_ones_leave(copies, push, pop):
+    ring = Doors(copies=copies)
+    ring.ask(0, "XGROUP CREATE s g $ MKSTREAM")
+    for count in (1, 2, 3):
+        jobs = [f"job{each}" for each in range(count)]
+        workers = [ring.begin(0, pop, settle_ms=200) for _ in range(2)]
+        workers.append(ring.begin(0, "MULTI", *map(push.format, jobs), "EXEC", pop))
+        replies = [worker.reply() for worker in workers]
+        assert all(job in str(reply) for job, reply in zip(jobs, replies, strict=False)), (
+            replies
+        )
+        assert not any(replies[count:])
 
 
 def test_a_client_that_left_takes_nothing() -> None:
