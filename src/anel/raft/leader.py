@@ -78,6 +78,7 @@ from anel.raft.ranges.handover import Handover
 from anel.raft.ranges.ownership import Drop, Forget, Open, RangeOwnership, RangeStep, without
 from anel.raft.read_index import Read, ReadIndex
 from anel.raft.replication import Replicator
+from anel.raft.retries import Discarded
 
 _NS = 1_000_000
 # An entry that does not fit into a frame could never be committed, and would stop its group.
@@ -457,8 +458,14 @@ class Leader:
         host, program = self._host, request.program
         host.counters.repeated += 1
         write_back = None
+        if isinstance(result, Discarded):
+            host.respond(peer, request, Reply.TOO_OLD, b"")
+            return
         if program.quorum_read is not None:
-            stamp, records = self.member.log.changes_of(request.id)
+            if (changes := self.member.log.changes_of(request.id)) is None:
+                host.respond(peer, request, Reply.TOO_OLD, b"")
+                return
+            stamp, records = changes
             try:
                 rows = AppliedRows(host, program, {})
             except InvalidRequest:  # The partition has gained too many tombstones since.

@@ -207,9 +207,11 @@ class GroupLog:
         assert entry is not None, f"entry {index} of a group's log is missing"
         return entry
 
-    def changes_of(self, id_: ProgramId) -> tuple[int, Sequence[Record]]:
-        """Return the entry's stamp and the changed rows of a program that is in `results`."""
-        entry = self.entry(self.results.entry_of(id_))
+    def changes_of(self, id_: ProgramId) -> tuple[int, Sequence[Record]] | None:
+        """Return the stamp and the changed rows of a program's entry; None if it has left the log."""
+        if (index := self.results.entry_of(id_)) is None:
+            return None
+        entry = self.entry(index)
         records = next(records for each, _, _, records in items_in(entry) if each == id_)
         return ENTRY.unpack_from(entry)[1], records
 
@@ -437,8 +439,11 @@ class GroupLog:
             self._batch.put(self._name_of(index), None)
             self.compacted, self.compacted_term, self.compacted_stamp = index, term, stamp
             has_dropped = True
-        if has_dropped:
-            self.results.compact(self.compacted, self.compacted_stamp)
+            if since_ns > before_ns:
+                self.results.retain(index, stamp, since_ns)
+            else:
+                self.results.compact(index, stamp)
+        self.results.expire(before_ns)
         return has_dropped
 
     def pin(self, index: int | None) -> None:

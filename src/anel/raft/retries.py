@@ -1,9 +1,9 @@
 """Makes a write take effect at most once, however often it is sent or delivered.
 
 `ResultCache` answers a retry of a logged program without running it again, and replaces Raft's client
-sessions. A result is kept for as long as its entry is in the log. An entry's stamp is later than the
-ids of its programs, so a single stamp separates the programs that may have been compacted from those
-that cannot have been.
+sessions. Results are kept for the log's usual time, also if large values push their entries out of it
+sooner. An entry's stamp is later than the ids of its programs, so a single stamp separates the programs
+that may have been forgotten from those that cannot have been.
 
 `DuplicateFilter` drops a second delivery of one forwarded attempt. Until a client retries, it trusts
 unlogged replies such as "nothing was done" and "the condition failed", which a duplicate executed
@@ -14,9 +14,29 @@ Source: CORRECTNESS 18.
 
 from collections import deque
 from collections.abc import Sequence
+from typing import NamedTuple
 
-from anel.limits import GROUP_ATTEMPTS_MS
+from anel.limits import GROUP_ATTEMPTS_MS, KIB, MIB
 from anel.raft.messages import ClientRequest, Item, ProgramId
+
+_RETAINED_BYTES_MAX = 8 * MIB  # Of results whose entries have left the log: 40,000 short ones.
+_RESULT_BYTES_MAX = (
+    4 * KIB
+)  # Of a larger one only the id is retained, so it displaces no others.
+_ID_BYTES = 200  # What Python keeps for each result, besides its bytes.
+
+
+class Discarded(bytes):
+    """Stands for the result of a program that has run, but whose result was too large to retain."""
+
+
+class _Retained(NamedTuple):
+    """The programs of an entry that has left the log."""
+
+    appended_ns: int
+    stamp: int
+    size_bytes: int
+    ids: list[ProgramId]
 
 
 class ResultCache:
@@ -26,20 +46,22 @@ class ResultCache:
         forgotten: A program whose id is at or before this stamp may have run without being cached.
     """
 
-    __slots__ = ("_by_id", "_of_entry", "forgotten")
+    __slots__ = ("_by_id", "_of_entry", "_retained", "_retained_bytes", "forgotten")
 
     def __init__(self, forgotten: int) -> None:
         self.forgotten = forgotten
         self._by_id: dict[ProgramId, bytes] = {}
         self._of_entry: deque[tuple[int, dict[ProgramId, bytes]]] = deque()
+        self._retained: deque[_Retained] = deque()
+        self._retained_bytes = 0
 
     def get(self, id_: ProgramId) -> bytes | None:
         """Return a program's result, or None if it has not run or has been forgotten."""
         return self._by_id.get(id_)
 
-    def entry_of(self, id_: ProgramId) -> int:
-        """Return the index of the entry that holds a cached program."""
-        return next(index for index, ids in self._of_entry if id_ in ids)
+    def entry_of(self, id_: ProgramId) -> int | None:
+        """Return the index of the entry that holds a cached program, if it is still in the log."""
+        return next((index for index, ids in self._of_entry if id_ in ids), None)
 
     def add(self, index: int, items: Sequence[Item]) -> None:
         """Cache the results of the applied entry at `index`."""
@@ -51,6 +73,33 @@ class ResultCache:
     def forget(self, stamp: int) -> None:
         """Mark programs with ids up to `stamp` as possibly run, unless they are cached."""
         self.forgotten = max(self.forgotten, stamp)
+
+    def retain(self, index: int, stamp: int, appended_ns: int) -> None:
+        """Keep the results of the oldest entry, which leaves the log early, until `expire`."""
+        if self._of_entry and self._of_entry[0][0] == index:
+            results, size_bytes = self._of_entry.popleft()[1], 0
+            for id_, result in results.items():
+                if len(result) > _RESULT_BYTES_MAX:
+                    self._by_id[id_] = Discarded()
+                else:
+                    size_bytes += len(result)
+            size_bytes += _ID_BYTES * len(results)
+            self._retained.append(_Retained(appended_ns, stamp, size_bytes, list(results)))
+            self._retained_bytes += size_bytes
+        else:
+            self.compact(index, stamp)
+
+    def expire(self, before_ns: int) -> None:
+        """Drop the retained results that are older than this, or exceed their bound."""
+        retained = self._retained
+        while retained and (
+            retained[0].appended_ns <= before_ns or self._retained_bytes > _RETAINED_BYTES_MAX
+        ):
+            oldest = retained.popleft()
+            self.forget(oldest.stamp)
+            self._retained_bytes -= oldest.size_bytes
+            for id_ in oldest.ids:
+                self._by_id.pop(id_, None)
 
     def compact(self, index: int, stamp: int) -> None:
         """Drop the results of the entries up to `index`, whose stamp is `stamp`."""
