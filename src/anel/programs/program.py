@@ -129,11 +129,15 @@ class UnreadyError(Exception):
 
     Attributes:
         begin: Starts the work. The engine calls it after the evaluation has ended.
+        follows_expiry: The work is repeated because a value has expired.
     """
 
-    def __init__(self, begin: Callable[[Prepared], None]) -> None:
+    def __init__(
+        self, begin: Callable[[Prepared], None], *, follows_expiry: bool = False
+    ) -> None:
         super().__init__()
         self.begin = begin
+        self.follows_expiry = follows_expiry
 
 
 class Moment(NamedTuple):

@@ -35,6 +35,14 @@ class TooLongError(Exception):
     """A program would hold the event loop for too long; it must be evaluated again, in slices."""
 
 
+class TooEarlyError(TooLongError):
+    """A program must hold its partitions until `due_ms`, and be evaluated as of exactly that time."""
+
+    def __init__(self, due_ms: int) -> None:
+        super().__init__(due_ms)
+        self.due_ms = due_ms
+
+
 class ChangeTooLargeError(InvalidRequest):
     """A program would write more than it may, and would be refused with locks too."""
 

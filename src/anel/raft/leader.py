@@ -427,6 +427,8 @@ class Leader:
         elif isinstance(error, CrowdedError) and host.has_time_for(request, stamp):
             host.put_off(error.RETRY_MS, peer, request)
         elif isinstance(error, UnreadyError):
+            if error.follows_expiry:
+                self._slow.reset_attempts(request.id)
             if not self._waits_for_holder((program.scope,), peer, request):
                 host.slow_across_partitions += program.language in CROSS_PARTITION
                 draft = GroupDraft(self.member, evaluation, stamp, program, self._slow)

@@ -25,7 +25,8 @@ from anel.data.mutation import TABLE_SIZE
 from anel.env import Callback, NodeId
 from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_SLICE_STEPS
 from anel.programs.partitions import HeldError
-from anel.programs.program import CROSS_PARTITION, RESTAMPING
+from anel.programs.program import CROSS_PARTITION, RESTAMPING, UnsureError
+from anel.programs.rows import TooEarlyError
 from anel.programs.slices import Slices
 from anel.raft.cross_partition import GroupEvaluation
 from anel.raft.leading.in_flight import NEVER_MS, Entry, InFlight
@@ -114,18 +115,8 @@ class LongProgram:
         return True
 
     def _evaluate(self, pause: Callback) -> Evaluated:
-        request, program = self.request, self.request.program
-        assert self._member.lead is not None
         self._pause = pause
-        self.evaluation = evaluation = GroupEvaluation(
-            self._member, self._member.lead.own_since, pause
-        )
-        evaluation.take, evaluation.restamp = self._take, self._restamp
-        if program.language in CROSS_PARTITION:
-            items = evaluation.run_across(request, self.stamp).items(request)
-        else:
-            outcome, _ = evaluation.run(program, self.stamp)
-            items = [(request.id, outcome.answer, program.prefix, outcome.records)]
+        items = self._run_in_time()
         if not items[-1][3]:
             self._stop_group()  # A retry is logged even so.
         parts = []
@@ -141,6 +132,48 @@ class LongProgram:
         ):
             pause()
         return Evaluated(items, packed)
+
+    def _run_in_time(self) -> list[Item]:
+        """Run the program, and keep its partitions if it must wait for the clock.
+
+        If it began again at a later time instead, it would meet the next expiry.
+        """
+        assert self._member.lead is not None
+        own_since, now_ms = self._member.lead.own_since, self._wall_ms()
+        while True:
+            try:
+                return self._run(own_since, now_ms)
+            except TooEarlyError as early:
+                self._wait(early.due_ms - max(now_ms, self._wall_ms()))
+                now_ms = min(early.due_ms, self._wall_ms())
+            except UnsureError:
+                if self.stops_group or not own_since:
+                    raise
+                self._wait(CLOCK_DRIFT_MS_MAX)
+                own_since = (
+                    0  # Every clock has passed `now_ms`, whichever of them set an expiry.
+                )
+
+    def _run(self, own_since: int, now_ms: int) -> list[Item]:
+        request, program = self.request, self.request.program
+        self.evaluation = evaluation = GroupEvaluation(
+            self._member, own_since, self._pause, now_ms
+        )
+        evaluation.take, evaluation.restamp = self._take, self._restamp
+        if program.language in CROSS_PARTITION:
+            return evaluation.run_across(request, self.stamp).items(request)
+        outcome, _ = evaluation.run(program, self.stamp)
+        return [(request.id, outcome.answer, program.prefix, outcome.records)]
+
+    def _wall_ms(self) -> int:
+        return self._host.env.wall_us() // 1000
+
+    def _wait(self, wait_ms: int) -> None:
+        env, wait_ns = self._host.env, max(0, wait_ms) * 1_000_000
+        end_ns = env.now_ns() + wait_ns
+        self._began_ns += wait_ns  # Waiting says nothing about the time for building its rows.
+        while env.now_ns() < end_ns:
+            self._pause()
 
     def _take(self, prefix: bytes) -> None:
         """Hold a partition, and pause until the entries in flight that change it are applied.
@@ -158,7 +191,7 @@ class LongProgram:
         if not self._is_shared or prefix in self._held:
             return
         self._held.add(prefix)
-        self._last_taken_ms = max(self._last_taken_ms, self._host.env.wall_us() // 1000)
+        self._last_taken_ms = max(self._last_taken_ms, self._wall_ms())
         if self._holders_index != log.last:
             self._holders, self._holders_index = self._in_flight.holders(), log.last
         while prefix in self._holders and self._holders[prefix].index > log.applied:

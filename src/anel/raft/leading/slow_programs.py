@@ -55,6 +55,11 @@ class SlowPrograms(dict[ProgramId, SlowProgram]):
         if id_ in self:
             self[id_].seen_ns = now_ns
 
+    def reset_attempts(self, id_: ProgramId) -> None:
+        """Let other writes go on passing a program that an expiry has spoiled, and no writer."""
+        if id_ in self:
+            self[id_].attempts = 0
+
     def is_unlogged(self, id_: ProgramId) -> bool:
         """Return whether a program is known never to have been logged."""
         return id_ in self and self[id_].is_unlogged

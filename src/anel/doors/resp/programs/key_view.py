@@ -403,6 +403,10 @@ class KeyView:
         """
         return all(moment.has_passed(at_ms) == had for at_ms, had in self._expiries.items())
 
+    def has_met_expiry_after(self, after_ms: int) -> bool:
+        """Return whether one of the keys that were used has expired since this time."""
+        return any(had and at_ms > after_ms for at_ms, had in self._expiries.items())
+
     def move_to(self, rows: Rows, moment: Moment, restamped: Mapping[int, int]) -> None:
         """Let `records` write at a later moment, over rows that equal those which were read.
 

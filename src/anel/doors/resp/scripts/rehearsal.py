@@ -1,6 +1,10 @@
 """Runs a program with scripts ahead of its commit, and keeps the result if it is still valid.
 
 This module runs at the leader.
+
+A run is void if a key that it took for live expires before the commit. Among keys that expire all
+the time, the script therefore runs again as of a time in the near future, and commits as of exactly
+that time (decision 0132).
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,15 +44,33 @@ from anel.doors.resp.scripts.runs import (
     words_of_run,
 )
 from anel.errors import Overloaded
-from anel.limits import KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS
+from anel.limits import CLOCK_DRIFT_MS_MAX, KEY_BATCH_BYTES_MAX, PROGRAM_SHARING_MS
 from anel.programs.program import Moment, Outcome, Prepared, UnreadyError
 from anel.programs.read_set import ReadSet, Reread
-from anel.programs.rows import Rows
+from anel.programs.rows import Rows, TooEarlyError
 
 _RUNS_MAX = 10  # Expiry, and writes that bypass programs such as a repair's, can force a rerun.
+_SLOW_RUN_COST = 4  # A slow run that an expiry spoils counts as so many, which allows three.
+_QUICK_RUNS = (
+    2  # A quick script is seldom spoiled again, and need not wait for the future at first.
+)
+_AHEAD_MS_MIN = 20  # For the way from a run to its commit.
+_AHEAD_MS_MAX = 10_000  # Its keys may be held for so long, if the next run ends early.
 
 
-class Rehearsed(bytes):
+class _Ahead(bytes):
+    """A payload whose scripts are to run as of `ahead_ms` in the future."""
+
+    ahead_ms: int
+
+
+class _Ran(bytes):
+    """A payload whose scripts have run; if as of a future time, that is `due_ms`."""
+
+    due_ms = 0
+
+
+class Rehearsed(_Ran):
     """A payload whose scripts have run, together with the execution in which they did.
 
     Its bytes alone are a complete program, which replays the scripts' commands.
@@ -119,11 +141,24 @@ def run_commands(
 
     Raises:
         UnreadyError: A script has to run first.
+        TooEarlyError: The scripts have run as of a time that has not come yet.
     """
+    if isinstance(payload, _Ran) and 0 < payload.due_ms - moment.now_ms <= _AHEAD_MS_MAX:
+        raise TooEarlyError(payload.due_ms)
+    if isinstance(payload, _Ahead):
+        due_ms = moment.now_ms + payload.ahead_ms
+        # This raises at the first script. An outcome before that must not come from the future.
+        _execute(run, payload, rows, moment._replace(now_ms=due_ms, skew_ms=0), due_ms)
     if isinstance(payload, Rehearsed) and isinstance(rows, Rows) and not moment.is_full:
         kept = payload.outcome_on(rows, moment)
         if kept is not None:
             return kept
+    return _execute(run, payload, rows, moment, 0)
+
+
+def _execute(
+    run: RunScript, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, due_ms: int
+) -> Outcome:
     decoded = read(payload, rows)
     if moment.is_full and decoded.kind is Kind.BATCH:
         return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
@@ -137,21 +172,25 @@ def run_commands(
     ):
         rows = reads = ReadSet(rows)
     try:
-        return execute(Execution(decoded, rows, moment), partial(_on_script, run, reads))
+        return execute(
+            Execution(decoded, rows, moment), partial(_on_script, run, reads, due_ms)
+        )
     except QuestionsError as asked:
         return Outcome(QUESTIONS + msgspec.msgpack.encode(asked.args))
 
 
-def _on_script(run: RunScript, reads: ReadSet | None, execution: Execution) -> None:
+def _on_script(
+    run: RunScript, reads: ReadSet | None, due_ms: int, execution: Execution
+) -> None:
     if not execution.view.reads_more:
         raise needs_groups("Lua scripts")
     if not _replay_runs(execution):
         return
     if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:
         raise Overloaded(
-            f"other clients changed the script's keys, or they expired, in each of {_RUNS_MAX} runs: retry"
+            "other clients changed the script's keys, or they expired, in each of its runs: retry"
         )
-    raise UnreadyError(_Rehearsal(run, execution, reads).run_script)
+    raise UnreadyError(_Rehearsal(run, execution, reads, due_ms).run_script)
 
 
 def _replay_runs(execution: Execution) -> bool:
@@ -161,6 +200,8 @@ def _replay_runs(execution: Execution) -> bool:
         if words[0] == SCRIPT:
             return True
         if (replayed := replay(execution.view, words)) is None:
+            if _is_spoiled_by_expiry(execution, run_in(words)):
+                raise _run_ahead(execution.payload, at)
             raise run_again(execution.payload, at)
         execution.add(*replayed)
     return False
@@ -168,13 +209,45 @@ def _replay_runs(execution: Execution) -> bool:
 
 def run_again(payload: Payload, at: int) -> UnreadyError:
     """Return the `UnreadyError` that discards the runs of the script `at` and of those after it."""
+    again = _without_runs(payload, at, cost=1)
+    return UnreadyError(lambda prepared: prepared(again))
+
+
+def _is_spoiled_by_expiry(execution: Execution, run: Run) -> bool:
+    if isinstance(execution.rows, FetchedRows):  # Under locks, time stands still anyway.
+        return False
+    # A run breaks off at a key that has expired by some clocks only.
+    skew_ms = 0 if run.is_whole else CLOCK_DRIFT_MS_MAX
+    return execution.view.has_met_expiry_after(run.now_ms - skew_ms)
+
+
+def _run_ahead(payload: Payload, at: int) -> UnreadyError:
+    """Return the `UnreadyError` for the script `at`, which an expiry has spoiled.
+
+    All scripts of a program share one time. None that calls TIME may run ahead of the clock.
+    """
+    runs = {n: run_in(words) for n, words in enumerate(payload.commands) if words[0] == RAN}
+    duration_ms = sum(run.duration_ms for run in runs.values())
+    is_slow = runs[at].duration_ms > PROGRAM_SHARING_MS
+    cost = _SLOW_RUN_COST if is_slow else 1
+    is_needed = is_slow or runs[at].script.runs >= _QUICK_RUNS
+    again: bytes
+    if is_needed and not any(run.reads_clock for run in runs.values()):
+        again = ahead = _Ahead(_without_runs(payload, min(runs), cost))
+        ahead.ahead_ms = min(_AHEAD_MS_MIN + round(2 * duration_ms), _AHEAD_MS_MAX)
+    else:
+        again = _without_runs(payload, at, cost)
+    return UnreadyError(lambda prepared: prepared(again), follows_expiry=True)
+
+
+def _without_runs(payload: Payload, at: int, cost: int) -> bytes:
+    """Discard the runs from the script `at` on, and count `cost` runs against that script."""
     commands = list(payload.commands)
     for later in range(at, len(commands)):
         if commands[later][0] == RAN:
             script = run_in(commands[later]).script
-            commands[later] = words_of(replace(script, runs=script.runs + (later == at)))
-    again = encode(payload._replace(commands=commands))
-    return UnreadyError(lambda prepared: prepared(again))
+            commands[later] = words_of(replace(script, runs=script.runs + cost * (later == at)))
+    return encode(payload._replace(commands=commands))
 
 
 class _Rehearsal:
@@ -182,10 +255,14 @@ class _Rehearsal:
 
     Args:
         reads: What the execution has read; None if its result is not to be kept.
+        due_ms: The execution's time if that lies in the future, and otherwise 0.
     """
 
-    def __init__(self, run: RunScript, execution: Execution, reads: ReadSet | None) -> None:
+    def __init__(
+        self, run: RunScript, execution: Execution, reads: ReadSet | None, due_ms: int
+    ) -> None:
         self._run, self._execution, self._reads = run, execution, reads
+        self._due_ms = due_ms
         self._commands = list(execution.payload.commands)
         self._is_batch = execution.payload.kind is Kind.BATCH
         self._duration_ms = 0.0
@@ -198,6 +275,9 @@ class _Rehearsal:
     def _on_run(self, prepared: Prepared, run: Run, events: Sequence[Change]) -> None:
         execution = self._execution
         at = len(execution.replies)
+        if self._due_ms and run.reads_clock:  # Its earlier run did not.
+            prepared(encode(execution.payload))
+            return
         if self._is_batch and at and (run.needs_more or execution.view.reads_stamps):
             # It must not involve the scripts before it, so it waits for the next batch.
             # Only a script whose text is missing has surely left nothing in the view.
@@ -233,7 +313,9 @@ class _Rehearsal:
         # The keys that it created keep the rehearsal's timestamp as their life, which is unique
         # only if it is later than their stored rows.
         if not is_kept or reads is None or reads.newest >= execution.view.new_life:
-            return payload
-        rehearsed = Rehearsed(payload)
-        rehearsed.execution, rehearsed.reads = execution, reads
-        return rehearsed
+            ran = _Ran(payload)
+        else:
+            ran = Rehearsed(payload)
+            ran.execution, ran.reads = execution, reads
+        ran.due_ms = self._due_ms
+        return ran
