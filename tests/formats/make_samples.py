@@ -39,7 +39,9 @@ class Release(NamedTuple):
     Attributes:
         lacks: What the names of the samples start with that it could not hold.
         gained: Likewise of the samples that it holds beyond those of release 0.2.
-        has_healed: The killed node is out, and a node has a place, so the ring is in format 5.
+        has_healed: The killed node is out, and a node has a place, so the ring is in format 5
+            or a later one.
+        declares: The ring starts with `declaration.toml`.
     """
 
     commit: str
@@ -49,6 +51,7 @@ class Release(NamedTuple):
     has_backup: bool = False
     has_target: bool = False
     has_healed: bool = False
+    declares: bool = False
 
     @property
     def nodes(self) -> int:
@@ -56,8 +59,12 @@ class Release(NamedTuple):
 
     @property
     def variables(self) -> dict[str, str]:
-        """The settings with which a node soon goes out, and soon has its share again."""
-        return {"ANEL_HEAL_AFTER_S": "5"} if self.has_healed else {}
+        """The declaration, and the setting with which a node soon goes out and comes back in."""
+        healing = {"ANEL_HEAL_AFTER_S": "5"} if self.has_healed else {}
+        declared = (
+            {"ANEL_DECLARE_FILE": str(HERE / "declaration.toml")} if self.declares else {}
+        )
+        return healing | declared
 
     @property
     def has_roles(self) -> bool:
@@ -74,7 +81,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.6 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.7 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -87,6 +94,7 @@ _SINCE_0_5 = (
     *(*_OF_DYNAMODB, *_AFTER_DYNAMODB, "aws-unenforced-settings"),
     *("s3-objects", "s3-public", "kafka-long-log"),
 )
+_SINCE_0_7 = (*_SINCE_0_5, "s3-versions", "s3-limit", "redis-limit", "redis-consumers")
 RELEASES = {
     "060e0a0": Release(
         "060e0a0",
@@ -115,6 +123,9 @@ RELEASES = {
     ),
     "3cace46c": Release("3cace46c", gained=_SINCE_0_5, has_backup=True, has_target=True),
     "be06431f": Release("be06431f", gained=_SINCE_0_5, has_backup=True, has_healed=True),
+    "5e4a41a7": Release(
+        "5e4a41a7", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
+    ),
 }
 
 
@@ -144,6 +155,8 @@ def make(name: str, folder: Path) -> None:
         if release.has_healed:
             _give_place(ring, 0)
         ring.write(chosen)
+        if release.declares:
+            ring.anel("role", "revoke", "declared", "MODIFY", "--on", "s3-bucket:declared")
         (ring.lose if release.has_healed else ring.kill)(release.nodes - 1)
         with ring.clients() as clients:
             for sample in chosen:

@@ -30,13 +30,14 @@ def test_each_format_has_a_store() -> None:
     assert {f"store-{number}" for number in range(1, FORMAT + 1)} <= set(STORES)
 
 
-def test_the_sample_of_0_6_has_a_place_and_a_node_that_is_out(tmp_path: Path) -> None:
-    unpack("be06431f", tmp_path)
+@pytest.mark.parametrize(("name", "format_"), [("be06431f", 5), ("5e4a41a7", 6)])
+def test_a_sample_has_a_place_and_a_node_that_is_out(name, format_, tmp_path: Path) -> None:
+    unpack(name, tmp_path)
     store = open_store(tmp_path / "data/node0/store")
     stored = store.get_meta(META)
     store.close()
     view = ring_view.decode(stored)
-    assert stored[0] == ring_view.HEALING_FORMAT
+    assert stored[0] == format_
     assert len(view.out) == 1
     assert any(member.place for member in view.members)
 

@@ -6,10 +6,11 @@ from tests.formats.make_samples import RELEASES, unpack
 from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.init_machine import succeed
 from tests.promises.ring import Ring
+from tests.promises.samples.aws import client
 
-# Releases 0.4 to 0.6, whose backups are one instant.
+# Releases 0.4 to 0.7, whose backups are one instant.
 TWINS = [
-    *((name, "backup") for name in ("7092583a", "3cace46c", "be06431f")),
+    *((name, "backup") for name in ("7092583a", "3cace46c", "be06431f", "5e4a41a7")),
     ("3cace46c", "target"),
 ]
 
@@ -19,6 +20,16 @@ def check(ring, release, written):
     read = ring.read_everywhere(release.samples())
     assert read == {name: {text} for name, text in written.items()}
     ring.change(release.samples())
+    if release.declares:
+        with ring.clients() as clients:
+            assert client(clients, "s3").list_objects_v2(Bucket="declared")["KeyCount"] == 0
+        (role,) = (
+            line
+            for line in ring.anel("role", "list").splitlines()
+            if "bucket" in line and "declared" in line
+        )
+        assert "SELECT" in role
+        assert "MODIFY" not in role
 
 
 @pytest.mark.parametrize("name", RELEASES)
