@@ -1,15 +1,17 @@
 """Each node of a ring in turn is killed with -9 under load and returns: nothing acked is lost.
 
-Source: the promises of W + R > N (Dynamo, SOSP 2007, section 4.5); CORRECTNESS 5 and 10.
+Clients of Redis and of CQL share the ring. Half of those of CQL send timestamps.
+
+Source: the promises of W + R > N (Dynamo, SOSP 2007, section 4.5); CORRECTNESS 3, 5 and 10.
 """
 
 import signal
-import time
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.process.kit.cql_load import KEYSPACE, TABLE, CqlLoad
 from tests.process.kit.cql_pipe import ONE, CqlPipe
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.kills import PATIENCE_MS, Kill, kill_and_return
@@ -28,12 +30,13 @@ from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 from tests.process.kit.wire import Refusal, Wire
 
-LOAD_SECONDS = by_length(0, 60)
+KILLS = by_length(3, 20)
 REST_MS = by_length(120_000, 180_000)
 
 
-def has_acknowledged(load: Load, count: int) -> bool:
-    return load.acknowledged >= count
+def wait_for_writes(loads: list[Load | CqlLoad]) -> None:
+    goals = [(load, load.acknowledged + 100) for load in loads]
+    wait_until(lambda: all(load.acknowledged >= goal for load, goal in goals))
 
 
 def change_keyspaces(up: UpProcess, node: int, name: str) -> None:
@@ -46,41 +49,39 @@ def change_keyspaces(up: UpProcess, node: int, name: str) -> None:
 def test_every_acknowledged_write_outlives_each_node_s_kill(tmp_path: Path) -> None:
     with started(tmp_path / "data", 3) as up:
         wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        with CqlPipe(cql_address(up, 0)) as pipe:
+            pipe.run(KEYSPACE)
+            pipe.run(TABLE)
         kills: list[Kill] = []
-        began = time.monotonic()
-        with Load(addresses(up)) as load:
-            made: list[str] = []
-            while time.monotonic() - began < LOAD_SECONDS or len(kills) < 3:
-                turn = len(kills)
-                node = turn % 3
-                made.append(f"shop{turn}")
+        made = [f"shop{turn}" for turn in range(KILLS)]
+        with Load(addresses(up)) as redis, CqlLoad(up, 3) as cql:
+            loads = [redis, cql]
+            for turn, name in enumerate(made):
                 change_keyspaces(
-                    up, node, made[-1]
+                    up, turn % 3, name
                 )  # This node takes the last change, and dies.
-                wait_until(partial(has_acknowledged, load, load.acknowledged + 100))
-                kills.append(kill_and_return(up, node, by_command=turn % 2 == 1))
-        seconds = time.monotonic() - began
-        unexplained = [
-            trouble
-            for trouble in load.troubles
-            if not any(kill.explains(trouble) for kill in kills)
-        ]
+                wait_for_writes(loads)
+                kills.append(kill_and_return(up, turn % 3, by_command=turn % 2 == 1))
+            wait_for_writes(loads)
+        troubles = [*redis.troubles, *cql.troubles]
+        unexplained = [it for it in troubles if not any(kill.explains(it) for kill in kills)]
         assert not unexplained, unexplained[:5]
         wait_until(lambda: is_at_rest(up), within_ms=REST_MS)
-        at_rest = time.monotonic() - began - seconds
-        count = max(load.read_back(node) for node in range(3))
-        assert not load.wrong, load.wrong[:5]
+        count = sum(max(load.read_back(node) for node in range(3)) for load in loads)
         for node in range(3):
+            cql.read_back(node, ONE)
             names = [keyspace["name"] for keyspace in get(up, node, "/keyspaces")]
             assert set(names) >= set(made)
+        for load in loads:
+            assert not load.wrong, load.wrong[:5]
     records, leaves, rows = differences(up.data, 3)
-    lost = sum(trouble.code == LOST for trouble in load.troubles)
+    lost = sum(trouble.code == LOST for trouble in troubles)
     longest = max(kill.dead - kill.killed for kill in kills)
     tell(
-        f"rolling kills: {seconds:.0f} s, {len(kills)} kills, {load.acknowledged} writes "
-        f"acknowledged, {load.reads} reads, {lost} requests lost with their connection, "
-        f"{len(load.troubles) - lost} timed out, dead after at most {longest:.1f} s, "
-        f"at rest {at_rest:.1f} s later, {count} keys read back from each node, "
+        f"rolling kills: {KILLS} kills, {redis.acknowledged} writes of Redis and "
+        f"{cql.acknowledged} of CQL acknowledged, {redis.reads + cql.reads} reads, "
+        f"{lost} requests lost with their connection, {len(troubles) - lost} timed out, "
+        f"dead after at most {longest:.1f} s, {count} keys read back from each node, "
         f"{records} records on each, {leaves} leaves and {rows} records differ"
     )
     assert (leaves, rows) == (0, 0)

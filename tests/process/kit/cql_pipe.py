@@ -11,6 +11,7 @@ STARTUP, QUERY, RESULT, PREPARE, EXECUTE, BATCH = 0x01, 0x07, 0x08, 0x09, 0x0A, 
 ONE, QUORUM, ALL = 1, 4, 5
 ANSWERED = 0x84
 _ROWS = 2
+_ONE_TABLE, _NO_METADATA = 1, 4
 _HEADER = struct.Struct(">BBhBi")
 
 Request: TypeAlias = tuple[int, bytes]
@@ -43,14 +44,17 @@ class Answer(NamedTuple):
         return self.body[6 : 6 + int.from_bytes(self.body[4:6], "big")].decode()
 
     def rows(self) -> list[list[bytes | None]]:
-        """Read the rows of a result; requests must ask for no metadata."""
+        """Read the rows of a result, whose columns must have plain types."""
         body = self.body
         kind, flags, columns, count = struct.unpack_from(">iiii", body)
         assert kind == _ROWS, body
-        assert flags & ~2 == 4, flags  # NO_METADATA, and perhaps a paging state: not of use.
-        assert not flags & 2, "more pages"
-        # Columns stand before the paging state, the number of rows after it.
+        assert flags in (_ONE_TABLE, _NO_METADATA), flags
         at = 16
+        if flags == _ONE_TABLE:  # After a change of the schema, metadata is sent unasked.
+            at = 12
+            for type_size in (0, 0, *[2] * columns):  # The keyspace, the table, the columns.
+                at += 2 + int.from_bytes(body[at : at + 2], "big") + type_size
+            count, at = int.from_bytes(body[at : at + 4], "big"), at + 4
         rows: list[list[bytes | None]] = []
         for _ in range(count):
             row: list[bytes | None] = []

@@ -1,14 +1,13 @@
-"""The bank of the DynamoDB storm with boto3, while each node in turn is killed with -9."""
+"""The bank of the DynamoDB storm, with boto3 on a real ring."""
 
 import asyncio
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from functools import partial
 from itertools import cycle
 from random import Random
-from threading import Event, Lock
+from threading import Lock
 
 from botocore import xform_name
 from botocore.config import Config
@@ -17,16 +16,11 @@ from botocore.exceptions import ClientError, ConnectionError, HTTPClientError
 from anel.simulation.checkers.bank import Result
 from anel.simulation.workloads import dynamodb_bank as bank
 from tests.kit import aws
-from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import kill_and_return
-from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, all_are_up, started
+from tests.process.kit.evidence import tell
 from tests.process.kit.waiting import wait_until
 
-NODES = 3
 CUSTOMERS = 4
 ACCOUNTS = bank.account_keys(12)
-SECONDS = by_length(0, 60)
-KILLS_MIN = by_length(1, 6)
 TRIES = 6
 RETRYING = aws.CONFIG.merge(Config(retries={"total_max_attempts": TRIES}))
 
@@ -79,7 +73,6 @@ class History(bank.Customers):
 
     def __init__(self):
         self.requests = []
-        self.is_over = Event()
         self._lock = Lock()
 
     def _now_ns(self):
@@ -95,45 +88,33 @@ class History(bank.Customers):
     def count(self, operation):
         return Counter(each.result for each in self.requests if each.operation == operation)
 
-    def wait_for_transfers(self, count):
-        wanted = self.count("TransactWriteItems")[Result.DONE] + count
-        wait_until(lambda: self.count("TransactWriteItems")[Result.DONE] >= wanted)
 
+class DynamoDbBank:
+    """Customers that use all nodes; each of `visits` makes one request of a customer's."""
 
-def do_business(customer, history, random):
-    while not history.is_over.is_set():
-        asyncio.run(history.visit(random, lambda: [customer] * TRIES))
-
-
-def test_a_bank_stays_serializable_while_nodes_are_killed(tmp_path):
-    history = History()
-    with (
-        started(tmp_path / "data", NODES, variables=AS_USERS_HAVE_THEM) as up,
-        ExitStack() as stack,
-    ):
-        wait_until(lambda: all_are_up(up))
-        urls = [f"http://127.0.0.1:{up.port(node, 'aws')}/" for node in range(NODES)]
-        auditor, *customers = (Customer(urls, stack) for _ in range(CUSTOMERS + 1))
+    def __init__(self, up, nodes, stack):
+        self._history = History()
+        urls = [f"http://127.0.0.1:{up.port(node, 'aws')}/" for node in range(nodes)]
+        self._auditor = Customer(urls, stack)
         for table in bank.TABLES:
-            with suppress(auditor.table_exists):  # An earlier try may have made it.
-                auditor.call("CreateTable", bank.table_definition(table))
-        began, kills = time.monotonic(), 0
-        with ThreadPoolExecutor(CUSTOMERS) as pool:
-            business = [
-                pool.submit(do_business, customer, history, Random(seed))
-                for seed, customer in enumerate(customers)
-            ]
-            try:
-                history.wait_for_transfers(20)
-                while kills < KILLS_MIN or time.monotonic() - began < SECONDS:
-                    kill_and_return(up, kills % NODES, by_command=False)
-                    history.wait_for_transfers(20)
-                    kills += 1
-            finally:
-                history.is_over.set()
-                for each in business:
-                    each.result()
-        seconds = time.monotonic() - began
+            with suppress(self._auditor.table_exists):  # An earlier try may have made it.
+                self._auditor.call("CreateTable", bank.table_definition(table))
+        self.visits = [
+            partial(self._visit, Customer(urls, stack), Random(seed))
+            for seed in range(CUSTOMERS)
+        ]
+
+    def _visit(self, customer, random):
+        asyncio.run(self._history.visit(random, lambda: [customer] * TRIES))
+
+    def next_goal(self):
+        """Return a condition that holds after twenty more transfers."""
+        count = partial(self._history.count, "TransactWriteItems")
+        wanted = count()[Result.DONE] + 20
+        return lambda: count()[Result.DONE] >= wanted
+
+    def judge(self):
+        history, auditor = self._history, self._auditor
         # This waits for the last locks. The last outboxes reach their streams a little later.
         read = partial(history.read, "TransactGetItems", ACCOUNTS, [auditor] * TRIES)
         wait_until(lambda: asyncio.run(read()).seen)
@@ -143,11 +124,11 @@ def test_a_bank_stays_serializable_while_nodes_are_killed(tmp_path):
             return asyncio.run(bank.audit(call, ACCOUNTS, history.requests))
 
         wait_until(lambda: not audit(), showing=audit)
-    retried = sum(len(request.through) > 1 for request in history.requests)
-    counts = "; ".join(
-        f"{operation}: "
-        + ", ".join(f"{n} {result}" for result, n in history.count(operation).items())
-        for operation in ("TransactWriteItems", "TransactGetItems", "UpdateItem", "GetItem")
-    )
-    tell(f"DynamoDB bank: {seconds:.0f} s, {kills} kills, {retried} calls retried; {counts}")
-    assert retried
+        retried = sum(len(request.through) > 1 for request in history.requests)
+        counts = "; ".join(
+            f"{operation}: "
+            + ", ".join(f"{n} {result}" for result, n in history.count(operation).items())
+            for operation in ("TransactWriteItems", "TransactGetItems", "UpdateItem", "GetItem")
+        )
+        tell(f"DynamoDB bank: {retried} calls retried; {counts}")
+        assert retried
