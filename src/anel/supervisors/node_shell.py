@@ -6,6 +6,7 @@ arrives on the watched pipe. If the pipe closes first, the process exits without
 node.
 """
 
+import gc
 import os
 import sys
 from collections.abc import Callable
@@ -15,6 +16,7 @@ WORD = b"!"
 
 def main() -> None:
     """Import the node's modules, then run the node when the start byte arrives."""
+    gc.disable()  # Imports create little garbage. The node enables it once it has started.
     from anel.runtime.process import main as run_node
 
     become(run_node)
