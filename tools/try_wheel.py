@@ -154,8 +154,15 @@ def try_uv(wheel: Path, folder: Path, environment: dict[str, str]) -> None:
     try_command(folder / "uv" / "bin" / "anel", folder, environment)
 
 
+def is_shallow() -> bool:
+    asked = ["git", "-C", str(ROOT), "rev-parse", "--is-shallow-repository"]
+    return subprocess.check_output(asked, text=True).strip() == "true"
+
+
 def main() -> int:
     """Build, install, try; exit 0 only if everything worked."""
+    if is_shallow():  # In pip's partial clone of it, each fetch starts another, without end.
+        sys.exit("pip cannot install from a shallow clone: run `git fetch --unshallow` first")
     with tempfile.TemporaryDirectory(prefix="anel-wheel-") as name:
         folder = Path(name)
         environment = clean_environment(folder)
