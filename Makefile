@@ -25,7 +25,7 @@ PYTEST := $(BIN)/python -m pytest -q -rfEs --durations=10 $(ARGS)
 QUICK := $(addprefix tests/,unit vectors conformance formats scenarios docs simulation)
 # `make test` also leaves out the tests of tests/slow.txt, and tries few examples of each property.
 CHOSEN := -m "not sim and not slow" --hypothesis-profile=few
-# A real client of every port, for `make test`. CI leaves these to `make process` and `make clients`.
+# A real client of every port, for `make test`. The full CI leaves these to `make process` and `make clients`.
 PORTS := tests/process/doors/test_files.py $(patsubst %,tests/clients/%.py,redis/test_redis_py \
 	cql/test_cassandra_driver dynamodb/test_items dynamodb/test_queries dynamodb/test_transactions \
 	s3/test_objects sqs/test_sqs sqs/test_sns kafka/test_clients)
@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci clean
+.PHONY: help run tools demo example test test-all test-slow pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci ci-full clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -71,6 +71,9 @@ endif
 
 test-all: CHOSEN := -m "not sim"
 test-all: test  ## The same with the slow tests, and with all examples of each property
+
+test-slow: $(VENV)/.test  ## Only the slow tests among the quick ones, with few examples of each property
+	$(PYTEST) $(PARALLEL) -m "slow and not sim" --hypothesis-profile=few $(QUICK)
 
 pythons: $(VENV)/.test  ## Some unit tests on the oldest and the newest Python from 3.11 to 3.14 found here
 	@$(BIN)/python -m tools.pythons $(PARALLEL) -m "not sim" $(ARGS) $(SMOKE)
@@ -206,8 +209,11 @@ windows: $(VENV)/.test  ## The fixtures' tests on a Windows Python under Wine; n
 macos: $(VENV)/.test  ## The fixtures' tests and anel up on Linux, without the facilities that macOS lacks
 	$(BIN)/python -m tools.systems macos $(ARGS)
 
-ci: $(VENV)/.check  ## What .ci/run runs: check, test-all, the other Pythons, process, promises, compare, clients, howtos, browser, sim
+ci: $(VENV)/.check  ## What .ci/run runs: make test, the linters, and the other tests without those of tests/full.txt
 	@$(BIN)/python -m tools.ci $(PARTS)
+
+ci-full: $(VENV)/.check  ## The nightly run, which leaves none of those out; PARTS='process sim' runs some of its parts
+	@$(BIN)/python -m tools.ci --full $(PARTS)
 
 clean:  ## Remove the environments, the caches and what was built; never ./data
 	rm -rf .venv .venv-3.* dist build .pytest_cache .mypy_cache .ruff_cache .hypothesis

@@ -11,6 +11,7 @@ from hypothesis.internal.conjecture import providers
 
 from tests.clients.kit import redis_server
 from tests.costs import Costs
+from tests.selection import FULL, SLOW, listed
 
 PROGRAMS = {
     "redis_cli": ("redis-cli", "redis-benchmark"),
@@ -23,8 +24,6 @@ PROGRAMS = {
     "node": ("node", "npm"),
 }
 
-_LINES = Path(__file__).with_name("slow.txt").read_text("utf-8").splitlines()
-SLOW = {line for line in _LINES if not line.startswith("#")}
 
 # Derandomized: a run in CI repeats what the commit's author saw.
 settings.register_profile("anel", deadline=None, derandomize=True, database=None)
@@ -38,6 +37,9 @@ settings.register_profile("wide", settings.get_profile("anel"), derandomize=Fals
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--no-skips", action="store_true", help="fail the run when any test was skipped"
+    )
+    parser.addoption(
+        "--short", action="store_true", help="leave out the tests of tests/full.txt"
     )
     parser.addoption("--costs", type=Path, help="add the time of each test file to this file")
 
@@ -66,10 +68,17 @@ def _examples_that_no_other_test_changes() -> Iterator[None]:
 
 
 @pytest.hookimpl(tryfirst=True)  # Before `-m` chooses by the marks.
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    tests = [item.nodeid for item in items]
+    slow = set(listed(tests, SLOW))
+    left_out = set(listed(tests, FULL)) if config.getoption("--short") else set()
     for item in items:
-        function = item.nodeid.partition("[")[0]
-        if function in SLOW or function.partition("::")[0] in SLOW:
+        if not all(mark.args[0] for mark in item.iter_markers("only_if")):
+            left_out.add(item.nodeid)
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in left_out])
+    items[:] = [item for item in items if item.nodeid not in left_out]
+    for item in items:
+        if item.nodeid in slow:
             item.add_marker(pytest.mark.slow)
         if item.get_closest_marker("redis_server") and redis_server.find_program() is None:
             item.add_marker(pytest.mark.skip(reason=redis_server.MISSING))

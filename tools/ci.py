@@ -1,4 +1,6 @@
-"""Run every gate, or the parts named, and fail on any skip.
+"""Run the short CI or the full one, or some of their parts, and fail on any skip.
+
+The short run leaves out the tests that tests/full.txt lists, and a few parts.
 
 The parts run in turn, but the linters and the simulation run beside them at the lowest priority:
 they read no real clock, and take the processor time that tests of real processes leave while they
@@ -28,6 +30,7 @@ from pathlib import Path
 from typing import Self
 
 WHOLE_S = 87 * 60  # Build machines end a run after 90 minutes, and would not say what was slow.
+FULL_WHOLE_S = 3 * WHOLE_S
 SILENT_S = 15 * 60  # Five times what the longest test takes, or types without a cache.
 KILL_AFTER_S = 10
 LOOK_S = 0.2
@@ -46,22 +49,25 @@ class Part:
     Attributes:
         is_background: It starts first, and its output is shown in its turn.
         variables: What make is told besides.
+        budget_min: Only in the short run: the CPU minutes that it should keep to. They are printed
+            beside its time, and fail nothing.
     """
 
     name: str
     is_pytest: bool = True
     is_background: bool = False
     variables: tuple[str, ...] = ()
+    budget_min: int = 0
 
     @property
     def command(self) -> list[str]:
         """The command that runs this part, as a person would type it."""
         options = f"ARGS=--no-skips --color=no --costs={RECORDS / self.name}.txt"
-        flags = [options] if self.is_pytest else []
+        flags = [options + " --short" * bool(self.budget_min)] if self.is_pytest else []
         return ["make", "--no-print-directory", self.name, *flags, *self.variables]
 
 
-PARTS = (
+FULL = (
     Part("test-all", variables=("PORTS=",)),  # Later parts run those files.
     Part("pythons"),
     Part("process"),
@@ -74,6 +80,19 @@ PARTS = (
     Part("browser"),
     Part("check", is_pytest=False, is_background=True),
     Part("sim", is_background=True),
+)
+SHORT = (
+    Part("test", budget_min=7),
+    Part("test-slow", budget_min=3),
+    Part("pythons", budget_min=2),
+    Part("process", budget_min=14),
+    Part("promises", budget_min=9),
+    Part("compare", is_pytest=False, budget_min=2),
+    Part("clients", budget_min=8),
+    Part("howtos", budget_min=2),
+    Part("browser", budget_min=1),
+    Part("check", is_pytest=False, is_background=True, budget_min=2),
+    Part("sim", is_background=True, budget_min=10),
 )
 
 
@@ -93,6 +112,8 @@ class Outcome:
         """Say it in one line of the table."""
         state = "ok" if self.ok else "FAILED"
         times = _times(self.took_s, self.cpu_s)
+        if self.part.budget_min:
+            times += f" (budget {60 * self.part.budget_min:3})"
         return f"{self.part.name:10} {state:7} {times}  {self.note}".rstrip()
 
 
@@ -160,7 +181,7 @@ class Run:
                 heard = now
             if now > ends:
                 self._stop()
-                return f"stopped: the whole took over {WHOLE_S // 60} minutes"
+                return "stopped: the whole run took too long"
             if now > heard + SILENT_S:
                 self._stop()
                 return f"stopped: silent for {SILENT_S // 60} minutes"
@@ -207,10 +228,13 @@ def closing_line(outcomes: Sequence[Outcome]) -> str | None:
 
 def main() -> int:
     """Run the parts named, or all; return 1 if any failed."""
-    names = [part.name for part in PARTS]
     parser = argparse.ArgumentParser(description="Run every gate, or the parts named.")
-    parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(names))
-    wanted = parser.parse_args().parts or names
+    parser.add_argument("--full", action="store_true", help="leave no test out")
+    parser.add_argument("parts", nargs="*", metavar="PART")
+    options = parser.parse_args()
+    parts, whole_s = (FULL, FULL_WHOLE_S) if options.full else (SHORT, WHOLE_S)
+    names = [part.name for part in parts]
+    wanted = options.parts or names
     if unknown := [name for name in wanted if name not in names]:
         parser.error(f"unknown part {unknown[0]!r}: choose from {', '.join(names)}")
     # Without cached bytecode, each process that a test starts compiles Anel for a second.
@@ -221,7 +245,7 @@ def main() -> int:
         shutil.rmtree(RECORDS)
     RECORDS.mkdir(parents=True)
     began = time.monotonic()
-    outcomes = run_all([part for part in PARTS if part.name in wanted], began + WHOLE_S)
+    outcomes = run_all([part for part in parts if part.name in wanted], began + whole_s)
     print()
     for outcome in outcomes:
         for failure in outcome.failures:

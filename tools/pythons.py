@@ -2,7 +2,7 @@
 
 The environment of Python 3.x is `.venv-3.x`; it holds the same pins as `.venv` and sees the
 checkout through PYTHONPATH, so it is filled once and then only read. Versions from
-3.11 to 3.14 count; a newer one is nobody's promise yet.
+3.11 to 3.14 count; a newer one is nobody's promise yet. With `--short`, only the first is tried.
 """
 
 import hashlib
@@ -66,7 +66,7 @@ def main(arguments: list[str]) -> int:
     """Test on each; return 1 if any failed."""
     own = f"{sys.version_info.major}.{sys.version_info.minor}"
     found = installed()
-    chosen = to_try(found, own)
+    chosen = to_try(found, own)[: 1 if "--short" in arguments else None]
     missing = [version for version in TESTED if version != own and version not in found]
     print(f"Python {own} is .venv's; also tried: {', '.join(chosen) or 'none'};", end=" ")
     print(f"not here: {', '.join(missing) or 'none'}", flush=True)

@@ -1,15 +1,20 @@
+# Pushes and pull requests get the short run. The full one runs nightly, on demand, and for a release.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -18,13 +23,15 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - test-all pythons check
-          - process
-          - promises howtos
-          - compare clients ledger shop-test browser
-          - sim
+          - { short: test test-slow pythons check, full: test-all pythons check }
+          - { short: process, full: process }
+          - { short: promises howtos, full: promises howtos }
+          - { short: compare clients browser, full: compare clients ledger shop-test browser }
+          - { short: sim, full: sim }
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    env:
+      IS_SHORT: ${{ github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch') }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -46,11 +53,14 @@ jobs:
           sudo apt-get -qq install --no-install-recommends \
             redis-tools kcat strace haproxy
           sudo systemctl stop haproxy
-      - run: .ci/run ${{ matrix.parts }}
+      - if: env.IS_SHORT == 'true'
+        run: .ci/run ${{ matrix.parts.short }}
+      - if: env.IS_SHORT != 'true'
+        run: .ci/run --full ${{ matrix.parts.full }}
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: times of ${{ matrix.parts }}
+          name: times of ${{ matrix.parts.full }}
           path: build/ci
 
   wheel:
@@ -64,7 +74,7 @@ jobs:
       - run: python -m pip wheel --no-deps --wheel-dir dist .
       - uses: actions/upload-artifact@v4
         with:
-          name: wheel
+          name: wheel-for-fixtures
           path: dist/*.whl
 
   fixtures:
@@ -86,7 +96,7 @@ jobs:
           python-version: "3.12"
       - uses: actions/download-artifact@v4
         with:
-          name: wheel
+          name: wheel-for-fixtures
           path: dist
       - name: Install the wheel in place of the source
         run: |

@@ -1,7 +1,7 @@
-# A tag such as v0.7.0 builds and tries the wheel and the image, for x86_64 and aarch64. Each is published if the
-# repository has its credentials, and is otherwise only kept with the run:
+# A tag such as v0.8.0 runs the full CI, and builds and tries the wheel and the image, for x86_64 and aarch64. If all
+# of that passes, each is published where the repository is set up for it, and is otherwise only kept with the run:
 #   the image   the variable IMAGE, such as ghcr.io/OWNER/anel, and the secrets REGISTRY_USER and REGISTRY_TOKEN
-#   the wheel   the secret PYPI_TOKEN
+#   the wheel   the variable PUBLISH_TO_PYPI=true, and this workflow as a trusted publisher on PyPI, with the environment pypi
 name: Release
 
 on:
@@ -12,6 +12,9 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/ci.yml
+
   build:
     strategy:
       matrix:
@@ -24,6 +27,8 @@ jobs:
       ARCH: ${{ matrix.arch }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # `make wheel` refuses a shallow clone.
       - uses: actions/setup-python@v5
         with:
           python-version: "3.13"
@@ -53,17 +58,18 @@ jobs:
           name: wheel
           path: dist/*.whl
 
-  publish:
-    needs: build
+  publish-image:
+    needs: [tests, build]
+    if: vars.IMAGE != ''
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     env:
       IMAGE: ${{ vars.IMAGE }}
-      HAS_PYPI_TOKEN: ${{ secrets.PYPI_TOKEN != '' }}
     steps:
       - uses: actions/download-artifact@v4
+        with:
+          pattern: image-*
       - name: Publish the image
-        if: env.IMAGE != ''
         env:
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
           REGISTRY_TOKEN: ${{ secrets.REGISTRY_TOKEN }}
@@ -76,10 +82,18 @@ jobs:
             docker push "$name-$arch"
           done
           docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
-      - name: Publish the wheel
-        if: env.HAS_PYPI_TOKEN == 'true'
-        uses: pypa/gh-action-pypi-publish@release/v1
+
+  publish-wheel:
+    needs: [tests, build]
+    if: vars.PUBLISH_TO_PYPI == 'true'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: pypi
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
         with:
-          packages-dir: wheel
-          password: ${{ secrets.PYPI_TOKEN }}
-          attestations: false # They need trusted publishing instead of a token.
+          name: wheel
+          path: dist
+      - uses: pypa/gh-action-pypi-publish@release/v1

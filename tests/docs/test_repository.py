@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import SLOW
+from tests.selection import FULL, SLOW
 from tools import portability
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -95,11 +95,13 @@ def test_the_pages_name_only_targets_that_exist() -> None:
 
 def test_the_list_of_slow_tests_names_only_tests_that_exist() -> None:
     def exists(entry: str) -> bool:
-        file, _, function = entry.partition("::")
+        file, _, function = entry.partition("[")[0].partition("::")
         path = ROOT / file
         return path.exists() and (not function or f"def {function}(" in path.read_text("utf-8"))
 
-    assert [entry for entry in sorted(SLOW) if not exists(entry)] == [], "mend tests/slow.txt"
+    assert [entry for entry in sorted(SLOW | FULL) if not exists(entry)] == [], (
+        "mend tests/slow.txt or tests/full.txt"
+    )
 
 
 def test_the_help_of_the_tools_is_executable() -> None:

@@ -108,7 +108,9 @@ def test_a_late_answer_is_not_taken_for_a_wrong_clock(tmp_path, monkeypatch, bef
     assert not [finding for finding in findings if address in finding.text]
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells whether its clock is set")
+@pytest.mark.only_if(
+    sys.platform == "linux", reason="only Linux tells whether its clock is set"
+)
 def test_a_clock_that_cannot_be_read_is_not_called_ok(tmp_path, monkeypatch):
     library = SimpleNamespace(adjtimex=lambda _: -1)
     monkeypatch.setattr("ctypes.CDLL", lambda *_, **__: library)
@@ -140,7 +142,7 @@ def test_a_silent_seed_is_a_warning_for_one_living_seed_is_enough(tmp_path: Path
     assert "does not answer" in finding.text
 
 
-@pytest.mark.skipif(not Path("/proc/self").exists(), reason="no /proc")
+@pytest.mark.only_if(Path("/proc/self").exists(), reason="no /proc")
 def test_a_folder_that_cannot_be_written_is_a_problem(tmp_path: Path) -> None:
     findings = found(tmp_path, 'data = "/proc/anel"')
     assert ("problem", "disk") in [finding[:2] for finding in findings]

@@ -134,7 +134,7 @@ def test_a_call_outlives_the_signal_that_stops_its_node(tmp_path):
     assert call(configured(tmp_path, code))[0] == Result(None, payload=b"null")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has cgroups")
+@pytest.mark.only_if(sys.platform == "linux", reason="only Linux has cgroups")
 @pytest.mark.parametrize(("is_group", "kind"), [(True, "MemoryError"), (False, "KeyError")])
 def test_a_handler_cannot_exhaust_a_container_that_is_killed_as_a_whole(
     tmp_path, monkeypatch, is_group, kind

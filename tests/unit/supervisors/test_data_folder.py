@@ -172,7 +172,7 @@ def test_nothing_runs_where_no_up_holds_the_lock(folder: DataFolder) -> None:
         folder.running()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can be somebody else")
+@pytest.mark.only_if(os.geteuid() == 0, reason="only root can be somebody else")
 def test_another_users_ring_is_seen_to_run() -> None:
     with tempfile.TemporaryDirectory() as path:
         Path(path).chmod(0o755)

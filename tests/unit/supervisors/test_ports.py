@@ -87,7 +87,7 @@ def test_rings_that_start_in_the_same_moment_get_ports_of_their_own(
     assert not taken
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has such names")
+@pytest.mark.only_if(sys.platform == "linux", reason="only Linux has such names")
 def test_an_offset_is_claimed_once() -> None:
     offset = -os.getpid()  # No ring's.
     assert ports.claim(offset)
@@ -96,7 +96,7 @@ def test_an_offset_is_claimed_once() -> None:
     assert ports.claim(offset)
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="elsewhere one alone may bind a port")
+@pytest.mark.only_if(sys.platform == "linux", reason="elsewhere one alone may bind a port")
 def test_a_node_may_take_its_port_while_another_ring_looks_whether_it_is_free(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

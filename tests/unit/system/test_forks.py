@@ -10,7 +10,7 @@ from anel.system import IS_WINDOWS
 from anel.system.forks import drop_sockets
 
 
-@pytest.mark.skipif(IS_WINDOWS, reason="Windows does not fork")
+@pytest.mark.only_if(not IS_WINDOWS, reason="Windows does not fork")
 def test_only_the_sockets_at_an_address_are_dropped_and_their_numbers_stay_taken():
     with (
         socket.create_server(("127.0.0.1", 0)) as listener,

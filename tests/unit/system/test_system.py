@@ -143,7 +143,7 @@ if sockets.HAS_UNIX_SOCKETS:
     ("total", "free", "expected"),
     [(9, 3, 3), (9, 0, 0), (0, 0, None), (9, -1, None), (9, 2**64 - 1, None)],
 )
-@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no inodes")
+@pytest.mark.only_if(sys.platform != "win32", reason="Windows has no inodes")
 def test_btrfs_and_cephfs_have_no_limit_on_inodes(monkeypatch, total, free, expected):
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_files=total, f_favail=free))
     assert files.free_inodes(".") == expected

@@ -31,7 +31,7 @@ def test_a_part_that_ends_well_is_ok_and_its_closing_line_is_kept() -> None:
 
 
 def test_a_skip_fails_a_part_of_pytest() -> None:
-    commands = {part.name: part.command[2:] for part in ci.PARTS}
+    commands = {part.name: part.command[2:] for part in ci.FULL}
     assert commands["process"] == [
         "process",
         "ARGS=--no-skips --color=no --costs=build/ci/process.txt",
@@ -62,8 +62,15 @@ def test_an_unknown_part_is_refused(monkeypatch, capfd) -> None:
 
 def test_the_jobs_of_the_workflow_run_each_part_once() -> None:
     workflow = (ROOT / ".github/workflows/ci.yml").read_text("utf-8")
-    jobs = re.search(r"parts:\n((?: +- .*\n)+)", workflow)[1]
-    assert sorted(jobs.replace(" - ", " ").split()) == sorted(part.name for part in ci.PARTS)
+    for run, parts in (("short", ci.SHORT), ("full", ci.FULL)):
+        jobs = " ".join(re.findall(rf"\b{run}: ([a-z -]+)[,}}]", workflow))
+        assert sorted(jobs.split()) == sorted(part.name for part in parts)
+
+
+def test_the_full_run_leaves_out_no_part_and_no_test() -> None:
+    assert not any("--short" in word for part in ci.FULL for word in part.command)
+    only_short = {part.name for part in ci.SHORT} - {part.name for part in ci.FULL}
+    assert only_short == {"test", "test-slow"}  # Together they are test-all.
 
 
 def test_a_part_is_charged_the_cpu_of_what_it_started() -> None:
