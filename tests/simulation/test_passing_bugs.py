@@ -12,7 +12,7 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.call import Rows
 from anel.errors import AnelError
 from anel.internode.messages import REPLY, MessageType
-from anel.node import passed_node, passing
+from anel.node import judge, passed_node
 from anel.node.passed_node import PassedNode
 from anel.raft import snapshot
 from anel.raft.dispatch import Dispatcher
@@ -224,6 +224,7 @@ def only_a_shorter_log_is_left():
     assert ring.is_marked(2)
     ring.lose(RAFT)
     ring.bring_back(2)
+    ring.node(2).passed_node._may_keep_rows = lambda: False  # As if it had missed a purge.
     ring.until(lambda: not ring.passed(2) and not ring.passed(1))
     ring.stop(0)
     ring.heal()
@@ -388,7 +389,7 @@ def the_plain_purge_passes_it_too(patch: Patch):
 
 
 def a_range_with_one_copy_is_passed(patch: Patch):
-    patch.setattr(passing, "lacks_majority", lambda *_: False)
+    patch.setattr(judge, "harm_of_mark", lambda *_: None)
 
 
 def it_needs_no_witness(patch: Patch):

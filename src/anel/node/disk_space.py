@@ -10,7 +10,8 @@ The *headroom* is what a node needs for its logs, compactions and deletions. It 
 the store, not by that of the disk. `anel.coordinator.room` decides which writes are refused.
 
 While a member is dead or passed, the garbage that waits for it neither asks for a purge nor counts
-as free.
+as free. If a purge would make a node copy its rows anew that has only been away for hours, the
+garbage must threaten the disk or outweigh the live data.
 
 Source: CORRECTNESS 31 and 33; decision 0095.
 """
@@ -34,6 +35,7 @@ from anel.limits import (
     GARBAGE_ROWS_MIN,
     GARBAGE_SHARE_MAX,
 )
+from anel.node.own_states import rows_in
 from anel.node.settings import NodeSettings
 from anel.printable import bytes_text
 from anel.repair.garbage import Estimate, Garbage, GarbageScan
@@ -49,6 +51,10 @@ _SCAN_DUTY = 50  # The pause is at least so many times as long as the work was.
 _TREND_S = 1_800  # The forecast looks back so far, which spans several purges,
 _TREND_S_MIN = 300  # and needs at least this much.
 _RECOVERY = 1.25  # A level ends only this far above its boundary, so that it does not flap.
+_THREAT_SHARE = 1 / 4  # Of the room that is left for writes; so much garbage threatens a disk.
+_OUTWEIGHING_SHARE = (
+    2 / 3
+)  # Of a store's bytes and rows: twice what a returning node would copy.
 _S = 1_000_000_000
 
 _log = logging.getLogger("anel.node")
@@ -117,6 +123,7 @@ class DiskSpace:
     Args:
         purges: The purge of all tables, and that of serial ones.
         purgeable: Returns which garbage they can remove while the members stay as they are.
+        is_last_resort: Returns whether a purge would get a node passed that may soon return.
 
     Attributes:
         own: The latest figures of this node, or None if it has none.
@@ -130,6 +137,7 @@ class DiskSpace:
         room: Room,
         purges: Sequence[Purging],
         purgeable: Callable[[], Purgeable],
+        is_last_resort: Callable[[], bool],
         counters: Counters,
     ) -> None:
         self._services = services
@@ -141,6 +149,7 @@ class DiskSpace:
         self._purges = purges
         self._judge_purgeable = purgeable
         self._purgeable = Purgeable.ALL
+        self._is_last_resort = is_last_resort
         self._counters = counters
         self._deleted_rows_read = 0  # Up to the last estimate.
         self._flow: Flow | None = None
@@ -194,10 +203,26 @@ class DiskSpace:
         """Notice that a member holds up some garbage, or has stopped doing so."""
         former, before = self._purgeable, self._purgeable_garbage()
         self._purgeable = self._judge_purgeable()
-        if former is Purgeable.ALL and self._purgeable is not former:
-            self._purge_wanted = self._ordered_at  # Plain garbage must not get a node passed.
+        was_for_all_tables = former is Purgeable.ALL and self._purgeable is not former
+        if was_for_all_tables or (self._is_last_resort() and not self._is_worth_a_mark()):
+            self._purge_wanted = self._ordered_at  # An earlier wish must not get a node passed.
         if self._purgeable_garbage() != before:
             self._trend.clear()  # The step would be taken for a pace.
+
+    def _is_worth_a_mark(self) -> bool:
+        """Return whether the serial garbage threatens the disk, or outweighs the live data."""
+        assert self.own is not None
+        rows, size_bytes = self._garbage.serial
+        if size_bytes >= max(self._least_bytes(), _THREAT_SHARE * self.own.writable_bytes):
+            return True
+        # Rows count too, since the garbage is measured before compression, and the store after it.
+        return size_bytes >= max(
+            GARBAGE_BYTES_MIN, _OUTWEIGHING_SHARE * self._used_bytes
+        ) and rows >= _OUTWEIGHING_SHARE * rows_in(self._store)
+
+    def _least_bytes(self) -> int:
+        """Return how much garbage is worth the work of a purge on a full disk."""
+        return self.headroom_bytes(self._used_bytes) // 50
 
     def _purgeable_garbage(self) -> Garbage:
         if self._purgeable is Purgeable.ALL:
@@ -361,9 +386,7 @@ class DiskSpace:
         self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
         self._follow_members()
         garbage = self._purgeable_garbage()
-        rows = sum(self._store.summary(table).rows for table in self._store.tables())
-        # Of no more than a fiftieth of the headroom it is not worth the work, even on a full disk.
-        worth_bytes = self.headroom_bytes(self._used_bytes) // 50
+        rows, worth_bytes = rows_in(self._store), self._least_bytes()
         if not is_pressing:
             worth_bytes = max(GARBAGE_BYTES_MIN, int(GARBAGE_SHARE_MAX * self._used_bytes))
         has_many = garbage.rows >= max(GARBAGE_ROWS_MIN, GARBAGE_SHARE_MAX * rows)
@@ -373,7 +396,10 @@ class DiskSpace:
         )
         if self._purgeable is Purgeable.ALL:  # The rows that were read may be plain ones.
             has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
-        if (garbage.size_bytes >= worth_bytes or has_many) and self._purges[0].interval_s:
+        is_wanted = garbage.size_bytes >= worth_bytes or has_many
+        if self._is_last_resort():
+            is_wanted = self._is_worth_a_mark()
+        if is_wanted and self._purges[0].interval_s:
             self._want_purge(instant)
         removed_bytes = sum(purge.removed_bytes for purge in self._purges)
         freed_bytes = removed_bytes - self._removed_bytes + self._store.erased_bytes()

@@ -9,9 +9,10 @@ Each step is an ordinary ring change. A node that is out is a member without tok
 and the purge of plain tables wait for it, and it hands over what it alone has
 (`anel.repair.leftovers`).
 
-Every node counts the seconds by itself, and any node may propose the change. The count restarts
-during an outage, so a node that was cut off blames nobody. No change starts that could do harm
-(`anel.node.healing_judge`), and none goes on that does (`anel.node.healing_watch`).
+Every node counts the seconds by itself, and any node may propose the change. The count, by which
+passing goes too, restarts during an outage, so a node that was cut off blames nobody.
+No change starts that could do harm (`anel.node.judge`), and none goes on that does
+(`anel.node.healing_watch`).
 
 Source: CORRECTNESS 32; decision 0117.
 """
@@ -28,7 +29,7 @@ from anel.errors import NotReady, RequestFailed, RequestRefused
 from anel.limits import HEAL_AFTER_S
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
-from anel.node.healing_judge import Judged, Plan, is_suspended, judge
+from anel.node.judge import Judged, Plan, is_suspended, judge
 from anel.ring.harm import outage
 from anel.ring.obstacle import Obstacle
 from anel.ring.ring_view import encode
@@ -40,6 +41,8 @@ PROBATION_SHARE = 10  # A returned node waits for this fraction of `heal_after_s
 PROBATION_GROWTH = 4  # and so many times longer after each recent return,
 RETURNS_MAX = 5  # up to 17 hours by default.
 RECENT = 288  # A return is recent for so many times `heal_after_s`: two days by default.
+PAUSE_S = 5  # After a longer pause, a node takes this long to learn who has returned meanwhile.
+_S = 1_000_000_000
 
 _META = b"healing-returns"  # On disk: never change.
 _RETURNS = Struct(">BQ")  # How often this node has returned lately, and the last wall second.
@@ -81,7 +84,8 @@ class Healing:
 
     def __init__(self, node: Host) -> None:
         self._node = node
-        self._dead_s: dict[NodeId, int] = {}
+        self._dead_since_ns: dict[NodeId, int] = {}
+        self._beat_ns = self._informed_ns = node.env.now_ns()
         self._up_s = 0  # For how long this node has been out, and in touch with its ring.
         self._is_proposing = False
         self._basis: object = None
@@ -108,7 +112,7 @@ class Healing:
         nodes = self._dead_holders()
         if not nodes:
             return Outlook((), 0, None)
-        waited_s = min(self._dead_s.get(node, 0) for node in nodes)
+        waited_s = min(map(self.dead_s, nodes))
         in_s = max(0, self._node.settings.heal_after_s - waited_s)
         return Outlook(nodes, in_s, self._judge(Plan(nodes)))
 
@@ -136,23 +140,38 @@ class Healing:
 
     # ------------------------------------------------------------------ once a second
 
+    def dead_s(self, node: NodeId) -> int:
+        """Return for how long a member has been dead, at most since the last outage."""
+        return (self._beat_ns - self._dead_since_ns.get(node, self._beat_ns)) // _S
+
+    def overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
+        """List the nodes that have been dead for `after_s`, and until this node's turn."""
+        if not after_s or self._beat_ns < self._informed_ns:
+            return ()
+        due_s = after_s + turn_s(self._node)
+        return tuple(node for node in nodes if self.dead_s(node) >= due_s)
+
     def beat(self) -> None:
         """Count a second, and propose the change that is due, if any."""
         node = self._node
         dead, is_out = node.membership.dead, self.returns_in_s is not None
         self._up_s = self._up_s + 1 if is_out else 0
-        self._dead_s = {each: self._dead_s.get(each, 0) + 1 for each in dead}
+        now_ns = node.env.now_ns()
+        if now_ns - self._beat_ns > PAUSE_S * _S:
+            self._informed_ns = now_ns + PAUSE_S * _S
+        self._beat_ns = now_ns
+        self._dead_since_ns = {it: self._dead_since_ns.get(it, now_ns - _S) for it in dead}
         if not dead and not is_out:
             self.obstacle = ""
         elif reason := outage(node.ring.view, dead):
-            self._dead_s, self._up_s = {}, 0
+            self._dead_since_ns, self._up_s = {}, 0
             self._note(str(reason) if self._is_any_long_dead() else "")
         elif not self._is_proposing and not node.ring.has_left:
             self._heal()
             self._forget()
 
     def _heal(self) -> None:
-        going = self._overdue(self._dead_holders(), self._node.settings.heal_after_s)
+        going = self.overdue(self._dead_holders(), self._node.settings.heal_after_s)
         plans = [Plan(going)] if going else []
         if self._may_return():
             # The return of this node may be what makes room for the dead ones to go.
@@ -166,8 +185,10 @@ class Healing:
         node, view = self._node, self._node.ring.view
         if view.change is not None or self._is_proposing or self.is_suspended():
             return
+        if node.group_watch.is_any_stuck():
+            return  # After a rollback, a node without tokens may hold the last copy of serial rows.
         idle = [member.node for member in view.members if not member.tokens]
-        for dead in self._overdue(idle, node.settings.forget_after_s)[:1]:
+        for dead in self.overdue(idle, node.settings.forget_after_s)[:1]:
             _log.warning("node %s is removed, with any writes that only it had", short(dead))
             self._is_proposing = True
             node.change_requests.remove(dead, self._proposed)
@@ -187,11 +208,6 @@ class Healing:
         holders = [member.node for member in view.members if member.tokens]
         staying = (member.node for member in view.next_members if member.tokens)
         return tuple(node for node in staying if node in dead and node in holders)
-
-    def _overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
-        """List the nodes that have been dead for `after_s`, and until this node's turn."""
-        due_s = after_s + turn_s(self._node)
-        return tuple(node for node in nodes if after_s and self._dead_s.get(node, 0) >= due_s)
 
     def is_suspended(self) -> bool:
         """Return whether an operator has suspended healing."""
@@ -232,7 +248,8 @@ class Healing:
         """Return why a plan must not start, if so; the answer is kept while little changes."""
         node = self._node
         period = node.env.now_ns() // JUDGE_AGAIN_NS
-        basis = node.ring.epoch, node.membership.dead, node.schema.digest, period
+        is_stuck = node.group_watch.is_any_stuck()
+        basis = node.ring.epoch, node.membership.dead, node.schema.digest, is_stuck, period
         if basis != self._basis:
             self._basis, self._judged = basis, {}
         if plan not in self._judged:

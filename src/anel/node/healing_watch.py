@@ -22,7 +22,7 @@ from anel.errors import RequestFailed, RequestRefused
 from anel.metadata.ring_changes import RingChanges
 from anel.node import healing
 from anel.node.disk_space import DiskSpace
-from anel.node.healing_judge import blockage, damage
+from anel.node.judge import blockage, damage
 from anel.ring.healed import is_healing
 from anel.ring.obstacle import Obstacle
 from anel.ring.ring_view import encode

@@ -243,6 +243,7 @@ class Node(NodeParts):
             self.log_recovery,
             self.groups,
             self.lost_ranges,
+            self.group_watch,
             self.purging,
             self.serial_purging,
             self.passed_node,

@@ -43,6 +43,7 @@ from anel.node.checkpoints import Checkpoints
 from anel.node.disk_space import RECLAIM, DiskSpace
 from anel.node.door_calls import DoorCalls, SharedTraces
 from anel.node.fitting import Fitting
+from anel.node.group_watch import GroupWatch
 from anel.node.healing import Healing
 from anel.node.healing_watch import HealingWatch
 from anel.node.membership_check import MembershipCheck
@@ -149,6 +150,7 @@ class NodeParts:
         admission: Founds or joins a ring.
         membership_check: Detects that this node has been removed from its ring.
         change_requests, ring_changes: Propose ring changes, and drive them to completion.
+        group_watch: Knows the state of all nodes' Raft groups while a member is away.
         healing: Takes dead nodes out, and brings this node back in.
         healing_watch: Rolls back a healing that must not end, or cannot.
         fitting: Estimates whether the nodes have room for a ring change.
@@ -382,6 +384,7 @@ class NodeParts:
             self.replica.room,
             (self.purging, self.serial_purging),
             lambda: self.passing.purgeable(),
+            lambda: self.passing.is_last_resort(),
             self.coordinator.counters,
         )
         self.disk_space.when_urgent.append(self.hint_replay.sift)
@@ -488,6 +491,7 @@ class NodeParts:
             objection=lambda: self.healing_watch.objection(),
             complete=self.schema.record_built_in,
         )
+        self.group_watch = GroupWatch(self)
         self.healing = Healing(self)
         self.healing_watch = HealingWatch(self)
         self.passing = Passing(self)

@@ -3,18 +3,23 @@
 ::
 
     passed      it serves plain tables, but no serial ones, and takes no part in Raft groups
-    witnesses   for each of its ranges, a live and undamaged node must have all that it had
+    witnesses   for each of its ranges, it counts the undamaged nodes that have all that it had
     drop        it forgets its Raft logs, removes its serial rows, adopts the fence, and syncs
     unmark      its own entry in the ring's log ends the mark
     refill      the groups' leaders send snapshots; then its serial rows may be read again
 
-A crash before the mark has ended starts all this again. Without witnesses the node keeps its rows,
-and stays passed, until an operator accepts their loss.
+A crash before the mark has ended starts all this again. If the witnesses are no majority, then::
 
-Source: CORRECTNESS 33; decision 0128.
+    it has missed no purge      it ends the mark, checks that again, and serves with its rows
+    it has missed one           all replicas had the rows at that purge, so one witness is enough,
+                                once no live node is being refilled
+    and there is no witness     it stays passed until an operator accepts the loss of its rows
+
+Source: CORRECTNESS 33; decisions 0128 and 0143.
 """
 
 import logging
+from collections import Counter
 from collections.abc import Iterable
 from typing import Protocol
 
@@ -25,7 +30,11 @@ from anel.env import NodeId, short
 from anel.errors import Overloaded, StorageError
 from anel.flow import Flow, Signal, pause
 from anel.limits import LEAVES
+from anel.metadata.ring_changes import RingChanges
 from anel.node import healing
+from anel.node.group_watch import Trouble
+from anel.node.own_states import Feature
+from anel.node.ring_history import RingHistory
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.lost_ranges import LostRanges, RangesReply, opened_since
 from anel.raft.ranges.ownership import Span, by_keyspace, without
@@ -35,7 +44,13 @@ from anel.ring.ring_view import RingView, encode
 from anel.storage.store import synced
 
 META = b"lacks-serial"  # Present from the drop until the rows are back. On disk: never change.
+# Present while it tries to return with its rows. It then acts as passed even without a mark.
+KEEPS_META = b"keeps-serial"  # On disk since format 7: never change.
 RETRY_MS = 500
+_NOT_OUTDATED = (
+    "too few nodes have them; it has missed no purge, and is about to serve them again"
+)
+_UNHEARD = "it has not yet heard from all live nodes"
 
 _log = logging.getLogger("anel.ring")
 
@@ -44,6 +59,8 @@ class Host(healing.Host, Protocol):
     """The parts of a node that its return needs (`anel.node.parts`)."""
 
     replica: Replica
+    history: RingHistory
+    ring_changes: RingChanges
     group_keyspaces: Keyspaces
     lost_ranges: LostRanges
     serial_purging: SerialPurging
@@ -62,6 +79,7 @@ class PassedNode:
         self._flow: Flow | None = None
         self._view: RingView | None = None
         self._has_accepted_loss = False
+        self._lost_incarnation: int | None = None  # Its groups are to go on without this one.
         self.obstacle = ""
 
     def ring_changed(self, view: RingView) -> None:
@@ -71,21 +89,29 @@ class PassedNode:
             store.distrust("an old copy of it was put back, without later deletions")
         self._view = view
         is_marked = self._marked_at(view) is not None
-        bounds.is_passed = is_marked or (view.passed is not None and store.found_corrupt)
+        bounds.is_passed = is_marked or (
+            view.passed is not None and (store.found_corrupt or self._keeps_rows)
+        )
         bounds.lacks_serial = bounds.is_passed or (
             view.passed is not None and store.get_meta(META) is not None
         )
 
+    @property
+    def _keeps_rows(self) -> bool:
+        return self._node.store.get_meta(KEEPS_META) is not None
+
     def _is_old_copy(self, view: RingView) -> bool:
-        """Return whether this node's mark has ended without this store having dropped its rows."""
+        """Return whether this node's mark has ended without this store's having ended it."""
         before, store = self._view, self._node.store
         returned_at = dict(view.returned).get(self._node.settings.node, 0)
         if before is None or before.epoch >= returned_at or store.recovering:
             return False
-        return self._marked_at(before) is None or store.get_meta(META) is None
+        return self._marked_at(before) is None or not (store.get_meta(META) or self._keeps_rows)
 
     def beat(self) -> None:
         """Begin the return if it is due. Call this once a second."""
+        if self._lost_incarnation == (incarnation := self._node.groups.incarnation):
+            self._node.ring_changes.reincarnate(incarnation + 1, accepts_loss=True)
         if self._bounds.lacks_serial and (self._flow is None or self._flow.done):
             self._flow = Flow(self._node.env, self._run)
 
@@ -93,9 +119,23 @@ class PassedNode:
         if self._flow is not None:
             self._flow.close()
 
+    @property
+    def has_loss_to_accept(self) -> bool:
+        """Whether this node keeps outdated rows, or keys wait for entries that it has dropped."""
+        watch = self._node.group_watch
+        lacks_log = self._node.settings.node in watch.reporting(Trouble.LACKS_LOG)
+        return bool(self.obstacle or (lacks_log and watch.unserved()))
+
     def accept_loss(self) -> None:
-        """Drop the old rows although no other node may have some of them."""
-        self._has_accepted_loss = True
+        """Give up the rows and log entries that no other node may have."""
+        if self._bounds.is_passed:
+            self._has_accepted_loss = True
+        else:
+            self._leave_groups()
+
+    def _leave_groups(self) -> None:
+        """Become a new member, since this one votes for no log that lacks its dropped entries."""
+        self._lost_incarnation = self._node.groups.incarnation
 
     def _marked_at(self, view: RingView) -> int | None:
         return dict(view.passed or ()).get(self._node.settings.node)
@@ -104,75 +144,159 @@ class PassedNode:
         node, dropped_for = self._node, None
         while self._bounds.lacks_serial and not node.store.found_corrupt:
             mark = self._marked_at(node.ring.view)
-            if mark is None:
+            if not self._bounds.is_passed:
                 if node.groups.is_in_place() and node.serial_purging.has_caught_up:
                     node.store.put_meta(META, None)
                     self._bounds.lacks_serial = False
                     _log.info("this node has its serial rows again")
-            elif mark == dropped_for:
-                await self._unmark(mark)
-            elif witnesses := await self._witnesses(mark):
+            elif mark is not None and mark == dropped_for:
+                await self._unmark(mark, "has dropped its serial rows")
+            elif mark is None and self._may_keep_rows():
+                if self._is_epoch_known_to_all():  # No later purge can pass this node by.
+                    _log.info("this node has missed no purge, and serves with its serial rows")
+                    node.serial_purging.rejoin()
+                    self._stop_keeping()
+            elif mark is not None and self._keeps_rows and self._may_keep_rows():
+                await synced(node.store)
+                await self._unmark(mark, "returns with its serial rows")
+            elif witnesses := await self._witnesses(mark or 0):
                 await self._drop(witnesses)
-                dropped_for, self._has_accepted_loss = mark, False
+                dropped_for = mark
                 continue
             await pause(node.env, RETRY_MS)
 
+    # ------------------------------------------------------------------ a return with the rows
+
+    def _may_keep_rows(self) -> bool:
+        """Return whether the rows are those of a lagging replica, as far as this node has heard.
+
+        After an accepted loss, their ranges may have begun anew in other groups.
+        """
+        node = self._node
+        is_outdated = node.serial_purging.may_lack_deletions or node.ring.view.accepted_losses
+        return not (is_outdated or node.store.recovering)
+
+    def _is_epoch_known_to_all(self) -> bool:
+        """Return whether the gossip of all live peers, one of them whole, is of this epoch."""
+        node, membership = self._node, self._node.membership
+        peers = [
+            it for it in membership.endpoints() if it.is_alive and it is not membership.own
+        ]
+        return any(self._is_whole(it.node) for it in peers) and all(
+            "release" in it.states and it.states.get("ring_epoch") == node.ring.epoch
+            for it in peers
+        )
+
+    def _stop_keeping(self) -> None:
+        """Go by the mark alone again, and take part in the Raft groups if it has ended."""
+        node = self._node
+        node.store.put_meta(KEEPS_META, None)
+        self.obstacle, self._has_accepted_loss = "", False
+        self.ring_changed(node.ring.view)
+        node.groups.ring_changed(node.ring.view, node.settings.replication)
+
     # ------------------------------------------------------------------ witnesses
 
+    def _is_whole(self, peer: NodeId) -> bool:
+        node = self._node
+        return peer not in node.ring.token_map.passed and not node.membership.is_recovering(
+            peer
+        )
+
     async def _witnesses(self, mark: int) -> list[NodeId]:
-        """List the nodes that have all that this one would drop; none if they do not."""
+        """List the nodes that have all that this one would drop; none if it must keep its rows."""
         node, epoch = self._node, self._node.ring.epoch
         replies = {
             peer: reply
             for peer, reply in (await node.lost_ranges.poll(epoch)).items()
             if reply.epoch == epoch == node.ring.epoch
-            and peer not in node.ring.token_map.passed
-            and not node.membership.is_recovering(peer)
+            if peer != node.settings.node and self._is_whole(peer)
         }
         obstacle = self._obstacle_in(list(replies.values()), mark)
         if obstacle and obstacle != self.obstacle:
             _log.warning("this node keeps its outdated serial rows, since %s", obstacle)
         self.obstacle = obstacle
+        if obstacle == _NOT_OUTDATED:
+            node.store.put_meta(KEEPS_META, b"\1")
         return [] if obstacle else list(replies)
 
     def _obstacle_in(self, replies: list[RangesReply], mark: int) -> str:
-        keyspaces = self._node.group_keyspaces
+        node = self._node
         if not replies:
             return "no undamaged node answers"
         tables = self._serial_tables()
         if tables is None:
             return "it has not yet read its store and the ring's schema"
-        if self._has_accepted_loss:
-            return ""
         stored = tuple(self._stored_spans(tables))
         restarted = opened_since(mark, (run for each in replies for run in each.restarted))
-        if without(stored, restarted) != stored:
+        if without(stored, restarted) != stored and not self._has_accepted_loss:
             return "the ring has lost all other copies of some of them"
-        held = self._held_elsewhere(replies)
-        lacking = [*without(stored, opened_since(0, held))]
-        for first, last, since in self._owned_ranges():
-            lacking += without([(first, last)], opened_since(since, held))
-        for number, _ in by_keyspace(lacking):
-            if not keyspaces.is_gone(number):
-                name = keyspaces.name_of(number) or f"number {number}"
-                return f"no live, undamaged node has all its rows of keyspace {name}"
-        return ""
+        counts, replications = (
+            self._count_witnesses(replies, stored),
+            node.groups.replications(),
+        )
+        if all(it in replications and 2 * counts[it] > replications[it].total for it in counts):
+            return ""
+        if self._may_keep_rows() and node.history.all_support(Feature.RELEASE_0_8):
+            return _NOT_OUTDATED if self._is_epoch_known_to_all() else _UNHEARD
+        unwitnessed = [number for number, count in counts.items() if not count]
+        if self._has_accepted_loss:
+            if unwitnessed:
+                self._leave_groups()
+            return ""
+        if self._may_keep_rows():
+            return "too few nodes have them; it serves them again once all nodes are upgraded"
+        for number in unwitnessed:
+            name = node.group_keyspaces.name_of(number) or f"number {number}"
+            return f"no live, undamaged node has all its rows of keyspace {name}"
+        return self._refill_elsewhere()
 
-    def _held_elsewhere(self, replies: list[RangesReply]) -> list[tuple[int, int, int]]:
-        """List the peers' ranges with the stamps of their openings, except where they lag.
+    def _refill_elsewhere(self) -> str:
+        """Name a node that has lost its rows since the purge, and is to copy them first."""
+        node, watch = self._node, self._node.group_watch
+        for peer in watch.reporting(Trouble.REFILLING):
+            if peer != node.settings.node:
+                return f"too few nodes have them until node {short(peer)} is refilled"
+        is_marked, older = node.ring.token_map.passed, watch.unable_to_report()
+        return (
+            _UNHEARD if is_marked and any(it not in older for it in watch.unreported()) else ""
+        )
+
+    def _count_witnesses(
+        self, replies: list[RangesReply], stored: tuple[Span, ...]
+    ) -> dict[int, int]:
+        """Return the fewest witnesses that any of this node's leaves has, by keyspace number."""
+        ranges: dict[int, list[Span]] = {0: [*stored]}  # By the stamp of their opening.
+        for first, last, since in self._owned_ranges():
+            ranges.setdefault(since, []).append((first, last))
+        gaps = [
+            [it for since in ranges for it in without(ranges[since], opened_since(since, held))]
+            for held in map(self._held_by, replies)
+        ]
+        # The count falls only where a range or a gap begins, so those leaves stand for all.
+        leaves = dict.fromkeys(
+            number * LEAVES + first
+            for spans in (*ranges.values(), *gaps)
+            for number, (first, _) in by_keyspace(spans)
+            if not self._node.group_keyspaces.is_gone(number)
+        )
+        probes = [(leaf, leaf) for leaf in leaves]
+        witnesses = Counter(leaf for lacking in gaps for leaf, _ in without(probes, lacking))
+        most_first = sorted(leaves, key=witnesses.__getitem__, reverse=True)
+        return {leaf // LEAVES: witnesses[leaf] for leaf in most_first}
+
+    def _held_by(self, reply: RangesReply) -> list[tuple[int, int, int]]:
+        """List a peer's ranges with the stamps of their openings, except where its log lags.
 
         This node may have acknowledged entries between its return and hearing of its mark.
         """
         ends = {it.group.id: it.log.acknowledged for it in self._node.groups.suspended or ()}
-        held: list[tuple[int, int, int]] = []
-        for reply in replies:
-            held += reply.moving
-            held += (
-                (first, last, since)
-                for group, first, last, since in reply.owned
-                if reply.ends[group] >= ends.get(group, (0, 0))
-            )
-        return held
+        owned = (
+            (first, last, since)
+            for group, first, last, since in reply.owned
+            if reply.ends[group] >= ends.get(group, (0, 0))
+        )
+        return [*reply.moving, *owned]
 
     def _owned_ranges(self) -> Iterable[tuple[int, int, int]]:
         """Yield the ranges that this node's groups own or have sealed, with their stamps."""
@@ -231,7 +355,7 @@ class PassedNode:
         for peer in witnesses:
             await node.serial_purging.learn_from(peer)
         await synced(store)
-        self.obstacle = ""
+        self._stop_keeping()
 
     async def _remove(self, table: bytes, span: Span) -> None:
         store, env = self._node.store, self._node.env
@@ -243,14 +367,14 @@ class PassedNode:
                 await pause(env, RETRY_MS)
             await pause(env, 1)
 
-    async def _unmark(self, mark: int) -> None:
+    async def _unmark(self, mark: int, how: str) -> None:
         node = self._node
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
             view = node.ring.view
             if self._marked_at(view) != mark:
                 return None
-            what = f"node {short(node.settings.node)} has dropped its serial rows"
+            what = f"node {short(node.settings.node)} {how}"
             return what, encode(view.unpassing(node.settings.node))
 
         decided: Signal[object] = Signal()

@@ -51,7 +51,6 @@ from anel.raft.ranges.ownership import (
     RangeOwnership,
     RangeStep,
     Span,
-    by_keyspace,
     without,
 )
 from anel.raft.ranges.placement import (
@@ -92,7 +91,7 @@ class Groups(GroupHost):
 
     Attributes:
         members: The loaded members, by group id.
-        suspended: Its members while the ring has marked this node as passed, or else None.
+        suspended: Its members while this node is passed, or else None.
         incarnation: 0 for the node's first disk; for a later one, the stamp at which it began.
     """
 
@@ -166,11 +165,11 @@ class Groups(GroupHost):
         self.hurry()
         self.passed = dict(view.passed or ())
         self.receiver.abandon(self.passed)
-        if self.self_id not in self.passed:
+        if not self.bounds.is_passed:
             self.suspended = None
         if view.uses_raft and not self.members and self.suspended is None:
             self._open(view, redis_copies)
-        if self.self_id in self.passed and self.suspended is None:
+        if self.bounds.is_passed and self.suspended is None:
             self.suspended = self._unload()
 
     def _open(self, view: RingView, redis_copies: int | None) -> None:
@@ -211,8 +210,7 @@ class Groups(GroupHost):
     def forget(self) -> None:
         """Empty the suspended logs that stand for rows, before this passed node drops those."""
         for member in self.suspended or ():
-            spans = by_keyspace((*member.log.ownership.spans, *member.log.opening))
-            if not all(self._keyspaces.is_gone(number) for number, _ in spans):
+            if not self._keyspaces.are_gone((*member.log.ownership.spans, *member.log.opening)):
                 member.log.forget()
                 member.committed = member.matched = 0
         self.receiver.forget()
@@ -603,7 +601,8 @@ class Groups(GroupHost):
             dead = [node for node in member.others if not is_alive(node)]
             absent = dead + self._departed(member.group) if dead else []
             left = 1 + sum(node not in absent for node in member.others)
-            if left < member.majority and member.log.ownership.spans:
+            spans = member.log.ownership.spans
+            if left < member.majority and not self._keyspaces.are_gone(spans):
                 missed.update(dict.fromkeys(dead))
         return list(missed)
 

@@ -84,6 +84,13 @@ class PurgeProgress(NamedTuple):
         """The instant of the latest purge in which the node has reached CLOSED."""
         return self.instant if self.phase >= Phase.CLOSED else self.mark
 
+    @property
+    def synced(self) -> int:
+        """A time such that the node has seen all members reach SYNCED in every purge up to it."""
+        if self.phase >= Phase.READY:
+            return self.instant
+        return self.instant - 1 if self.phase >= Phase.CLOSED else self.mark
+
     def __str__(self) -> str:
         """Format it as a gossip state."""
         return " ".join(map(str, self))
@@ -428,8 +435,10 @@ class Purging:
             await self._end_requests()
             await self._clearance.wait(progress.instant)
             await self._reach(Phase.CLEAR, progress.mark)
-        elif not self._all_reached(Phase(progress.phase)) or self._is_held():
+        elif not self._all_reached(Phase(progress.phase)):
             return
+        elif self._is_held():
+            self.waiting_for = "rows and Raft groups to reach their places on this node"
         elif progress.phase == Phase.CLEAR:
             self._bounds.raise_to(progress.instant, progress.instant)
             await self._reach(Phase.CLOSED)

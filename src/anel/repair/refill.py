@@ -83,6 +83,7 @@ class Refill:
         self._env = services.env
         self._flow: Flow | None = None
         self._pulled: dict[tuple[int, bytes, int, NodeId], bool] = {}
+        self._has_all_but_passed = False
         self.waiting_for = ""
         self.totals = Totals()
 
@@ -97,6 +98,11 @@ class Refill:
         return self._services.store.recovering or (
             self._voter is not None and self._voter.is_needed
         )
+
+    @property
+    def is_copying(self) -> bool:
+        """Whether the store lacks rows of replicas that are not passed (CORRECTNESS 33)."""
+        return self._services.store.recovering and not self._has_all_but_passed
 
     def stop(self) -> None:
         """Stop the refill; the store remains in the recovering state."""
@@ -171,6 +177,12 @@ class Refill:
             return f"keyspace {names}, of which no other node holds a copy: {_WAYS_OUT}"
         if is_postponed:
             return "the Raft groups to send their rows"
+        if passed := services.ring.token_map.passed:
+            self._has_all_but_passed = True
+            if waited := [peer for peer in services.others() if peer in passed]:
+                return (
+                    f"node {short(waited[0])}, which was passed, to return to its Raft groups"
+                )
         # After a ring change other nodes may be replicas. The rows already here compare
         # quickly.
         return "" if services.ring.epoch == epoch else "the ring, which has changed meanwhile"
@@ -208,7 +220,8 @@ class Refill:
         for peer in services.others():
             spans = shared.get(peer, [])
             pulled = (services.ring.epoch, table.id, table.truncated_at, peer)
-            if not spans or pulled in self._pulled:
+            is_outdated = table.is_serial and peer in token_map.passed
+            if not spans or pulled in self._pulled or is_outdated:
                 continue
             found = await compare_with(
                 services, peer, table=table.id, truncated_at=table.truncated_at, spans=spans

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from anel.env import NodeId
 from anel.repair.anti_entropy import AntiEntropy
 from anel.repair.leaves import LeavesAnswer
-from anel.repair.purging import PurgeBarrierPort, Purging, States, read_progress
+from anel.repair.purging import PurgeBarrierPort, PurgeProgress, Purging, States
 from anel.repair.services import RepairServices, RepairTable
 
 META = b"purge-serial"  # On disk: never change.
@@ -76,10 +76,24 @@ class SerialPurging(Purging):
     def has_caught_up(self) -> bool:
         """Whether this node has a record of every purge that went on while it was passed."""
         epoch = self._services.ring.epoch
-        peers = (node for node, _ in self._members() if node != self._services.node)
-        told = [read_progress(self._heard(node, self._state)) for node in peers]
-        instants = [each.instant for each in told if each is not None and each.epoch == epoch]
+        instants = [each.instant for each in self._told() if each.epoch == epoch]
         return bool(instants) and max(instants) <= self.progress.instant
+
+    @property
+    def may_lack_deletions(self) -> bool:
+        """Whether a peer has reached CLOSED in a purge whose tombstones this node may lack."""
+        return any(each.closed > self.progress.synced for each in self._told())
+
+    def rejoin(self) -> None:
+        """Record the purge that began while this node was passed, and that has removed nothing."""
+        instant = max((each.instant for each in self._told()), default=0)
+        if instant > self.progress.instant:
+            self._begin(instant)
+
+    def _told(self) -> list[PurgeProgress]:
+        """List the progress that the peers have gossiped, except for the passed ones."""
+        own = self._services.node
+        return [each for node, each in self._members() if each is not None and node != own]
 
     def _learn(self, answer: LeavesAnswer) -> None:
         if any(answer.serial_fence):
@@ -89,16 +103,15 @@ class SerialPurging(Purging):
         # A store that is being refilled may have had its fence from a passed node, which knew of
         # no purge. It must then ask again, or no peer would compare rows with it.
         is_able = super()._takes_part() or self._is_old_copy()
-        return is_able and self._waits_for(self._services.node) and not self._may_be_passed()
+        return is_able and not self._services.bounds.is_passed and not self._may_be_passed()
 
     def _may_be_passed(self) -> bool:
-        """Return whether this node has missed a purge under a view that it has not yet heard of.
+        """Return whether a peer purges under a view that this node has not yet heard of.
 
         Only that view tells a passed node from an old copy of a disk, which is set aside whole.
+        A passed node must not record a later purge either, which would hide one that it missed.
         """
-        epoch = self._services.ring.epoch
-        is_behind = any(each and each.epoch > epoch for _, each in self._members())
-        return is_behind and self.has_missed_a_purge
+        return any(each.epoch > self._services.ring.epoch for each in self._told())
 
     def _covers(self, table: RepairTable) -> bool:
         return table.is_serial

@@ -1,9 +1,9 @@
-"""Judges whether a ring change could make things worse.
+"""Judges whether a ring change, or the mark of a passed node, could make things worse.
 
 Healing begins no such change, and an operator who asks for one is warned of lost redundancy. Each
 function returns an `Obstacle`, or None if there is none.
 
-Source: CORRECTNESS 32; decision 0117.
+Source: CORRECTNESS 32 and 33; decisions 0117 and 0143.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -86,6 +86,27 @@ def lost_redundancy(
             text = f"some rows of keyspace {name} would be in {left} {domains}, not in {had}"
             remedy = "add a machine" + ("" if one == "machine" else f" to that node's {one}")
             return Obstacle(Cause.FEWER_DOMAINS, text, remedy, name)
+    return None
+
+
+def harm_of_mark(
+    token_map: TokenMap,
+    replication: Replication,
+    name: str,
+    dead: NodeId,
+    absent: Collection[NodeId],
+) -> Obstacle | None:
+    """Describe why a keyspace needs a dead node's serial rows, while some nodes are `absent`."""
+    site = token_map.datacenter_of[dead]
+    for replicas in dict.fromkeys(it.replicas for it in token_map.ranges_of(dead, replication)):
+        if sum(node not in absent for node in replicas) < majority(replicas):
+            text = f"some rows of keyspace {name} have no majority without node {short(dead)}"
+            remedy = "start that node, or drop the keyspace" if len(replicas) < 3 else ""
+            return Obstacle(Cause.NO_MAJORITY, text, remedy, name)
+        local = [node for node in replicas if token_map.datacenter_of[node] == site]
+        if len(local) > 1 and all(node in absent for node in local):
+            text = f"some rows of keyspace {name} have no live copy in datacenter {site}"
+            return Obstacle(Cause.DATACENTER_DOWN, text, "", name)
     return None
 
 

@@ -1,6 +1,6 @@
-"""The reasons for which healing does not begin, as values, and what an operator does about each.
+"""The reasons for which healing or passing does not begin, and what an operator does about each.
 
-Source: CORRECTNESS 32.
+Source: CORRECTNESS 32 and 33.
 """
 
 from enum import StrEnum, auto
@@ -26,10 +26,11 @@ class Cause(StrEnum):
     SHARED_MACHINE = auto()
     NO_ROOM = auto()
     REFUSED = auto()  # The ring's view admits no such change.
+    UNSETTLED = auto()  # Rows are moving, which stops only passing.
 
 
 class Obstacle(NamedTuple):
-    """Why a ring change must not begin.
+    """Why a ring change must not begin, or a node must not be passed.
 
     Attributes:
         text: The reason in words.

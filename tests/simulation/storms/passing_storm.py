@@ -364,7 +364,7 @@ class PassingStorm(HealingStorm):
             self._reach("no healing", lambda: victim.settings.node in self.rules.view.out)
         if stay is Stay.PURGE:
             self._want_purge(written_ns)
-        elif not self.plan.purges:
+        elif not self.plan.purges or victim.settings.node not in self.rules.view.out:
             self._wanted_us = inf
         if stay is Stay.PROPOSAL:
             passings = [node_of(each).passing for each in self._here()]

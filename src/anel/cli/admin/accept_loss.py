@@ -19,12 +19,20 @@ def accept_loss(
 
     node = named(gather(contact, folder), name)
     is_passed = node.get("is_passed", False)
-    if is_passed and not yes:
-        click.echo(f"node {name} was passed, and may have the last copy of some rows", err=True)
-        click.confirm("Delete all its rows of serial tables?", abort=True)
+    question = "Accept the loss of data that only its damaged store held?"
+    if is_passed:
+        question = "Delete all its rows of serial tables?"
+        click.echo(
+            f"node {name} was passed, and may have the last copy of some rows. This command "
+            f"deletes them; `anel backup --node {name} --to FOLDER` saves them first",
+            err=True,
+        )
+    elif node.get("lacks_serial_rows") and not node["damage"]:
+        question = "Give up the serial rows and log entries that only this node has or had?"
     elif not yes:
         click.echo(f"node {name}: {node['damage'] or 'no damage is known'}", err=True)
-        click.confirm("Accept the loss of data that only its damaged store held?", abort=True)
+    if not yes:
+        click.confirm(question, abort=True)
     door = node["doors"].get("http")
     is_reached = door and ask_all([door], "/status").get(door)
     asked = Contact([door], "start the node first") if is_reached else contact

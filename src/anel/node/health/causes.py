@@ -18,7 +18,9 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.metadata.built_in_placement import may_hold_rows
 from anel.metadata.change_draft import MACHINE
 from anel.node.disk_space import Level, Purgeable
+from anel.node.group_watch import Trouble
 from anel.node.health.vitals import HEALTHY, Disk, Vitals
+from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
 
@@ -283,12 +285,12 @@ def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
     for each in (it.node for it in evidence.members if it.is_alive):
         vitals, name = evidence.ailing.get(each, HEALTHY), _name(each)
         is_passed = each in node.ring.token_map.passed
-        if is_passed and vitals.drop_obstacle:
+        if vitals.drop_obstacle:
             yield Finding(
                 f"{name} was passed, and keeps its outdated serial rows: {vitals.drop_obstacle}",
-                f"start the nodes that are down, and {name} goes on by itself. If their data is "
-                f"lost for good, keep the folder of {name}, and see 'When a passed node keeps its "
-                "rows' in docs/howto/recover-lost-nodes.md",
+                f"{_help_for_a_return(node)}, and {name} goes on by itself. If the other copies "
+                f"are lost for good, keep the folder of {name}, and see 'When a passed node keeps "
+                "its rows' in docs/howto/recover-lost-nodes.md",
                 is_problem=True,
                 lacking=[each],
             )
@@ -304,6 +306,42 @@ def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
                 is_problem=True,
                 lacking=[each],
             )
+
+
+def _help_for_a_return(node: NodeParts) -> str:
+    if dead := node.membership.dead:
+        return f"start {_names(dead)} again"
+    if not node.history.all_support(Feature.RELEASE_0_8):
+        return "finish the upgrade of all nodes"
+    return "keep all nodes running"
+
+
+def dropped_logs(evidence: Evidence) -> Iterator[Finding]:
+    """A node that has dropped entries votes for no log without them, even if no other has them."""
+    node, watch = evidence.node, evidence.node.group_watch
+    is_refilling = any(map(node.membership.is_recovering, node.ring.members))
+    if not watch.unserved() or node.passing.away() or is_refilling:
+        return
+    if nodes := watch.reporting(Trouble.LACKS_LOG):
+        commands = " and ".join(f"`anel accept-loss {short(each)}`" for each in nodes)
+        yield Finding(
+            f"some keys wait for writes that {_names(nodes)} dropped after being passed",
+            f"if this lasts for a minute, no node has those writes. Run {commands} to go on "
+            "without them, and then restore what a backup has: `anel restore --merge`",
+            is_problem=True,
+        )
+
+
+def unserved_keys(evidence: Evidence) -> Iterator[Finding]:
+    """The token map does not show these keys if their Raft groups are out of place."""
+    node = evidence.node
+    if share := node.group_watch.unserved():
+        yield Finding(
+            "the Raft groups that hold some keys have no leader",
+            f"{_help_for_a_return(node)}. If nodes or disks are lost for good, see "
+            "docs/howto/recover-lost-nodes.md",
+            failure=f"no Raft group serves {keys_text(share)} of some keyspace",
+        )
 
 
 def cut_links(evidence: Evidence) -> Iterator[Finding]:
@@ -436,6 +474,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     lack_of_space,
     lack_of_inodes,
     stalled_disks,
+    dropped_logs,
     returned_nodes,
     dead_nodes,
     refills,
@@ -449,6 +488,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     overloads,
     failed_requests,
     unfinished_losses,
+    unserved_keys,
     out_nodes,
 ]
 """In the order in which an operator should see to them: the first remedy is the next step."""

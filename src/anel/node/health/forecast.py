@@ -10,7 +10,7 @@ from typing import NamedTuple
 from anel.data.replication import Replication, target_of
 from anel.env import NodeId, short
 from anel.metadata.built_in_placement import BUILT_IN, may_hold_rows
-from anel.node.healing_judge import Plan, is_suspended, judge
+from anel.node.judge import Plan, is_suspended, judge
 from anel.node.parts import NodeParts
 from anel.ring.harm import Moved, harm
 from anel.ring.obstacle import Cause, Obstacle

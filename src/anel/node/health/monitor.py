@@ -2,6 +2,7 @@
 
 from anel.env import NodeId
 from anel.limits import INODES_FREE_MIN
+from anel.node.group_watch import GroupReport
 from anel.node.health.gauges import DiskGauge, FailureGauge, LeaderGauge
 from anel.node.health.vitals import (
     HEALTHY,
@@ -10,6 +11,7 @@ from anel.node.health.vitals import (
     STATE,
     Disk,
     Vitals,
+    group_report_of,
     vitals_of,
 )
 from anel.node.parts import NodeParts
@@ -32,6 +34,7 @@ class Monitor:
         self._links = node.membership.detector.links
         self._ailing: dict[NodeId, Vitals] = {}  # Dead nodes too.
         self._leaders = LeaderGauge(node.env, node.groups, node.membership)
+        self._groups: GroupReport | None = None
         self.disk = DiskGauge(node.env, node.store)
         self.failures = FailureGauge(self._services.permits)
         self.free_inodes: int | None = None
@@ -72,8 +75,11 @@ class Monitor:
         obstacle = self._node.passed_node.obstacle[:OBSTACLE_CHARS_MAX]
         passed = self._node.replica.bounds.lacks_serial, obstacle
         vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured, *passed)
+        former, self._groups = self._groups, self._node.group_watch.measure()
         if vitals != self.own:
             self._publish(vitals)
+        elif self._groups != former:
+            self._gossip()
 
     def _link_vitals(self) -> tuple[tuple[str, ...], tuple[str, ...], bool]:
         cut = self.cut_peers()
@@ -93,13 +99,14 @@ class Monitor:
             self._membership.gossip_with_all()
 
     def _gossip(self) -> None:
-        told = self.own.encode(self._node.settings.leader_datacenter)
+        told = self.own.encode(self._node.settings.leader_datacenter, self._groups)
         self._membership.update(**{STATE: told})
 
     def _on_gossip(self, node: NodeId, names: list[str]) -> None:
         endpoint = self._membership.endpoint(node)
         if STATE not in names or endpoint is None:
             return
+        self._node.group_watch.on_report(node, group_report_of(endpoint))
         self._ailing[node] = vitals_of(endpoint) or HEALTHY
         self._ailing = {
             each: vitals

@@ -1,7 +1,8 @@
 """What a node gossips about its own ability to serve.
 
 Vitals hold only what is wrong, so those of a healthy node never change and cost no gossip.
-Their state also carries the setting `leader_datacenter`, since peers accept few states.
+Their state also carries the setting `leader_datacenter` and the report on the node's Raft groups,
+since peers accept few states.
 """
 
 from enum import IntEnum
@@ -9,6 +10,7 @@ from enum import IntEnum
 import msgspec
 
 from anel.membership.endpoint import Endpoint
+from anel.node.group_watch import GroupReport
 
 STATE = "vitals"  # Between nodes: never change, like the names of the fields.
 PEERS_NAMED_MAX = 8  # In each list, so that the vitals fit into one state.
@@ -52,13 +54,16 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     lacks_serial: bool = False
     drop_obstacle: str = ""
 
-    def encode(self, leader_datacenter: str = "") -> str:
-        state = _State(**msgspec.structs.asdict(self), leader_datacenter=leader_datacenter)
+    def encode(self, leader_datacenter: str = "", groups: GroupReport | None = None) -> str:
+        state = _State(
+            **msgspec.structs.asdict(self), leader_datacenter=leader_datacenter, groups=groups
+        )
         return msgspec.json.encode(state).decode()
 
 
 class _State(Vitals, frozen=True):
     leader_datacenter: str = ""
+    groups: GroupReport | None = None
 
 
 HEALTHY = Vitals()
@@ -66,11 +71,19 @@ HEALTHY = Vitals()
 
 def leader_datacenter_of(endpoint: Endpoint) -> str:
     """Return a member's setting `leader_datacenter`, or "" until it has gossiped that."""
+    return _state_of(endpoint).leader_datacenter
+
+
+def group_report_of(endpoint: Endpoint) -> GroupReport | None:
+    """Return a member's report on its Raft groups, if it gossips one."""
+    return _state_of(endpoint).groups
+
+
+def _state_of(endpoint: Endpoint) -> _State:
     try:
-        told = msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=_State)
+        return msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=_State)
     except msgspec.DecodeError:
-        return ""
-    return told.leader_datacenter
+        return _State()
 
 
 def vitals_of(endpoint: Endpoint) -> Vitals | None:

@@ -192,6 +192,10 @@ class Keyspaces:
         """Return whether a keyspace is known to have been dropped."""
         return 0 < number <= self._state.last and self.name_of(number) is None
 
+    def are_gone(self, spans: Iterable[Span]) -> bool:
+        """Return whether all of `spans` belong to keyspaces that have been dropped."""
+        return all(self.is_gone(number) for number, _ in by_keyspace(spans))
+
     def _is_dropped(self, started: KeyspaceStart) -> bool:
         return self._drops_of(started.keyspace) > started.drops
 

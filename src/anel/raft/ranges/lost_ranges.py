@@ -37,7 +37,7 @@ from anel.membership.membership import Membership
 from anel.raft.groups import Groups
 from anel.raft.member import Member
 from anel.raft.ranges.keyspaces import Keyspaces
-from anel.raft.ranges.ownership import Drop, Group, Leaving, Open, Span, by_keyspace, without
+from anel.raft.ranges.ownership import Drop, Group, Leaving, Open, Span, without
 from anel.ring.ring import Ring
 
 _log = logging.getLogger("anel.ring")
@@ -62,6 +62,7 @@ class RangesReply(msgspec.Struct, frozen=True, array_like=True):
             over, or could still open.
         ends: The term and index of the last entry in each group's log, by group id.
         restarted: See `Keyspaces.restarted`.
+        led: The ids of the groups that the node leads. Release 0.7 omits and ignores it.
     """
 
     epoch: int
@@ -70,6 +71,7 @@ class RangesReply(msgspec.Struct, frozen=True, array_like=True):
     moving: tuple[tuple[int, int, int], ...]
     ends: dict[int, tuple[int, int]] = {}
     restarted: tuple[tuple[int, int, int], ...] = ()
+    led: tuple[int, ...] | None = None
 
 
 class LostRanges:
@@ -156,6 +158,18 @@ class LostRanges:
         )
         return await answered | {own: self._own_reply()}
 
+    async def served(self) -> list[Span] | None:
+        """List the ranges whose groups have a leader; None if a live node does not answer."""
+        replies = await self.poll(self._ring.epoch)
+        if any(self._membership.is_alive(it) for it in self._remaining() if it not in replies):
+            return None
+        return [
+            (first, last)
+            for each in replies.values()
+            for group, first, last, _ in each.owned
+            if each.led is None or group in each.led
+        ]
+
     async def _poll_everyone(self, epoch: int) -> list[RangesReply] | None:
         """Return the replies of `POLLS` polls, or None if one is missing or of another epoch.
 
@@ -191,7 +205,10 @@ class LostRanges:
         moving = tuple((*span, each.sealed) for each in moves for span in each.spans)
         ends = {id_: member.log.end for id_, member in groups.members.items()}
         claimed, restarted = tuple(groups.claimed_spans()), self._keyspaces.restarted()
-        return RangesReply(self._ring.epoch, claimed, tuple(owned), moving, ends, restarted)
+        led = tuple(id_ for id_, member in groups.members.items() if member.lead is not None)
+        return RangesReply(
+            self._ring.epoch, claimed, tuple(owned), moving, ends, restarted, led
+        )
 
     # ------------------------------------------------------------------ lost ranges
 
@@ -281,8 +298,7 @@ class LostRanges:
         """
         replies = await self.poll(self._ring.epoch)
         for member in self._groups.stranded():
-            unclaimed = self._not_in_place(member, replies)
-            if all(self._keyspaces.is_gone(number) for number, _ in by_keyspace(unclaimed)):
+            if self._keyspaces.are_gone(self._not_in_place(member, replies)):
                 member.dissolve()
 
     def _not_in_place(self, member: Member, replies: Replies[RangesReply]) -> list[Span]:

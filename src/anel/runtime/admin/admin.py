@@ -409,8 +409,8 @@ class NodeAdmin:
             raise InvalidRequest(
                 f"this is node {self._node.settings.node.hex()}, and it reaches no node {node[:40]}"
             )
-        if self._node.passed_node.obstacle:
-            log.warning("accepted the loss of the outdated serial rows that only this node has")
+        if self._node.passed_node.has_loss_to_accept:
+            log.warning("accepted the loss of the serial rows that only this node has or had")
             self._node.passed_node.accept_loss()
             return
         if not self._node.refill.waiting_for:

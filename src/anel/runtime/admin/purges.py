@@ -21,14 +21,14 @@ def purge_report(node: Node) -> PurgeReport:
         name = f"node {short(each)}"
         if each in passed and node.membership.is_alive(each):
             report.notes.append(f"{name} stays passed until it has dropped its serial rows")
+        elif obstacle := node.passing.obstacle(each):
+            report.obstacle = obstacle
+            report.notes.append(f"serial tables cannot be purged without {name}: {obstacle}")
         elif each in passed:
             report.notes.append(
                 f"{name} is passed: the purge of serial tables does not wait for it, and it "
                 "copies them anew when it returns"
             )
-        elif obstacle := node.passing.obstacle(each):
-            report.obstacle = obstacle
-            report.notes.append(f"serial tables cannot be purged without {name}: {obstacle}")
         else:
             in_s = node.passing.in_s(each)
             report.passes_in_seconds = max(in_s, report.passes_in_seconds or 0)
@@ -38,6 +38,11 @@ def purge_report(node: Node) -> PurgeReport:
             )
     if report.obstacle:
         report.passes_in_seconds = None
+    elif node.passing.is_last_resort() and not node.passing.is_purge_wanted():
+        report.notes.append(
+            "in a node's first day away, a purge is needed only if deleted data threatens a disk "
+            "or far outweighs the live data, or after `anel reclaim`"
+        )
     report.notes.append(_waiting(node, away, "deleted data" if report.obstacle else _PLAIN))
     return report
 

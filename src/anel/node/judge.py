@@ -1,9 +1,12 @@
-"""Judges whether a change of healing may begin, after a real or a supposed loss, and may go on.
+"""Judges what the ring may do about absent nodes: begin or continue a healing, or pass a node.
 
-Source: CORRECTNESS 32; decision 0117.
+The token map says where rows belong. The nodes' reports say whether the Raft groups hold them there
+(`anel.node.group_watch`).
+
+Source: CORRECTNESS 32 and 33; decisions 0117 and 0143.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, Protocol
 
@@ -17,13 +20,20 @@ from anel.metadata.change_requests import Apply, RingChangeRequests
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import replication_in
 from anel.node.fitting import Fitting
+from anel.node.group_watch import GroupWatch, Trouble
 from anel.node.settings import NodeSettings
 from anel.raft.groups import Groups
-from anel.ring.harm import Moved, harm, lost_redundancy, outage
+from anel.ring.harm import Moved, harm, harm_of_mark, lost_redundancy, outage
 from anel.ring.next_members import Newcomer
 from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
+
+_MARK_WAITS_FOR = {
+    Trouble.REFILLING: "node {} is still copying its serial tables",
+    Trouble.MISPLACED: "the Raft groups of node {} do not yet hold the ranges assigned to them",
+    Trouble.LAGGING: "node {} is still sending rows to a replica that was away",
+}
 
 
 class Judged(Protocol):
@@ -36,6 +46,7 @@ class Judged(Protocol):
     membership: Membership
     schema: SchemaBook
     groups: Groups
+    group_watch: GroupWatch
     change_requests: RingChangeRequests
     fitting: Fitting
 
@@ -64,7 +75,28 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
     assert view.change is not None
     if obstacle := node.fitting.crowding(node.ring.view, view.change) or objection:
         return obstacle
-    return _exhaustion(node, dead) or view
+    return _stuck_groups(node) or _exhaustion(node, dead) or view
+
+
+def judge_mark(node: Judged, dead: NodeId) -> Obstacle | None:
+    """Return why a dead member must not be passed, by the reports that have come so far."""
+    if not node.settings.pass_dead_nodes:
+        return Obstacle(Cause.TURNED_OFF, "the setting `pass_dead_nodes` is off")
+    if obstacle := _reason_to_wait(node) or outage(node.ring.view, node.membership.dead):
+        return obstacle
+    if older := node.group_watch.unable_to_report():
+        text = (
+            f"node {short(older[0])} runs an earlier release, which does not report on its Raft "
+            "groups, and passes nodes by its own rule"
+        )
+        return Obstacle(Cause.OLDER_RELEASE, text, "upgrade it", nodes=older)
+    return next(_harms_of_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
+
+
+def judge_purge(node: Judged, passed: NodeId) -> Obstacle | None:
+    """Return why serial tables cannot be purged although a dead member is passed."""
+    harms = (it for it in _harms_of_mark(node, passed) if it.cause is Cause.NO_MAJORITY)
+    return next(harms, None) or _unsettled(node, [Trouble.MISPLACED])
 
 
 def damage(node: Judged) -> Obstacle | None:
@@ -81,7 +113,7 @@ def blockage(node: Judged) -> Obstacle | None:
     view, dead = node.ring.view, node.membership.dead
     keyspaces = _keyspaces(node, view)
     obstacle = harm(view, keyspaces, dead=dead, recovering=_recovering(node))
-    return obstacle or outage(view, dead) or _exhaustion(node, dead)
+    return obstacle or outage(view, dead) or _stuck_groups(node) or _exhaustion(node, dead)
 
 
 def is_suspended(node: Judged) -> bool:
@@ -99,6 +131,42 @@ def _reason_to_wait(node: Judged) -> Obstacle | None:
         remedy = "run `anel ring --use-groups`"
         return Obstacle(Cause.PAXOS_ROUNDS, "the ring agrees by Paxos rounds", remedy)
     return None
+
+
+def _harms_of_mark(node: Judged, dead: NodeId) -> Iterator[Obstacle]:
+    """Yield what each keyspace with Raft groups has against a mark, if the ring is stable."""
+    if node.ring.view.change is not None:
+        return
+    absent = (*node.membership.dead, *_recovering(node))
+    served = (
+        it for it in node.schema.keyspaces() if node.groups.number_of(it.name) is not None
+    )
+    for replication, name in {it.replication: it.name for it in served}.items():
+        if obstacle := harm_of_mark(node.ring.token_map, replication, name, dead, absent):
+            yield obstacle
+
+
+def _unsettled(node: Judged, troubles: Iterable[Trouble]) -> Obstacle | None:
+    """Return why the rows may not be where the token map says."""
+    if node.ring.view.change is not None:
+        return Obstacle(Cause.UNSETTLED, "the ring is changing")
+    if obstacle := _stuck_groups(node):
+        return obstacle
+    for trouble in troubles:
+        if nodes := node.group_watch.reporting(trouble):
+            text = _MARK_WAITS_FOR[trouble].format(short(nodes[0]))
+            return Obstacle(Cause.UNSETTLED, text, nodes=nodes)
+    return None
+
+
+def _stuck_groups(node: Judged) -> Obstacle | None:
+    """Name the dead nodes, if some Raft group cannot serve or hand over its ranges without them."""
+    dead = tuple(node.membership.dead)
+    if not dead or not node.group_watch.is_any_stuck():
+        return None
+    names = " and ".join(f"node {short(each)}" for each in dead)
+    text = f"the Raft group that holds some rows has no majority without {names}"
+    return Obstacle(Cause.NO_MAJORITY, text, nodes=dead)
 
 
 def _exhaustion(node: Judged, dead: Collection[NodeId]) -> Obstacle | None:
