@@ -208,7 +208,10 @@ def test_a_whole_folder_put_back_from_an_earlier_start_is_refilled(tmp_path: Pat
         for turn in range(2):
             stop_node(up, 1, IN_ORDER)
             if not turn:
-                shutil.copytree(data / "node1", tmp_path / "old")
+                sockets = shutil.ignore_patterns(
+                    "*.sock"
+                )  # Python does not always remove them.
+                shutil.copytree(data / "node1", tmp_path / "old", ignore=sockets)
             with redis_client(up, 0) as door:
                 door.set(b"plain", b"newer")
             start_node(up, 1)
