@@ -1,8 +1,13 @@
 """Under test: which tests the short run leaves to the full one."""
 
+import re
+
 import pytest
 
-from tests.selection import listed
+from tests.formats.make_samples import RELEASES
+from tests.promises import old_release
+from tests.selection import FULL, listed
+from tools.source import ROOT
 
 TESTS = ["a.py::one[1]", "a.py::one[2]", "a.py::one_more", "b.py::one[1]"]
 
@@ -19,3 +24,23 @@ TESTS = ["a.py::one[1]", "a.py::one[2]", "a.py::one_more", "b.py::one[1]"]
 )
 def test_an_entry_names_a_file_a_function_or_some_cases(entry, expected):
     assert list(listed(TESTS, {entry})) == expected
+
+
+def cases_in(file, pattern, cases=("first", "second")):
+    functions = re.findall(rf"def (test_\w*{pattern}\w*)", (ROOT / file).read_text("utf-8"))
+    assert functions
+    return [f"{file}::{function}[{case}]" for function in functions for case in cases]
+
+
+def test_the_short_run_keeps_the_stories_the_released_formats_and_the_rolling_upgrade():
+    commits = [it for name, it in vars(old_release).items() if name.startswith("RELEASE_")]
+    released = [name for name, release in RELEASES.items() if release.commit in commits]
+    kept = [
+        *cases_in("tests/simulation/test_stories.py", "story"),
+        *cases_in("tests/promises/test_formats.py", "earlier_release", released),
+        *cases_in("tests/promises/test_upgrade.py", "survives_a_rolling_upgrade"),
+    ]
+    assert list(listed(kept, FULL)) == []
+    assert not any(
+        entry.startswith(("tests/formats", "tests/simulation/test_stories")) for entry in FULL
+    )
