@@ -62,6 +62,9 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "limits:SLICE_NS_MAX": (200_000,),
     # Storage, and indexes.
     "storage.store:LARGE_VALUE_BYTES": (100,),
+    "limits:PART_FILE_BYTES_MIN": (100, 5_000),
+    "storage.parts.file_queue:_GROUP_BYTES": (1,),
+    "storage.parts.file_queue:_REMOVALS_AT_ONCE": (1,),
     "storage.gaps:GAP_ROWS_MIN": (1, 2),
     "storage.gaps:GAPS_BYTES_MAX": (2_000,),
     "storage.large_rows:SHAPE_BYTES_MIN": (30, 100),

@@ -11,6 +11,7 @@ import json
 import shutil
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
 from anel.data import mutation, row
@@ -20,7 +21,7 @@ from anel.storage.rocks_options import STATES_FAMILY
 from anel.storage.syncer import ImmediateSyncer
 
 HERE = Path(__file__).parent
-PLAIN, WITH_TOMBSTONES = b"p" * 16, b"t" * 16
+PLAIN, WITH_TOMBSTONES, PARTS = b"p" * 16, b"t" * 16, b"f" * 16
 LONG = 1_000  # Of such values a hash is kept.
 NOT_DATA = ("LOG", "LOG.old*", "LOCK", "OPTIONS-*", "IDENTITY", "*.json", "options")
 
@@ -72,6 +73,19 @@ def mutations() -> list[bytes]:
     ]
 
 
+def write_parts(store: RocksStore) -> None:
+    """Leave a part in a file, one over its own deletion, a deleted one and a lost one."""
+    store.parts.takes_table, store.parts.bytes_min = PARTS.__eq__, 100
+    cell, deletion = row.cell(b"data", b"part" * 50, 20), row.row_deletion(10, 10)
+    rows = [cell], [cell, deletion], [cell], [row.tombstone(b"data", 30, 30)], [cell]
+    for number, entries in zip((0, 1, 2, 2, 3), rows, strict=True):
+        prefix, value = mutation.prefix_of(PARTS, -number, b"part"), row.encode(entries)
+        change = mutation.one_row(30, prefix, mutation.ROW, value)
+        store.parts.stage([(prefix + mutation.ROW, value)], partial(store.apply, change))
+    store.parts.disk.remove([3])
+    assert store.get(prefix + mutation.ROW) is None
+
+
 def content(store: RocksStore) -> dict[str, object]:
     """Read everything that must survive into a later release, as JSON."""
 
@@ -79,7 +93,9 @@ def content(store: RocksStore) -> dict[str, object]:
         records = store.page(table, table + b"\xff" * 20, 1 << 20, 1 << 30).records
         return [[key.hex(), _text(value)] for key, value in records]
 
-    return {
+    parts = store.parts
+    files = {"parts": [parts.count, parts.size_bytes, [key.hex() for key in parts.lost]]}
+    return (files if parts.count else {}) | {
         "records": {table.hex(): page(table) for table in store.tables()},
         "fronts": {table.hex(): store.has_tombstones(table) for table in store.tables()},
         "rows": {table.hex(): store.summary(table).rows for table in store.tables()},
@@ -120,6 +136,7 @@ def main(name: str) -> None:
         store.database.get_column_family(STATES_FAMILY).flush()
         for change in changes[12:]:
             store.apply(change)
+        write_parts(store)
         store.put_meta(b"ring", b"view")
         store.when_durable(lambda: None)
         shutil.copytree(folder, made, ignore=shutil.ignore_patterns(*NOT_DATA))

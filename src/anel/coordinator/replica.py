@@ -9,6 +9,7 @@ from the local coordinator. The numbers below are rules of CORRECTNESS:
     12  writes issued up to the table's last truncation are dropped
      8  writes issued before the last purge of tombstones are refused
     33  a passed node takes no rows of serial tables, and serves none until it has them again
+    35  a large part is in its file before any check; for a lost part, another replica must answer
 
 It never contacts other replicas, and never interprets the contents of a row.
 """
@@ -29,6 +30,7 @@ from anel.data.mutation import (
     PREFIX_HEAD_SIZE,
     ROW,
     STATIC,
+    decode,
     issued_of,
     prefix_of_key,
 )
@@ -161,6 +163,8 @@ class Replica:
         self.room = Room(ring, schema, store)
         self._env = env
         self.store = store
+        self._parts = store.parts
+        self._parts.takes_table = self.room.holds_parts
         self._ring = ring
         self._table_by_id = schema.table_by_id
         self._indexes = indexes
@@ -219,11 +223,16 @@ class Replica:
 
         if epoch > self._ring.epoch:
             self._ring.pull(peer)
-        if self._bounds.lets_pass(read_at):
-            self.mutate(epoch, Origin.MOVED, message[MOVE.size :], reply)
-        else:
-            self._bounds.refused += 1
-            reply(self._bounds.refusal, None)
+        mutation = message[MOVE.size :]
+
+        def move() -> None:
+            if self._bounds.lets_pass(read_at):
+                self.mutate(epoch, Origin.MOVED, mutation, reply, is_staged=True)
+            else:
+                self._bounds.refused += 1
+                reply(self._bounds.refusal, None)
+
+        self._stage(mutation, move, reply)
 
     def on_read_row(self, peer: NodeId, message: bytes, tries: int = 0) -> None:
         _, request, epoch = READ_ROW.unpack_from(message)
@@ -316,16 +325,30 @@ class Replica:
             value = store.get(key)
         except CorruptData:
             return None  # `read_row` hits the same error and reports it.
+        if key in self._parts.lost:
+            return None
         self.reads += 1
         if self.tracer.current is not None:
             self.tracer.note("Read a row")
         return value or b""
 
-    def mutate(self, epoch: int, origin: Origin, mutation: bytes, done: Mutated) -> None:
+    def mutate(
+        self,
+        epoch: int,
+        origin: Origin,
+        mutation: bytes,
+        done: Mutated,
+        is_staged: bool = False,
+    ) -> None:
         """Merge a mutation, and call `done` once it is durable, possibly before returning."""
-        if self.tracer.current is not None:
+        if self.tracer.current is not None and not is_staged:
             label = "Read repair" if origin == Origin.REPAIR else "Write and fsync"
             done = self.tracer.timed(label, self.tracer.bind(done))
+        if len(mutation) >= self._parts.bytes_min and not is_staged:
+            self._stage(
+                mutation, partial(self.mutate, epoch, origin, mutation, done, True), done
+            )
+            return
         if epoch != self._ring.epoch:
             done(Status.WRONG_EPOCH, None)
             return
@@ -336,7 +359,7 @@ class Replica:
         truncated_at = table.truncated_at
         store = self.store
         if self._fenced and mutation[MUTATION_TABLE] in self._fenced:
-            again = partial(self.mutate, epoch, origin, mutation, done)
+            again = partial(self.mutate, epoch, origin, mutation, done, is_staged)
             if not self.fences.hold(mutation[MUTATION_TABLE], again):
                 done(Status.OVERLOADED, None)
             return
@@ -366,6 +389,18 @@ class Replica:
                 store.when_durable(partial(done, status, dominant))
             else:
                 done(status, dominant)
+
+    def _stage(self, mutation: bytes, then: Callback, refuse: Mutated) -> None:
+        """Write the files of a mutation's large parts; all checks come afterwards, in `then`."""
+        takes_data = not (self.is_stalled or self.room.is_exhausted)
+        if not (takes_data and self._parts.wants(mutation[MUTATION_TABLE], len(mutation))):
+            then()
+            return
+        try:
+            _, prefix, rows = decode(mutation)
+            self._parts.stage([(prefix + suffix, value) for suffix, value in rows], then)
+        except (CorruptData, DiskFailed, Overloaded) as error:
+            refuse(_REFUSED[type(error)], None)
 
     def _is_past(
         self, mutation: bytes, origin: Origin, truncated_at: int, done: Mutated
@@ -408,7 +443,9 @@ class Replica:
         except CorruptData:
             done(Status.DAMAGED, b"")
             return
-        if not store.waits or store.is_durable(key):
+        if key in self._parts.lost:
+            done(Status.DAMAGED, b"")
+        elif not store.waits or store.is_durable(key):
             done(_OK, value)
         else:
             self.waited_for_sync += 1

@@ -126,7 +126,10 @@ class Room:
 
     def rations_hint(self, node: NodeId, change: bytes) -> bool:
         """Return whether a hint is about a part, which may be deleted before a dead node returns."""
-        return node in self.dead and self._name_of(mutation.table_of(change)) in self._parts
+        return node in self.dead and self.holds_parts(mutation.table_of(change))
+
+    def holds_parts(self, table_id: bytes) -> bool:
+        return self._name_of(table_id) in self._parts
 
     def _adds_data(self, change: bytes) -> bool:
         """Return whether a plain mutation does more than delete data or prepare its deletion."""

@@ -36,6 +36,7 @@ class RingHistory:
     ) -> None:
         self._own_level = own_level
         self._store = store
+        store.parts.is_allowed = lambda: self.all_support(Feature.RELEASE_0_8)
         self._membership = membership
         self._ring = ring
         self._history = _History(0, is_upgraded=False)

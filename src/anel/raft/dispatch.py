@@ -203,6 +203,9 @@ class Dispatcher:
 
     def on_snapshot(self, peer: NodeId, message: bytes) -> None:
         """Receive a page of rows, from this node's leader or from the source of a handover."""
+        self._receiver.after_files(peer, message, lambda: self._take_page(peer, message))
+
+    def _take_page(self, peer: NodeId, message: bytes) -> None:
         if self._takes_rows() and peer not in self._host.passed:
             roles = self._roles.get(request_of(message))
             term = SNAPSHOT.unpack_from(message)[2]

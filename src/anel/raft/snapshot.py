@@ -29,6 +29,7 @@ Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 
 from collections import Counter, deque
 from collections.abc import Callable, Container, Generator, Iterator, Sequence
+from contextlib import suppress
 from functools import reduce
 from operator import xor
 from struct import Struct
@@ -38,7 +39,7 @@ import msgspec
 
 from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.env import NodeId
-from anel.errors import CorruptData
+from anel.errors import CorruptData, Overloaded, StorageError
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_PAGE_BYTES, GROUP_RUN_BYTES, LEAVES, SLICE_NS_MAX
 from anel.raft.leading.page_stream import AHEAD, PageStream
@@ -213,7 +214,7 @@ class SnapshotSender:
         """
         start = yield from self._copy(first, end)
         while start < end:
-            run = self._host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+            run = self._host.store.outline(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
             if not run.records:
                 return
             run_end = run.records[-1][0] + b"\0" if run.more else end
@@ -350,6 +351,7 @@ class SnapshotReceiver:
         self.heard_ns = host.env.now_ns()
         # By sender and transfer id: a leader may send a snapshot and a handover at once.
         self._transfers: dict[tuple[NodeId, int], _Transfer] = {}
+        self._delayed = Counter[NodeId]()  # The pages that wait for part files, by sender.
         self.staged: dict[tuple[int, int], Open] = {}
         stored = host.store.get_meta(_STAGED_META)
         for opening in msgspec.msgpack.decode(stored or b"\x90", type=list[Open]):
@@ -421,6 +423,30 @@ class SnapshotReceiver:
     def _save_staged(self) -> None:
         staged = list(self.staged.values())
         self._host.batch.put(_STAGED_META, msgspec.msgpack.encode(staged))
+
+    def after_files(self, peer: NodeId, message: bytes, then: Callable[[], None]) -> None:
+        """Call back once a page's large parts are in files. A sender's pages stay in order."""
+        parts, table_at = self._host.store.parts, SNAPSHOT.size + _FIRST_KEY_AT
+        has_parts = (
+            SNAPSHOT.unpack_from(message)[-1] & ~AHEAD == ROWS
+            and parts.wants(message[table_at : table_at + TABLE_SIZE], len(message))
+            and not self._host.room.is_exhausted
+        )
+        if not (has_parts or self._delayed[peer]):
+            then()
+            return
+
+        def written() -> None:
+            self._delayed[peer] -= 1
+            with suppress(CorruptData):  # The store has recorded the damage.
+                then()
+
+        records = list(_records_in(message[SNAPSHOT.size :])) if has_parts else []
+        self._delayed[peer] += 1
+        try:
+            parts.stage(records, written)
+        except (StorageError, Overloaded):  # The sender repeats the page.
+            self._delayed[peer] -= 1
 
     def on_snapshot(self, peer: NodeId, message: bytes, member: Member | None) -> None:
         """Process a page, and acknowledge it.
@@ -524,11 +550,13 @@ class SnapshotReceiver:
         This hashes the stored rows themselves, so it works while the leaf hashes are being rebuilt.
         """
         store = self._host.store
-        run = store.page(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+        run = store.outline(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
         if not run.more and _hash_of(run.records) == remote:
             return EQUAL
         leaf_end = leaf_bounds(start[:TABLE_SIZE], leaf_of(start))[1]
-        return DIFFERENT if run.records or store.page(end, leaf_end, 1, 1).records else ABSENT
+        return (
+            DIFFERENT if run.records or store.outline(end, leaf_end, 1, 1).records else ABSENT
+        )
 
     def _hashes(self, table: bytes, spans: Sequence[Span]) -> bytes:
         """Return the hashes of the leaves in `spans`, or nothing if all of them are empty.

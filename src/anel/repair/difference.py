@@ -34,7 +34,8 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.limits import RANGE_BYTES_MAX, RANGE_RECORDS_MAX, READ_TIMEOUT_MS
 from anel.repair.leaves import ComparisonStatus
 from anel.repair.services import RepairServices, RepairTable
-from anel.storage.store import Page, Record
+from anel.storage.parts.stubs import whole_bytes
+from anel.storage.store import Page, Record, Store
 from anel.storage.summary import record_hash
 
 DIGEST_SIZE = 3  # Small, since digests are most of the traffic when every leaf differs.
@@ -95,7 +96,7 @@ class Difference(NamedTuple):
     Attributes:
         resume: The key at which to continue.
         lacking_here: The peer's records that this node lacks.
-        lacking_there: This node's records that the peer lacks.
+        lacking_there: This node's records that the peer lacks; large parts as their stubs.
     """
 
     resume: bytes
@@ -131,7 +132,8 @@ def _looked(services: RepairServices, question: HeldRows) -> Lacking:
     if question.xor:
         return _sum_compared(_page(services, start, end), question)
     size_bytes = min(RANGE_BYTES_MAX, services.pace.portion_bytes)
-    return _compared(services.store.page(start, end, RANGE_RECORDS_MAX, size_bytes), question)
+    store = services.store
+    return _compared(store, store.outline(start, end, RANGE_RECORDS_MAX, size_bytes), question)
 
 
 def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> ComparisonStatus:
@@ -153,7 +155,7 @@ def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> C
 
 
 def _page(services: RepairServices, start: bytes, end: bytes) -> Page:
-    return services.store.page(start, end, RANGE_RECORDS_MAX, RANGE_BYTES_MAX)
+    return services.store.outline(start, end, RANGE_RECORDS_MAX, RANGE_BYTES_MAX)
 
 
 def _sum_compared(page: Page, question: HeldRows) -> Lacking:
@@ -161,7 +163,7 @@ def _sum_compared(page: Page, question: HeldRows) -> Lacking:
     return Lacking(ComparisonStatus.COMPARED, question.end if is_equal else question.start)
 
 
-def _compared(page: Page, question: HeldRows) -> Lacking:
+def _compared(store: Store, page: Page, question: HeldRows) -> Lacking:
     data = question.digests
     theirs = [data[at : at + DIGEST_SIZE] for at in range(0, len(data), DIGEST_SIZE)]
     hashes = _hashes(page.records)
@@ -173,7 +175,9 @@ def _compared(page: Page, question: HeldRows) -> Lacking:
     ]
     resume = page.records[-1][0] + b"\0" if page.more else question.end
     places = Packed(f">{len(absent)}H").pack(*absent)
-    return Lacking(ComparisonStatus.COMPARED, resume, records, places, _sum_of(hashes))
+    return Lacking(
+        ComparisonStatus.COMPARED, resume, store.filled(records), places, _sum_of(hashes)
+    )
 
 
 def _hashes(records: Iterable[Record]) -> list[int]:
@@ -220,7 +224,7 @@ class Finder:
             StorageError: The local store cannot be read.
         """
         page = _page(self._services, start, end)
-        self.read_bytes += sum(len(value) for _, value in page.records)
+        self.read_bytes += whole_bytes(page.records)
         upto = page.records[-1][0] + b"\0" if page.more else end
         if page.more:
             # A run of a large leaf is probably equal, which its 16-byte XOR can confirm.

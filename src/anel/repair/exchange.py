@@ -15,7 +15,7 @@ Source: CORRECTNESS 1 (merging is a set union, so repeats and races are harmless
 """
 
 from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from enum import Enum
 from functools import partial
 from typing import NamedTuple
@@ -172,7 +172,10 @@ class Exchange:
             return self._fail(found)
         lacking_here = found.lacking_here
         lacking_there: list[Record] = []
-        for key, ours in found.lacking_there:
+        ours_only = found.lacking_there
+        if not self._pushes:
+            ours_only = [record for record in ours_only if record[0] in lacking_here]
+        for key, ours in self._services.store.filled(ours_only):
             value = lacking_here.get(key, b"")
             merged = merge_record(key[len(prefix_of_key(key)) :], ours, value)
             if merged == ours:
@@ -197,16 +200,31 @@ class Exchange:
         self._has_left_out |= len(taken) < len(records)
         for group in _groups(taken):
             await self._slices.breathe()
-            if not (self._is_current(read_at) and self._is_held(self._services.node, group)):
+            if not await self._stage(group, partial(self._merge, group, read_at)):
                 return
-            try:
-                self._services.store.apply(
-                    _mutation(self._table.truncated_at + 1, group), False
-                )
-            except InvalidRequest:
-                self._totals.refused += len(group)
-            else:
-                self._totals.pulled += len(group)
+
+    def _stage(self, group: list[Record], merge: Callable[[], bool]) -> Signal[bool]:
+        parts, merged = self._services.store.parts, Signal[bool]()
+        if parts.wants(self._table.id, max(len(value) for _, value in group)):
+            parts.stage(group, lambda: merged.fire(merge()))
+        else:
+            merged.fire(merge())
+        return merged
+
+    def _merge(self, group: list[Record], read_at: int) -> bool:
+        """Write the peer's records of one partition; return whether the exchange can go on."""
+        if not (self._is_current(read_at) and self._is_held(self._services.node, group)):
+            return False
+        try:
+            self._services.store.apply(_mutation(self._table.truncated_at + 1, group), False)
+        except InvalidRequest:
+            self._totals.refused += len(group)
+        except (StorageError, Overloaded) as error:
+            self._fail(str(error))
+            return False
+        else:
+            self._totals.pulled += len(group)
+        return True
 
     async def _push(self, records: Sequence[Record], read_at: int) -> None:
         groups = list(_groups(records))

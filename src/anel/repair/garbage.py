@@ -14,14 +14,22 @@ from typing import NamedTuple
 
 from anel.data.element_lives import ElementLives, head_suffix
 from anel.data.erasing import erased
-from anel.data.mutation import FIRST_ROW_KIND, ROW, STATIC, covered_to, prefix_of_key
+from anel.data.mutation import (
+    FIRST_ROW_KIND,
+    ROW,
+    STATIC,
+    TABLE_SIZE,
+    covered_to,
+    prefix_of_key,
+)
 from anel.data.purging import purged
 from anel.data.row_expiry import RowExpiry
 from anel.flow import pause
 from anel.limits import KIB, LEAVES, SLICE_NS_MAX
 from anel.repair.purging import PAUSE_MS
 from anel.repair.services import RepairServices, RepairTable
-from anel.storage.store import Record, Tombstones
+from anel.storage.parts.stubs import hollow
+from anel.storage.store import Page, Record, Tombstones
 from anel.storage.summary import after, leaf_bounds
 
 _SAMPLED_LEAVES = 64  # Of each table and size class.
@@ -191,7 +199,7 @@ class GarbageScan:
     ) -> None:
         """Count a leaf's first partitions. Each is read whole, since its front is no fair sample."""
         start, end = leaf_bounds(table.id, leaf)
-        first = self._store.page(start, end, *_PAGE)
+        first = self._page(start, end)
         found.add(first.records)
         if first.more:
             last = first.records[-1][0]
@@ -211,9 +219,12 @@ class GarbageScan:
         unread = deque([leaf_bounds(table.id, leaf)])
         while unread and probes:
             bounds = unread.popleft()
-            if not (front := self._store.page(*bounds, 1, 1).records):
+            if not (front := self._store.outline(*bounds, 1, 1).records):
                 continue
-            first, last = front[0][0], self._store.page_back(*bounds, 1, 1).records[0][0]
+            first, last = (
+                front[0][0],
+                self._store.outline(*bounds, 1, 1, backward=True).records[0][0],
+            )
             start, end = _middle(first, last) if found.read else first, last + b"\0"
             probes -= 1
             unread.append((first, start))
@@ -269,11 +280,18 @@ class GarbageScan:
     def _pages(self, start: bytes, end: bytes) -> Iterator[list[Record]]:
         """Yield the records of a key range. Each page is read when it is asked for."""
         while True:
-            page = self._store.page(start, end, *_PAGE)
+            page = self._page(start, end)
             yield page.records
             if not page.more:
                 return
             start = page.records[-1][0] + b"\0"
+
+    def _page(self, start: bytes, end: bytes) -> Page:
+        """Read a page, but the files of parts only if a tombstone may cover them."""
+        if self._store.has_tombstones(start[:TABLE_SIZE]):
+            return self._store.page(start, end, *_PAGE)
+        records, more = self._store.outline(start, end, *_PAGE)
+        return Page([(key, hollow(value)) for key, value in records], more)
 
     async def _breathe(self) -> None:
         if (spent_ns := self._env.now_ns() - self._slice_ns) >= SLICE_NS_MAX:

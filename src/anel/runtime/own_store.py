@@ -59,6 +59,7 @@ class OwnStore:
         self._former: MemoryStore | None = None
         self._syncer: SyncThread | None = None
         self._compactor: SyncThread | None = None
+        self._filer: SyncThread | None = None
         self.is_new = False
         self.log_buffer: LogBuffer | None = None
 
@@ -100,6 +101,7 @@ class OwnStore:
         self.is_new = not (folder / STORE / "FORMAT").exists()
         self._syncer = syncer = SyncThread(self._loop)
         self._compactor = SyncThread(self._loop)
+        self._filer = SyncThread(self._loop)
         store = RocksStore.open(
             folder / STORE,
             syncer=syncer,
@@ -108,6 +110,7 @@ class OwnStore:
             durability=self._config.durability,
             gather=self._loop.call_soon,
             compactor=self._compactor,
+            filer=self._filer,
             must_exist=identity.has_store or has_served,
             buffers_log=True,
             cache_bytes=self._config.limits.cache_bytes,
@@ -144,7 +147,8 @@ class OwnStore:
         """Close the store: durably if `flush` is set, otherwise as a crash would."""
         syncer, self._syncer = self._syncer, None
         compactor, self._compactor = self._compactor, None
-        ended = all(thread is None or thread.close() for thread in (compactor, syncer))
+        filer, self._filer = self._filer, None
+        ended = all(thread is None or thread.close() for thread in (filer, compactor, syncer))
         store, self._open = self._open, None
         if store is None:
             return

@@ -29,7 +29,7 @@ from anel.system.files import lock, open_descriptor, sync_folder
 # One number covers rows, keys, states and side files; raise it when any of them changes. A
 # folder gets the number of the newest feature that it uses, so that earlier releases can read
 # it for as long as possible.
-FORMAT = 2  # Adds part files.
+FORMAT = 3  # Adds part files.
 _WITH_CHANGES = 2  # Adds pending changes of large rows.
 _FIRST_FORMAT = 1
 _FORMAT_TEXT = "anel store format "

@@ -4,6 +4,7 @@ records    prefix + suffix -> value     one row or deletion each
 states     m name -> value              the node's named states (`Store`'s `meta`)
            t, l, d ...                  see anel.storage.summary
            c ...                        see anel.storage.large_rows
+           u, v, w ...                  see anel.storage.parts.states
            x table ...                  index entries derived from records: see `Store.derive`
            r -> damage                  the store is recovering, and why
 """
@@ -31,6 +32,18 @@ class KeySpaces(ABC):
     def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
         """Read several records as `_read` does."""
         return [self._read(key) for key in keys]
+
+    @abstractmethod
+    def as_written(self, key: bytes) -> bytes | None:
+        """Read one record as stored: perhaps a stub, and without its pending changes."""
+
+    @abstractmethod
+    def withdraw(self, key: bytes, old: bytes, states: Changes) -> None:
+        """Remove a record as if it had never arrived, and write states; this is never Overloaded."""
+
+    @abstractmethod
+    def distrust(self, reason: str) -> None:
+        """Mark the store as corrupt, so that the next open replaces it with an empty one."""
 
     @abstractmethod
     def _put(self, key: bytes, value: bytes) -> None:
@@ -76,7 +89,7 @@ class KeySpaces(ABC):
 
     @abstractmethod
     def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
-        """Read a page of records in key order, without their pending changes."""
+        """Read a page of records in key order, as stored: with stubs, without pending changes."""
 
     @abstractmethod
     def _scan_back(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:

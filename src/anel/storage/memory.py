@@ -12,6 +12,7 @@ Source: CORRECTNESS 5, 6 and 25.
 """
 
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import NoReturn, TypeAlias
 
@@ -20,11 +21,13 @@ from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.key_spaces import ENTRY_STATE, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
+from anel.storage.parts.disk import MemoryDisk
+from anel.storage.parts.stubs import file_of, filled, hollow, is_stub
 from anel.storage.records import RecordStore
 from anel.storage.sorted_map import SortedMap
 from anel.storage.store import Changes, Page, Record
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after
-from anel.storage.syncer import Done
+from anel.storage.syncer import Done, ImmediateSyncer
 
 Undo: TypeAlias = list[tuple[SortedMap, bytes, bytes | None]]
 """How to undo one write: (map, key, previous value) for each key."""
@@ -72,7 +75,9 @@ class MemoryStore(RecordStore):
         self.has_refused = False
         self.is_slow = False
         self._is_open = True
-        super().__init__(now_ns, GroupCommit(durability, fatal or _raise, now_ns=now_ns))
+        self.disk = MemoryDisk()
+        commit = GroupCommit(durability, fatal or _raise, now_ns=now_ns)
+        super().__init__(now_ns, commit, self.disk, _Filer(self))
         self.commit.begin_with(self._begin_sync, lambda: bool(self.undo))
         self._get = self._records.values.get
 
@@ -115,6 +120,7 @@ class MemoryStore(RecordStore):
         """Return the store that a process would find if all writes so far had been synced."""
         store = MemoryStore(self._now_ns, durability=self.commit.durability, sync=self.sync)
         records, states = dict(self._records.values), dict(self._states.values)
+        store.disk.files = dict(self.disk.files)
         store.adopt(SortedMap(records), SortedMap(states), set(self._rotten))
         return store
 
@@ -131,6 +137,9 @@ class MemoryStore(RecordStore):
                 if name == key if where is self._records else name.startswith(first):
                     before.setdefault(name, old)
         value = before.pop(key, self._records.values.get(key))
+        if value and is_stub(value):
+            data = self.disk.files.get(file_of(value).number)
+            return data and filled(hollow(value), data)
         beside = dict.fromkeys([*before, *self._states.keys(first, after(first))])
         changes = [
             before.get(name, self._states.values.get(name))
@@ -167,7 +176,7 @@ class MemoryStore(RecordStore):
 
     def disk_bytes(self) -> int:
         """Estimate how much disk the same data would take, uncompressed."""
-        return sum(
+        return self.parts.size_bytes + sum(
             len(key) + len(value)
             for where in (self._records, self._states)
             for key, value in where.values.items()
@@ -180,6 +189,7 @@ class MemoryStore(RecordStore):
         """Close the store; with `flush`, all writes count as synced."""
         assert self._is_open, "closed twice"
         self.commit.close()
+        self.parts.queue.close()
         if flush:
             self.upkeep.checkpoint_all()
             self.undo.clear()
@@ -268,7 +278,7 @@ class MemoryStore(RecordStore):
         for key in keys:
             if len(records) == records_max or (records and size >= bytes_max):
                 return Page(records, more=True)
-            value = self._as_written(key)
+            value = self.as_written(key)
             assert value is not None
             records.append((key, value))
             size += len(key) + len(value)
@@ -326,6 +336,7 @@ class MemoryStore(RecordStore):
         if self.found_corrupt:
             store.start_recovering(self.damage)
         else:
+            store.disk.files = dict(self.disk.files)
             store.adopt(self._records, self._states, self._rotten)
         return store
 
@@ -341,6 +352,19 @@ class MemoryStore(RecordStore):
         self._rotten = rotten
         self._get = self._read if rotten else records.values.get
         self._load()
+
+
+class _Filer:
+    """Implements `Syncer`. A job and its callback each wait for as long as a simulated fsync."""
+
+    def __init__(self, store: MemoryStore) -> None:
+        self._store = store
+
+    def run(self, blocking: Callable[[], None], done: Done) -> None:
+        later = self._store.sync or (lambda step: step())
+        later(
+            lambda: ImmediateSyncer().run(blocking, lambda error: later(partial(done, error)))
+        )
 
 
 def _change(where: SortedMap, key: bytes, value: bytes | None, undo: Undo) -> None:

@@ -25,6 +25,7 @@ from anel.data.row_expiry import RowExpiry, may_end
 from anel.errors import AnelError
 from anel.limits import LEAVES
 from anel.storage.due_tombstones import DueTombstones
+from anel.storage.parts.stubs import hollow
 from anel.storage.store import Page
 from anel.storage.summary import TableSummary, leaf_bounds
 from anel.storage.tombstones import TombstoneCache
@@ -45,7 +46,7 @@ class _Purged(Protocol):
     def tombstones(self) -> TombstoneCache: ...
 
     def summary(self, table: bytes) -> TableSummary: ...
-    def page(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
+    def outline(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
     def replace(self, changes: Sequence[_Change]) -> None: ...
     def reclaim(self, table: bytes) -> None: ...
 
@@ -164,7 +165,7 @@ class Purge:
     def _pages(self, start: bytes, end: bytes) -> Iterator[Page]:
         """Yield the pages of a key range, each of which is read when it is asked for."""
         while True:
-            page = self._store.page(start, end, _RECORDS, _BYTES)
+            page = self._store.outline(start, end, _RECORDS, _BYTES)
             yield page
             if not page.more:
                 return
@@ -181,7 +182,8 @@ class Purge:
         life_of = self._expiry.life_of if self._expiry is not None else None
         self._lives = ElementLives(self._instant, life_of) if life_of is not None else None
 
-    def _look(self, key: bytes, value: bytes, changes: list[_Change]) -> None:
+    def _look(self, key: bytes, stored: bytes, changes: list[_Change]) -> None:
+        value = hollow(stored)
         if not self._prefix or not key.startswith(self._prefix):
             self._begin_partition(prefix_of_key(key))
         suffix = key[len(self._prefix) :]
@@ -194,7 +196,7 @@ class Purge:
         if self._lives is not None and self._lives.is_left_over(suffix, value, left):
             left = b""
         if left != value:
-            changes.append((key, value, left))
+            changes.append((key, stored, left))
         if left and (is_purgeable(left) or (self._expiry is not None and may_end(left))):
             self._is_purgeable = True
 
@@ -216,11 +218,11 @@ class Purge:
         yield True
         for records, more in self._pages(prefix + start, prefix + end):
             changes: list[_Change] = []
-            for key, value in records:
-                covered = due.over(key[size:])
+            for key, stored in records:
+                covered, value = due.over(key[size:]), hollow(stored)
                 left = value if covered is None else purged(value, self._instant, covered)
                 if left != value:
-                    changes.append((key, value, left))
+                    changes.append((key, stored, left))
             self._replace(changes)
             if more:
                 due.pass_row(records[-1][0][size:])

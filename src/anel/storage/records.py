@@ -36,6 +36,10 @@ from anel.storage.commit import GroupCommit
 from anel.storage.gaps import Gaps
 from anel.storage.key_spaces import META, RECOVERING, KeySpaces, as_states
 from anel.storage.large_rows import CHANGE_STATE, LargeRows, is_large
+from anel.storage.parts.disk import Disk
+from anel.storage.parts.pages import weighed_page
+from anel.storage.parts.part_files import PartFiles
+from anel.storage.parts.stubs import STUB, hollow, is_stub, supersedes
 from anel.storage.purge import Purge
 from anel.storage.record_forms import by_table, check, look_at
 from anel.storage.store import Changes, Derive, Observer, Page, Record, RowChanges, Search
@@ -56,6 +60,7 @@ from anel.storage.summary import (
     leaf_of,
     mark_name,
 )
+from anel.storage.syncer import Syncer
 from anel.storage.tombstones import TombstoneCache
 from anel.storage.upkeep import SCRUB_PERIOD_S_MAX, SCRUB_RECORDS_PER_S, Upkeep
 
@@ -64,6 +69,7 @@ _REMOVED_MAX = 100  # Records in one step, as a purge's: about 1 ms.
 _REMOVED_BYTES_MAX = 256 * 1024
 
 _ROW_KIND = ROW[0]
+_STUB = STUB[0]
 _SHAPE_AT = SHAPE_SIZE.start  # The shape and its size identify a row's cells.
 _SIMPLE_ROW = bytes((row.FORMAT, row.SIMPLE))
 _hash128 = mmh3.hash128
@@ -71,6 +77,10 @@ _hash128 = mmh3.hash128
 
 class RecordStore(KeySpaces):
     """Implements `anel.storage.store.Store` over two ordered key spaces of a subclass.
+
+    Args:
+        disk: Holds the files of large parts.
+        filer: Writes and removes those files.
 
     Attributes:
         commit: The callbacks that wait for syncs.
@@ -89,7 +99,9 @@ class RecordStore(KeySpaces):
     SCRUB_RECORDS_PER_S: ClassVar[int] = SCRUB_RECORDS_PER_S
     SCRUB_PERIOD_S_MAX: ClassVar[int] = SCRUB_PERIOD_S_MAX
 
-    def __init__(self, now_ns: Callable[[], int], commit: GroupCommit) -> None:
+    def __init__(
+        self, now_ns: Callable[[], int], commit: GroupCommit, disk: Disk, filer: Syncer
+    ) -> None:
         self._now_ns = now_ns
         self.commit = commit
         self.waits = self.always_waits = commit.tracks
@@ -104,6 +116,8 @@ class RecordStore(KeySpaces):
         self.tombstones = TombstoneCache(self.scan)
         self.gaps = Gaps()
         self.large = LargeRows(self)
+        self.parts = PartFiles(self, commit, disk, filer, now_ns)
+        self._part_tables = self.parts.tables
         self.upkeep = Upkeep(self, self.SCRUB_RECORDS_PER_S, self.SCRUB_PERIOD_S_MAX)
         self._get: Callable[[bytes], bytes | None] = self._read
 
@@ -125,7 +139,6 @@ class RecordStore(KeySpaces):
             self.damage = ""
 
     def distrust(self, reason: str) -> None:
-        """Mark the store as corrupt, so that the next open replaces it with an empty one."""
         self.found_corrupt = True
         self.damage = reason
 
@@ -153,6 +166,7 @@ class RecordStore(KeySpaces):
             or (looks and summary.has_tombstones)
             or value_format != row.FORMAT
             or flags != row.SIMPLE
+            or table in self._part_tables
         ):
             return self._apply_any(mutation, looks=looks)
         key = mutation[8:at] + mutation[at + 4 : value_at - 4]
@@ -221,22 +235,29 @@ class RecordStore(KeySpaces):
             value = self._get(key)
         except Exception as error:
             raise self.fault(error) from error
+        if value and value[0] == _STUB:
+            return self.parts.read(key, value)
         return self.large.whole(key, value or b"") if key in self.large.waiting else value
 
     def get_unverified(self, key: bytes) -> bytes | None:
         """Read a large record that the caller verifies; see `Store`."""
-        return self._as_written(key)
+        value = self._read_unverified(key)
+        return self.get(key) if value and is_stub(value) else value
+
+    def _read_unverified(self, key: bytes) -> bytes | None:
+        return self.as_written(key)
 
     def get_many(self, keys: list[bytes]) -> list[bytes | None]:
-        if self.large.waiting:
+        if self.large.waiting or (
+            self._part_tables and keys and self._has_parts(min(keys), max(keys))
+        ):
             return [self.get(key) for key in keys]
         try:
             return self._read_many(keys)
         except Exception as error:
             raise self.fault(error) from error
 
-    def _as_written(self, key: bytes) -> bytes | None:
-        """Read one record without its pending changes."""
+    def as_written(self, key: bytes) -> bytes | None:
         try:
             return self._get(key)
         except Exception as error:
@@ -257,11 +278,57 @@ class RecordStore(KeySpaces):
 
     def page(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read a page of records in key order, with their pending changes merged in."""
-        return self._whole(self.scan(start, end, records_max, bytes_max))
+        return self._whole(self.scan_whole(start, end, records_max, bytes_max))
 
     def page_back(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read a page like `page`, but from the greatest key down."""
-        return self._whole(self._scan_back(start, end, records_max, bytes_max))
+        return self._whole(self.scan_whole(start, end, records_max, bytes_max, backward=True))
+
+    def outline(
+        self,
+        start: bytes,
+        end: bytes,
+        records_max: int,
+        bytes_max: int,
+        *,
+        backward: bool = False,
+    ) -> Page:
+        """Read the same records as `page`, but no file; see `Store`."""
+        if not self._has_parts(start, end):
+            return (self.page_back if backward else self.page)(
+                start, end, records_max, bytes_max
+            )
+        scan = self._scan_back if backward else self.scan
+        return self._whole(
+            weighed_page(scan, start, end, records_max, bytes_max, backward=backward)
+        )
+
+    def filled(self, records: Iterable[Record]) -> list[Record]:
+        """Replace each stub by the present row of its key; see `Store`."""
+        rows = [(key, self.get(key) if is_stub(value) else value) for key, value in records]
+        return [(key, value) for key, value in rows if value is not None]
+
+    def scan_whole(
+        self,
+        start: bytes,
+        end: bytes,
+        records_max: int,
+        bytes_max: int,
+        *,
+        backward: bool = False,
+    ) -> Page:
+        """Read a page like `scan`, but with the rows of parts in place of their stubs."""
+        scan = self._scan_back if backward else self.scan
+        if not (self._part_tables and self._has_parts(start, end)):
+            return scan(start, end, records_max, bytes_max)
+        while True:  # Each further round follows the loss of a part.
+            page = weighed_page(scan, start, end, records_max, bytes_max, backward=backward)
+            if len(records := self.filled(page.records)) == len(page.records):
+                return Page(records, page.more)
+
+    def _has_parts(self, first: bytes, last: bytes) -> bool:
+        first = first[:TABLE_SIZE]
+        return any(first <= table <= last for table in self._part_tables)
 
     def _whole(self, page: Page) -> Page:
         large = self.large
@@ -313,6 +380,7 @@ class RecordStore(KeySpaces):
             del self._tables[table]
 
     def _clear(self, table: bytes, flags: bytes | None) -> None:
+        self.parts.before_clearing(table)
         self._drop(table, ((TABLE_STATE + table, flags),))
         self._drop_observers(table, after(table))
         self.commit.drop(table)
@@ -326,8 +394,8 @@ class RecordStore(KeySpaces):
         summary = self._tables.get(table)
         if summary is None:
             return False
-        if table in self._derives:
-            return self._remove_indexed(summary, first, last)
+        if table in self._derives or table in self._part_tables:
+            return self._remove_singly(summary, first, last)
         marks = dict.fromkeys(mark_name(table, leaf) for leaf in range(first, last + 1))
         start, end = leaf_bounds(table, first)[0], leaf_bounds(table, last)[1]
         # Mark the leaves dirty, because their last checkpoint is now out of date.
@@ -338,8 +406,14 @@ class RecordStore(KeySpaces):
             summary.clear(leaf)
         return False
 
-    def _remove_indexed(self, summary: TableSummary, first: int, last: int) -> bool:
-        """Remove some records with their index entries; return whether more are left.
+    def withdraw(self, key: bytes, old: bytes, states: Changes) -> None:
+        summary, leaf = self._tables[key[:TABLE_SIZE]], leaf_of(key)
+        self._erase(key, key + b"\0", [*states, (mark_name(summary.table, leaf), b"")])
+        summary.mark(leaf)
+        summary.note(leaf, key, old, b"")
+
+    def _remove_singly(self, summary: TableSummary, first: int, last: int) -> bool:
+        """Remove some records with their index entries or files; return whether more are left.
 
         It works backwards, so that rows are removed before the tombstones that cover them.
         """
@@ -347,7 +421,7 @@ class RecordStore(KeySpaces):
         for leaf in range(first, last + 1):
             if not summary.records[leaf] and summary.is_complete:
                 continue
-            page = self._last_page(summary, leaf, left)
+            page = self._whole(self._last_page(summary, leaf, left))
             self._store([(key, value, b"") for key, value in page.records])
             summary.removed += len(page.records)
             left -= len(page.records)
@@ -366,10 +440,10 @@ class RecordStore(KeySpaces):
         start, end = leaf_bounds(summary.table, leaf)
         removed_key, digest = summary.removing.pop(leaf, (end, None))
         if digest == summary.leaf(leaf):
-            return self.page_back(start, removed_key, records_max, _REMOVED_BYTES_MAX)
-        page = self.page(start, end, records_max, _REMOVED_BYTES_MAX)
+            return self._scan_back(start, removed_key, records_max, _REMOVED_BYTES_MAX)
+        page = self.scan(start, end, records_max, _REMOVED_BYTES_MAX)
         if page.more:
-            return self.page_back(start, end, records_max, _REMOVED_BYTES_MAX)
+            return self._scan_back(start, end, records_max, _REMOVED_BYTES_MAX)
         return Page(page.records[::-1], more=False)
 
     # Index entries.
@@ -395,7 +469,7 @@ class RecordStore(KeySpaces):
         derive = self._derives.get(key[:TABLE_SIZE])
         if derive is None:
             return ()
-        parts = [old] if old else []
+        parts = [hollow(old)] if old else []
         waiting = self.large.waiting.get(key)
         if waiting is not None:
             parts += [change for _, change in waiting.changes]
@@ -405,7 +479,7 @@ class RecordStore(KeySpaces):
         for prefix, observer in list(self.observers.items()):
             for key, (old, new) in rows.items():
                 if key.startswith(prefix):
-                    observer.on_change(key[len(prefix) :], old, new)
+                    observer.on_change(key[len(prefix) :], hollow(old), new)
 
     def _drop_observers(self, start: bytes, end: bytes) -> None:
         for prefix in [it for it in self.observers if start[: len(it)] <= it < end]:
@@ -427,7 +501,7 @@ class RecordStore(KeySpaces):
 
     def replace(self, changes: Sequence[tuple[bytes, bytes, bytes]]) -> None:
         """Write a purge's changes (key, old, new) to the records of one leaf."""
-        self._store(list(changes))
+        self._store(list(self.parts.refilled(changes)))
 
     def summary(self, table: bytes) -> TableSummary:
         """Return a table's live summary; it is replaced when the table is truncated."""
@@ -460,7 +534,7 @@ class RecordStore(KeySpaces):
             self.write((), states)
             return
         as_read = rows
-        if deferred := self.large.to_defer(rows, self._is_derived):
+        if deferred := self.large.to_defer(rows, self._is_written_whole):
             self._allow_changes()
             states += deferred.values()
             rows = {key: change for key, change in rows.items() if key not in deferred}
@@ -470,6 +544,7 @@ class RecordStore(KeySpaces):
                 for key, (old, new) in rows.items()
             }
         to_note = []
+        write: Callable[..., object] = self.write
         for table, own in by_table(rows).items():
             summary = self._tables.get(table)
             if summary is None:
@@ -482,8 +557,10 @@ class RecordStore(KeySpaces):
                 for key, (old, new) in own.items():
                     if takes_all or key[-1] == _STATIC_KIND:
                         states += self._derived(key, old, new)
+            if table in self._part_tables:
+                write = self.parts.write
             to_note.append((summary, unmarked, own))
-        self.write([(key, new) for key, (_, new) in rows.items()], states, is_patient=False)
+        write([(key, new) for key, (_, new) in rows.items()], states, is_patient=False)
         if self.observers:
             self._report(as_read)
         if self.gaps.bounds:
@@ -505,7 +582,9 @@ class RecordStore(KeySpaces):
         if self.commit.tracks:
             self.commit.fresh.update(as_read)
 
-    def _is_derived(self, key: bytes) -> bool:
+    def _is_written_whole(self, key: bytes) -> bool:
+        if key[:TABLE_SIZE] in self._part_tables:
+            return True
         is_static_only = self._static_only.get(key[:TABLE_SIZE])
         return is_static_only is not None and (not is_static_only or key[-1] == _STATIC_KIND)
 
@@ -523,7 +602,8 @@ class RecordStore(KeySpaces):
             return False  # The store will be set aside, so its summaries do not matter.
         try:
             self.large.work()
-            return self.upkeep.work(until_ns)
+            is_auditing = self.parts.work(until_ns)
+            return self.upkeep.work(until_ns) or is_auditing
         except CorruptData:  # The node learns of it through `found_corrupt` and `damage`.
             self.upkeep.stop_scan()
             return False
@@ -555,6 +635,7 @@ class RecordStore(KeySpaces):
         for name, _ in self._all_states(DIRTY_STATE):
             self._tables[name[1:17]].load_mark(name[17] << 8 | name[18])
         self.large.load(self._all_states(CHANGE_STATE))
+        self.parts.load()
 
     def _all_states(self, kind: bytes) -> list[Record]:
         return self.states(kind, after(kind), 1 << 62)
@@ -574,11 +655,11 @@ class RecordStore(KeySpaces):
             is_alone = len(records) == 1 and suffix[0] >= FIRST_ROW_KIND
             waits = is_alone and self.large.lets_wait(key, new, looks=looks)
             if key not in values:
-                old = b"" if waits else self.get(key) or b""
-                values[key] = old_values[key] = old
+                old_values[key] = old = b"" if waits else self._before_merge(key, new)
+                values[key] = hollow(old)
             if looks:
-                seen.look((suffix, new), old_values[key])
-            if waits or (is_alone and is_large(old_values[key], new)):
+                seen.look((suffix, new), hollow(old_values[key]))
+            if waits or (is_alone and is_large(values[key], new)):
                 self._store_beside(key, new, old_values[key])
                 return seen.hidden
             values[key] = to_store(merge_record(suffix, values[key], new))
@@ -590,6 +671,11 @@ class RecordStore(KeySpaces):
             ]
         )
         return seen if seen.is_unfinished else seen.hidden
+
+    def _before_merge(self, key: bytes, new: bytes) -> bytes:
+        """Read a record; of a part whose value `new` replaces or deletes, read only the stub."""
+        stub = self.parts.stub_at(key) if key[:TABLE_SIZE] in self._part_tables else None
+        return stub if stub and supersedes(new, stub) else self.get(key) or b""
 
     def _store_beside(self, key: bytes, new: bytes, old: bytes) -> None:
         """Write a small change of a large row, to be merged later.
@@ -630,7 +716,7 @@ class RecordStore(KeySpaces):
         if key not in self.large.waiting:
             return old
         states += [(name, None) for name, _ in self.large.waiting[key].changes]
-        return self._as_written(key) or b""
+        return self.as_written(key) or b""
 
     def _store(
         self, changes: list[tuple[bytes, bytes, bytes]], with_states: Changes = ()
@@ -664,7 +750,11 @@ class RecordStore(KeySpaces):
             for key, old, new in changes:
                 if takes_all or key[-1] == _STATIC_KIND:
                     states += self._derived(key, old, new)
-        self.write([(key, new or None) for key, _, new in changes], states)
+        records: Changes = [(key, new or None) for key, _, new in changes]
+        if table in self._part_tables:
+            records = self.parts.write(records, states)
+        else:
+            self.write(records, states)
         if self.observers:
             self._report({key: (old, new) for key, old, new in as_read})
         if self.gaps.bounds:
@@ -676,8 +766,8 @@ class RecordStore(KeySpaces):
             summary.purgeable[leaf] = 1
         if state in (CLEAN, SCRUBBING):
             summary.mark(leaf)
-        for key, old, new in changes:
-            summary.note(leaf, key, old, new)
+        for (key, old, _), (_, stored) in zip(changes, records, strict=True):
+            summary.note(leaf, key, old, stored or b"")
             self.large.forget(key)
         if has_tombstones:
             self.tombstones.note(changes)

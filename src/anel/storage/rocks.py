@@ -47,6 +47,7 @@ from anel.storage.key_spaces import ENTRY_STATE
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
+from anel.storage.parts.folder import PartFolder
 from anel.storage.records import RecordStore
 from anel.storage.rocks_options import (
     FAMILIES,
@@ -66,7 +67,7 @@ from anel.storage.space.guard import SpaceGuard
 from anel.storage.space.option_changes import OptionChanges
 from anel.storage.store import LARGE_VALUE_BYTES, Changes, Page, Record, RowChanges
 from anel.storage.summary import DIRTY_STATE, LEAF_STATE, after, leaf_bounds
-from anel.storage.syncer import Syncer
+from anel.storage.syncer import ImmediateSyncer, Syncer
 from anel.system.files import free_inodes
 
 _SIZE_PERIOD_NS = 1_000_000_000
@@ -98,6 +99,7 @@ class RocksStore(RecordStore):
         *,
         syncer: Syncer,
         compactor: Syncer | None,
+        filer: Syncer,
         commit: GroupCommit,
         log_buffer: LogBuffer | None,
         row_cache_bytes: int,
@@ -122,7 +124,7 @@ class RocksStore(RecordStore):
         self._disk_bytes = 0
         self._disk_bytes_due_ns = 0
         self._is_open = True
-        super().__init__(now_ns, commit)
+        super().__init__(now_ns, commit, PartFolder(folder.parts, folder.allow_parts), filer)
         self._cache = RowCache(opened.database.get, row_cache_bytes)
         self._get = self._cache.get
         self.is_durable = commit.is_durable  # type: ignore[method-assign]  # One call less.
@@ -140,6 +142,7 @@ class RocksStore(RecordStore):
         durability: Durability = "group",
         gather: Callable[[Callable[[], None]], object] | None = None,
         compactor: Syncer | None = None,
+        filer: Syncer | None = None,
         must_exist: bool = False,
         buffers_log: bool = False,
         cache_bytes: int = CACHE_BYTES,
@@ -156,6 +159,7 @@ class RocksStore(RecordStore):
             gather: See `anel.storage.commit.GroupCommit`.
             compactor: Runs the compactions that reclaim disk space. Stop it before `close`. If
                 None, only RocksDB's automatic compactions run.
+            filer: Writes and removes part files. Stop it before `close`. If None, the caller does.
             must_exist: A store existed here before; if it is gone, the new one is `recovering`.
             buffers_log: The caller promises to write `log_buffer` out, if the store has one.
             cache_bytes: Half of it caches rows, and half RocksDB's blocks, indexes and filters.
@@ -195,6 +199,7 @@ class RocksStore(RecordStore):
                 now_ns,
                 syncer=syncer,
                 compactor=compactor,
+                filer=filer or ImmediateSyncer(),
                 commit=commit,
                 log_buffer=LogBuffer(opened.ledger, commit.fail) if has_buffer else None,
                 row_cache_bytes=cache_bytes // 2,
@@ -232,7 +237,11 @@ class RocksStore(RecordStore):
         self._folder.note_damage(reason)
 
     def disk_bytes(self) -> int:
-        """Return how much disk the store takes; looked up once a second at most."""
+        """Return how much disk the store takes."""
+        return self._database_bytes() + self.parts.size_bytes
+
+    def _database_bytes(self) -> int:
+        """Return how much disk RocksDB takes; looked up once a second at most."""
         now_ns = self._now_ns()
         if now_ns >= self._disk_bytes_due_ns:
             self._disk_bytes_due_ns = now_ns + _SIZE_PERIOD_NS
@@ -243,7 +252,7 @@ class RocksStore(RecordStore):
         """Return the free space of the store's disk."""
         with suppress(FileNotFoundError):  # If the folder was removed, the next flush says so.
             self._free_bytes = shutil.disk_usage(self._live).free
-        return self._free_bytes
+        return max(0, self._free_bytes - self.parts.queue.queued_bytes)
 
     def free_inodes(self) -> int | None:
         """Return how many more files the store's file system can create, if it has a limit."""
@@ -295,7 +304,7 @@ class RocksStore(RecordStore):
         That removes the blob files without a live value; `BlobCollector` handles the others.
         """
         self.blobs.request()
-        runs = _runs_of(table, self.disk_bytes())
+        runs = _runs_of(table, self._database_bytes())
         # In a small store, a file of deletion markers may overlap nothing, and only move down.
         self._reclaim(runs, is_forced=len(runs) == 1)
 
@@ -306,7 +315,7 @@ class RocksStore(RecordStore):
         self._guard.written_bytes, self._guard.wants_compaction = 0, False
         self.blobs.request()
         rows = {table: self.summary(table).rows for table in self.tables()}
-        row_bytes = self.disk_bytes() / max(1, sum(rows.values()))
+        row_bytes = self._database_bytes() / max(1, sum(rows.values()))
         bounds, size_bytes = [b""], 0.0
         for table, count in rows.items():
             size_bytes += count * row_bytes
@@ -484,6 +493,7 @@ class RocksStore(RecordStore):
         assert self._is_open, "closed twice"
         self._is_open = False
         self.commit.close()
+        self.parts.queue.close()
         if self.log_buffer is not None:
             self.log_buffer.close()
         self._to_compact.clear()  # They hold the families open.
@@ -508,7 +518,7 @@ class RocksStore(RecordStore):
                 self._note(damage)
         del self._states, self.database
 
-    def get_unverified(self, key: bytes) -> bytes | None:
+    def _read_unverified(self, key: bytes) -> bytes | None:
         """Read a record without RocksDB's checksum, which costs 1 ms per MiB in rocksdict."""
         options = ReadOptions()
         options.set_verify_checksums(False)

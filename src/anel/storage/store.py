@@ -1,7 +1,9 @@
 """The `Store` interface: what a node needs from its disk, and what both stores guarantee.
 
-Every method is called on the node's single thread and returns at once; only the callback of
-`when_durable` is delayed. Reads see a change as soon as `apply` returns, but a crash may lose
+Every method is called on the node's single thread and returns at once; only the callbacks of
+`when_durable` and `Parts.stage` are delayed.
+
+Reads see a change as soon as `apply` returns, but a crash may lose
 it until the callback of a later `when_durable` has run.
 
     records     one ordered space of bytes: prefix + suffix -> value  (see anel.data.mutation)
@@ -144,6 +146,48 @@ class Tombstones(Protocol):
         """
 
 
+class Parts(Protocol):
+    """The files in which a store keeps large parts (CORRECTNESS 35).
+
+    Attributes:
+        takes_table: Returns whether a table's large rows may become files. The node sets it.
+        is_allowed: Returns whether the ring may use a format that release 0.7 cannot read.
+        bytes_min: The size from which a row is large.
+        lost: The stubs of the parts whose files were damaged or missing, by key. They read as absent.
+        losses: How many parts were lost since the store was opened.
+    """
+
+    takes_table: Callable[[bytes], bool]
+    is_allowed: Callable[[], bool]
+    bytes_min: int
+    lost: dict[bytes, bytes]
+    losses: int
+
+    @property
+    def count(self) -> int:
+        """The number of files in use."""
+
+    @property
+    def size_bytes(self) -> int:
+        """Their size, including that of the files which are being written."""
+
+    def wants(self, table: bytes, size_bytes: int) -> bool:
+        """Return whether a write of some size to a table should be staged."""
+
+    def stage(self, records: Iterable[Record], then: Callable[[], None]) -> None:
+        """Make the large parts among some records durable as files, and then call back.
+
+        `then` must make every check that time can change, and may write the records. The files of
+        those that it does not write are removed. Callbacks run in the order of the calls.
+
+        Raises:
+            CorruptData, DiskFailed, Overloaded: As `Store.apply`; `then` is not called.
+        """
+
+    def forget_lost(self, keys: list[bytes]) -> None:
+        """Take lost parts off the record."""
+
+
 class Store(Protocol):
     """One node's store.
 
@@ -249,6 +293,24 @@ class Store(Protocol):
     def page_back(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page:
         """Read like `page`, but from the greatest key down."""
 
+    @property
+    def parts(self) -> Parts:
+        """The files of large parts."""
+
+    def outline(
+        self,
+        start: bytes,
+        end: bytes,
+        records_max: int,
+        bytes_max: int,
+        *,
+        backward: bool = False,
+    ) -> Page:
+        """Read the same records as `page`, but no file: a large part is given as its stub."""
+
+    def filled(self, records: Iterable[Record]) -> list[Record]:
+        """Replace each stub by the present row of its key, or omit it if there is none."""
+
     def can_read_alone(self, key: bytes) -> bool:
         """Return whether one `get` suffices: the record is durable and has no tombstones."""
 
@@ -292,7 +354,7 @@ class Store(Protocol):
         """Remove the records of leaves first..last, which now belong to another node.
 
         Returns:
-            Whether records remain; those with index entries are removed a hundred at a time.
+            Whether records remain; those with index entries or files are removed a hundred at a time.
         """
 
     def purge(self, tables: Mapping[bytes, RowExpiry | None], instant: int) -> Purge:

@@ -75,6 +75,9 @@ class _Kept(Protocol):
     def tables(self) -> list[bytes]: ...
     def summary(self, table: bytes) -> TableSummary: ...
     def scan(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
+    def scan_whole(
+        self, start: bytes, end: bytes, records_max: int, bytes_max: int
+    ) -> Page: ...
     def states(
         self, start: bytes, end: bytes, count_max: int, bytes_max: int
     ) -> list[Record]: ...
@@ -217,9 +220,10 @@ class Upkeep:
         leaf = self._scanned_leaf
         self._scan_steps += 1
         end = leaf_bounds(summary.table, leaf)[1]
-        page = self._store.scan(self._cursor, end, SCAN_RECORDS, SCAN_BYTES)
-        self._cursor = summary.scanned(page.records)
         is_scrub = summary.states[leaf] != SCANNING
+        scan = self._store.scan_whole if is_scrub else self._store.scan  # A stub has its hash.
+        page = scan(self._cursor, end, SCAN_RECORDS, SCAN_BYTES)
+        self._cursor = summary.scanned(page.records)
         if is_scrub:  # A leaf is read to its end; its cost delays the next one.
             size_bytes = sum(len(value) for _, value in page.records)
             self._bytes_read += size_bytes
@@ -297,7 +301,7 @@ class Upkeep:
         if end - start < 2:
             return False
         bounds = leaf_bounds(summary.table, start)[0], leaf_bounds(summary.table, end - 1)[1]
-        page = self._store.scan(*bounds, SCAN_RECORDS, SCAN_BYTES)
+        page = self._store.scan_whole(*bounds, SCAN_RECORDS, SCAN_BYTES)
         if page.more or not summary.matches(start, end, page.records):
             self._has_large_records |= page.more
             self._singly_until = end

@@ -56,6 +56,7 @@ class MemoryCopy:
         assert isinstance(store, MemoryStore)
         self.is_recovering = store.recovering
         self.files = dict(store._records.values), dict(store._states.values)  # For twins.
+        self.part_files = dict(store.disk.files)
         self._states = dict(store.metas(b"", b"", _ALL))
         self._records = [
             record

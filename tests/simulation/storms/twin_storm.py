@@ -46,6 +46,7 @@ def start_twin(ring: SimulatedRing, backup: Copies) -> None:
         else:
             assert isinstance(node.copy.store, MemoryCopy)
             records, states = (SortedMap(dict(each)) for each in node.copy.store.files)
+            machine.store.disk.files = dict(node.copy.store.part_files)
             machine.store.adopt(records, states, set())
             machine.store.put_metas(list(node.metas.items()))
     ring.watchers.append(lambda node: ring.complaints.extend(_traces_of_parent(node)))

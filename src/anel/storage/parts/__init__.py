@@ -1,1 +1,1 @@
-"""Keeps the large parts of objects, files and logs in immutable files (CORRECTNESS 34)."""
+"""Keeps the large parts of objects, files and logs in immutable files (CORRECTNESS 35)."""

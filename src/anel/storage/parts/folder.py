@@ -89,7 +89,7 @@ class PartFolder:
 
     def __init__(self, path: Path, allow: Callable[[], None]) -> None:
         self._path = path
-        self.allow = allow
+        self._allow = allow
         self._shard = -1  # The last one whose folder is known to be durable.
         with suppress(OSError):  # A full disk must not prevent the start; `write` tries again.
             self._create()
@@ -97,6 +97,9 @@ class PartFolder:
     def _create(self) -> None:
         self._path.mkdir(exist_ok=True)
         os.close(open_descriptor(self._path / _HOLD, os.O_RDWR | os.O_CREAT))
+
+    def allow(self) -> None:
+        self._allow()
 
     def write(self, files: Mapping[int, bytes]) -> None:
         for number, data in files.items():

@@ -1,0 +1,302 @@
+"""Turns the rows of large parts into stubs and files, and back.
+
+::
+
+    stage    a thread makes the file durable; the caller then makes its checks, and writes the row
+    write    the stub takes the row's place, in one batch with the list of files
+    free     the file is removed once the removal of its stub is durable
+
+So a crash leaves at most files without stubs, and a stub without a sound file is damage. Such a
+part is *lost*: its record is removed, as if this replica had missed the write, and the loss stays
+on record until the part is written again or deleted.
+
+A row that was not staged, or whose file could not be written, is stored whole like any other.
+
+Source: CORRECTNESS 35; decision 0144.
+"""
+
+import logging
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from copy import copy
+from functools import partial
+
+import msgspec
+
+from anel.data import row
+from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE
+from anel.errors import CorruptData, DiskFailed, StorageError
+from anel.limits import INODES_FREE_MIN, PART_FILE_BYTES_MIN
+from anel.storage.commit import GroupCommit
+from anel.storage.key_spaces import KeySpaces
+from anel.storage.parts import stubs
+from anel.storage.parts.audit import audit
+from anel.storage.parts.disk import Disk
+from anel.storage.parts.file_queue import FileQueue
+from anel.storage.parts.folder import SHARD_FILES, crc_of
+from anel.storage.parts.states import LOST_STATE, TOTALS_STATE, Totals
+from anel.storage.parts.stubs import PartFile, file_of, hollow, is_stub
+from anel.storage.record_forms import kind_of
+from anel.storage.store import Changes, Record
+from anel.storage.summary import after, record_hash
+from anel.storage.syncer import Syncer
+
+LOSSES_MAX = 100  # Since the start. More mean a failing disk, and the store counts as damaged.
+_INODES_KEPT = 4 * INODES_FREE_MIN  # For RocksDB, which puts many parts into one file.
+
+_log = logging.getLogger("anel.storage")
+
+
+class PartFiles:
+    """The part files of one store; implements `anel.storage.store.Parts`.
+
+    Attributes:
+        tables: The tables that may have stubs or lost parts. Their records go through `write`.
+    """
+
+    def __init__(
+        self,
+        store: KeySpaces,
+        commit: GroupCommit,
+        disk: Disk,
+        worker: Syncer,
+        now_ns: Callable[[], int],
+    ) -> None:
+        self._store = store
+        self._commit = commit
+        self._now_ns = now_ns
+        self.disk = disk
+        self.queue = FileQueue(disk, worker, now_ns)
+        self.totals = Totals()
+        self.tables: dict[bytes, None] = {}
+        self.lost: dict[bytes, bytes] = {}
+        self.losses = 0
+        self.bytes_min = PART_FILE_BYTES_MIN
+        self.takes_table: Callable[[bytes], bool] = lambda _: False
+        self.is_allowed: Callable[[], bool] = lambda: True
+        self._staged: dict[bytes, tuple[PartFile, bytes]] = {}  # By key, during a callback.
+        self._next_number = 0
+        self._old_shards: list[int] = []
+        self._audit: Iterator[bool] | None = None
+
+    def load(self) -> None:
+        """Read the totals and the lost parts. The cost does not depend on the number of files."""
+        store = self._store
+        if totals := store.read_state(TOTALS_STATE):
+            self.totals = msgspec.msgpack.decode(totals, type=Totals)
+        for name, stub in store.states(LOST_STATE, after(LOST_STATE), 1 << 62):
+            self.lost[name[1:]] = stub
+        for key in (*self.totals.tables, *self.lost):
+            self.tables[key[:TABLE_SIZE]] = None
+        try:
+            self._old_shards = self.disk.shards()
+        except OSError as error:
+            raise DiskFailed(f"the part files cannot be listed: {error}") from error
+        numbers = (
+            self.totals.next_number - 1,
+            *(file_of(it).number for it in self.lost.values()),
+        )
+        self._next_number = (
+            max([max(numbers) // SHARD_FILES, *self._old_shards]) + 1
+        ) * SHARD_FILES
+        if self.tables or self._old_shards:
+            self._begin_audit()
+
+    @property
+    def count(self) -> int:
+        return self.totals.count
+
+    @property
+    def size_bytes(self) -> int:
+        return self.totals.size_bytes + self.queue.queued_bytes
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether no file waits to be written, audited or removed."""
+        return self._audit is None and self.queue.is_idle
+
+    # Writing.
+
+    def wants(self, table: bytes, size_bytes: int) -> bool:
+        return size_bytes >= self.bytes_min and self.takes_table(table) and self.is_allowed()
+
+    def stage(self, records: Iterable[Record], then: Callable[[], None]) -> None:
+        """Give the large parts among some records their files; see `Parts`."""
+        staged = {}
+        for key, value in records:
+            if self.wants(key[:TABLE_SIZE], len(value)) and (part := _split(key, value)):
+                data = part[1]
+                if self._equal_file(self.stub_at(key), data) is None and self._admit(len(data)):
+                    staged[key] = PartFile(self._next_number, len(data), crc_of(data)), data
+                    self._next_number += 1
+                    self.tables[key[:TABLE_SIZE]] = None
+
+        def written(is_durable: bool) -> None:
+            self._staged = staged if is_durable else {}
+            try:
+                then()
+            finally:
+                self._staged = {}
+                # After a failed write the stub may be in the commit log, but no sync succeeds.
+                self.free([file.number for file, _ in staged.values()])
+
+        self.queue.write({file.number: data for file, data in staged.values()}, written)
+
+    def _admit(self, size_bytes: int) -> bool:
+        """Return whether the disk can take one more file, and raise its format if so."""
+        inodes = self._store.free_inodes()
+        if inodes is not None and inodes - self.queue.queued_files <= _INODES_KEPT:
+            return False
+        if not self._store.has_room(size_bytes):
+            return False
+        try:
+            self.disk.allow()
+        except OSError as error:
+            raise DiskFailed(f"the disk refuses writes: {error}") from error
+        return True
+
+    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> Changes:
+        """Write like `KeySpaces.write`, with stubs for the staged rows; return what was stored."""
+        totals, all_states = copy(self.totals), list(states)
+        stored, added, unused, settled = [], [], [], []
+        for key, value in records:
+            if key[:TABLE_SIZE] not in self.tables:
+                stored.append((key, value))
+                continue
+            old = self.stub_at(key)
+            new = self._stub_for(key, value, old) if value else None
+            stored.append((key, new or value))
+            old_file, new_file = old and file_of(old), new and file_of(new)
+            if old_file and old_file != new_file:
+                all_states.append(totals.remove(old_file))
+                unused.append(old_file.number)
+            if new_file and new_file != old_file:
+                all_states.append(totals.add(new_file, key))
+                added.append(key)
+            if value and key in self.lost and settles(value, self.lost[key]):
+                all_states.append((LOST_STATE + key, None))
+                settled.append(key)
+        if totals != self.totals:
+            all_states.append(totals.state())
+        self._store.write(stored, all_states, is_patient=is_patient)
+        self.totals = totals
+        for key in added:
+            del self._staged[key]
+        self.free(unused + [file_of(self.lost.pop(key)).number for key in settled])
+        return stored
+
+    def _stub_for(self, key: bytes, value: bytes, old: bytes | None) -> bytes | None:
+        """Return a row's stub, if a staged file or that of its old stub has the row's value."""
+        if not (old or key in self._staged) or (part := _split(key, value)) is None:
+            return None
+        hollow_row, data = part
+        staged = self._staged.get(key)
+        file = staged[0] if staged and staged[1] == data else self._equal_file(old, data)
+        return stubs.stub_of(file, record_hash(key, value), hollow_row) if file else None
+
+    def _equal_file(self, stub: bytes | None, data: bytes) -> PartFile | None:
+        if stub and (file := file_of(stub)).size_bytes == len(data):
+            with suppress(StorageError):  # The new row then replaces the damaged file.
+                return file if self.disk.read(file) == data else None
+        return None
+
+    def free(self, numbers: list[int]) -> None:
+        """Remove files once everything that was written so far is durable."""
+        if numbers:
+            self._commit.when_durable(partial(self.queue.remove, numbers), forced=True)
+
+    def unlist(self, files: list[PartFile], *, has_orphans: bool) -> None:
+        """Remove listed files that have no stubs."""
+        totals = msgspec.structs.replace(self.totals, has_orphans=has_orphans)
+        self._store.write((), [*map(totals.remove, files), totals.state()])
+        self.totals = totals
+        self.free([file.number for file in files])
+
+    def before_clearing(self, table: bytes) -> None:
+        """Leave the files of a table to an audit, since all its records are about to go."""
+        if table in self.tables:
+            self.unlist([], has_orphans=True)
+            self.forget_lost([key for key in self.lost if key.startswith(table)])
+            self._begin_audit()
+
+    # Reading.
+
+    def stub_at(self, key: bytes) -> bytes | None:
+        value = self._store.as_written(key)
+        return value if value and is_stub(value) else None
+
+    def read(self, key: bytes, stub: bytes) -> bytes | None:
+        """Return the row of a stored stub, or None if the part turns out to be lost."""
+        data = self._data_of(key, stub)
+        return None if data is None else stubs.filled(hollow(stub), data)
+
+    def refilled(
+        self, changes: Sequence[tuple[bytes, bytes, bytes]]
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Yield (key, old, new) changes of hollow rows, with the values that they keep."""
+        for key, old, new in changes:
+            if not (is_stub(old) and stubs.cell_in(new)):
+                yield key, old, new
+            elif (data := self._data_of(key, old)) is not None:
+                yield key, old, stubs.filled(new, data)
+
+    def _data_of(self, key: bytes, stub: bytes) -> bytes | None:
+        try:
+            try:
+                return self.disk.read(file_of(stub))
+            except CorruptData as damage:
+                self._lose(key, stub, damage.text)
+                return None
+        except DiskFailed as error:  # As when descriptors run out: only this read fails.
+            raise CorruptData(error.text) from error
+
+    # Lost parts.
+
+    def _lose(self, key: bytes, stub: bytes, damage: str) -> None:
+        if self.losses >= LOSSES_MAX:
+            damage = f"more than {LOSSES_MAX} part files are damaged or missing; {damage}"
+            self._store.distrust(damage)
+            raise CorruptData(damage)
+        totals = copy(self.totals)
+        states = [totals.remove(file_of(stub)), totals.state(), (LOST_STATE + key, stub)]
+        self._store.withdraw(key, stub, states)
+        self.totals = totals
+        self.lost[key] = stub
+        self.losses += 1
+        _log.error("%s; the part is lost here until another replica supplies it", damage)
+
+    def forget_lost(self, keys: list[bytes]) -> None:
+        """Take lost parts off the record, and remove what is left of their files."""
+        if keys:
+            self._store.write((), [(LOST_STATE + key, None) for key in keys])
+            self.free([file_of(self.lost.pop(key)).number for key in keys])
+
+    # Background work.
+
+    def _begin_audit(self) -> None:
+        self._audit = audit(self._store, self, self._old_shards)
+
+    def work(self, until_ns: int) -> bool:
+        """Go on with removals and the audit until this time; return whether more is waiting."""
+        self.queue.remove()
+        if self._audit is None:
+            return False
+        try:
+            for can_go_on in self._audit:
+                if not can_go_on or self._now_ns() >= until_ns:
+                    return can_go_on
+        except StorageError:
+            self._begin_audit()
+            raise
+        self._audit, self._old_shards = None, []
+        return False
+
+
+def settles(value: bytes, lost_stub: bytes) -> bool:
+    """Return whether a row brings a lost part back, or deletes it."""
+    is_as_new = row.stamp_of(value) >= row.stamp_of(hollow(lost_stub))
+    return is_as_new or stubs.split(value) is not None
+
+
+def _split(key: bytes, value: bytes) -> tuple[bytes, bytes] | None:
+    return stubs.split(value) if kind_of(key) >= FIRST_ROW_KIND else None
