@@ -232,8 +232,12 @@ def anel_ring(anel_session_ring: LocalRing, pytestconfig: pytest.Config) -> Iter
     """Yield a running ring, to be used as in `anel_ring.nodes[0].address("resp")`.
 
     After the test, killed and paused nodes and partitions are restored, the test's keyspaces
-    are dropped, and all keys are removed. With `--anel-from`, the ring is put back as it was.
+    and size limits are dropped, and all keys and Redis functions are removed. With `--anel-from`,
+    the ring is put back as it was.
     """
+    from anel.data.schema.schema import OWNERS
+    from anel.testing.shared_state import load_functions, load_limits, save_limits
+
     ring = anel_session_ring
     if _backup_of(pytestconfig):
         ring.restore()
@@ -241,12 +245,14 @@ def anel_ring(anel_session_ring: LocalRing, pytestconfig: pytest.Config) -> Iter
         yield ring
         ring.load(before)
         return
-    older = ring.keyspaces()
+    older, limits = [*ring.keyspaces(), *OWNERS], save_limits(ring)
     yield ring
     ring.restore()
     for name in ring.keyspaces():
         if name not in older:
             ring.drop_keyspace(name)
+    load_limits(ring, limits)
+    load_functions(ring, b"")
     ring.empty()
 
 

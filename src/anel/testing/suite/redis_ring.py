@@ -9,14 +9,20 @@ import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
-from typing import Any, BinaryIO
 
-from anel.doors.resp.protocol.reply import bulks
-from anel.errors import ConfigurationError, RequestFailed
-from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS
+from anel.errors import ConfigurationError
 from anel.runtime.net.sockets import bind
 from anel.testing.free_ports import FreePorts
 from anel.testing.local_ring import LocalRing
+from anel.testing.shared_state import (
+    Limits,
+    ask,
+    connect,
+    load_functions,
+    load_limits,
+    save_functions,
+    save_limits,
+)
 
 _DATABASES = 16
 
@@ -27,6 +33,13 @@ class Key:
     name: bytes
     ttl_ms: int = field(compare=False)  # 0 for none, as RESTORE takes it.
     dump: bytes
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    keys: list[Key]
+    limits: Limits
+    functions: bytes
 
 
 @contextmanager
@@ -69,23 +82,26 @@ class RedisRing:
     def received_bytes(self) -> int:
         return self.node.server.listeners["resp"].traffic.input_bytes
 
-    def save(self) -> list[Key]:
+    def save(self) -> Snapshot:
         keys = []
-        with self._connect() as link:
+        with connect(self.node) as link:
             for database in range(_DATABASES):
-                _ask(link, b"SELECT", database)
-                for name in _ask(link, b"KEYS", b"*"):
-                    dump, ttl_ms = _ask(link, b"DUMP", name), _ask(link, b"PTTL", name)
+                ask(link, b"SELECT", database)
+                for name in ask(link, b"KEYS", b"*"):
+                    dump, ttl_ms = ask(link, b"DUMP", name), ask(link, b"PTTL", name)
                     if dump is not None and (ttl_ms > 0 or ttl_ms == -1):  # It has not expired.
                         keys.append(Key(database, name, max(ttl_ms, 0), dump))
-        return keys
+        return Snapshot(keys, save_limits(self.ring), save_functions(self.ring))
 
-    def load(self, data: list[Key]) -> None:
-        with self._connect() as link:
-            _ask(link, b"FLUSHALL")
-            for key in data:
-                _ask(link, b"SELECT", key.database)
-                _ask(link, b"RESTORE", key.name, key.ttl_ms, key.dump, b"REPLACE")
+    def load(self, data: Snapshot) -> None:
+        load_limits(self.ring, {})  # The keys may exceed a limit that was set after them.
+        with connect(self.node) as link:
+            ask(link, b"FLUSHALL")
+            for key in data.keys:
+                ask(link, b"SELECT", key.database)
+                ask(link, b"RESTORE", key.name, key.ttl_ms, key.dump, b"REPLACE")
+        load_functions(self.ring, data.functions)
+        load_limits(self.ring, data.limits)
 
     def restart(self) -> None:
         self.node.kill()
@@ -95,32 +111,3 @@ class RedisRing:
     def _listen(self) -> None:
         for each in self._sockets:
             self.ring.wait(self.node.server.listeners["resp"].start(each.dup()))
-
-    @contextmanager
-    def _connect(self) -> Iterator[BinaryIO]:
-        with socket.socket() as connection:
-            connection.settimeout(PATIENCE_SECONDS)
-            connection.connect(self.node.address("resp"))
-            with connection.makefile("rwb") as link:
-                yield link  # type: ignore[misc]
-
-
-def _ask(link: BinaryIO, *words: bytes | int) -> Any:
-    link.write(bulks([each if isinstance(each, bytes) else b"%d" % each for each in words]))
-    link.flush()
-    return _reply(link)
-
-
-def _reply(link: BinaryIO) -> Any:
-    line = link.readline()
-    kind, text = line[:1], line[1:-2]
-    if kind == b"+":
-        return text
-    if kind == b":":
-        return int(text)
-    if kind == b"$":
-        return None if text == b"-1" else link.read(int(text) + 2)[:-2]
-    if kind == b"*":
-        return [_reply(link) for _ in range(int(text))]
-    reason = text.decode(errors="replace") or "the connection was closed"
-    raise RequestFailed(f"--anel cannot restore Redis's keys between tests: {reason}")
