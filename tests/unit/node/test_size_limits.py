@@ -63,7 +63,7 @@ class Cache(Doors):
 
 
 def is_refused(reply):
-    return "OOM Q13: command not allowed when used memory > 'maxmemory'" in str(reply)
+    return "OOM command not allowed when used memory > 'maxmemory'. Q13: database" in str(reply)
 
 
 @pytest.mark.parametrize(("database", "copies"), [(0, 3), (1, 3), (1, 1)])

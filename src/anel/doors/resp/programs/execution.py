@@ -85,4 +85,5 @@ class Execution:
                 self.view.step(len(self._changes))
             answer = told(answer, self.view.paced(self._changes))
         is_discarded = isinstance(rows, FetchedRows) and not rows.is_complete
-        return Outcome(answer, () if payload.is_read or is_discarded else self.view.records())
+        records = () if payload.is_read or is_discarded else self.view.records()
+        return Outcome(answer, records, None if self.view.may_grow else False)

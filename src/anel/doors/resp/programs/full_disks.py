@@ -1,4 +1,4 @@
-"""Which writes of Redis's commands must go on while disks are full (CORRECTNESS 31)."""
+"""Which Redis keys may grow while disks are full (CORRECTNESS 31)."""
 
 from collections.abc import Mapping
 
@@ -10,11 +10,6 @@ from anel.doors.resp.programs.payload import Flag, read
 from anel.doors.resp.protocol.glob import matcher
 from anel.programs.program import Evaluator, Moment, Outcome
 
-# These write a little, but only so that data can be consumed or can expire.
-_DRAINING = frozenset(
-    b"xreadgroup xclaim xautoclaim expire pexpire expireat pexpireat "
-    b"anel.blpop anel.brpop anel.sweep anel.requeue".split()
-)
 _DEFAULTS = Resp()
 
 
@@ -28,12 +23,9 @@ def with_exemptions(run: Evaluator, settings: Resp = _DEFAULTS) -> Evaluator:
 
     def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
         outcome = run(payload, rows, moment)
-        if not (moment.is_full and outcome.records):
+        if not (moment.is_full and outcome.records) or outcome.needs_room is False:
             return outcome
-        decoded = read(payload)
-        if all(words[0] in _DRAINING for words in decoded.commands):
-            return outcome._replace(needs_room=False)
-        hash_size = KEY_HASH_SIZE if decoded.flags & Flag.ORDERED else 0
+        hash_size = KEY_HASH_SIZE if read(payload).flags & Flag.ORDERED else 0
         measured = [each for each in outcome.records if not is_allowed(each[0], hash_size)]
         return outcome._replace(measured=measured)
 

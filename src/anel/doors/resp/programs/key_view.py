@@ -117,6 +117,7 @@ class KeyView:
         chance: The random seed, which differs for each command.
         is_in_script: Whether the present command is called by a script.
         reads_stamps: Whether a reply or a decision has depended on a row's timestamp.
+        may_grow: Whether one of the commands so far may have added data.
         null, null_array: The null replies of the current RESP version.
         is_last_command: Whether no further command can undo what the present one writes.
         erases_values: Whether deleted values give up their space at once, and not at the purge.
@@ -145,7 +146,7 @@ class KeyView:
         self._due: tuple[int | None, ...] = ()  # The new time of the next sweep, if it changes.
         self._expiries: dict[int, bool] = {}  # Whether each one that was checked had passed.
         self._restamped: Mapping[int, int] = _NONE
-        self.is_in_script = self.reads_stamps = False
+        self.is_in_script = self.reads_stamps = self.may_grow = False
         self.touches: list[Touch] = []
         self.now_ms = moment.now_ms
         self.chance = moment.timestamp

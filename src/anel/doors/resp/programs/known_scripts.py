@@ -158,6 +158,7 @@ def run(view: KeyView, words: list[bytes]) -> bytes:
     script = SCRIPTS.get(words[1])
     if script is None:
         raise RefusalError(_UNKNOWN)
+    view.may_grow |= script.calls not in (_RELEASE, _EXTEND, _REACQUIRE)
     return script.run(view, words[3], words[4:])
 
 

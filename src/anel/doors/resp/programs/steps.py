@@ -39,10 +39,11 @@ Run: TypeAlias = Callable[[KeyView, list[bytes]], bytes]
 
 
 class Implementation(NamedTuple):
-    """A command's implementation, which returns its reply, and whether it may write."""
+    """A command's implementation, which returns its reply, and whether it may write or add data."""
 
     run: Run
     writes: bool
+    may_grow: bool = False
 
 
 def _named(module: ModuleType, names: str) -> dict[bytes, Run]:
@@ -160,10 +161,22 @@ _WRITES: dict[bytes, Run] = {
     b"eval": known_scripts.run,
     b"evalsha": known_scripts.run,
 }
+# These write only so that data is removed or consumed, or to change an expiry. They go on when there is
+# no room (CORRECTNESS 31), although a trim may copy what stays. A built-in script says itself if it may grow.
+_DRAINING = frozenset(
+    b"del unlink getdel flushdb anel.evict expire pexpire expireat pexpireat persist getex "
+    b"lpop rpop lmpop blpop brpop blmpop lrem ltrim anel.blpop anel.brpop anel.sweep anel.requeue "
+    b"hdel srem spop zrem zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop "
+    b"zremrangebyrank zremrangebyscore zremrangebylex "
+    b"xdel xtrim xack xreadgroup xclaim xautoclaim publish spublish eval evalsha".split()
+)
 
 STEPS: dict[bytes, Implementation] = {
     **{name: Implementation(run, writes=False) for name, run in _READS.items()},
-    **{name: Implementation(run, writes=True) for name, run in _WRITES.items()},
+    **{
+        name: Implementation(run, writes=True, may_grow=name not in _DRAINING)
+        for name, run in _WRITES.items()
+    },
 }
 
 
@@ -172,6 +185,7 @@ def run_step(view: KeyView, words: Sequence[bytes]) -> bytes:
     step = STEPS.get(words[0])
     if step is None:
         return _unknown(words[0])
+    view.may_grow |= step.may_grow
     try:
         return step.run(view, list(words))
     except RefusalError as refusal:

@@ -16,6 +16,7 @@ from anel.errors import (
     NoSpace,
     NotReady,
     OutcomeUnknown,
+    OverLimit,
     ProtocolError,
     RequestFailed,
     RequestRefused,
@@ -45,6 +46,10 @@ _PREFIXES: dict[type[AnelError], str] = {
 def failure(reason: AnelError) -> bytes:
     """Encode an error as a reply."""
     prefix = next(_PREFIXES[kind] for kind in type(reason).__mro__ if kind in _PREFIXES)
+    if isinstance(reason, OverLimit) and ": " in reason.text:
+        # Applications look for Redis's own words, which come first, right after the prefix.
+        words, details = reason.text.split(": ", 1)
+        return error(f"{prefix} {words}. {reason.code}: {details}")
     return error(f"{prefix} {reason}")
 
 
