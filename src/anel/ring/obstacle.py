@@ -26,7 +26,9 @@ class Cause(StrEnum):
     SHARED_MACHINE = auto()
     NO_ROOM = auto()
     REFUSED = auto()  # The ring's view admits no such change.
-    UNSETTLED = auto()  # Rows are moving, which stops only passing.
+    # These stop only passing:
+    UNSETTLED = auto()  # Rows are moving.
+    OLDER_RELEASE = auto()
 
 
 class Obstacle(NamedTuple):
