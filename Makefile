@@ -183,7 +183,7 @@ format: $(VENV)/.check  ## Rewrite the code in the house format
 
 bench: $(VENV)/.test  ## Measure beside redis-server; writes bench/history.jsonl and bench/README.md
 	@$(BIN)/python -m compileall -q src/anel  # Else the starts may include compiling.
-	-@$(PROGRAMS) redis-server  # Without it the tables lack that peer.
+	-@$(PROGRAMS) redis-server minio  # Without them the tables lack these peers.
 	@PATH="$$PATH:$(CURDIR)/$(BIN)" $(BIN)/python -m bench $(ARGS)
 
 ageing: $(VENV)/.test  ## A year at constant live data on RocksDB, in which no cost may grow; ARGS=--short

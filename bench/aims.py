@@ -28,7 +28,8 @@ GROWTH_MAX = 1.5  # Their CPU in a large table, to that with a thousand items.
 FUNCTION_CALL_MS = 50
 # SQS's requests per CPU second, one copy, to the peers' and to those in a short queue.
 SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
-S3_RATIOS = {"moto": 5.0, "SeaweedFS": 0.5, "/files": 0.8}  # Per CPU second, one copy.
+# Per CPU second, one copy.
+S3_RATIOS = {"moto": 5.0, "SeaweedFS": 0.5, "MinIO": 1 / 1.5, "/files": 0.8}
 TABLES_GROWTH_MAX, TABLES_MB_MAX = 12, 150
 REST_PERCENT_MAX = 2  # Of one core.
 FILE_RATIO_MAX = 1 / 3  # To release 0.2.

@@ -11,6 +11,12 @@ def cpu_s(pids: list[int]) -> float:
     return sum(time.clock_gettime(~pid << 3 | _CPU_CLOCK) for pid in pids)
 
 
+def io_bytes(pids: list[int], counter: str) -> int:
+    """Sum a counter of /proc/PID/io, such as `rchar` or `write_bytes`."""
+    lines = (line for pid in pids for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return sum(int(line.split()[1]) for line in lines if line.startswith(f"{counter}:"))
+
+
 def with_children(pids: list[int]) -> list[int]:
     """Return these processes and those that their main threads have started."""
     lists = (Path(f"/proc/{pid}/task/{pid}/children").read_text() for pid in pids)

@@ -24,7 +24,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from anel.limits import MIB
-from bench.servers import Server, ring
+from bench.servers import AWS_KEY, Server, ring
 
 FREED_SHARE = 0.9
 PATIENCE_S = 15 * 60
@@ -41,7 +41,7 @@ class Kind(NamedTuple):
 
 def aws_client(server: Server, service: str) -> Any:
     host, port = server.aws[0]
-    keys: dict[str, Any] = {"aws_access_key_id": "bench", "aws_secret_access_key": "bench"}
+    keys: dict[str, Any] = {"aws_access_key_id": AWS_KEY, "aws_secret_access_key": AWS_KEY}
     return boto3.client(service, "us-east-1", endpoint_url=f"http://{host}:{port}", **keys)
 
 

@@ -50,16 +50,20 @@ class Meter:
         self._variables = {"PYTHONPATH": str(checkout / "src")} if checkout else {}
         self.peak_mib = self.command_mib = 0.0
 
-    def run(self, *words: str) -> None:
+    def run(self, *words: str) -> bytes:
+        """Run a command, and return its output."""
         command = [anel(), *words, "--data", str(self._ring_file.parent)]
         with subprocess.Popen(
-            command, stdout=subprocess.DEVNULL, env=os.environ | self._variables
+            command, stdout=subprocess.PIPE, env=os.environ | self._variables
         ) as child:
+            assert child.stdout is not None
+            output = child.stdout.read()
             _, status, usage = os.wait4(child.pid, 0)
             child.returncode = os.waitstatus_to_exitcode(status)
         if child.returncode:
             raise subprocess.CalledProcessError(child.returncode, command)
         self.command_mib = usage.ru_maxrss / 1024
+        return output
 
     def nodes(self) -> list[dict[str, Any]]:
         return [
@@ -68,10 +72,10 @@ class Meter:
 
     def cost_s(self, *words: str) -> float:
         """Return the CPU seconds from the start of a command until all nodes are in sync."""
-        before = self._used_s()
+        before = self.used_s()
         self.run(*words)
         self.settle()
-        return self._used_s() - before
+        return self.used_s() - before
 
     def settle(self) -> None:
         _wait_until(lambda: len(self.nodes()) == 3 and all(map(_is_whole, self.nodes())))
@@ -82,7 +86,7 @@ class Meter:
         self.run("kill", str(node))
         _wait_until(lambda: len(self.nodes()) == 2)
 
-    def _used_s(self) -> float:
+    def used_s(self) -> float:
         commands = resource.getrusage(resource.RUSAGE_CHILDREN)
         nodes_s = cpu_s([each["pid"] for each in self.nodes()])
         return nodes_s + commands.ru_utime + commands.ru_stime

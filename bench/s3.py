@@ -1,4 +1,4 @@
-"""What S3's requests cost: small objects beside moto and SeaweedFS, large ones beside /files.
+"""What S3's requests cost: beside moto and SeaweedFS, MinIO, or /files, by the size of the objects.
 
 Anel answers after its fsync. moto keeps objects in memory, and SeaweedFS does not sync its writes.
 """
@@ -6,6 +6,7 @@ Anel answers after its fsync. moto keeps objects in memory, and SeaweedFS does n
 import argparse
 import os
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 from http.client import HTTPConnection
@@ -15,11 +16,13 @@ from typing import Any
 from bench.load import REPLY_WAIT_S, Operation, Workload
 from bench.measuring import generate, least, measure
 from bench.processes import cpu_s
+from bench.reclaim import aws_client
 from bench.s3_load import S3_HEADERS, checksum
-from bench.servers import Server, moto, ring, seaweedfs
+from bench.servers import Server, minio, moto, ring, seaweedfs
 
 BUCKET = "bench"
 SMALL_BYTES, SMALL_OBJECTS = 4096, 4000  # Twice what a node's cache of parts holds.
+MEDIUM_MIB, MEDIUM_OBJECTS, MEDIUM_CLIENTS = 2, 64, 4
 LARGE_MIB = 100
 CONNECTIONS = 32
 METHODS: dict[str, Operation] = {"PUT": "SET", "GET": "GET"}
@@ -30,6 +33,8 @@ def s3(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     with ring(folder, 1, replication=1) as node:
         with moto(folder) as flask, seaweedfs(folder) as weed:
             yield from _small([node, *filter(None, (flask, weed))], options)
+        with minio(folder) as peer:
+            yield from _medium([node, *filter(None, [peer])], options.rounds)
         yield from _large(node, options.rounds)
     with ring(folder, 3, replication=3) as nodes:
         yield from _small([nodes], options)
@@ -58,7 +63,7 @@ def _small(servers: list[Server], options: argparse.Namespace) -> Iterator[dict[
     )
     servers = [replace(server, addresses=server.aws) for server in servers]
     for server in servers:
-        _request(server.aws[0], "PUT", f"/{BUCKET}", b"", S3_HEADERS)
+        request(server.aws[0], "PUT", f"/{BUCKET}", b"", S3_HEADERS)
         generate(replace(load, addresses=server.aws))
     for method, operation in METHODS.items():
         rounds = [
@@ -68,6 +73,33 @@ def _small(servers: list[Server], options: argparse.Namespace) -> Iterator[dict[
         own, *others = (least(list(each))["cpu_us"] for each in zip(*rounds, strict=True))
         peers = {peer.name: cpu_us for peer, cpu_us in zip(servers[1:], others, strict=True)}
         yield _result(servers[0], method, "4 KiB", "request", own, peers)
+
+
+def _medium(servers: list[Server], rounds: int) -> Iterator[dict[str, Any]]:
+    """Measure boto3's requests, whose uploads carry a SHA-256 and a CRC-32 without TLS."""
+    clients = {server.name: aws_client(server, "s3") for server in servers}
+    content = os.urandom(MEDIUM_MIB << 20)
+    for client in clients.values():
+        client.create_bucket(Bucket="medium")
+
+    def mib_us(server: Server, method: str, turn: int) -> float:
+        def transfer(number: int) -> None:
+            client, key = clients[server.name], f"{turn}-{number}"
+            if method == "PUT":
+                client.put_object(Bucket="medium", Key=key, Body=content)
+            elif client.get_object(Bucket="medium", Key=key)["Body"].read() != content:
+                raise RuntimeError("the download differs from the upload")
+
+        started = cpu_s(server.pids)
+        with ThreadPoolExecutor(MEDIUM_CLIENTS) as pool:
+            list(pool.map(transfer, range(MEDIUM_OBJECTS)))
+        return (cpu_s(server.pids) - started) / (MEDIUM_OBJECTS * MEDIUM_MIB) * 1e6
+
+    for method in METHODS:
+        turns = [[mib_us(server, method, turn) for server in servers] for turn in range(rounds)]
+        own, *others = map(min, zip(*turns, strict=True))
+        peers = {peer.name: cpu_us for peer, cpu_us in zip(servers[1:], others, strict=True)}
+        yield _result(servers[0], method, f"{MEDIUM_MIB} MiB", "MiB", own, peers)
 
 
 def _large(server: Server, rounds: int) -> Iterator[dict[str, Any]]:
@@ -81,7 +113,7 @@ def _large(server: Server, rounds: int) -> Iterator[dict[str, Any]]:
             content = os.urandom(LARGE_MIB << 20)
             headers = S3_HEADERS if name == "S3" else {}
             started = cpu_s(server.pids)
-            _request(
+            request(
                 address,
                 "PUT",
                 path,
@@ -89,7 +121,7 @@ def _large(server: Server, rounds: int) -> Iterator[dict[str, Any]]:
                 headers | {"x-amz-checksum-crc32": checksum(content)},
             )
             stored = cpu_s(server.pids)
-            if _request(address, "GET", path, None, headers) != content:
+            if request(address, "GET", path, None, headers) != content:
                 raise RuntimeError("the download differs from the upload")
             for method, took_s in (
                 ("PUT", stored - started),
@@ -110,7 +142,7 @@ def _result(
     return {**shape, "cpu_us": cpu_us, "ratios": ratios}
 
 
-def _request(
+def request(
     address: tuple[str, int],
     method: str,
     path: str,

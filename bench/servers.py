@@ -9,7 +9,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from http.client import HTTPConnection
 from pathlib import Path
@@ -18,6 +18,7 @@ from typing import Any, Literal
 from anel.testing.free_ports import free_offset
 
 ROOT = Path(__file__).resolve().parent.parent
+AWS_KEY = "benchmark"  # Both the id and the secret.
 START_WAIT_S = 90
 STOP_WAIT_S = 10
 PING = b"*1\r\n$4\r\nPING\r\n"
@@ -109,20 +110,27 @@ def ring(
     agreement: str = "groups",
     options: Sequence[str] = (),
     checkout: Path | None = None,
+    variables: Mapping[str, str] | None = None,
+    is_kept: bool = False,
 ) -> Iterator[Server]:
     """Run a fresh ring; its first QUORUM write has been answered when this yields.
 
     Args:
         checkout: Run the release in this folder instead, with this environment's packages.
+        variables: Are added to its environment.
+        is_kept: Start on the data of the last such ring, and leave it for the next.
     """
     offset = free_offset(nodes)
     data = folder / f"ring-{nodes}-{replication}-{durability}-{agreement}"
-    shutil.rmtree(data, ignore_errors=True)
+    if not is_kept:
+        shutil.rmtree(data, ignore_errors=True)
     command = [anel(), "up", "--json", "--nodes", str(nodes), "--replication", str(replication)]
     command += ["--agreement", agreement, *options]
     command += ["--durability", durability, "--data", str(data), "--port-offset", str(offset)]
     if checkout is not None:
         command = ["env", f"PYTHONPATH={checkout / 'src'}", *command]
+    if variables:
+        command = ["env", *map("=".join, variables.items()), *command]
     started = time.perf_counter()
     with running(command, folder / f"{data.name}.log") as child:
         address = ("127.0.0.1", 6379 + offset)
@@ -142,7 +150,8 @@ def ring(
             doors(told, "kafka"),
             doors(told, "http"),
         )
-    shutil.rmtree(data, ignore_errors=True)
+    if not is_kept:
+        shutil.rmtree(data, ignore_errors=True)
 
 
 def page(address: tuple[str, int], path: str) -> str:
@@ -225,6 +234,19 @@ def seaweedfs(folder: Path) -> Iterator[Server | None]:
 
 
 @contextlib.contextmanager
+def minio(folder: Path) -> Iterator[Server | None]:
+    """Run MinIO on one drive, without console or update check; None unless it is on the PATH."""
+    program, port, data = shutil.which("minio"), free_port(), folder / "minio"
+    variables = [f"HOME={data}", f"MINIO_ROOT_USER={AWS_KEY}", f"MINIO_ROOT_PASSWORD={AWS_KEY}"]
+    variables += ["MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off"]
+    options = ["--quiet", "--address", f"127.0.0.1:{port}", str(data / "drive")]
+    command = ["env", *variables, program, "server", *options] if program else []
+    # It answers 503 until it is ready, and then refuses a request without a signature.
+    yield from _aws_peer("MinIO", command, port, folder, b"HTTP/1.1 403")
+    shutil.rmtree(data, ignore_errors=True)
+
+
+@contextlib.contextmanager
 def elasticmq(folder: Path) -> Iterator[Server | None]:
     """Run ElasticMQ, in memory; yields None unless ANEL_ELASTICMQ is its class path.
 
@@ -248,14 +270,14 @@ def elasticmq(folder: Path) -> Iterator[Server | None]:
 
 
 def _aws_peer(
-    name: str, command: list[str], port: int, folder: Path
+    name: str, command: list[str], port: int, folder: Path, ready: bytes = b"HTTP/1.1"
 ) -> Iterator[Server | None]:
     if not command:
         yield None
         return
     address, started = ("127.0.0.1", port), time.perf_counter()
     with running(command, folder / f"{name}.log") as child:
-        answered = first_answer(address, HTTP_GET, b"HTTP/1.1", started + START_WAIT_S)
+        answered = first_answer(address, HTTP_GET, ready, started + START_WAIT_S)
         yield Server(name, [], [child.pid], answered - started, aws=[address])
 
 

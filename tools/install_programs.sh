@@ -37,6 +37,7 @@ for program; do
         helm) package=kubernetes-helm=4 ;;
         aws) package=awscli=2 ;;
         mc) package=minio-client ;;
+        minio) package=minio-server ;;
         tofu) package="opentofu terraform-provider-aws=6.46" ;;
         redis-*) package=redis-server=$REDIS ;;
         node | npm) package=nodejs ;;
