@@ -1,4 +1,4 @@
-# Pushes and pull requests get the short run. The full one runs nightly, on demand, and for a release.
+# Pushes and pull requests get the short run. The full one runs nightly and on demand.
 name: CI
 
 on:
@@ -8,7 +8,6 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
-  workflow_call:
 
 permissions:
   contents: read
@@ -31,28 +30,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     env:
-      IS_SHORT: ${{ github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch') }}
+      IS_SHORT: ${{ github.event_name == 'pull_request' || github.event_name == 'push' }}
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # The rolling upgrades start earlier releases from the history.
-      - uses: actions/setup-python@v5
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.25"
-          cache: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: "20"
-      - uses: mamba-org/setup-micromamba@v2 # It installs Traefik, Helm and redis-server.
-      - name: Install the programs that the tests run
-        run: |
-          sudo apt-get -qq update
-          sudo apt-get -qq install --no-install-recommends \
-            redis-tools kcat strace haproxy
-          sudo systemctl stop haproxy
+      - uses: ./.github/actions/programs
       - if: env.IS_SHORT == 'true'
         run: .ci/run ${{ matrix.parts.short }}
       - if: env.IS_SHORT != 'true'

@@ -13,7 +13,14 @@ permissions:
 
 jobs:
   tests:
-    uses: ./.github/workflows/ci.yml
+    runs-on: ubuntu-24.04
+    timeout-minutes: 270
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The rolling upgrades start earlier releases from the history.
+      - uses: ./.github/actions/programs
+      - run: .ci/run --full
 
   build:
     strategy:

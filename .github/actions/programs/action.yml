@@ -1,0 +1,24 @@
+name: Programs
+description: Installs what .ci/run needs, and cannot install without root.
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-python@v5
+      with:
+        python-version: "3.11"
+    - uses: actions/setup-go@v5
+      with:
+        go-version: "1.25"
+        cache: false
+    - uses: actions/setup-node@v4
+      with:
+        node-version: "20"
+    - uses: mamba-org/setup-micromamba@v2 # It installs Traefik, Helm and redis-server.
+    - name: Install the programs that the tests run
+      shell: bash
+      run: |
+        sudo apt-get -qq update
+        sudo apt-get -qq install --no-install-recommends \
+          redis-tools kcat strace haproxy
+        sudo systemctl stop haproxy
