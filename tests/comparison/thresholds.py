@@ -49,6 +49,7 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "raft.evaluation:FEW_ROWS": (2,),
     "raft.log:PROGRAM_ROWS_MAX": (2, 8),
     "raft.messages:_ROWS_AT_ONCE": (2, 5),
+    "raft.retries:_RESULT_BYTES_MAX": (50,),
     "raft.write_batch:WAITING_BYTES_MAX": (2_000,),
     # The coordinator, and the purge.
     "limits:SCAN_PAGES_MAX": (1, 2),
