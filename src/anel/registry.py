@@ -100,6 +100,8 @@ class Door(NamedTuple):
             Even an exhausted replica takes them (`anel.coordinator.room`).
         holding_parts: KEYSPACE.TABLE of its plain tables of parts and their lists, for which a
             dead node gets few hints (`anel.repair.hint_store`).
+        part_users: By the KEYSPACE of those tables, MODULE:FUNCTION that names the things which
+            need some parts. It takes a `Backend`, and is otherwise an `anel.node.lost_parts.Namer`.
         replacing_rows: Its KEYSPACEs whose plain writes take the place of larger rows, so that
             no coordinator refuses them for lack of space.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
@@ -140,6 +142,7 @@ class Door(NamedTuple):
     usage: Mapping[str, str] = MappingProxyType({})
     declared: str = ""
     size_limits: Mapping[str, Sized] = MappingProxyType({})
+    part_users: Mapping[str, str] = MappingProxyType({})
 
     @property
     def modules(self) -> list[str]:
@@ -260,6 +263,7 @@ register(
         merged_by_row=("anel_buckets.versions", "anel_files.peers"),
         freeing_space=("anel_files.lists",),  # The leases and marks by which parts are swept.
         holding_parts=("anel_files.lists", "anel_files.parts"),
+        part_users={"anel_files": "anel.doors.kit.objects.part_users:files_with"},
         views={
             "buckets": View(
                 "Buckets",
@@ -332,6 +336,7 @@ register(
         not_restored=("anel_aws.transactions", "anel_s3.transactions"),
         freeing_space=("anel_s3.lists",),
         holding_parts=("anel_s3.lists", "anel_s3.parts"),
+        part_users={"anel_s3": "anel.doors.kit.objects.part_users:objects_with"},
         objects=(
             "anel.doors.aws.sqs.restored:QUEUE",  # An event of S3 is dropped without its queue.
             "anel.doors.aws.restored:SNS_TOPIC",
@@ -412,6 +417,7 @@ register(
         ),
         positions=("anel.doors.kafka.restored:OFFSET",),
         holding_parts=("anel_kafka.log_parts",),
+        part_users={"anel_kafka": "anel.doors.kafka.topics.part_users:offsets_in"},
         replacing_rows=("anel_kafka",),  # The parts of logs.
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",

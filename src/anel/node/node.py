@@ -237,6 +237,7 @@ class Node(NodeParts):
             self.batch_replay,
             self.anti_entropy,
             self.refill,
+            self.lost_parts,
             self.transfer,
             self.leftovers,
             self.ring_changes,
@@ -346,6 +347,7 @@ class Node(NodeParts):
         self._beat = self.env.set_timer(BEAT_MS, self._on_beat)
         self._beats += 1
         self.debt.beat()
+        self.lost_parts.beat()
         self.disk_space.look()
         self.disk_space.tell_room()
         self._follow_releases()

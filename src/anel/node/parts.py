@@ -46,6 +46,7 @@ from anel.node.fitting import Fitting
 from anel.node.group_watch import GroupWatch
 from anel.node.healing import Healing
 from anel.node.healing_watch import HealingWatch
+from anel.node.lost_parts import LostParts
 from anel.node.membership_check import MembershipCheck
 from anel.node.own_states import level_of
 from anel.node.passed_node import PassedNode
@@ -344,6 +345,7 @@ class NodeParts:
         self.hint_replay = HintReplay(repair, self.hints)
         self.batch_replay = BatchReplay(self.coordinator.services, self.batches, repair.tables)
         self.anti_entropy = AntiEntropy(repair)
+        self.lost_parts = LostParts(repair, self.anti_entropy.totals, self.coordinator)
         self.acceptor_refill = AcceptorRefill(repair, self.acceptor, self.clock)
         self.refill = Refill(
             repair, self.acceptor_refill, self.groups.is_in_place, self.groups.is_arriving

@@ -27,6 +27,7 @@ from anel.printable import duration_text, percent_text
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
 
 _FAILING_SHARE = 0.01  # Of a node's requests. Fewer failures only put the ring at risk.
+_LOSSES_NAMED_MAX = 10
 _SPACE_EFFECTS = {
     Level.SHORT: "is short of disk space",
     Level.FULL: "has no room for new data",
@@ -279,6 +280,24 @@ def refills(evidence: Evidence) -> Iterator[Finding]:
         yield Finding(f"{_name(each.node)} is being refilled after damage", remedy, [each.node])
 
 
+def lost_parts(evidence: Evidence) -> Iterator[Finding]:
+    """Only the node itself names the things that need them, since vitals have no room for that."""
+    for node in [node for node, vitals in evidence.ailing.items() if vitals.lacks_parts]:
+        text = f"{_name(node)} has lost parts, whose files were damaged or missing"
+        remedy = (
+            f"keep all nodes running, and {_name(node)} fetches the parts from the other replicas. "
+            "If none has them, its log and its own status name what is lost"
+        )
+        if node == evidence.node.settings.node and (names := evidence.node.lost_parts.names()):
+            text += f". They belong to {'; '.join(names[:_LOSSES_NAMED_MAX])}"
+            text += "; and more, which its log names" * (len(names) > _LOSSES_NAMED_MAX)
+            remedy = (
+                "start any replica that is down. If there is none, delete what has lost a part, "
+                "and upload or restore it again: see 'Lost parts' in docs/reference/health.md"
+            )
+        yield Finding(text, remedy, is_problem=True)
+
+
 def returned_nodes(evidence: Evidence) -> Iterator[Finding]:
     """A node that was passed serves plain tables at once, and serial ones once it has copied them."""
     node = evidence.node
@@ -478,6 +497,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     returned_nodes,
     dead_nodes,
     refills,
+    lost_parts,
     cut_links,
     missing_leaders,
     silent_nodes,

@@ -74,7 +74,10 @@ class Monitor:
         leaderless, failures = self._leaders.read(), self.failures.read()
         obstacle = self._node.passed_node.obstacle[:OBSTACLE_CHARS_MAX]
         passed = self._node.replica.bounds.lacks_serial, obstacle
-        vitals = Vitals(disk, lacks_inodes, *links, leaderless, *failures, is_detoured, *passed)
+        lacks_parts = bool(self._node.store.parts.lost)
+        vitals = Vitals(
+            disk, lacks_inodes, *links, leaderless, *failures, is_detoured, *passed, lacks_parts
+        )
         former, self._groups = self._groups, self._node.group_watch.measure()
         if vitals != self.own:
             self._publish(vitals)

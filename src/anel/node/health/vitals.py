@@ -40,6 +40,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
         is_detoured: It sends its clients to other nodes (`anel.node.health.detour`).
         lacks_serial: It was passed, and does not have its serial rows again (`anel.node.passed_node`).
         drop_obstacle: Why it keeps its outdated serial rows, or "" if it does not.
+        lacks_parts: Some of its part files were damaged or missing (`anel.node.lost_parts`).
     """
 
     disk: Disk = Disk.QUICK
@@ -53,6 +54,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     is_detoured: bool = False
     lacks_serial: bool = False
     drop_obstacle: str = ""
+    lacks_parts: bool = False
 
     def encode(self, leader_datacenter: str = "", groups: GroupReport | None = None) -> str:
         state = _State(

@@ -60,6 +60,10 @@ def node_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     yield from purge_measures(node)
     yield "anel_rows", "", node.rows()
     yield "anel_disk_bytes", "", store.disk_bytes()
+    yield "anel_part_files", "", store.parts.count
+    yield "anel_part_file_bytes", "", store.parts.size_bytes
+    yield "anel_parts_lost", "", len(store.parts.lost)
+    yield "anel_parts_damaged_total", "", store.parts.losses
     yield from disk_measures(node)
     yield "anel_store_recovering", "", store.recovering
     yield "anel_messages_dropped_total", "", node.malformed

@@ -200,6 +200,7 @@ def sweep_when_ready(node: Node, env: DoorWorld, logins: Logins) -> None:
         backend = DoorBackend(node, env, logins)
         node.sweeper.start(lambda handler: partial(load(handler), backend))
         node.size_limits.evictor_of = lambda evictor: partial(load(evictor), backend)
+        node.lost_parts.namer_of = lambda namer: partial(load(namer), backend)
 
     node.when_ready(start)
 

@@ -39,6 +39,7 @@ BOUNDED = {
     "env": "of the world",
     "settings": "never change",
     "records": "clients' data",
+    "files": "clients' data",
     "states": "what the disk keeps; of a member, bounded by STATES_MAX",
     "versions": "as the states of a member",
     "undo": "what the simulated disk has not synced, which it does each second",

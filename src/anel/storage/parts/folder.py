@@ -115,6 +115,7 @@ class PartFolder:
 
     def _enter(self, shard: int) -> None:
         if shard != self._shard or not os.path.isdir(f"{self._path}/{shard}"):
+            self._shard = -1
             self._create()
             (self._path / str(shard)).mkdir(exist_ok=True)
             sync_folder(self._path)

@@ -57,6 +57,11 @@ def place_of(log_key: bytes, name: PartName) -> tuple[bytes, bytes]:
     return log_key + _NUMBER.pack(name.number // _PARTITION_PARTS), suffix_of(_NAME.pack(*name))
 
 
+def log_key_in(partition_key: bytes) -> bytes:
+    """Return the key of the log whose parts a partition holds."""
+    return partition_key[: -_NUMBER.size]
+
+
 def partitions_of(log_key: bytes, first: int, last: int) -> list[bytes]:
     """Return the keys of the partitions with the parts from number `first` to `last`."""
     numbers = range(first // _PARTITION_PARTS, last // _PARTITION_PARTS + 1)

@@ -1,0 +1,29 @@
+"""Names the offsets that some parts of logs hold; see `Door.part_users`."""
+
+from anel.data.mutation import suffix_in
+from anel.doors.kafka.logs.access import LOGS
+from anel.doors.kafka.logs.commands import Part
+from anel.doors.kafka.logs.parts import log_key_in, place_of
+from anel.doors.kafka.logs.rows import part_row
+from anel.doors.kafka.tables import own_table, partition_key, partition_prefix
+from anel.doors.kafka.topics.catalog import read_topics
+from anel.doors.kit.backend import Backend
+from anel.doors.kit.object_rows import object_in
+from anel.doors.kit.ring import Ring
+
+
+async def offsets_in(backend: Backend, parts: list[bytes]) -> dict[bytes, list[str]]:
+    ring, table = Ring(backend), own_table(backend, LOGS)
+    by_place = {(partition_key(part), suffix_in(part)): part for part in parts}
+    topics = {topic.id: name for name, topic in (await read_topics(ring, None)).items()}
+    names = {}
+    for log in dict.fromkeys(log_key_in(key) for key, _ in by_place):
+        topic, number = topics.get(log[:-4], log[:-4].hex()), int.from_bytes(log[-4:], "big")
+        prefix = partition_prefix(table, log)
+        async for page in ring.scan(table, prefix + part_row(0), prefix + part_row(1 << 63)):
+            for _, raw in page.rows:
+                part = object_in(raw, Part, 0)
+                if part and (key := by_place.get(place_of(log, part.name))):
+                    offsets = f"offsets {part.first_offset} to {part.last_offset}"
+                    names[key] = [f"{offsets} in partition {number} of Kafka topic {topic}"]
+    return names

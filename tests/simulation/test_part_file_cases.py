@@ -1,0 +1,82 @@
+"""Part files on a ring: their gate, what may overtake them, and lost ones (CORRECTNESS 35)."""
+
+from functools import partial
+
+import pytest
+
+from anel.data import mutation
+from anel.data.schema.schema import KAFKA, S3
+from anel.doors.kafka.logs.parts import LOG_PARTS
+from anel.doors.kafka.topics.part_users import offsets_in
+from anel.doors.kit.objects.part_users import objects_with
+from anel.files.rows import ONLY_ROW, PARTS, prefix_of, written
+from anel.internode.messages import Origin, Status
+from anel.simulation.doors import backend_of
+from anel.storage.parts import part_files
+from anel.storage.summary import after
+from tests.simulation.parts_storm import hurry
+from tests.simulation.test_parts_beside_a_dead_node import VALUE_BYTES, Site, value
+
+pytestmark = pytest.mark.sim
+
+
+@pytest.fixture
+def site(monkeypatch):
+    hurry(monkeypatch)
+    monkeypatch.setattr(part_files, "PART_FILE_BYTES_MIN", VALUE_BYTES)
+    site = Site(3)
+    site.wire.wait(partial(site.replace_all, 0))
+    return site
+
+
+def begin_write(node):
+    """Give a replica a part; return its key, and the list that gets the answer."""
+    prefix, now, answers = prefix_of(node.schema.table(S3, PARTS), b"new"), node.clock.now(), []
+    change = mutation.one_row(now, prefix, ONLY_ROW, written({b"data": value(1)}, now))
+    node.replica.mutate(
+        node.ring.epoch, Origin.CLIENT, change, lambda it, _: answers.append(it)
+    )
+    return prefix + ONLY_ROW, answers
+
+
+def test_no_part_becomes_a_file_while_a_member_runs_an_earlier_release(site):
+    node = site.node(0)
+    node.history.all_support = lambda _: False
+    key, answers = begin_write(node)
+    site.world.run(200)
+    assert (answers, node.store.parts.stub_at(key)) == ([Status.OK], None)
+
+
+def test_a_purge_that_passes_while_the_file_is_written_refuses_the_part(site):
+    node = site.node(0)
+    files = dict(node.store.disk.files)
+    key, answers = begin_write(node)
+    node.purging.adopt(node.clock.now(), 0)
+    site.world.run(200)
+    assert (answers, node.store.get(key)) == ([Status.TOO_OLD], None)
+    assert node.store.disk.files == files
+
+
+@pytest.mark.parametrize(
+    ("table", "namer", "names"),
+    [
+        ((S3, PARTS), objects_with, [["s3://b/copy", "s3://b/source"], ["s3://b/object"]]),
+        (
+            (KAFKA, LOG_PARTS),
+            offsets_in,
+            [["offsets 0 to 0 in partition 0 of Kafka topic log"]],
+        ),
+    ],
+)
+def test_a_part_that_every_replica_has_lost_stays_on_record_with_all_its_users(
+    site, table, namer, names
+):
+    table_id = site.node(0).schema.table(*table).id
+    for machine in site.ring.machines:
+        machine.store.disk.files.clear()
+        machine.store.page(table_id, after(table_id), 100, 1 << 30)
+    site.world.run(5_000)
+    node = site.node(0)
+    lost = [key for key in node.store.parts.lost if key.startswith(table_id)]
+    assert sorted(site.wire.wait(partial(namer, backend_of(node), lost)).values()) == names
+    assert sum("has lost parts" in each.text for each in node.health.findings()) == 3
