@@ -23,6 +23,7 @@ from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_sto
 from tests.simulation.storms.ending_storm import ending_storm
 from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.hold_storm import hold_storm
+from tests.simulation.storms.outage_storm import outage_storm
 from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
@@ -286,6 +287,7 @@ COURSES = {
     "healing": Course(SimOptions, count_healing, healing_storm),
     "endings": Course(SimOptions, count_healing, ending_storm),
     "passing": Course(SimOptions, count_healing, passing_storm),
+    "outages": Course(SimOptions, count_healing, outage_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "holds": Course(SimOptions, count_service, hold_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),

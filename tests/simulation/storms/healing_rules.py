@@ -125,6 +125,10 @@ class HealingRules:
         self._was_hindered = self._was_hindered or bool(reason)
         return reason
 
+    def allow_rollback(self) -> None:
+        """Take it that the present change may have to be given up."""
+        self._was_hindered = True
+
     def strands_a_range(self, away: Collection[NodeId]) -> bool:
         """Return whether most are away of some nodes to which a range may have been handed."""
         return any(_is_majority(each, away) for each in self._targets)

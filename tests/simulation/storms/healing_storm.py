@@ -178,16 +178,18 @@ class HealingStorm(ServiceStorm):
         ring.start_all()
         self._until(self._knows_all_releases, DDL_MS_MAX)
         self.rules.follow(node_of(ring.machines[0]))
-        by_site = "'class': 'NetworkTopologyStrategy', "
-        replication = {
-            Shape.RACKS: by_site + "'datacenter1': 3",
-            Shape.LOCAL_COPIES: by_site + "'dc0': 1, 'dc1': 1, 'dc2': 1",
-        }.get(self.plan.shape, "'class': 'SimpleStrategy', 'replication_factor': 3")
-        self.rows.create(replication)
+        self.rows.create(self._replication())
         self.logs.wait(self.logs.prepare)
         self.carts.visit(ring.machines[0], self._random)
         self.world.weather = self.options.weather
         self.began_ns = self.world.now_ns
+
+    def _replication(self) -> str:
+        by_site = "'class': 'NetworkTopologyStrategy', "
+        return {
+            Shape.RACKS: by_site + "'datacenter1': 3",
+            Shape.LOCAL_COPIES: by_site + "'dc0': 1, 'dc1': 1, 'dc2': 1",
+        }.get(self.plan.shape, "'class': 'SimpleStrategy', 'replication_factor': 3")
 
     def _place_in_sites(self) -> None:
         if self.plan.shape in (Shape.SITES, Shape.LOCAL_COPIES):

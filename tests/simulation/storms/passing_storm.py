@@ -25,7 +25,7 @@ from anel.simulation.world import CALM, EPOCH_US, MS
 from anel.storage.memory import MemoryStore
 from anel.storage.store import Record
 from anel.storage.summary import after
-from tests.simulation.storms.healing_clients import bytes_on
+from tests.simulation.storms.healing_clients import LASTING, bytes_on
 from tests.simulation.storms.healing_storm import (
     PATIENCE_MS,
     BackedUpBank,
@@ -33,6 +33,7 @@ from tests.simulation.storms.healing_storm import (
     StuckError,
     node_of,
 )
+from tests.simulation.storms.outage_checkers import DropChecker
 from tests.simulation.storms.passing_clients import (
     LIVE,
     RECORDS_PER_ITEM_MAX,
@@ -93,12 +94,14 @@ class PassingStorm(HealingStorm):
             0  # Nodes ask for a purge up to then; if infinite, for ever more.
         )
         self._tables = [REDIS_TABLE_ID]
+        self._lasting = b""  # The id of the plain table that is never truncated.
         self._marked_at = 0  # The epoch of the latest mark.
         self._purged_ns = 0  # Some node has purged what ended before this time.
         self._vanished: dict[int, int] = {}  # Since when only passed nodes have had each item.
         self._swapped: list[Machine] = []  # They have had an empty disk, or an old image.
         self._imaged: Machine | None = None  # It runs on an old image, and has yet to notice.
         self._lost = b""  # What the lost disks held.
+        self.drops = DropChecker(self.ring, self._is_live)
 
     def _make_bank(self) -> BackedUpItems:
         bank = BackedUpItems(self.plan, ring=self.ring)
@@ -124,8 +127,11 @@ class PassingStorm(HealingStorm):
         super()._begin()
         self.world.weather = CALM
         self.items.wait(self.items.create)
-        table = node_of(self.ring.machines[0]).schema.table(KEYSPACE, TABLE)
+        schema = node_of(self.ring.machines[0]).schema
+        table, lasting = schema.table(KEYSPACE, TABLE), schema.table(KEYSPACE, LASTING)
         assert table is not None
+        assert lasting is not None
+        self._lasting = lasting.id
         self._tables.append(table.id)
         self._until(self.ring.has_one_schema, PATIENCE_MS)
         self._write_items(FIRST_ITEMS)
@@ -222,6 +228,15 @@ class PassingStorm(HealingStorm):
             if is_member and not self._is_passed(machine) and machine is not self._imaged:
                 pages = (machine.store.page(it, after(it), _ALL, _ALL) for it in self._tables)
                 yield machine, [record for page in pages for record in page.records]
+
+    def _is_live(self, record: Record) -> bool:
+        """Return whether a record holds a write that neither expires nor is being deleted."""
+        if numbers := marks_in([record]):
+            return all(self.items.items[number].ending_ns == inf for number in numbers)
+        inserts = (row.insert for row in self.rows.rows if row.deletion is None)
+        return record[0].startswith(self._lasting) and any(
+            it.mark in record[1] for it in inserts
+        )
 
     def _look_into_stores(self) -> None:
         if self._imaged and (self._imaged.store.recovering or _is_dropping(self._imaged)):
@@ -515,8 +530,12 @@ class PassingStorm(HealingStorm):
             self._bring_back(list(self._away))
         self._reach("no rest", lambda: not self._unrest(), LOOK_MS)
 
+    def _last_purge_us(self) -> int:
+        """Return the time up to which all tables must be purged in the end."""
+        return self.ring.now_ms() * 1_000 - LAG_US
+
     def _end_clients(self) -> None:
-        self._wanted_us = self.ring.now_ms() * 1_000 - LAG_US
+        self._wanted_us = self._last_purge_us()
         super()._end_clients()
         self._reach("clients are waiting", lambda: self.items.is_idle)
 
@@ -537,7 +556,7 @@ class PassingStorm(HealingStorm):
         return super()._absent() + self._lost
 
     def counts(self) -> dict[str, int]:
-        return {**super().counts(), **self.items.counts}
+        return {**super().counts(), **self.items.counts, **self.drops.counts}
 
 
 def _is_dropping(machine: Machine) -> bool:
