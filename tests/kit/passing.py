@@ -9,32 +9,6 @@ HEAL_S = 10
 WAIT_MS = 120_000
 
 
-def mark_like_release_0_7(node) -> None:
-    """Have a node pass others by the token map alone, whatever groups or sites that strands."""
-    membership = node.membership
-
-    def may_pass(dead) -> bool:
-        token_map = node.ring.token_map
-        recovering = filter(membership.is_recovering, token_map.nodes)
-        absent = {*membership.dead, *token_map.passed, *recovering}
-        return (
-            dead in membership.dead
-            and dead not in token_map.passed
-            and 2 * len(membership.dead) < len(node.ring.members)
-            and membership.down_ms(membership.endpoint(dead))
-            > 1_000 * (node.settings.heal_after_s + 2)
-            and node.ring.view.change is None
-            and node.passing.is_purge_wanted()
-            and all(
-                2 * len(absent.intersection(part.replicas)) < len(part.replicas)
-                for replication in node.groups.replications().values()
-                for part in token_map.ranges_of(dead, replication)
-            )
-        )
-
-    node.passing._may_pass = may_pass
-
-
 class PassingRing(Doors):
     """Every node has the keys `kept` and `gone`. Node 0 is the preferred leader."""
 

@@ -233,6 +233,39 @@ def only_a_shorter_log_is_left():
     return ring.leaders()
 
 
+def a_purge_overtakes_a_return_with_the_rows():
+    """Node 0 has missed no purge when it asks to end its mark, but has when that is decided."""
+    ring = Story()
+    ring.stop(0)
+    with Patch.context() as patch:
+        patch.setattr(SerialPurging, "_is_due", lambda *_: False)
+        assert ring.is_marked(0)
+        ring.lose({MessageType.GROUP_RANGES}, between=(0, 1))
+        ring.bring_back(0)
+        proposals = []
+        patch.setattr(ring.node(0).log, "propose", lambda *asked: proposals.append(asked))
+        ring.until(lambda: bool(proposals))
+    assert ring.has_deleted_row(0)
+    ring.cut_off(0)
+    ring.purge_without(0)
+    ring.heal()
+    store = ring.machine(0).store
+    ring.node(0).log.propose(*proposals[0])
+    ring.until(lambda: ring.is_back(0))
+    return ring.has_deleted_row(0), store.found_corrupt
+
+
+def a_witness_has_lost_its_disk():
+    """Return how many rows the new disk has when the passed node drops its own."""
+    ring = Story()
+    ring.stop(0)
+    ring.purge_without(0)
+    ring.ring.lose_disk(ring.indexes[1])
+    ring.bring_back(0)
+    ring.until(lambda: not ring.has_deleted_row(0))
+    return len(ring.records(1))
+
+
 def a_node_is_elected_right_after_its_return():
     ring = Story()
     ring.stop(2)
@@ -380,6 +413,15 @@ def it_votes_for_a_shorter_log(patch: Patch):
     patch.setattr(GroupLog, "acknowledged", GroupLog.end)
 
 
+def it_does_not_look_for_a_purge_again(patch: Patch):
+    may_keep = PassedNode._may_keep_rows
+    patch.setattr(PassedNode, "_may_keep_rows", lambda self: self._keeps_rows or may_keep(self))
+
+
+def it_waits_for_no_refill(patch: Patch):
+    patch.setattr(PassedNode, "_copying_elsewhere", lambda _: "")
+
+
 def it_leads_without_its_rows(patch: Patch):
     patch.setattr(GroupLog, "forget", lambda _: None)
 
@@ -421,6 +463,13 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
     (a_backup_has_an_old_image, False, a_backup_merges_old_images, True),
     (it_hears_of_a_purge_before_its_second_mark, False, it_takes_itself_for_an_old_copy, True),
     (only_a_shorter_log_is_left, [], it_votes_for_a_shorter_log, [1]),
+    (
+        a_purge_overtakes_a_return_with_the_rows,
+        (False, False),
+        it_does_not_look_for_a_purge_again,
+        (True, False),
+    ),
+    (a_witness_has_lost_its_disk, 1, it_waits_for_no_refill, 0),
     (a_node_is_elected_right_after_its_return, "1", it_leads_without_its_rows, None),
     (a_plain_row_is_deleted_meanwhile, 0, the_plain_purge_passes_it_too, 1),
     (the_only_replica_of_a_range_dies, True, a_range_with_one_copy_is_passed, False),

@@ -161,11 +161,13 @@ class GroupWatch:
 
     def _has_laggard(self, member: Member) -> bool:
         """Return whether a leader has a follower that needs a snapshot, and can take one."""
-        groups = self._node.groups
+        groups, group = self._node.groups, member.group
         return member.lead is not None and any(
             member.lead.match_index(peer) < member.log.compacted
-            for peer in member.others
-            if groups.is_reachable(peer) and peer not in groups.room.exhausted
+            for peer, incarnation in zip(group.members, group.incarnations, strict=True)
+            if peer in member.others and groups.is_reachable(peer)
+            if not (peer in groups.passed or groups.is_gone(peer, incarnation))
+            if peer not in groups.room.exhausted
         )
 
     async def _find_unserved(self) -> None:

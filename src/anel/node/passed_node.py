@@ -11,8 +11,8 @@
 A crash before the mark has ended starts all this again. If the witnesses are no majority, then::
 
     it has missed no purge      it ends the mark, checks that again, and serves with its rows
-    it has missed one           all replicas had the rows at that purge, so one witness is enough,
-                                once no live node is being refilled
+    it has missed one           the other replicas had the rows at its mark, so one witness is
+                                enough, once no live replica is still copying
     and there is no witness     it stays passed until an operator accepts the loss of its rows
 
 Source: CORRECTNESS 33; decisions 0128 and 0143.
@@ -50,7 +50,7 @@ RETRY_MS = 500
 _NOT_OUTDATED = (
     "too few nodes have them; it has missed no purge, and is about to serve them again"
 )
-_UNHEARD = "it has not yet heard from all live nodes"
+_UNHEARD = "it has not yet heard from enough nodes"
 
 _log = logging.getLogger("anel.ring")
 
@@ -177,14 +177,22 @@ class PassedNode:
         return not (is_outdated or node.store.recovering)
 
     def _is_epoch_known_to_all(self) -> bool:
-        """Return whether the gossip of all live peers, one of them whole, is of this epoch."""
+        """Return whether the gossip of all live peers is of this epoch.
+
+        One of them must have taken part in any purge, so they must be a majority with this node.
+        """
         node, membership = self._node, self._node.membership
         peers = [
             it for it in membership.endpoints() if it.is_alive and it is not membership.own
         ]
-        return any(self._is_whole(it.node) for it in peers) and all(
-            "release" in it.states and it.states.get("ring_epoch") == node.ring.epoch
-            for it in peers
+        has_majority = 2 * len(membership.dead) < len(node.ring.members)
+        return (
+            has_majority
+            and any(self._is_whole(it.node) for it in peers)
+            and all(
+                "release" in it.states and it.states.get("ring_epoch") == node.ring.epoch
+                for it in peers
+            )
         )
 
     def _stop_keeping(self) -> None:
@@ -246,21 +254,24 @@ class PassedNode:
             return ""
         if self._may_keep_rows():
             return "too few nodes have them; it serves them again once all nodes are upgraded"
-        for number in unwitnessed:
+        if unwitnessed:
+            number = unwitnessed[0]
             name = node.group_keyspaces.name_of(number) or f"number {number}"
             return f"no live, undamaged node has all its rows of keyspace {name}"
-        return self._refill_elsewhere()
+        return self._copying_elsewhere()
 
-    def _refill_elsewhere(self) -> str:
-        """Name a node that has lost its rows since the purge, and is to copy them first."""
+    def _copying_elsewhere(self) -> str:
+        """Say so if another replica is about to become a witness without this node's help."""
         node, watch = self._node, self._node.group_watch
-        for peer in watch.reporting(Trouble.REFILLING):
-            if peer != node.settings.node:
-                return f"too few nodes have them until node {short(peer)} is refilled"
-        is_marked, older = node.ring.token_map.passed, watch.unable_to_report()
-        return (
-            _UNHEARD if is_marked and any(it not in older for it in watch.unreported()) else ""
-        )
+        if self._marked_at(node.ring.view) is None:
+            return ""  # Nobody reports now, and this node would itself count as lagging.
+        if any(
+            it != node.settings.node
+            for it in watch.reporting(Trouble.REFILLING | Trouble.LAGGING)
+        ):
+            return "too few nodes have them until another replica has finished copying"
+        older = watch.unable_to_report()
+        return _UNHEARD if any(it not in older for it in watch.unreported()) else ""
 
     def _count_witnesses(
         self, replies: list[RangesReply], stored: tuple[Span, ...]

@@ -24,12 +24,11 @@ from anel.ring.ring_view import Location, RingView
 from anel.simulation.ring import Machine
 from anel.simulation.world import SimEnv
 from anel.storage.store import Record
-from tests.kit.passing import mark_like_release_0_7
 from tests.simulation.storms.healing_script import weighted
 from tests.simulation.storms.healing_storm import PATIENCE_MS, SITES_MS, StuckError, node_of
 from tests.simulation.storms.outage_checkers import COUNTER, Counters
 from tests.simulation.storms.passing_script import PassingScript, passing_script
-from tests.simulation.storms.passing_storm import PassingStorm
+from tests.simulation.storms.passing_storm import PassingStorm, is_dropping
 
 OUTAGE_MS = 10_000  # The ring has noticed an absence by then, and `heal_after_s` is over.
 ROLLBACK_MS = 60_000  # A ring has given up a blocked change by then.
@@ -80,12 +79,37 @@ def outage_script(seed: int) -> OutageScript:
     )
 
 
+def mark_like_release_0_7(node: Node) -> None:
+    """Have a node pass others by the token map alone, whatever groups or sites that strands."""
+    membership = node.membership
+
+    def may_pass(dead: NodeId) -> bool:
+        token_map = node.ring.token_map
+        recovering = filter(membership.is_recovering, token_map.nodes)
+        absent = {*membership.dead, *token_map.passed, *recovering}
+        return (
+            dead in membership.dead
+            and dead not in token_map.passed
+            and 2 * len(membership.dead) < len(node.ring.members)
+            and (endpoint := membership.endpoint(dead)) is not None
+            and membership.down_ms(endpoint) > 1_000 * (node.settings.heal_after_s + 2)
+            and node.ring.view.change is None
+            and node.passing.is_purge_wanted()
+            and all(
+                2 * len(absent.intersection(part.replicas)) < len(part.replicas)
+                for replication in node.groups.replications().values()
+                for part in token_map.ranges_of(dead, replication)
+            )
+        )
+
+    node.passing._may_pass = may_pass  # type: ignore[method-assign]
+
+
 class OutageStorm(PassingStorm):
     """One run of an `OutageScript`."""
 
-    plan: OutageScript
-
     def __init__(self, script: OutageScript, **setup: Any) -> None:
+        self._outage = script
         super().__init__(script, **setup)
         self.counters = Counters(self.ring)
         self._stalled: tuple[
@@ -102,34 +126,34 @@ class OutageStorm(PassingStorm):
     # ------------------------------------------------------------------ the ring
 
     def _locations(self) -> list[Location]:
-        if self.plan.plot is Plot.SITE:
+        if self._outage.plot is Plot.SITE:
             return [Location(f"dc{index // 3}") for index in range(self.options.nodes)]
         return super()._locations()
 
     def _place_in_sites(self) -> None:
-        if self.plan.plot is Plot.SITE:
+        if self._outage.plot is Plot.SITE:
             self.world.place(
                 {it.settings.node: it.index // 3 for it in self.ring.machines}, SITES_MS
             )
 
     def _own_settings(self, machine: Machine) -> dict[str, Any]:
-        copies = 5 if self.plan.plot is Plot.SITE else None
+        copies = 5 if self._outage.plot is Plot.SITE else None
         return super()._own_settings(machine) | {"replication": copies}
 
     def _replication(self) -> str:
-        if self.plan.plot is Plot.SITE:
+        if self._outage.plot is Plot.SITE:
             return "'class': 'NetworkTopologyStrategy', 'dc0': 3, 'dc1': 2"
         return super()._replication()
 
     def _prepare(self, node: Node) -> None:
         super()._prepare(node)
-        if self.plan.has_old_judges:
+        if self._outage.has_old_judges:
             mark_like_release_0_7(node)
 
     def _begin(self) -> None:
         super()._begin()
         first = self.ring.machines[0]
-        if self.plan.has_wide_keyspace:
+        if self._outage.has_wide_keyspace:
             replication = {"class": "SimpleStrategy", "replication_factor": 4}
             self.rows._ask(first, f"CREATE KEYSPACE wide WITH replication = {replication}")
             self.rows._ask(first, "CREATE TABLE wide.t (k int PRIMARY KEY)")
@@ -138,8 +162,16 @@ class OutageStorm(PassingStorm):
     def _ring_changed(self, view: RingView) -> None:
         super()._ring_changed(view)
         self.rules.allow_rollback()
+        self._counts["returns with the rows"] += any(
+            (each.settings.node, view.epoch) in view.returned and not is_dropping(each)
+            for each in self.ring.machines
+        )
         is_site_passed = all(map(self._is_passed, self.ring.machines[3:]))
-        if self.plan.plot is Plot.SITE and is_site_passed and not self.plan.has_old_judges:
+        if (
+            self._outage.plot is Plot.SITE
+            and is_site_passed
+            and not self._outage.has_old_judges
+        ):
             self.ring.complaints.append("all nodes of a site are passed")
 
     def _is_live(self, record: Record) -> bool:
@@ -168,7 +200,7 @@ class OutageStorm(PassingStorm):
         else:
             self._crash(machines)
 
-    def _stall(self, *kinds: int) -> None:
+    def _hold_up(self, *kinds: int) -> None:
         self._tell(f"stalled: {[MessageType(kind).name for kind in kinds]}")
         self._stalled = kinds
 
@@ -187,7 +219,7 @@ class OutageStorm(PassingStorm):
     # ------------------------------------------------------------------ the plots
 
     def _play_episodes(self) -> None:
-        plot, victim = self.plan.plot, self._random.choice(self._here())
+        plot, victim = self._outage.plot, self._random.choice(self._here())
         self._counts[f"plots {plot.name.lower()}"] += 1
         self._burst(4, 400)
         self._pause(600)
@@ -204,12 +236,12 @@ class OutageStorm(PassingStorm):
 
     def _strike_during_a_copy(self, victim: Machine) -> None:
         self._take_away([victim])
-        if self.plan.plot is Plot.REFILL:
+        if self._outage.plot is Plot.REFILL:
             self._tempt()
         else:
             self._write_items(3)
             self.world.run(GROUP_LOG_MS + 1_000)  # The entries that it lacks are compacted.
-        self._stall(SNAPSHOTS, COMPARISONS)
+        self._hold_up(SNAPSHOTS, COMPARISONS)
         self._bring_back([victim])
         self._until(lambda: victim.serves and not self._is_passed(victim), OUTAGE_MS)
         self._pause(2_000)
@@ -220,7 +252,7 @@ class OutageStorm(PassingStorm):
         random = self._random
         for _ in range(random.randint(3, 5)):
             if len(self._away) == 2 or (self._away and random.random() < 0.5):
-                self._stall(*random.choice(((), (SNAPSHOTS,), (SNAPSHOTS, COMPARISONS))))
+                self._hold_up(*random.choice(((), (SNAPSHOTS,), (SNAPSHOTS, COMPARISONS))))
                 self._bring_back([random.choice(self._away)])
                 self.world.run(100 + random.random() * 4_000)
             else:
@@ -232,7 +264,7 @@ class OutageStorm(PassingStorm):
 
     def _strike_during_a_change(self, victim: Machine) -> None:
         random, rules = self._random, self.rules
-        if self.plan.plot is Plot.RETURN:
+        if self._outage.plot is Plot.RETURN:
             self._wanted_us = inf if random.random() < 0.2 else 0
             self._take_away([victim])
             self._reach("no healing", lambda: rules.view.out)
@@ -240,10 +272,10 @@ class OutageStorm(PassingStorm):
         else:
             victim = self._add(victim, takes_place=False)
         self._reach("no change begins", lambda: rules.view.change and victim.serves, 2)
-        self._stall(*random.choice(((COMPARISONS,),) * 4 + ((SNAPSHOTS,),)))
+        self._hold_up(*random.choice(((COMPARISONS,),) * 4 + ((SNAPSHOTS,),)))
         self.world.run(random.choice((100, 400, 1_500, 1_500, 4_000)))
         if is_rolling_back := random.random() < 0.3:
-            self._stall(*random.choice(((), (SNAPSHOTS,))))
+            self._hold_up(*random.choice(((), (SNAPSHOTS,))))
             self._give_up()
             self._pause(300)
         self._counts[
@@ -252,7 +284,7 @@ class OutageStorm(PassingStorm):
         pair = [victim, self._other_than(victim)]
         count = 2 if len(self.ring.machines) > 4 and random.random() < 0.85 else 1
         self._take_away([it for it in random.sample(pair, count) if it.serves] or pair[1:])
-        self._stall()
+        self._hold_up()
         # The ring's own rollback takes long, so an operator's stands in for most.
         if random.random() < 0.1:
             self._until(lambda: not rules.view.change, ROLLBACK_MS)
@@ -271,7 +303,7 @@ class OutageStorm(PassingStorm):
         for machines in [site] if self._random.random() < 0.6 else [site[:1], site[1:]]:
             self._take_away(machines)
             self._tempt()
-        self._stall(SNAPSHOTS)
+        self._hold_up(SNAPSHOTS)
 
     # ------------------------------------------------------------------ the end
 
@@ -286,7 +318,7 @@ class OutageStorm(PassingStorm):
                 self._bounce(machine, 500)
         if self._stalled:
             self._until(lambda: not self.rules.view.passed, 4_000)
-            self._stall()
+            self._hold_up()
         self._wanted_us = 0
         if not self._until(self._serves_all_keys, PATIENCE_MS, 1_000):
             raise StuckError(f"some keys are not served with all nodes back: {self._waits()}")

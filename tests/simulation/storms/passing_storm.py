@@ -239,7 +239,7 @@ class PassingStorm(HealingStorm):
         )
 
     def _look_into_stores(self) -> None:
-        if self._imaged and (self._imaged.store.recovering or _is_dropping(self._imaged)):
+        if self._imaged and (self._imaged.store.recovering or is_dropping(self._imaged)):
             self._imaged = None
         for machine in self.ring.living():
             bounds = node_of(machine).replica.bounds
@@ -430,13 +430,13 @@ class PassingStorm(HealingStorm):
             return machine.node and machine.node.replica.bounds
 
         def has_no_mark() -> bool:
-            return _is_dropping(machine) and not self._is_passed(machine)
+            return is_dropping(machine) and not self._is_passed(machine)
 
         steps: dict[str, Callable[[], bool]] = {
             "hearing of the mark": lambda: bounds() and bounds().is_passed,
-            "dropping": partial(_is_dropping, machine),
+            "dropping": partial(is_dropping, machine),
             "having dropped": lambda: (
-                _is_dropping(machine)
+                is_dropping(machine)
                 and not machine.store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 1, 1).records
             ),
             "the end of the mark": has_no_mark,
@@ -510,7 +510,7 @@ class PassingStorm(HealingStorm):
 
         self._reach(
             "the node does not refill",
-            lambda: not _is_dropping(victim) and not self._is_passed(victim),
+            lambda: not is_dropping(victim) and not self._is_passed(victim),
         )
         self._reach("two nodes do not serve", partial(items.wait, serves), LOOK_MS)
         self._counts["returns to one other node"] += 1
@@ -521,7 +521,7 @@ class PassingStorm(HealingStorm):
         return [
             f"node {each.index} " + ("is passed" if self._is_passed(each) else "is refilling")
             for each in self.ring.present
-            if self._is_passed(each) or _is_dropping(each) or each.store.recovering
+            if self._is_passed(each) or is_dropping(each) or each.store.recovering
         ] or super()._unrest()
 
     def _settle(self) -> None:
@@ -559,7 +559,7 @@ class PassingStorm(HealingStorm):
         return {**super().counts(), **self.items.counts, **self.drops.counts}
 
 
-def _is_dropping(machine: Machine) -> bool:
+def is_dropping(machine: Machine) -> bool:
     """Return whether a node has begun to drop its serial rows, and does not have them again."""
     return machine.store.get_meta(passed_node.META) is not None
 

@@ -8,9 +8,11 @@ import pytest
 
 from anel.cli.admin.purges import reclaim_outcome
 from anel.limits import DISK_HEADROOM_BYTES, MIB
-from anel.node import disk_space
+from anel.node import disk_space, passing
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
+from anel.repair.garbage import Estimate, Garbage, GarbageScan
 from anel.runtime.admin.readiness import Readiness
+from tests.scenarios.test_passed_nodes import give_groups
 from tests.unit.node.test_disk_space import PLENTY, SHORT, batch_writer
 from tests.unit.runtime.admin.test_healing import AFTER_S, HealingRing
 
@@ -67,6 +69,74 @@ def test_plain_garbage_waits_and_gets_no_node_passed(shown):
     ring.ring.start(DEAD)
     ring.node(0).purging.calm_us = 0
     ring.until(lambda: ring.node(0).purging.removed_bytes > MIB)
+
+
+def with_serial_garbage(monkeypatch, garbage, free_bytes=PLENTY, used_bytes=90 * MIB):
+    """Return a ring that asks for a purge because of some garbage, and then loses a node."""
+
+    async def estimate(*_, **__):
+        return Estimate(serial=garbage)
+
+    monkeypatch.setattr(GarbageScan, "estimate", estimate)
+    monkeypatch.setattr(disk_space, "_SCAN_MS", 3_000)
+    ring = Ring(heal_after_s=3)
+    ring.free_bytes = free_bytes
+    for node in map(ring.node, range(3)):
+        node.store.disk_bytes = lambda: used_bytes
+    ring.until(ring.node(0).disk_space.wanted_purge)
+    ring.kill(DEAD)
+    return ring
+
+
+@pytest.mark.parametrize(
+    ("garbage", "free_bytes", "is_passed"),
+    [
+        (Garbage(20_000, 20_000), PLENTY, False),
+        (Garbage(20_000, 20_000), SHORT, False),
+        (Garbage(20_000, 40 * MIB), PLENTY, False),
+        (Garbage(20_000, 40 * MIB), SHORT, True),
+        (Garbage(20_000, 70 * MIB), PLENTY, True),
+    ],
+)
+def test_a_first_day_mark_needs_garbage_that_threatens_a_disk_or_outweighs_the_rest(
+    monkeypatch, garbage, free_bytes, is_passed
+):
+    ring = with_serial_garbage(monkeypatch, garbage, free_bytes)
+    assert bool(ring.world.run(15_000, ring.passed)) == is_passed
+
+
+def test_frequent_purges_get_a_node_passed_only_after_its_first_day(shown, monkeypatch):
+    monkeypatch.setattr(passing, "GRACE_S", 40)
+    ring = Ring(heal_after_s=3)
+    ring.node(0).purging.interval_s = 1
+    ring.kill(DEAD)
+    assert not ring.world.run(30_000, ring.passed)
+    assert "in a node's first day away, a purge is needed only if" in shown(ring)
+    ring.until(ring.passed)
+
+
+def test_a_node_of_the_earlier_release_is_left_to_pass_by_its_own_rule(shown):
+    ring = Ring(heal_after_s=3, feature_level=PREVIOUS_LEVEL)
+    ring.node(1).group_watch.measure = ring.node(1).passing.beat = lambda: None
+    ring.kill(DEAD)
+    ring.node(0).disk_space.reclaim()
+    assert not ring.world.run(10_000, ring.passed)
+    assert "without node 2: node 1 runs an earlier release" in shown(ring)
+
+
+def test_the_status_names_a_new_keyspace_that_stops_the_purge_until_it_is_dropped(shown):
+    ring = Ring(heal_after_s=3)
+    ring.pass_node()
+    give_groups(ring, "pair", 2)
+    node = ring.node(0)
+    node.disk_space.reclaim()
+    ring.until(lambda: "Raft groups" in node.serial_purging.waiting_for)
+    assert node.passing.purgeable() is disk_space.Purgeable.NONE
+    ring.until(node.group_watch.unserved)
+    assert "keyspace pair have no majority without node 2: start that node, or" in shown(ring)
+    ring.outcome(partial(node.schema.change, "drop", lambda it, _: it.drop_keyspace("pair")))
+    ring.until(lambda: node.serial_purging.rounds == 2)
+    assert node.passing.purgeable() is disk_space.Purgeable.SERIAL
 
 
 def test_an_order_ends_with_one_serial_purge_and_a_compaction(shown):

@@ -1,0 +1,214 @@
+"""Under test: a node that was away never makes things worse (CORRECTNESS 32 and 33).
+
+`python -m tools.soak outages --seeds 1000` plays many more storms.
+"""
+
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from anel.limits import GROUP_LOG_MS
+from anel.node import healing_watch, judge
+from anel.node.health.verdict import State
+from anel.node.own_states import PREVIOUS_LEVEL
+from anel.node.passed_node import PassedNode
+from anel.simulation.world import CALM
+from tests.process.kit.evidence import by_length
+from tests.simulation.seeds import seeds
+from tests.simulation.storms.healing_storm import node_of
+from tests.simulation.storms.outage_storm import (
+    COMPARISONS,
+    OUTAGE_MS,
+    SNAPSHOTS,
+    OutageStorm,
+    Plot,
+    outage_script,
+    outage_storm,
+)
+
+
+@pytest.mark.parametrize("seed", seeds(by_length(4, 200)))
+def test_no_live_row_is_dropped_too_early_and_every_key_is_served_again(seed):
+    assert outage_storm(seed).run().complaints == []
+
+
+class Story(OutageStorm):
+    """A storm's ring, clients and checkers, with faults that the test chooses."""
+
+    def __init__(self, nodes, plot=Plot.OVERLAP, *, has_old_judges=False, **settings):
+        script, self.settings = outage_script(0), settings
+        super().__init__(
+            replace(
+                script,
+                options=replace(script.options, nodes=nodes, weather=CALM, skew_ms=0),
+                plot=plot,
+                is_chain=False,
+                group_layout="per-set",
+                has_old_judges=has_old_judges,
+                has_wide_keyspace=False,
+            )
+        )
+        self.machines = self.ring.machines
+        self._begin()
+
+    def _own_settings(self, machine):
+        return super()._own_settings(machine) | self.settings
+
+    def node(self, index):
+        return node_of(self.machines[index])
+
+    def until(self, holds):
+        self._reach("the story is stuck", holds)
+
+    def passes(self, *indexes):
+        """Ask for a purge, and return whether the ring passes some nodes."""
+        self._want_purge(self.world.now_ns)
+        machines = [self.machines[index] for index in indexes]
+        return self._until(lambda: all(map(self._is_passed, machines)), OUTAGE_MS)
+
+    def obstacle(self, index):
+        return self.node(0).passing.obstacle(self.machines[index].settings.node)
+
+    def ends_well(self):
+        self._recover()
+        return self.ring.complaints == []
+
+    def kill_one_during_a_copy(self, *, is_refill=True):
+        """Node 1 dies while node 2 copies its rows, or the writes that it has missed."""
+        self._crash(self.machines[2:])
+        if is_refill:
+            assert self.passes(2)
+        else:
+            self.until(partial(self.counters.are_served, self.machines[0]))
+            self.world.run(GROUP_LOG_MS + 1_000)
+        self._hold_up(SNAPSHOTS, COMPARISONS)
+        self._bring_back(self.machines[2:])
+        self.until(lambda: not self.rules.view.passed and not self.node(0).membership.dead)
+        self._crash(self.machines[1:2])
+
+    def cut_two_off_during_a_return(self):
+        """Nodes 3 and 4 take writes behind a cut, in groups of a change that is rolled back."""
+        self._crash(self.machines[4:])
+        self.until(lambda: self.rules.view.out)
+        self._hold_up(COMPARISONS)
+        self._bring_back(self.machines[4:])
+        self.until(lambda: self.rules.view.change)
+        self.world.run(3_000)
+        self._cut_off(self.machines[3:])
+        self._hold_up()
+        self.world.run(3_000)
+        for key in self.counters.keys:
+            self.counters.start(partial(self.counters.increment, self.machines[4], key))
+        self.until(lambda: len(self.node(0).membership.dead) == 2)
+        self._give_up()
+
+    def strand_as_release_0_7_did(self):
+        """Pass both of those nodes, and end the cut while they cannot take their marks back."""
+        self.cut_two_off_during_a_return()
+        assert self.passes(3, 4)
+        self._bring_back(self.machines[3:])
+        self.until(lambda: all(self.node(at).passed_node.obstacle for at in (3, 4)))
+        self.until(
+            lambda: self.verdict().state is State.FAILING and not self.node(0).membership.dead
+        )
+
+    def verdict(self):
+        return self.node(0).health.verdict()
+
+
+# ------------------------------------------------------------------ the judge
+
+
+@pytest.mark.parametrize("is_refill", [True, False])
+def test_no_node_is_passed_while_another_still_copies(is_refill):
+    story = Story(3)
+    story.kill_one_during_a_copy(is_refill=is_refill)
+    assert not story.passes(1)
+    assert ("still copying" if is_refill else "still sending rows") in story.obstacle(1)
+    story._hold_up()
+    assert story.passes(1)
+
+
+def test_no_node_of_a_site_that_is_cut_off_is_passed():
+    story = Story(5, Plot.SITE)
+    story._cut_off(story.machines[3:])
+    assert not story.passes(3)
+    assert story.obstacle(3) == "all nodes of datacenter dc1 are down"
+
+
+def test_the_majority_of_a_misplaced_group_is_neither_passed_nor_taken_out_nor_forgotten():
+    story = Story(5, forget_after_s=15)
+    story.cut_two_off_during_a_return()
+    epoch = story.rules.view.epoch
+    assert not story.passes(3)
+    assert not story.passes(4)
+    assert story.rules.view.epoch == epoch
+    assert "Raft group that holds some rows has no majority" in story.obstacle(3)
+    assert story.node(0).healing.obstacle == story.obstacle(3)
+    assert "no Raft group serves" in story.verdict().effect
+    assert story.ends_well()
+
+
+def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
+    monkeypatch.setattr(healing_watch, "BLOCKED_S", 5)
+    story = Story(5)
+    story.cut_two_off_during_a_return()
+    with monkeypatch.context() as patch:  # A node of release 0.7 would begin it.
+        patch.setattr(judge, "_stuck_groups", lambda _: None)
+        story.until(lambda: story.rules.view.change)
+    story.until(lambda: not story.rules.view.change)
+    assert story.rules.counts["changes rolled back"] == 2
+
+
+# ------------------------------------------------------------------ after a wrong mark
+
+
+@pytest.mark.parametrize("is_refill", [True, False])
+def test_a_wrongly_passed_node_keeps_one_of_the_last_two_copies(is_refill):
+    story = Story(3, has_old_judges=True)
+    story.kill_one_during_a_copy(is_refill=is_refill)
+    assert story.passes(1)
+    story.world.run(2 * OUTAGE_MS)  # The purge goes as far as it can.
+    assert story.ends_well()
+
+
+def test_a_drop_of_one_of_the_last_two_copies_is_caught(monkeypatch):
+    monkeypatch.setattr(PassedNode, "_count_witnesses", lambda *_: {})
+    story = Story(3, has_old_judges=True)
+    story.kill_one_during_a_copy()
+    assert story.passes(1)
+    assert not story.ends_well()
+    assert "passing drops a live row" in story.ring.complaints[0]
+
+
+def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded():
+    story = Story(5, has_old_judges=True, feature_level=PREVIOUS_LEVEL)
+    story.strand_as_release_0_7_did()
+    assert not story._serves_all_keys()
+    assert story.verdict().findings[0].remedy.startswith("finish the upgrade")
+    story.settings = {}
+    for machine in story.machines:
+        story._bounce(machine, 100)
+    assert story.ends_well()
+
+
+@pytest.mark.parametrize("is_by_release_0_7", [False, True])
+def test_keys_serve_again_after_the_loss_of_their_last_writes_is_accepted(is_by_release_0_7):
+    story = Story(5, has_old_judges=True, feature_level=PREVIOUS_LEVEL)
+    story.strand_as_release_0_7_did()
+    passed = [story.node(index).passed_node for index in (3, 4)]
+    if is_by_release_0_7:  # Its nodes dropped their logs, and stayed in their groups.
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(PassedNode, "_leave_groups", lambda _: None)
+            for each in passed:
+                each.accept_loss()
+            story.until(lambda: story.verdict().findings[0].remedy.count("accept-loss") == 2)
+            story.world.run(OUTAGE_MS)
+        assert story.verdict().state is State.FAILING
+    for each in passed:
+        assert each.has_loss_to_accept
+        each.accept_loss()
+        story.world.run(3_000)
+    story.until(story._serves_all_keys)
+    story.until(lambda: story.verdict().state is State.WELL)
