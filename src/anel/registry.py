@@ -94,6 +94,8 @@ class Door(NamedTuple):
         objects: MODULE:NAME of each `Kind` of object in its tables (`anel.doors.kit.backups.objects`), in
             the order in which they are restored.
         positions: Likewise, the `Positions` of its readers in logs.
+        checks: Likewise, each `Check` of its tables (`anel.doors.kit.backups.mending`). A salvage
+            refuses damage in a built-in table that has none.
         merged_by_row: KEYSPACE.TABLE of its tables whose rows do not depend on each other. A
             built-in table that is declared in none of these ways cannot be merged.
         freeing_space: KEYSPACE.TABLE of its plain tables whose writes only prepare deletions.
@@ -143,6 +145,7 @@ class Door(NamedTuple):
     declared: str = ""
     size_limits: Mapping[str, Sized] = MappingProxyType({})
     part_users: Mapping[str, str] = MappingProxyType({})
+    checks: tuple[str, ...] = ()
 
     @property
     def modules(self) -> list[str]:
@@ -229,6 +232,7 @@ register(
             "anel_resp_non_atomic_total{reason}": "Commands on several hash tags that ran tag by tag."
         },
         due_rows={"redis.data": "anel.doors.resp.state.leases:sweep_due"},
+        checks=("anel.doors.resp.salvaged:KEYS", "anel.doors.resp.salvaged:FUNCTIONS"),
         merged_by_row=("anel_redis.functions",),
         usage={"redis": "anel.doors.resp.console.usage:RedisUsage"},
         declared="anel.doors.resp.declared:wanted",
@@ -260,6 +264,7 @@ register(
         "anel.doors.http.opening:open_door",
         evaluators={"FILES": "anel.doors.http.files.naming:evaluate"},
         objects=("anel.doors.http.files.restored:FILE",),
+        checks=("anel.doors.http.salvaged:FILE", "anel.doors.http.salvaged:VALUE"),
         merged_by_row=("anel_buckets.versions", "anel_files.peers"),
         freeing_space=("anel_files.lists",),  # The leases and marks by which parts are swept.
         holding_parts=("anel_files.lists", "anel_files.parts"),
@@ -346,6 +351,13 @@ register(
             "anel.doors.kit.objects.restored:VERSIONS",
         ),
         positions=("anel.doors.aws.restored:CHECKPOINT",),
+        checks=(
+            "anel.doors.aws.sqs.salvaged:QUEUE",
+            "anel.doors.aws.salvaged:SNS_TOPIC",
+            "anel.doors.aws.salvaged:CHECKPOINT",
+            "anel.doors.kit.changes.salvaged:SHARD",
+            "anel.doors.kit.objects.salvaged:OBJECTS",
+        ),
         index_classes={
             "dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of"),
             "dynamodb_ttl": IndexClass(
@@ -416,6 +428,11 @@ register(
             "anel.doors.kafka.restored:TRANSACTIONAL_ID",
         ),
         positions=("anel.doors.kafka.restored:OFFSET",),
+        checks=(
+            "anel.doors.kafka.salvaged:TOPIC",
+            "anel.doors.kafka.salvaged:GROUP",
+            "anel.doors.kafka.salvaged:TRANSACTIONAL_ID",
+        ),
         holding_parts=("anel_kafka.log_parts",),
         part_users={"anel_kafka": "anel.doors.kafka.topics.part_users:offsets_in"},
         replacing_rows=("anel_kafka",),  # The parts of logs.

@@ -177,6 +177,16 @@ def head_in(stored: bytes) -> Head | None:
         raise CorruptData(f"the head of the ring's log cannot be read: {error}") from error
 
 
+def resumed_head(position: Position) -> tuple[bytes, bytes]:
+    """Return the record with which the log of a lone voter goes on after its rows were lost.
+
+    The log looks full, so the next append supplies a snapshot.
+    """
+    made = position.configuration
+    head = Head(position.index, position.digest, made.start, LOG_WINDOW_BYTES_MAX + 1)
+    return made.prefix + HEAD, row.encode([row.cell(_COLUMN, _encoder.encode(head), 1)])
+
+
 @must_go_on  # Dropping a table or adding a node is how a full ring gets room.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`.

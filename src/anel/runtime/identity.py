@@ -69,7 +69,7 @@ def begin_life(
         DiskFailed: The file cannot be written.
     """
     data.mkdir(parents=True, exist_ok=True)
-    kept = _read(data)
+    kept = identity_in(data)
     has_store = kept is not None and kept.has_store
     if kept is None:
         node = wanted or _draw(data, draw)
@@ -141,14 +141,14 @@ def outlive(data: Path, identity: Identity, generation: int) -> None:
 
 def note_left(data: Path, *, is_replaced: bool = False) -> None:
     """Record durably that the node has left its ring, so that it cannot start here again."""
-    identity = _read(data)
+    identity = identity_in(data)
     if identity is not None:  # A node in memory has no folder.
         _write(data, identity._replace(has_left=True, is_replaced=is_replaced))
 
 
 def has_left(data: Path) -> bool:
     """Return whether the folder's node has left its ring permanently."""
-    identity = _read(data)
+    identity = identity_in(data)
     return identity is not None and identity.has_left
 
 
@@ -166,7 +166,7 @@ def have_all_left(data: Path) -> bool:
 
 def is_replaced(data: Path) -> bool:
     """Return whether another node has taken the place of the folder's node; see `Identity`."""
-    identity = _read(data)
+    identity = identity_in(data)
     return identity is not None and identity.is_replaced
 
 
@@ -183,7 +183,7 @@ def replaced_text(node: NodeId, data: Path) -> str:
 
 def is_first_start(data: Path) -> bool:
     """Return whether this release has never started on the folder."""
-    identity = _read(data)
+    identity = identity_in(data)
     return identity is None or release_of(identity.release) < release_of(__version__)
 
 
@@ -212,7 +212,7 @@ def _may_serve(data: Path) -> bool:
 
 def node_of(data: Path) -> NodeId | None:
     """Return the id of the folder's node, or None if no node has started there."""
-    identity = _read(data)
+    identity = identity_in(data)
     return None if identity is None else identity.node
 
 
@@ -243,7 +243,8 @@ def _draw(data: Path, draw: Callable[[int], bytes]) -> NodeId:
     return NodeId(draw(NODE_ID_SIZE))
 
 
-def _read(data: Path) -> Identity | None:
+def identity_in(data: Path) -> Identity | None:
+    """Read `node.json`; return None if no node has started in the folder."""
     path = data / _NAME
     try:
         kept = json.loads(path.read_bytes())

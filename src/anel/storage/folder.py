@@ -10,7 +10,8 @@
     live/synced     how far the last fsync reached (anel.storage.ledger)
     live/logs/      while RocksDB opens: its commit logs as they were found
     live/DAMAGED    exists after a process found damage, and describes it
-    damaged-<n>/    former live folders that were found damaged, kept for inspection
+    damaged-<n>/    former live folders that were found damaged, which `anel salvage` reads
+    next/           a complete store that is about to become `live`
 
 Every step can be interrupted. A store whose creation did not finish was never used, and is
 created again. If a part is missing and CREATING does not exist, someone removed that part,
@@ -32,6 +33,7 @@ from anel.system.files import lock, open_descriptor, sync_folder
 FORMAT = 3  # Adds part files.
 _WITH_CHANGES = 2  # Adds pending changes of large rows.
 _FIRST_FORMAT = 1
+_NOTE = "DAMAGED"
 _FORMAT_TEXT = "anel store format "
 
 
@@ -53,9 +55,12 @@ class StoreFolder:
         self.options = root / "options"
         self._format = root / "FORMAT"
         self._creating = root / "CREATING"
-        self._note = self.live / "DAMAGED"
+        self._note = self.live / _NOTE
         self._lock = _lock(root / "LOCK")
         self._allowed = _FIRST_FORMAT
+        self._next = root / "next"
+        if self._next.exists():
+            self._finish_replacing()
 
     def close(self) -> None:
         """Release the lock."""
@@ -69,7 +74,7 @@ class StoreFolder:
         """
         if not self._format.exists():
             return
-        text = self._format.read_text().strip()
+        text = self._format.read_text(errors="replace").strip()
         number = text.removeprefix(_FORMAT_TEXT)
         if number not in map(str, range(_FIRST_FORMAT, FORMAT + 1)):
             raise UnknownFormat(
@@ -109,9 +114,7 @@ class StoreFolder:
             return "the file FORMAT is missing"
         if not self.live.exists():
             return "the folder live is missing"
-        if self._note.exists():
-            return self._note.read_text().strip()
-        return ""
+        return note_in(self.live)
 
     def note_damage(self, damage: str) -> None:
         """Leave a note so that the next open sets the store aside."""
@@ -122,10 +125,35 @@ class StoreFolder:
         """Rename the live folder and return its new path, or None if it does not exist."""
         if not self.live.exists():
             return None
-        number = 1
-        while (aside := self.root / f"damaged-{number}").exists():
-            number += 1
+        aside = self.root / f"damaged-{max(self._numbers_aside(), default=0) + 1}"
         self.live.rename(aside)
+        sync_folder(self.root)
+        return aside
+
+    def stores(self) -> list[Path]:
+        """List the live store, if there is a finished one, and the former ones from the last."""
+        aside = [self.root / f"damaged-{number}" for number in reversed(self._numbers_aside())]
+        return [self.live, *aside] if self.live.exists() and not self.is_creating() else aside
+
+    def _numbers_aside(self) -> list[int]:
+        numbers = (path.name.partition("-")[2] for path in sorted(self.root.glob("damaged-*")))
+        return sorted(int(number) for number in numbers if number.isdecimal())
+
+    def replace_with(self, live: Path) -> Path | None:
+        """Make a closed store the live one; return where the present one was set aside.
+
+        The first rename decides. After a crash, whoever takes the lock does the rest.
+        """
+        live.rename(self._next)
+        sync_folder(self.root)
+        return self._finish_replacing()
+
+    def _finish_replacing(self) -> Path | None:
+        aside = self.set_aside()
+        number = FORMAT if (self._next / self.parts.name).exists() else _WITH_CHANGES
+        self._creating.unlink(missing_ok=True)
+        write_durably(self._format, f"{_FORMAT_TEXT}{number}\n")
+        self._next.rename(self.live)
         sync_folder(self.root)
         return aside
 
@@ -153,6 +181,13 @@ class StoreFolder:
         write_durably(self._format, f"{_FORMAT_TEXT}{_FIRST_FORMAT}\n")
         self._creating.unlink()
         sync_folder(self.root)
+
+
+def note_in(store: Path) -> str:
+    """Return the damage that a process has noted in a live or former store, or ""."""
+    return (
+        (store / _NOTE).read_text(errors="replace").strip() if (store / _NOTE).exists() else ""
+    )
 
 
 def write_durably(path: Path, text: str, *, mode: int = 0o666) -> None:

@@ -282,7 +282,7 @@ class TableTopic(Sample):
 
     def write(self, clients):
         for statement in (
-            "CREATE KEYSPACE changes WITH replication = "
+            "CREATE KEYSPACE IF NOT EXISTS changes WITH replication = "
             "{'class': 'SimpleStrategy', 'replication_factor': 3}",
             "CREATE TABLE changes.orders (k text, c int, v text, PRIMARY KEY (k, c)) "
             "WITH serial = true AND change_topic = true",

@@ -47,6 +47,7 @@ FORMAT = 1  # The format of manifest.json and of the checkpoint's folder.
 # The format if large rows have pending changes, which earlier releases would miss.
 WITH_CHANGES = 2
 WITH_PARTS = 3  # It has part files, and may have such changes too.
+SALVAGED = 4  # It may have holes too (`anel.backup.reading.damage`).
 MANIFEST = "manifest.json"
 _FOLDER = "checkpoints"
 _HOLD_TRIES_MAX, _HOLD_PAUSE_S = 10_000, 0.002  # A store removes a few files at a time.

@@ -12,7 +12,8 @@ proposer would do. For Raft groups, see `anel.backup.reading.groups`. Transactio
 are finished (`anel.backup.reading.transactions`).
 
 The serial rows and Raft logs of a passed node are left out, unless there are no others. An old
-image of a disk, which has missed a purge, is always left out of a backup of one instant.
+image of a disk, which has missed a purge, is left out of a backup of one instant, and of a salvage
+unless it is needed and the operator has accepted older data.
 
 Source: CORRECTNESS 1, 8, 12, 16, 28 and 33.
 """
@@ -22,19 +23,21 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
+from anel.backup.reading.damage import Damage, damage_of
 from anel.backup.reading.groups import late_rows
 from anel.backup.reading.transactions import finished
 from anel.backup.unfinished import Unfinished, claimed_tables, runs_of, unfinished_in
 from anel.data.log_entry import decode_snapshot
-from anel.data.mutation import STATIC, TABLE_SIZE, decode, prefix_of_key
+from anel.data.mutation import STATIC, TABLE_SIZE, decode, prefix_of_key, suffix_in
 from anel.data.redis_rows import SCRIPTS_META
 from anel.data.replication import Replication
 from anel.data.schema.schema import Schema, Table
 from anel.data.schema.schema import decode as decode_schema
 from anel.data.schema.table_claims import without
+from anel.doors.kit.backups.mending import Patch
 from anel.doors.kit.backups.rows import CopiedStore, merged
 from anel.env import NodeId
-from anel.errors import CommandFailed
+from anel.errors import CommandFailed, CorruptData
 from anel.metadata.log_store import META as LOG_META
 from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
@@ -54,6 +57,7 @@ from anel.ring.token_map import TokenMap
 from anel.storage.store import Record
 from anel.storage.summary import after
 
+SALVAGE_ADVICE = "`anel salvage --from BACKUP --to FOLDER` saves what a damaged backup has left"
 _NO_PURGE = purging.Kept(purging.NOTHING, 0, 0)
 
 
@@ -78,10 +82,11 @@ class NodeCopy(NamedTuple):
     store: CopiedStore
     schema: Schema
     view: RingView
+    damage: Damage | None
 
     @classmethod
     def of(cls, node: NodeId, store: CopiedStore) -> "NodeCopy":
-        return cls(node, store, opened_schema(store), opened_view(store))
+        return cls(node, store, opened_schema(store), opened_view(store), damage_of(store))
 
 
 class _Place(NamedTuple):
@@ -110,6 +115,10 @@ class Copies:
         claimed: The tables that a restore had claimed, which `schema` omits.
         is_database_0_single: Whether the ring kept Redis's database 0 in one partition.
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
+        is_salvaged: Whether some copy has a `Damage`, so that `judging.mend` must be called.
+        accepted_images: The old images that are used.
+        passed_over: The damage that was met in the copies of some nodes, and that others cover.
+        patches: What `judging.mend` changes in the records.
     """
 
     def __init__(self, copies: Sequence[NodeCopy], *, is_instant: bool = True) -> None:
@@ -124,15 +133,32 @@ class Copies:
         self.claimed = claimed_tables(self.schema)
         for table in self.claimed:
             self.schema = without(self.schema, table)
-        self._plain, self._serial = copies, _unpassed(copies, latest) or copies
-        if is_instant:  # Otherwise a purge may have begun between two copies.
-            self._plain = _present_at(purging.META, copies)
-            serial = _present_at(serial_purging.META, self._serial)
-            self._serial = [copy for copy in serial if copy in self._plain]
-        self._late = late_rows([copy.store for copy in self._serial])
+        self.is_salvaged = any(copy.damage for copy in copies)
+        self.passed_over: dict[NodeId, str] = {}
+        self.patches: list[Patch] = []
+        self.accepted_images: list[NodeCopy] = []
         self._tables = {table.id: table for table in self.tables()}
+        self._unreadable: set[tuple[NodeId, bytes]] = set()  # With the id of a table.
+        self._plain, self._serial = copies, _unpassed(copies, latest) or copies
+        if (
+            is_instant or self.is_salvaged
+        ):  # Otherwise a purge may have begun between two copies.
+            self._leave_out_old_images()
+        kinds = purging.META, serial_purging.META
+        purged = max(kept.purged for kind in kinds for kept in _purges(kind, copies))
+        self._late = late_rows([copy.store for copy in self._serial], purged)
         # By table id: chosen values that are not yet applied to any copy's rows.
         self._chosen: dict[bytes, list[Record]] = {}
+
+    def _leave_out_old_images(self) -> None:
+        self._plain = _present_at(purging.META, self.copies)
+        serial = _present_at(serial_purging.META, self._serial)
+        self._serial = [copy for copy in serial if copy in self._plain]
+        accepted = [it for it in self.old_images() if it.damage and it.damage.accepts_older]
+        if accepted and any(map(self.gap, self.tables())):
+            self.accepted_images = accepted
+            self._plain = [it for it in self.copies if it in self._plain or it in accepted]
+            self._serial += accepted
 
     def old_images(self) -> list[NodeCopy]:
         """List the copies that have missed a purge without being passed, and so count as absent."""
@@ -151,7 +177,7 @@ class Copies:
         """Return the restores into the ring that had not ended."""
 
         def records(start: bytes, end: bytes) -> Iterator[Record]:
-            return self._stored(self._tables[start[:TABLE_SIZE]], start, end)
+            return self.stored(self._tables[start[:TABLE_SIZE]], start, end)
 
         return unfinished_in(runs_of(self.schema, records), self._whole)
 
@@ -170,7 +196,14 @@ class Copies:
         return list(found.values())
 
     def gap(self, table: Table) -> str:
-        """Name the missing nodes if rows of a table may be absent from the backup; else "".
+        """Name the missing nodes if rows of a table may be absent from the backup; else ""."""
+        for _, holders, missing in self.replicas(table):
+            if len(missing) > len(holders) // 2:
+                return ", ".join(node.hex()[:8] for node in missing)
+        return ""
+
+    def replicas(self, table: Table) -> Iterator[tuple[int, tuple[NodeId, ...], list[NodeId]]]:
+        """Yield each range's last token, its replicas, and those of them that have no copy.
 
         If the ring changed between two copies, a row may have moved from the node copied later
         to the one copied earlier. A copy therefore counts only for the ranges that its node
@@ -182,9 +215,11 @@ class Copies:
             copy.node: places[copy.view.epoch]
             for copy in self._holders(table)
             if not copy.store.is_recovering
+            and (copy.node, table.id) not in self._unreadable
             and not (table.is_serial and copy.store.get_meta(LACKS_SERIAL))
         }
         for token in sorted({end for place in places.values() for end in place.ends}):
+            holders: tuple[NodeId, ...] = ()
             missing: list[NodeId] = []
             for place in places.values():  # In order of epoch.
                 holders = place.holders(token)
@@ -195,9 +230,7 @@ class Copies:
                 ]
                 if len(missing) <= len(holders) // 2:
                     break
-            else:
-                return ", ".join(node.hex()[:8] for node in missing)
-        return ""
+            yield token, holders, missing
 
     def _place(self, table: Table, view: RingView) -> "_Place":
         keyspace = _as_placed(self._defined, view).keyspace(table.keyspace)
@@ -224,27 +257,53 @@ class Copies:
             start: Start after this key; b"" to read all records.
         """
         first = table.id + start + (b"\0" if start else b"")
-        records = self._stored(table, first, after(table.id))
+        records = self.stored(table, first, after(table.id))
         if table.is_serial:
             if start and first > (lock := prefix_of_key(table.id + start) + STATIC):
-                records = chain(self._stored(table, lock, lock + b"\0"), records)
-            records = finished(records, self._row)
+                records = chain(self.stored(table, lock, lock + b"\0"), records)
+            records = finished(records, self.row_at)
+        for patch in self.patches:
+            records = patch.over(records, first, after(table.id))
         return ((key[TABLE_SIZE:], value) for key, value in records if key >= first)
 
-    def _stored(self, table: Table, first: bytes, end: bytes) -> Iterator[Record]:
+    def stored(self, table: Table, first: bytes, end: bytes) -> Iterator[Record]:
         """Read the merged records with first <= key < end, including locks."""
-        if table.id not in self._chosen:
-            self._chosen[table.id] = sorted(self._of_groups(table) + self._uncommitted(table))
-        chosen = self._chosen[table.id]
-        runs = [copy.store.records(first, end) for copy in self._holders(table)]
+        chosen = self.chosen(table)
+        runs = [self._readable(copy, table, first, end) for copy in self._holders(table)]
         return merged(
             *runs, chosen[bisect_left(chosen, (first,)) : bisect_left(chosen, (end,))]
         )
 
-    def _row(self, key: bytes) -> bytes:
+    def chosen(self, table: Table) -> list[Record]:
+        """Return the sorted records that are agreed on, but may be in no copy's rows."""
+        if table.id not in self._chosen:
+            self._chosen[table.id] = sorted(self._of_groups(table) + self._uncommitted(table))
+        return self._chosen[table.id]
+
+    def _readable(
+        self, copy: NodeCopy, table: Table, first: bytes, end: bytes
+    ) -> Iterator[Record]:
+        """Read a copy's records up to any damage, as long as a majority of the copies has none."""
+        try:
+            yield from copy.store.records(first, end)
+        except CorruptData as error:
+            if (copy.node, table.id) not in self._unreadable:
+                self._unreadable.add((copy.node, table.id))
+                if self.is_salvaged or self.gap(table):
+                    self._unreadable.remove((copy.node, table.id))
+                    raise CorruptData(f"{error.text}; {SALVAGE_ADVICE}") from error
+                self.passed_over[copy.node] = error.text
+
+    def static_rows(self) -> Iterator[Record]:
+        """Scan the serial tables for the rows that may hold a transaction's lock or record."""
+        for table in (each for each in self.tables() if each.is_serial):
+            records = self.stored(table, table.id, after(table.id))
+            yield from (record for record in records if suffix_in(record[0]) == STATIC)
+
+    def row_at(self, key: bytes) -> bytes:
         table = self._tables.get(key[:TABLE_SIZE])
         return (
-            b"" if table is None else dict(self._stored(table, key, key + b"\0")).get(key, b"")
+            b"" if table is None else dict(self.stored(table, key, key + b"\0")).get(key, b"")
         )
 
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]:
@@ -306,8 +365,7 @@ def _present_at(purge: bytes, copies: Sequence[NodeCopy]) -> list[NodeCopy]:
 
     A store that began empty since then has missed nothing, although it may have no record yet.
     """
-    stored = (copy.store.get_meta(purge) for copy in copies)
-    records = [purging.unpack_kept(each) if each else _NO_PURGE for each in stored]
+    records = _purges(purge, copies)
     purged = max((kept.purged for kept in records), default=0)
     return [
         copy
@@ -317,6 +375,11 @@ def _present_at(purge: bytes, copies: Sequence[NodeCopy]) -> list[NodeCopy]:
         or kept.is_untold
         or (purge == serial_purging.META and copy.store.get_meta(LACKS_SERIAL))
     ]
+
+
+def _purges(purge: bytes, copies: Sequence[NodeCopy]) -> list[purging.Kept]:
+    stored = (copy.store.get_meta(purge) for copy in copies)
+    return [purging.unpack_kept(each) if each else _NO_PURGE for each in stored]
 
 
 def _place_in_log(copy: NodeCopy) -> tuple[int, int]:

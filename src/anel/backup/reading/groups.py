@@ -1,4 +1,4 @@
-"""Finds the Raft log entries of a backup that are not yet applied to any copy's rows.
+"""Finds the Raft log entries of a backup that are not yet applied to every copy's rows.
 
 An acknowledged entry is in the logs of a majority and in the leader's rows; followers apply it
 after the next heartbeat. Among a majority's logs, the most up-to-date one has every committed
@@ -38,15 +38,29 @@ class _Log(NamedTuple):
         end: The term and index of its last entry.
         entries: The entries that the member has not applied.
         ownership: The group's ranges before these entries.
+        term_ends: For each term that the log still shows, the index of its last entry.
     """
 
     end: tuple[int, int]
     entries: list[bytes]
     ownership: RangeOwnership
+    term_ends: dict[int, int]
+
+    def shared_with(self, other: "_Log") -> list[bytes]:
+        """Return the unapplied entries that another log has or had too (Raft's log matching)."""
+        first = self.end[1] - len(self.entries) + 1
+        for index, entry in reversed(list(enumerate(self.entries, first))):
+            if index <= other.term_ends.get(ENTRY.unpack_from(entry)[0], 0):
+                return self.entries[: index - first + 1]
+        return []
 
 
-def late_rows(stores: Sequence[CopiedStore]) -> list[LateRow]:
-    """Read the unapplied entries of all groups that have not ended."""
+def late_rows(stores: Sequence[CopiedStore], purged: int = 0) -> list[LateRow]:
+    """Read the unapplied entries of all groups that have not ended.
+
+    Args:
+        purged: The instant of the latest purge, up to which all replicas have the same rows.
+    """
     logs: dict[bytes, list[_Log]] = {}
     majorities: dict[bytes, int] = {}
     for store in stores:
@@ -63,8 +77,12 @@ def late_rows(stores: Sequence[CopiedStore]) -> list[LateRow]:
     rows = []
     for id_, own in logs.items():
         latest = max(own, key=lambda log: log.end)
-        if latest.entries and (len(own) >= majorities[id_] or _is_last_owner(latest, owned)):
-            rows += _rows(latest.entries)
+        # The copies that have applied an entry may be damaged where its rows are.
+        shared = (entry for log in own for entry in log.shared_with(latest))
+        recent = (entry for entry in shared if ENTRY.unpack_from(entry)[1] > purged)
+        entries = dict.fromkeys((*recent, *latest.entries))
+        if entries and (len(own) >= majorities[id_] or _is_last_owner(latest, owned)):
+            rows += _rows(entries)
     return rows
 
 
@@ -79,7 +97,8 @@ def _log_of(states: dict[bytes, bytes]) -> _Log:
     ownership = RangeOwnership()
     if b"o" in states:
         ownership = msgspec.msgpack.decode(states[b"o"], type=RangeOwnership)
-    return _Log(end, [entry for index, entry in entries if index > applied], ownership)
+    term_ends = {cut_term: cut} | {ENTRY.unpack_from(it)[0]: index for index, it in entries}
+    return _Log(end, [it for index, it in entries if index > applied], ownership, term_ends)
 
 
 def _is_last_owner(log: _Log, owned: Sequence[tuple[int, int, int]]) -> bool:

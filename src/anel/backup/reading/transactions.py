@@ -31,12 +31,14 @@ def finished(records: Iterable[Record], row_at: Callable[[bytes], bytes]) -> Ite
             if record[0] >= lock_key:
                 break
         key, value = front[-1]
-        writes = _writes(prefix, value, row_at) if key == lock_key else []
+        writes = committed_writes(prefix, value, row_at) if key == lock_key else []
         stored = chain(front, partition)  # noqa: B031 - It goes on where the loop stopped.
         yield from merged(stored, writes) if writes else stored
 
 
-def _writes(prefix: bytes, static_row: bytes, row_at: Callable[[bytes], bytes]) -> list[Record]:
+def committed_writes(
+    prefix: bytes, static_row: bytes, row_at: Callable[[bytes], bytes]
+) -> list[Record]:
     lock = lock_in(static_row)
     if lock is None:
         return []

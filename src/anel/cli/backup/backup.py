@@ -124,7 +124,7 @@ def copy_nodes(
     """Make the copies of a backup; also return the reason if they are not of one instant."""
     attempt = 0
     while True:
-        sources = _sources(folder, node, with_ids=with_ids)  # Nodes may come and go.
+        sources = node_folders(folder, node, with_ids=with_ids)  # Nodes may come and go.
         for part in sources:
             if (target / part).exists():
                 raise CommandFailed(
@@ -150,7 +150,7 @@ def _report(target: Path, manifests: Manifests, reason: str, *, as_json: bool) -
     )
 
 
-def _sources(folder: DataFolder, node: int | None, *, with_ids: bool) -> dict[str, Path]:
+def node_folders(folder: DataFolder, node: int | None, *, with_ids: bool) -> dict[str, Path]:
     """Return the nodes' folders, keyed by the names of their copies."""
     ring = folder.read()
     if ring is None:

@@ -1,4 +1,4 @@
-"""`anel backup`, `anel restore`, `anel branch`, `anel accept-loss`: options and help."""
+"""`anel backup`, `anel restore`, `anel branch`, `anel salvage`, `anel accept-loss`: options and help."""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -489,6 +489,51 @@ def _check_choice(
         raise click.BadParameter(f"there is no folder {place}", param_hint=param_hint)
 
 
+@click.command()
+@click.option(
+    "--to",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="FOLDER",
+    help="Write a backup into this new folder. Default: install the result in a lone node.",
+)
+@click.option(
+    "--from",
+    "source",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    metavar="BACKUP",
+    help="Salvage the damaged backup in this folder. Default: the nodes in --data.",
+)
+@click.option(
+    "--store",
+    metavar="NAME",
+    help="Which store to read, such as damaged-1. Default: the last one that the node served from.",
+)
+@click.option(
+    "--schema-from", metavar="BACKUP", help="Take a lost schema from this backup of the ring."
+)
+@click.option(
+    "--accept-older",
+    is_flag=True,
+    help="Go on even if overwritten values, deleted rows or revoked rights may come back.",
+)
+@data_option
+@json_option
+def salvage(*, as_json: bool, **given: Any) -> int:
+    """Save what is readable in the damaged stores of stopped nodes, and list what is lost.
+
+    A lone node gets the result as its store. For a ring, use --to on every machine, and restore
+    the results together into an empty ring. The damaged stores are kept as they are.
+
+    Exit code 0: nothing is lost. 3: the result is partial. 1: there is no result.
+    """
+    from anel.cli.backup import salvage as command
+
+    options = command.SalvageOptions(**given)
+    if options.source and (options.store or not options.to):
+        raise click.UsageError("--from needs --to FOLDER, and takes no --store")
+    return command.salvage(options, as_json=as_json)
+
+
 @click.command(name="accept-loss")
 @click.argument("node", shell_complete=complete_node)
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
@@ -506,4 +551,4 @@ def accept_loss(*, node: str, yes: bool, data: str, contact: str | None, as_json
     accept(*ring_at(data, contact), node, yes=yes, as_json=as_json)
 
 
-COMMANDS = (backup, restore, branch, accept_loss)
+COMMANDS = (backup, restore, branch, salvage, accept_loss)

@@ -28,7 +28,7 @@ from anel.backup.targets.entries import Entry, Heading
 from anel.backup.targets.repository import Repository
 from anel.backup.targets.searching import newest_with
 from anel.cli.backup.restore_link import RestoreLink
-from anel.cli.backup.restore_report import report_text
+from anel.cli.backup.restore_report import losses_text, report_text
 from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import emit
@@ -100,8 +100,17 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             source = selected(backup, selection, link.now_ms())
         except Missing as error:
             raise CommandFailed(_missing_text(error, backup, selection, options)) from error
+        if backup.losses:
+            _tell(losses_text(backup.losses))
+            if not (options.partial or options.check):
+                raise CommandFailed(
+                    "nothing was restored, because the salvaged copies lack what is listed above; "
+                    "add the results of any other machines, or accept the list with --partial"
+                )
         run = Restore(source, plan, link, _tell)
-        if not backup.is_instant and any(table.is_serial for table in run.tables):
+        if not (backup.is_instant or backup.is_salvaged) and any(
+            table.is_serial for table in run.tables
+        ):
             _tell(_MAY_BE_TORN)
         keys = next((table for table in run.tables if table.has_elements), None)
         has_scripts = not options.only and any(table.keyspace == REDIS for table in run.tables)
@@ -141,6 +150,9 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             if options.roles and roles:
                 outcome = link.put_roles(roles)
                 answer["roles"] |= {what: outcome[what] for what in OUTCOMES}
+        for damage in backup.passed_over.values():
+            _tell(printable(f"warning: the other copies were used, because {damage}"))
+        answer["losses"] = [loss._asdict() for loss in backup.losses]
         answer["hidden"] = run.hidden(verdicts)
         answer["not_restored"] = list(run.left_out.facts())
         answer["objects"] = [

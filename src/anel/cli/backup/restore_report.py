@@ -1,5 +1,6 @@
 """The text in which `anel restore` says what it did, or with --check what it would do."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from anel.backup.restoring.restore import listed
@@ -34,6 +35,16 @@ def report_text(answer: dict[str, Any], *, is_check: bool) -> str:
         "\n".join(lines),
     ]
     return "\n\n".join(filter(None, paragraphs))
+
+
+def losses_text(losses: Sequence[tuple[str, str]], count_max: int | None = None) -> str:
+    """List the losses of a salvage. A shortened list keeps its end, which has the counts."""
+    lines = [printable(": ".join(loss)) for loss in losses]
+    if count_max is not None and len(lines) > count_max:
+        lines[count_max // 2 : -count_max // 2] = [
+            f"... and {len(lines) - count_max:,} more ..."
+        ]
+    return "\n".join(lines)
 
 
 def _left_out_text(facts: dict[str, Any]) -> str:

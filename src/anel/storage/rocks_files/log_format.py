@@ -55,26 +55,13 @@ def record_end(data: bytes, at: int, *, checked: bool) -> int:
     block_end = at - at % BLOCK_BYTES + BLOCK_BYTES
     if not WHOLE <= kind <= LAST or end > min(len(data), block_end):
         return 0
-    if checked and crc != _masked_crc32c(data[start - 1 : end]):
+    if checked and crc != masked_crc32c(data[start - 1 : end]):
         return 0
     return end if block_end - end >= HEADER.size else min(len(data), block_end)
 
 
-def _crc32c_table() -> tuple[int, ...]:
-    table = []
-    for value in range(256):
-        for _ in range(8):
-            value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
-        table.append(value)
-    return tuple(table)
+def masked_crc32c(data: bytes) -> int:
+    import google_crc32c  # Not at the start of a node.
 
-
-_CRC32C = _crc32c_table()  # The standard library has only the other CRC-32.
-
-
-def _masked_crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = crc >> 8 ^ _CRC32C[(crc ^ byte) & 0xFF]
-    crc ^= 0xFFFFFFFF
+    crc: int = google_crc32c.value(data)
     return ((crc >> 15 | crc << 17) + _CRC_MASK) & 0xFFFFFFFF

@@ -70,6 +70,10 @@ def _end(log: Log, transaction: OpenTransaction, *, commits: bool, epoch: int) -
     del log.head.transactions[producer_id]
 
 
+def is_abort_marker(batch: memoryview) -> bool:
+    return batch[batches.HEADER_SIZE :] == _MARKER % False
+
+
 def overdue(log: Log) -> list[TransactionRef]:
     transactions = log.head.transactions.values()
     return [each.ref for each in transactions if each.ref.overdue_ms <= log.now_ms]

@@ -196,7 +196,7 @@ def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Reco
         # Times never decrease, so records expire in the order of their numbers.
         last_ms = max(last_ms, change.time_ms)
         value = _encode(replace(change, time_ms=last_ms))
-        records.append((_record_suffix(end), _row(value, last_ms + RETENTION_MS, moment)))
+        records.append((record_suffix(end), _row(value, last_ms + RETENTION_MS, moment)))
         marks[mark] = change.stamp
         end += 1
     if not records:
@@ -209,7 +209,7 @@ def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Reco
 
 def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
     def is_retained(number: int) -> bool:
-        return bool(_value(rows.read(_record_suffix(number)), moment))
+        return bool(_value(rows.read(record_suffix(number)), moment))
 
     head = _head(request.shard, rows, moment)
     first = max(request.start, head.first)
@@ -218,7 +218,7 @@ def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
     changes: list[ItemChange] = []
     size_bytes = 0
     end = min(first + request.count, head.end)
-    for _, raw in rows.scan(_record_suffix(first), _record_suffix(max(first, end))):
+    for _, raw in rows.scan(record_suffix(first), record_suffix(max(first, end))):
         changes.append(_decode_change(_value(raw, moment)))
         if (size_bytes := size_bytes + len(raw)) >= DYNAMODB_PAGE_BYTES_MAX:
             break
@@ -235,11 +235,22 @@ def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:
     return _Head(start, start, 0)
 
 
+def numbers_in(head_row: bytes) -> range:
+    """Return the numbers that a shard has given to records, some of which may have expired."""
+    return range(*msgspec.msgpack.decode(_value(head_row, Moment(1, 0, 0)), type=_Head)[:2])
+
+
+def restarted_head(now_ms: int) -> bytes:
+    """Return the head row of a shard that starts again, above all its earlier numbers."""
+    head = _Head(now_ms * 1000, now_ms * 1000, 0)
+    return _row(_encode(head), now_ms + _MARKS_LAST_MS, Moment(1, now_ms, 0))
+
+
 def _suffix(kind: bytes, rest: bytes = b"") -> bytes:
     return suffix_of(kind + rest)
 
 
-def _record_suffix(number: int) -> bytes:
+def record_suffix(number: int) -> bytes:
     return _suffix(_RECORD, number.to_bytes(8, "big"))
 
 

@@ -18,12 +18,12 @@ A group's number is never reused within a stream, so a recreated group does not 
 its predecessor.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from struct import Struct
 
 from anel.doors.resp.programs.streams.stream import LAST_ID, ZERO_ID, Id, Stream, number_name
 
-_GROUP, _CONSUMER, _PENDING = b"g", b"c", b"p"  # On disk: never change one.
+KINDS = _GROUP, _CONSUMER, _PENDING = b"g", b"c", b"p"  # On disk: never change one.
 _GROUP_VALUE = Struct(">QQQqQQQQ")
 _CONSUMER_VALUE = Struct(">QQQQQQ")
 _ACTIVE = Struct(">q")
@@ -310,3 +310,21 @@ class Group:
                 return at
             own = before
         return own
+
+
+def broken_rows(values: Mapping[bytes, bytes]) -> set[bytes]:
+    """Return the rows that belong to no whole group, given those of `KINDS` by kind and name."""
+    broken = set(values)
+    for group in (name for name in values if name[:1] == _GROUP):
+        numbers = _GROUP_VALUE.unpack(values[group])
+        prefix = number_name(numbers[0])
+        own = {it: values[it] for it in values if it[:1] != _GROUP and it.startswith(prefix, 1)}
+        pending = [Pending(value) for name, value in own.items() if name[:1] == _PENDING]
+        links = Link(numbers[4:]), *(each.link for each in pending)
+        needed = (
+            *(_PENDING + prefix + link.after.name for link in links if link.after != ZERO_ID),
+            *(_CONSUMER + prefix + each.consumer for each in pending),
+        )
+        if all(name in own for name in needed):
+            broken.difference_update(own, [group])
+    return broken

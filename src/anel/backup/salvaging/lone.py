@@ -1,0 +1,138 @@
+"""Writes a lone node's patches into its copy, which then is a backup like any other.
+
+Such a copy can also become the node's store, because no other node counts on its votes.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from anel.backup.reading.copies import Copies
+from anel.backup.reading.damage import META as DAMAGE_META
+from anel.backup.reading.transactions import committed_writes
+from anel.backup.salvaging.copying import GROUP_ID_SIZE
+from anel.backup.salvaging.new_database import NewDatabase
+from anel.backup.salvaging.stores import DamagedStore
+from anel.data import row
+from anel.data.log_entry import LOG_TABLE_ID, decode_snapshot
+from anel.data.mutation import merge_record, prefix_of_key, suffix_in
+from anel.doors.kit.backups.mending import Patch
+from anel.metadata import log_program, log_store
+from anel.metadata.roles import META as ROLES_META
+from anel.metadata.schema import META as SCHEMA_META
+from anel.programs.transactions.locks import lock_in, unlocked
+from anel.raft.groups import INCARNATION
+from anel.raft.log import GROUP, state_in
+from anel.raft.messages import ENTRY, step_in
+from anel.raft.ranges.keyspaces import META as KEYSPACES_META
+from anel.ring.ring import META as RING_META
+from anel.storage.damaged.key_ranges import KeyRanges
+from anel.storage.key_spaces import META
+from anel.storage.store import Record
+from anel.storage.summary import after
+
+# The named states without which a node must not start, besides those of its Raft groups.
+_ESSENTIAL = {
+    SCHEMA_META: "schema",
+    RING_META: "list of members",
+    ROLES_META: "roles",
+    log_store.META: "place in the ring's log",
+    log_store.INCARNATION: "place in the ring's log",
+    INCARNATION: "Raft state",
+    KEYSPACES_META: "Raft state",
+}
+
+
+def obstacle(store: DamagedStore, backup: Copies) -> str:
+    """Say why a node cannot start on the copy of this store; return "" if it can."""
+    (copy,) = backup.copies
+    assert copy.damage is not None
+    for name, noun in _ESSENTIAL.items():
+        if store.states.is_lost(META + name) or store.state(META + name) != copy.store.get_meta(
+            name
+        ):
+            return f"the node has lost its {noun}"
+    if copy.damage.lacks_entries:
+        return "the node has lost its Raft state"
+    if None in _compacted_logs(backup, 0).values():
+        return "a Raft group of the node was in the middle of a handover"
+    return "the store was being refilled" if store.is_recovering else ""
+
+
+class Settlement(NamedTuple):
+    """The changes that end a copy's dependence on its patches, in their order.
+
+    Entries of logs and committed transactions are applied now. If the node applied them after the
+    patches, they could bring back a part of what those have removed.
+    """
+
+    pending: list[Record]
+    patches: list[Patch]
+    log_states: dict[bytes, bytes | None]
+
+    @classmethod
+    def of(cls, backup: Copies, now_ms: int) -> "Settlement":
+        pending = [record for table in backup.tables() for record in backup.chosen(table)]
+        pending += _unlocking(backup)
+        patches = [*backup.patches, _ring_log(backup)]
+        return cls(pending, patches, _compacted_logs(backup, now_ms))
+
+    def write(self, copy: Path) -> None:
+        with NewDatabase(copy) as new:
+            for key, value in self.pending:
+                old = new.records.get(key)
+                new.put(key, merge_record(suffix_in(key), old, value) if old else value)
+            for patch in self.patches:
+                for keys in patch.removed:
+                    new.remove(*keys)
+                for record in patch.written:
+                    new.put(*record)
+            for group, state in self.log_states.items():
+                new.drop_states(META + group + b"e")
+                if state is not None:
+                    new.states.put(META + group + b"s", state)
+            new.states.delete(META + DAMAGE_META)
+
+
+def _compacted_logs(backup: Copies, now_ms: int) -> dict[bytes, bytes | None]:
+    logs: dict[bytes, dict[bytes, bytes]] = {}
+    at = len(GROUP) + GROUP_ID_SIZE
+    for name, value in backup.copies[0].store.metas(GROUP):
+        logs.setdefault(name[:at], {})[name[at:]] = value
+    return {group: _compacted(states, now_ms * 1000) for group, states in logs.items()}
+
+
+def _compacted(states: dict[bytes, bytes], stamp: int) -> bytes | None:
+    """Return a log's state "s" (`anel.raft.log`) once all its entries are applied and deleted.
+
+    Applied entries may be lost, so it gets the current term and a stamp above theirs. The result
+    is None if an entry that changes the group's ranges has yet to be applied.
+    """
+    applied, _, _, last_stamp = state_in(states.get(b"s"))
+    while entry := states.get(b"e" + (applied + 1).to_bytes(8, "big")):
+        if step_in(entry) is not None:
+            return None
+        applied, last_stamp = applied + 1, ENTRY.unpack_from(entry)[1]
+    term = int.from_bytes(states.get(b"t", b"")[:8], "big")
+    state = (applied, applied, term, max(stamp, last_stamp)) if applied else state_in(None)
+    return b"".join(number.to_bytes(8, "big") for number in state)
+
+
+def _unlocking(backup: Copies) -> Iterator[Record]:
+    """Finish all transactions. The node would not find their locks before it has its indexes."""
+    for key, static in backup.static_rows():
+        if lock_in(static):
+            yield from committed_writes(prefix_of_key(key), static, backup.row_at)
+            yield key, unlocked(row.stamp_of(static) + 1)[1]
+
+
+def _ring_log(backup: Copies) -> Patch:
+    """Let the ring's log go on from the node's own position, if its rows may disagree."""
+    (copy,), patch = backup.copies, Patch()
+    assert copy.damage is not None
+    keys = LOG_TABLE_ID, after(LOG_TABLE_ID)
+    stored = copy.store.get_meta(log_store.META)
+    if stored and (copy.damage.behind or KeyRanges(copy.damage.holes).meets(*keys)):
+        patch.removed.add(*keys)
+        patch.write(*log_program.resumed_head(decode_snapshot(stored).position))
+    return patch

@@ -1,0 +1,190 @@
+"""One run of a salvage: copies the stores of some nodes, judges the copies, and completes them."""
+
+import json
+import shutil
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from anel.backup.node.checkpoint_files import MANIFEST, SALVAGED, with_files, write_manifest
+from anel.backup.reading.copies import Copies, NodeCopy
+from anel.backup.reading.judging import mend
+from anel.backup.salvaging import lone
+from anel.backup.salvaging.copying import copy_store, manifest_for
+from anel.backup.salvaging.stores import DamagedStore, chosen_stores
+from anel.doors.kit.backups.mending import Loss, Outcome
+from anel.env import NodeId, short
+from anel.errors import CommandFailed, CorruptData
+from anel.printable import printable
+from anel.storage.folder import StoreFolder, write_durably
+from anel.storage.opening import create_from_copy
+from anel.storage.store_copy import StoreCopy
+
+REPORT = "LOST.txt"
+
+
+class Origin(NamedTuple):
+    """A node, and the name of its copy in the result."""
+
+    name: str
+    node: NodeId
+    cluster_name: str
+
+
+class Copied(NamedTuple):
+    origin: Origin
+    store: DamagedStore
+    folder: Path
+
+
+@dataclass
+class Verdict:
+    """What the copies lack.
+
+    Attributes:
+        is_final: False if the copies of other machines must be added before anything can be said.
+        has_gaps: Some copy is not whole.
+        obstacle: Why the result cannot become a node's store; empty if it can.
+    """
+
+    is_final: bool
+    has_gaps: bool
+    obstacle: str
+    losses: list[Loss] = field(default_factory=list)
+
+    @property
+    def has_older(self) -> bool:
+        return any(loss.outcome is Outcome.OLDER for loss in self.losses)
+
+    @property
+    def is_whole(self) -> bool:
+        return not (self.losses if self.is_final else self.has_gaps)
+
+
+class Salvage(ExitStack):
+    """Call `add_node` or `add_copy` for each node, then `copy`, `judge` and `complete`.
+
+    Args:
+        target: An empty folder for the result.
+        stand_in: A backup that supplies a lost schema.
+
+    Attributes:
+        left_out: Why a node has no copy, by its name.
+    """
+
+    def __init__(self, target: Path, stand_in: Copies | None, *, accepts_older: bool) -> None:
+        super().__init__()
+        self._target, self._stand_in, self._accepts_older = target, stand_in, accepts_older
+        self._stores: dict[Origin, list[DamagedStore]] = {}
+        self._settlement: lone.Settlement | None = None
+        self.copies: list[Copied] = []
+        self.left_out: dict[str, str] = {}
+
+    def add_node(self, origin: Origin, folder: StoreFolder, wanted: str | None) -> None:
+        self._add(origin, lambda: chosen_stores(folder, wanted, self._open))
+
+    def add_copy(self, origin: Origin, copy: Path, sizes: Mapping[str, int]) -> None:
+        self._add(origin, lambda: [self._open(copy, sizes)])
+
+    def _add(self, origin: Origin, open_stores: Callable[[], list[DamagedStore]]) -> None:
+        self._stores[origin] = []
+        try:
+            self._stores[origin] = open_stores()
+        except CorruptData as error:
+            self.left_out[origin.name] = error.text
+
+    def _open(self, folder: Path, sizes: Mapping[str, int] | None = None) -> DamagedStore:
+        scratch = self.enter_context(TemporaryDirectory(dir=self._target))
+        return self.enter_context(closing(DamagedStore(folder, Path(scratch), sizes)))
+
+    @property
+    def has_peers(self) -> bool:
+        """Whether any store is known to belong to a ring of several nodes."""
+        views = [store.view for stores in self._stores.values() for store in stores]
+        return len(self._stores) > 1 or any(it and len(it.everyone) > 1 for it in views)
+
+    def copy(self) -> None:
+        """Raise CommandFailed unless at least one node gets a copy."""
+        for origin, stores in self._stores.items():
+            own = [
+                Copied(origin, store, self._target / (origin.name + f"-later{at}" * bool(at)))
+                for at, store in enumerate(stores if self.has_peers else stores[:1])
+            ]
+            try:
+                for each in own:
+                    self._copy(each)
+                self.copies += own
+            except CorruptData as error:
+                self.left_out[origin.name] = error.text
+                for each in own:
+                    shutil.rmtree(each.folder, ignore_errors=True)
+        if not self.copies:
+            raise CommandFailed("; ".join(map(": ".join, self.left_out.items())))
+
+    def _copy(self, copied: Copied) -> None:
+        node, stand_in = copied.origin.node, None
+        if self._stand_in is not None:
+            stand_in = max(self._stand_in.copies, key=lambda copy: copy.view.epoch)
+        for view in (copied.store.view, stand_in.view if stand_in else None):
+            if view is not None and node not in [member.node for member in view.everyone]:
+                raise CorruptData(
+                    f"node {short(node)} is no member of that ring: check its node.json, and "
+                    "any --schema-from"
+                )
+        states = stand_in.store if stand_in else None
+        copy_store(copied.store, copied.folder, states, accepts_older=self._accepts_older)
+
+    def judge(self, now_ms: int, *, is_whole_ring: bool) -> Verdict:
+        """Find what is lost. `is_whole_ring` says that no other machine will add copies."""
+        with ExitStack() as opened:
+            copies = [
+                NodeCopy.of(
+                    it.origin.node, opened.enter_context(closing(StoreCopy(it.folder / "db")))
+                )
+                for it in self.copies
+            ]
+            backup = Copies(copies)
+            here = [origin.node for origin in self._stores]
+            verdict = Verdict(
+                is_whole_ring or all(member.node in here for member in backup.view.everyone),
+                bool(self.left_out) or any(it.damage and it.damage.has_gaps for it in copies),
+                "the ring has other nodes",
+            )
+            if verdict.is_final:
+                verdict.losses = mend(backup, now_ms)
+            if not self.has_peers and len(backup.view.everyone) == 1:
+                verdict.obstacle = lone.obstacle(self.copies[0].store, backup)
+                self._settlement = lone.Settlement.of(backup, now_ms)
+        return verdict
+
+    def complete(self, verdict: Verdict) -> None:
+        """Write the report and the manifests, which make the result a backup."""
+        if verdict.is_final:
+            lines = [printable(": ".join(loss)) for loss in verdict.losses] or [
+                "nothing is lost"
+            ]
+            write_durably(self._target / REPORT, "\n".join(lines) + "\n")
+        for origin, store, folder in self.copies:
+            if self._settlement is not None:
+                self._settlement.write(folder)
+            manifest = with_files(
+                manifest_for(folder, origin.cluster_name, origin.node), folder
+            )
+            if self._settlement is None:
+                manifest["format"] = SALVAGED
+            elif verdict.losses:
+                manifest["losses"] = [f"it was salvaged, and lacks what its {REPORT} lists"]
+            write_manifest(folder, manifest | {"salvaged_from": store.folder.name})
+
+    def install(self, folder: StoreFolder) -> Path | None:
+        """Make the completed result a lone node's store; return where its present store is now."""
+        (copied,), root = self.copies, self._target / "new-store"
+        files = json.loads((copied.folder / MANIFEST).read_bytes())["files"]
+        create_from_copy(root, copied.folder / "db", files, {}, has_changes=False)
+        self.close()
+        live = root / folder.live.name
+        write_durably(live / REPORT, (self._target / REPORT).read_text())
+        return folder.replace_with(live)

@@ -1,0 +1,93 @@
+"""Opens the stores of a node that a salvage reads."""
+
+import re
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+from anel.errors import CorruptData
+from anel.ring.ring import META as RING_META
+from anel.ring.ring_view import RingView, decode
+from anel.storage.damaged.family import DamagedFamily
+from anel.storage.damaged.views import RECORDS, STATES, Views
+from anel.storage.folder import StoreFolder, note_in
+from anel.storage.key_spaces import META, RECOVERING
+
+# The notes of `Store.distrust` in all releases. Such a store is sound, but outdated.
+_OUTDATED = ("old copy", "the store was lost")
+_SET_ASIDE = re.compile(r"damaged-\d+")  # A store that is being refilled names its predecessor.
+
+
+class DamagedStore:
+    """One store, or one copy of a backup; see `Views` for the arguments.
+
+    Attributes:
+        behind: Why any of its rows may be outdated; empty if there is no such reason.
+    """
+
+    def __init__(self, folder: Path, scratch: Path, sizes: Mapping[str, int] | None) -> None:
+        self.folder = folder
+        self.views = Views(folder, scratch, sizes)
+        self.records = DamagedFamily(self.views, RECORDS)
+        self.states = DamagedFamily(self.views, STATES)
+        note = note_in(folder)
+        self.behind = note if any(each in note for each in _OUTDATED) else self.views.behind
+
+    def close(self) -> None:
+        self.views.close()
+
+    def state(self, name: bytes) -> bytes | None:
+        """Return a state, or None if it is absent or lost."""
+        return None if self.states.is_lost(name) else self.states.get(name)
+
+    @property
+    def findings(self) -> list[str]:
+        """Describes the damage that has been met so far."""
+        return list(filter(None, (*self.views.findings, self.behind)))
+
+    @property
+    def is_recovering(self) -> bool:
+        return self.state(RECOVERING) is not None
+
+    @property
+    def view(self) -> RingView | None:
+        stored = self.state(META + RING_META)
+        return None if stored is None else decode(stored)
+
+
+def chosen_stores(
+    folder: StoreFolder, wanted: str | None, open_store: Callable[[Path], DamagedStore]
+) -> list[DamagedStore]:
+    """Return the store to salvage, followed by the later ones that have been part of a ring.
+
+    Without `wanted`, that store is the newest one that was not being refilled. Later stores matter
+    because a node acknowledges entries of Raft's logs while it is refilled.
+
+    Raises:
+        CorruptData: There is no such store, or it cannot be opened.
+    """
+    rest = {path.name: path for path in folder.stores()}
+    wanted = wanted if wanted in rest else None
+    later: list[DamagedStore] = []
+    name, outdated = folder.live.name, ""
+    while rest:
+        if name not in rest:
+            name = wanted or next(iter(rest))
+            outdated = f"the node may have served from another store since {name}"
+        try:
+            store = open_store(rest.pop(name))
+        except CorruptData:
+            if wanted in (None, name):
+                raise
+            continue
+        if name == wanted or not (wanted or store.is_recovering):
+            if rest and store.states.is_lost(RECOVERING):
+                outdated = "the store may have been in the middle of a refill"
+            store.behind = store.behind or outdated
+            return [store, *later]
+        if store.view is not None:
+            later.insert(0, store)
+        # Numbers do not give the order: stores may be deleted, and earlier releases reuse theirs.
+        name = ["", *_SET_ASIDE.findall((store.state(RECOVERING) or b"").decode())][-1]
+    if not later:
+        raise CorruptData(f"{folder.root} has no store with data")
+    return later

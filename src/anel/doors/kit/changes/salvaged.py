@@ -1,0 +1,47 @@
+"""The shards of tables' streams after damage (`anel.doors.kit.backups.mending`).
+
+A shard's numbers have no gaps. So it is trimmed up to its last lost record, and its readers learn
+of the loss as they learn of expired records.
+"""
+
+from anel.data.schema.schema import AWS
+from anel.doors.kit.backups.mending import Check, Mender, Remains, rows_of
+from anel.doors.kit.changes import shards
+from anel.doors.kit.changes.shards import HEAD, STREAMS, record_suffix, shard_key
+from anel.doors.kit.changes.tables import own_name, streams_of
+
+_STREAMS = f"{AWS}.{STREAMS}"
+
+
+def _names(mender: Mender) -> dict[bytes, str]:
+    return {
+        shard_key(
+            stream.shard(index)
+        ): f"shard {index} of the stream of table {own_name(table)}"
+        for table in mender.backup.tables()
+        for stream in streams_of(table)
+        for index in range(stream.shards)
+    }
+
+
+def _mend(mender: Mender) -> None:
+    for key, name in _names(mender).items():
+        shard = mender.remains(_STREAMS, key)
+        if shard.lacks(HEAD) and (shard.has_hole(HEAD) or any(shard.rows())):
+            shard.remove(rows_of(b"r"))
+            shard.put_row(HEAD, shards.restarted_head(mender.now_ms))
+            mender.report(f"all records of {name}")
+        elif shard.is_hit() and (head := shard.row(HEAD)):
+            _trim(shard, shards.numbers_in(head), name)
+
+
+def _trim(shard: Remains, numbers: range, name: str) -> None:
+    for number in reversed(numbers):
+        if not shard.row(suffix := record_suffix(number)):
+            if shard.is_hit(suffix):  # Otherwise it has expired, like all before it.
+                shard.remove((record_suffix(0), suffix))
+                shard.mender.report(f"the records up to number {number} of {name}")
+            return
+
+
+SHARD = Check({_STREAMS: ""}, lambda shard, _: _names(shard.mender).get(shard.key, ""), _mend)

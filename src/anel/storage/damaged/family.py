@@ -1,0 +1,155 @@
+"""Scans a column family around its damage. RocksDB parses and verifies every table.
+
+A scan stops at a bad block, and bisection finds where that block ends. Inside this *hole*, a view
+without the bad table proposes keys, and a `get` on the whole store judges each of them. That read
+succeeds only if a newer table answers, or if the bad table's filter excludes the key.
+
+Source: decision 0146.
+"""
+
+import re
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+
+from rocksdict import Rdict, RdictIter, ReadOptions
+
+from anel.errors import CorruptData, DiskFailed
+from anel.storage.damaged.key_ranges import KeyRanges, only
+from anel.storage.damaged.views import TableFile, Views
+from anel.storage.opening import damage_in
+from anel.storage.store import Record
+from anel.storage.summary import after
+
+_END = b"\xff" * 40  # Above the id of every table, and the name of every state.
+_LONGER_THAN_ANY_KEY = b"\xff" * (1 << 19)
+_SSTABLE = re.compile(r"(\d+)\.sst")
+# RocksDB's errors about blob files do not name the file.
+_BLOB = re.compile(r"blob|column family id mismatch", re.IGNORECASE)
+
+
+class DamagedFamily:
+    """One column family. A `scan` fills in the attributes.
+
+    Attributes:
+        holes: The ranges in which keys may be lost.
+        doubtful: The known keys whose newest value cannot be read.
+    """
+
+    def __init__(self, views: Views, family: int) -> None:
+        self._views, self._family = views, family
+        self.holes = KeyRanges()
+        self.doubtful: dict[bytes, None] = {}
+
+    def get(self, key: bytes, without: tuple[int, ...] = ()) -> bytes | None:
+        """Return a key's newest value, or None if it certainly has none.
+
+        Raises:
+            CorruptData: The damage may hide its value.
+        """
+        try:
+            value: bytes | None = self._views.family(self._family, without).get(key)
+        except Exception as error:  # rocksdict raises plain Exceptions.
+            table = self._table_in(damage := _damage(error))
+            if table is None or table.start <= key < table.end:
+                raise CorruptData(damage) from error
+            return self.get(key, (*without, table.number))  # Level 0 is asked for every key.
+        return value
+
+    def is_lost(self, key: bytes) -> bool:
+        try:
+            self.get(key)
+        except CorruptData:
+            return True
+        return False
+
+    def scan(
+        self, start: bytes = b"", end: bytes = _END, without: tuple[int, ...] = ()
+    ) -> Iterator[Record]:
+        """Yield the records in order. The value of a key in `doubtful` may be outdated.
+
+        Raises:
+            CorruptData: The damage is of an unknown kind.
+            DiskFailed: A file cannot be read for another reason, such as its permissions.
+        """
+        view = self._views.family(self._family, without)
+        while start < end:
+            rows, key = _seek(view, start, end), None
+            while rows.valid():
+                key = rows.key()
+                value = self._judged(key, rows.value()) if without else rows.value()
+                if value is not None:
+                    yield key, value
+                rows.next()
+            if not (damage := _damage_at(rows)):
+                return
+            if key is not None:  # Only the error of a seek compares with those of other seeks.
+                start = key + b"\0"
+            elif table := self._table_in(damage):
+                stop = _end_of_damage(view, start, end, damage)
+                self._views.findings[f"{table.number:06}.sst is damaged or missing"] = None
+                self.holes.add(max(start, table.start), min(stop, table.end))
+                yield from self.scan(start, stop, (*without, table.number))
+                start = stop
+            elif _BLOB.search(damage):
+                key = _first_unreadable(view, start)
+                self._views.findings["a blob file is damaged or missing"] = None
+                if (value := self._judged(key, None)) is not None:
+                    yield key, value
+                start = key + b"\0"
+            else:
+                raise CorruptData(f"the damage is of an unknown kind: {damage}")
+
+    def _judged(self, key: bytes, older: bytes | None) -> bytes | None:
+        try:
+            return self.get(key)
+        except CorruptData:
+            self.doubtful[key] = None
+            self.holes.add(*only(key))
+            return older
+
+    def _table_in(self, damage: str) -> TableFile | None:
+        numbers = _SSTABLE.findall(damage)
+        return self._views.tables[int(numbers[-1])] if numbers else None
+
+
+def _seek(view: Rdict, start: bytes, end: bytes) -> RdictIter:
+    options = ReadOptions()
+    options.set_iterate_upper_bound(end)
+    rows = view.iter(options)
+    rows.seek(start)
+    return rows
+
+
+def _damage(error: Exception) -> str:
+    if not (damage := damage_in(error)):
+        raise DiskFailed(f"the store cannot be read: {error}") from error
+    return damage
+
+
+def _damage_at(rows: RdictIter) -> str:
+    try:
+        rows.status()
+    except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
+        return _damage(error)
+    return ""
+
+
+def _end_of_damage(view: Rdict, start: bytes, end: bytes, damage: str) -> bytes:
+    def is_past(key: bytes) -> bool:
+        return key >= end or (key > start and _damage_at(_seek(view, key, end)) != damage)
+
+    return _least(is_past)
+
+
+def _first_unreadable(view: Rdict, start: bytes) -> bytes:
+    return _least(lambda end: end > start and bool(_damage_at(_seek(view, start, end))))[:-1]
+
+
+def _least(holds: Callable[[bytes], bool]) -> bytes:
+    """Return the least key with a property that all greater keys have too, byte by byte."""
+    below = b""
+    while count := bisect_left([below + b"%c" % byte for byte in range(256)], True, key=holds):
+        below += b"%c" % (count - 1)
+        if count == 256 and not holds(below + _LONGER_THAN_ANY_KEY):
+            return after(below)
+    return below + b"\0"

@@ -1,0 +1,76 @@
+"""After damage and a salvage, every kind of data reads as it was, or the report covers it."""
+
+import pytest
+
+from anel.data.schema.schema import OWNERS
+from anel.doors.aws import salvaged as aws
+from anel.doors.aws.sqs.salvaged import QUEUE
+from anel.doors.http import salvaged as http
+from anel.doors.kafka import salvaged as kafka
+from anel.doors.kit.backups.mending import Mender, Remains
+from anel.doors.kit.backups.rows import is_restored, name_of
+from anel.doors.kit.backups.table_rows import check_of
+from anel.doors.kit.changes.salvaged import SHARD
+from anel.doors.kit.objects.salvaged import OBJECTS
+from anel.doors.resp import salvaged as resp
+from anel.storage.damaged.family import DamagedFamily
+from tests.process.kit.evidence import by_length
+from tests.promises.damage.sweep import TARGETS, Sweep
+
+CHECKS = (
+    *(resp.KEYS, resp.FUNCTIONS, http.FILE, http.VALUE),
+    *(QUEUE, SHARD, OBJECTS, aws.SNS_TOPIC, aws.CHECKPOINT),
+    *(kafka.TOPIC, kafka.GROUP, kafka.TRANSACTIONAL_ID),
+)
+TABLE = TARGETS.index("table")
+
+
+@pytest.fixture(scope="module")
+def sweep(tmp_path_factory):
+    return Sweep(tmp_path_factory.mktemp("sweep"))
+
+
+@pytest.mark.parametrize("seed", range(by_length(len(TARGETS), 500)))
+def test_no_damage_leaves_a_silent_difference(sweep, seed):
+    trial = sweep.play(seed)
+    assert trial.is_right, trial
+
+
+def test_every_built_in_table_has_a_check(sweep):
+    own = (table for it in sweep.schema.keyspaces() if it.name in OWNERS for table in it.tables)
+    assert set(map(name_of, filter(is_restored, own))) == {
+        it for each in CHECKS for it in each.tables
+    }
+
+
+@pytest.mark.parametrize("seed", range(by_length(1, 10)))
+def test_the_loss_of_each_kind_of_row_is_mended_or_reported(sweep, seed):
+    of_users = check_of(sweep.schema, sweep.schema.table("bulk", "wide"))
+    for check in (*CHECKS, of_users):
+        for trial in sweep.lose_each_kind_of_row(check.tables, seed):
+            assert trial.is_right, trial
+
+
+@pytest.mark.parametrize("seed", range(by_length(1, 26)))
+def test_a_node_serves_what_was_salvaged(sweep, seed):
+    assert sweep.play(seed, serves=True).is_right
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "bug"),
+    [
+        (DamagedFamily, "_judged", lambda _, key, older: older),
+        (Mender, "report", lambda *_: None),
+        (Remains, "remove", lambda *_: None),
+    ],
+    ids=["older values are kept", "nothing is reported", "halves are left"],
+)
+def test_the_sweep_catches_a_planted_bug(sweep, monkeypatch, owner, method, bug):
+    def is_caught(seed):
+        try:
+            return not sweep.play(seed).is_right
+        except (KeyError, AssertionError):  # A thing lacks one of its rows.
+            return True
+
+    monkeypatch.setattr(owner, method, bug)
+    assert any(map(is_caught, range(TABLE, 500, len(TARGETS))))
