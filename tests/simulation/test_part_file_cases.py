@@ -80,3 +80,19 @@ def test_a_part_that_every_replica_has_lost_stays_on_record_with_all_its_users(
     lost = [key for key in node.store.parts.lost if key.startswith(table_id)]
     assert sorted(site.wire.wait(partial(namer, backend_of(node), lost)).values()) == names
     assert sum("has lost parts" in each.text for each in node.health.findings()) == 3
+
+
+def test_lost_parts_return_to_all_replicas_when_one_gets_its_files_back(site):
+    table_id = site.node(0).schema.table(S3, PARTS).id
+    stores, whole = (
+        [it.store for it in site.ring.machines],
+        (table_id, after(table_id), 99, 1 << 30),
+    )
+    files, page = dict(stores[0].disk.files), stores[0].page(*whole)
+    for store in stores:
+        store.disk.files.clear()
+        assert store.page(*whole) != page
+    site.world.run(3_000)
+    stores[0].disk.files.update(files)
+    assert site.world.run(30_000, lambda: not any(it.parts.lost for it in stores))
+    assert all(store.page(*whole) == page for store in stores)

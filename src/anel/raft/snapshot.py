@@ -275,7 +275,9 @@ class SnapshotSender:
                 return
             try:
                 page = next(self._remaining, None)
-            except CorruptData:  # The store has recorded the damage, and the node refills it.
+            except CorruptData:
+                # A damaged store is refilled. A file that could not be opened is tried again.
+                self.is_lost = not self._host.store.found_corrupt
                 return
             if page is None:
                 return

@@ -29,7 +29,7 @@ from anel.data.mutation import (
 )
 from anel.data.row import HEADER_SIZE, SHAPE_SIZE, STAMP
 from anel.data.row_expiry import EXPIRY, FIRST_CELLS_END, RowExpiry
-from anel.errors import CorruptData, DiskFailed
+from anel.errors import CorruptData, DiskFailed, Overloaded
 from anel.limits import ROW_BYTES_MAX
 from anel.storage import visibility
 from anel.storage.commit import GroupCommit
@@ -408,7 +408,11 @@ class RecordStore(KeySpaces):
 
     def withdraw(self, key: bytes, old: bytes, states: Changes) -> None:
         summary, leaf = self._tables[key[:TABLE_SIZE]], leaf_of(key)
-        self._erase(key, key + b"\0", [*states, (mark_name(summary.table, leaf), b"")])
+        states = [*states, (mark_name(summary.table, leaf), b"")]
+        try:
+            self.write([(key, None)], states)
+        except Overloaded:  # The removal of a range costs more, but is never refused.
+            self._erase(key, key + b"\0", states)
         summary.mark(leaf)
         summary.note(leaf, key, old, b"")
 

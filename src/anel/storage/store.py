@@ -152,6 +152,7 @@ class Parts(Protocol):
     Attributes:
         takes_table: Returns whether a table's large rows may become files. The node sets it.
         is_allowed: Returns whether the ring may use a format that release 0.7 cannot read.
+        is_replicated: Returns whether a key has replicas on other nodes.
         bytes_min: The size from which a row is large.
         lost: The stubs of the parts whose files were damaged or missing, by key. They read as absent.
         losses: How many parts were lost since the store was opened.
@@ -159,6 +160,7 @@ class Parts(Protocol):
 
     takes_table: Callable[[bytes], bool]
     is_allowed: Callable[[], bool]
+    is_replicated: Callable[[bytes], bool]
     bytes_min: int
     lost: dict[bytes, bytes]
     losses: int
@@ -183,6 +185,9 @@ class Parts(Protocol):
         Raises:
             CorruptData, DiskFailed, Overloaded: As `Store.apply`; `then` is not called.
         """
+
+    def reread(self, key: bytes, done: Callable[[bytes | None], None]) -> None:
+        """Call back with a lost part's row if its file is sound after all, and else with None."""
 
     def forget_lost(self, keys: list[bytes]) -> None:
         """Take lost parts off the record."""

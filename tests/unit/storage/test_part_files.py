@@ -263,9 +263,24 @@ def test_an_unreadable_sector_loses_a_part_but_a_lack_of_descriptors_does_not(
     assert (list(store.parts.lost), store.found_corrupt) == ([key_of(1)], False)
 
 
-def test_too_many_losses_set_the_store_aside(reopen, tmp_path, monkeypatch):
-    monkeypatch.setattr(part_files, "LOSSES_MAX", 2)
+@pytest.mark.parametrize("is_replicated", [False, True])
+def test_many_losses_set_a_store_aside_only_if_others_can_refill_it(
+    reopen, tmp_path, monkeypatch, is_replicated
+):
+    monkeypatch.setattr(part_files, "LOST_MAX", 2)
     with_parts(reopen())
     shutil.rmtree(tmp_path / "live/parts")
-    settle(reopen())
-    assert "more than 2 part files" in reopen().damage
+    (store := reopen()).parts.is_replicated = lambda _: is_replicated
+    settle(store)
+    store = reopen()
+    assert (store.recovering, len(store.parts.lost)) == (
+        (True, 0) if is_replicated else (False, 3)
+    )
+
+
+def test_no_write_joins_a_queue_in_which_it_would_time_out(reopen):
+    now = [0]
+    store = with_parts(reopen(filer=Steps(), now_ns=lambda: now[0]))
+    now[0] = 60 * 10**9
+    with pytest.raises(Overloaded):
+        write(store, 3, part(3))

@@ -11,11 +11,12 @@ from functools import partial
 from typing import NamedTuple
 
 from anel.errors import Overloaded
-from anel.limits import KIB, MIB
+from anel.limits import KIB, MIB, WRITE_TIMEOUT_MS
 from anel.storage.parts.disk import Disk
 from anel.storage.syncer import Syncer
 
-QUEUED_BYTES_MAX = 64 * MIB  # A slow disk writes this within the timeout of a write.
+QUEUED_BYTES_MAX = 64 * MIB  # Held in memory.
+_WAIT_NS_MAX = WRITE_TIMEOUT_MS * 1_000_000  # Behind an older write, a new one would time out.
 _WRITE_BYTES_MIN = 64 * KIB  # What any write counts for, so that their number is bounded too.
 _GROUP_BYTES = 8 * MIB  # The first write of a group waits for the last.
 _REMOVALS_AT_ONCE = 32  # About 10 ms.
@@ -28,6 +29,7 @@ class _Write(NamedTuple):
     files: dict[int, bytes]
     size_bytes: int
     done: Callable[[bool], None]
+    since_ns: int
 
 
 class FileQueue:
@@ -56,11 +58,15 @@ class FileQueue:
         """Write files, and tell `done` whether they are durable. Calls end in their order.
 
         Raises:
-            Overloaded: The queue is full.
+            Overloaded: The queue is full, or too slow.
         """
-        if self.queued_bytes >= QUEUED_BYTES_MAX:
+        now_ns = self._now_ns()
+        is_late = self._writes and now_ns - self._writes[0].since_ns > _WAIT_NS_MAX
+        if is_late or self.queued_bytes >= QUEUED_BYTES_MAX:
             raise Overloaded("the disk cannot keep up with the writes; retry shortly")
-        write = _Write(files, max(sum(map(len, files.values())), _WRITE_BYTES_MIN), done)
+        write = _Write(
+            files, max(sum(map(len, files.values())), _WRITE_BYTES_MIN), done, now_ns
+        )
         self.queued_bytes += write.size_bytes
         self.queued_files += len(files)
         self._writes.append(write)

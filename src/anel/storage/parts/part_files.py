@@ -15,6 +15,7 @@ A row that was not staged, or whose file could not be written, is stored whole l
 Source: CORRECTNESS 35; decision 0144.
 """
 
+import errno
 import logging
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -41,7 +42,9 @@ from anel.storage.store import Changes, Record
 from anel.storage.summary import after, record_hash
 from anel.storage.syncer import Syncer
 
-LOSSES_MAX = 100  # Since the start. More mean a failing disk, and the store counts as damaged.
+LOST_MAX = 100  # More mean a failing disk, so a store that others can refill counts as damaged.
+_SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOMEM
+_FILES_PER_KEPT_INODE = SHARD_FILES // 4  # A backup takes a few folders for each shard.
 _INODES_KEPT = 4 * INODES_FREE_MIN  # For RocksDB, which puts many parts into one file.
 
 _log = logging.getLogger("anel.storage")
@@ -74,6 +77,7 @@ class PartFiles:
         self.bytes_min = PART_FILE_BYTES_MIN
         self.takes_table: Callable[[bytes], bool] = lambda _: False
         self.is_allowed: Callable[[], bool] = lambda: True
+        self.is_replicated: Callable[[bytes], bool] = lambda _: False
         self._staged: dict[bytes, tuple[PartFile, bytes]] = {}  # By key, during a callback.
         self._next_number = 0
         self._old_shards: list[int] = []
@@ -145,14 +149,16 @@ class PartFiles:
     def _admit(self, size_bytes: int) -> bool:
         """Return whether the disk can take one more file, and raise its format if so."""
         inodes = self._store.free_inodes()
-        if inodes is not None and inodes - self.queue.queued_files <= _INODES_KEPT:
+        kept = _INODES_KEPT + self.count // _FILES_PER_KEPT_INODE
+        if inodes is not None and inodes - self.queue.queued_files <= kept:
             return False
         if not self._store.has_room(size_bytes):
             return False
         try:
             self.disk.allow()
         except OSError as error:
-            raise DiskFailed(f"the disk refuses writes: {error}") from error
+            _log.warning("could not raise the store's format for part files: %s", error)
+            return False
         return True
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> Changes:
@@ -242,28 +248,44 @@ class PartFiles:
 
     def _data_of(self, key: bytes, stub: bytes) -> bytes | None:
         try:
-            try:
-                return self.disk.read(file_of(stub))
-            except CorruptData as damage:
-                self._lose(key, stub, damage.text)
-                return None
-        except DiskFailed as error:  # As when descriptors run out: only this read fails.
-            raise CorruptData(error.text) from error
+            return self.disk.read(file_of(stub))
+        except CorruptData as damage:
+            if len(self.lost) >= LOST_MAX and self.is_replicated(key):
+                reason = (
+                    f"more than {LOST_MAX} part files are damaged or missing; {damage.text}"
+                )
+                self._store.distrust(reason)
+                raise CorruptData(reason) from damage
+            self._lose(key, stub, damage.text)
+        except DiskFailed as error:
+            if getattr(error.__cause__, "errno", None) in _SHORTAGES:  # Only this read fails.
+                raise CorruptData(error.text) from error
+            self._lose(key, stub, error.text)
+        return None
 
     # Lost parts.
 
     def _lose(self, key: bytes, stub: bytes, damage: str) -> None:
-        if self.losses >= LOSSES_MAX:
-            damage = f"more than {LOSSES_MAX} part files are damaged or missing; {damage}"
-            self._store.distrust(damage)
-            raise CorruptData(damage)
         totals = copy(self.totals)
         states = [totals.remove(file_of(stub)), totals.state(), (LOST_STATE + key, stub)]
-        self._store.withdraw(key, stub, states)
+        try:
+            self._store.withdraw(key, stub, states)
+        except DiskFailed as error:
+            raise CorruptData(damage) from error
         self.totals = totals
         self.lost[key] = stub
         self.losses += 1
-        _log.error("%s; the part is lost here until another replica supplies it", damage)
+        _log.error("%s; the part is lost on this node until it is repaired", damage)
+
+    def reread(self, key: bytes, done: Callable[[bytes | None], None]) -> None:
+        """Try a lost part's file again, in the thread; see `Parts`."""
+        stub, found = self.lost[key], list[bytes]()
+
+        def read() -> None:
+            with suppress(StorageError):  # The loss is on record.
+                found.append(stubs.filled(hollow(stub), self.disk.read(file_of(stub))))
+
+        self.queue.run(read, lambda _: done(found[0] if found else None))
 
     def forget_lost(self, keys: list[bytes]) -> None:
         """Take lost parts off the record, and remove what is left of their files."""
