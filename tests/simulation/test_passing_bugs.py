@@ -233,7 +233,7 @@ def only_a_shorter_log_is_left():
     return ring.leaders()
 
 
-def a_purge_overtakes_a_return_with_the_rows():
+def _overtake_a_return_with_the_rows() -> Story:
     """Node 0 has missed no purge when it asks to end its mark, but has when that is decided."""
     ring = Story()
     ring.stop(0)
@@ -249,10 +249,24 @@ def a_purge_overtakes_a_return_with_the_rows():
     ring.cut_off(0)
     ring.purge_without(0)
     ring.heal()
-    store = ring.machine(0).store
+    ring.until(lambda: not any(ring.node(index).membership.dead for index in range(3)))
     ring.node(0).log.propose(*proposals[0])
+    ring.until(lambda: not ring.passed(0))
+    assert ring.has_deleted_row(0)
+    return ring
+
+
+def a_purge_overtakes_a_return_with_the_rows():
+    ring = _overtake_a_return_with_the_rows()
+    store = ring.machine(0).store
     ring.until(lambda: ring.is_back(0))
     return ring.has_deleted_row(0), store.found_corrupt
+
+
+def a_backup_has_the_copy_of_such_a_node():
+    ring = _overtake_a_return_with_the_rows()
+    ring.machine(0).store.put_meta(passed_node.META, b"\1")  # As if it had begun to drop.
+    return _has_gone(ring, [MemoryCopy(ring.machine(index).store) for index in range(3)])
 
 
 def a_witness_has_lost_its_disk():
@@ -418,6 +432,10 @@ def it_does_not_look_for_a_purge_again(patch: Patch):
     patch.setattr(PassedNode, "_may_keep_rows", lambda self: self._keeps_rows or may_keep(self))
 
 
+def a_backup_goes_by_the_mark_alone(patch: Patch):
+    patch.setattr(copies, "KEEPS_META", b"no such state")
+
+
 def it_waits_for_no_refill(patch: Patch):
     patch.setattr(PassedNode, "_copying_elsewhere", lambda _: "")
 
@@ -435,16 +453,13 @@ def a_range_with_one_copy_is_passed(patch: Patch):
 
 
 def it_needs_no_witness(patch: Patch):
-    async def anybody(self, _):
-        return self._node.membership.live_peers()
-
-    patch.setattr(PassedNode, "_witnesses", anybody)
+    patch.setattr(PassedNode, "_next_step", lambda *_: passed_node._Step.DROP)
 
 
 def a_restarted_range_is_a_witness(patch: Patch):
-    obstacle_in = PassedNode._obstacle_in
+    next_step = PassedNode._next_step
     patch.setattr(
-        PassedNode, "_obstacle_in", lambda self, replies, _: obstacle_in(self, replies, 1 << 62)
+        PassedNode, "_next_step", lambda self, replies, _: next_step(self, replies, 1 << 62)
     )
 
 
@@ -469,6 +484,7 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
         it_does_not_look_for_a_purge_again,
         (True, False),
     ),
+    (a_backup_has_the_copy_of_such_a_node, False, a_backup_goes_by_the_mark_alone, True),
     (a_witness_has_lost_its_disk, 1, it_waits_for_no_refill, 0),
     (a_node_is_elected_right_after_its_return, "1", it_leads_without_its_rows, None),
     (a_plain_row_is_deleted_meanwhile, 0, the_plain_purge_passes_it_too, 1),

@@ -52,9 +52,7 @@ _TREND_S = 1_800  # The forecast looks back so far, which spans several purges,
 _TREND_S_MIN = 300  # and needs at least this much.
 _RECOVERY = 1.25  # A level ends only this far above its boundary, so that it does not flap.
 _THREAT_SHARE = 1 / 4  # Of the room that is left for writes; so much garbage threatens a disk.
-_OUTWEIGHING_SHARE = (
-    2 / 3
-)  # Of a store's bytes and rows: twice what a returning node would copy.
+_OUTWEIGHING_SHARE = 2 / 3  # Of a store: twice what a returning node would copy.
 _S = 1_000_000_000
 
 _log = logging.getLogger("anel.node")

@@ -38,7 +38,7 @@ class Trouble(IntFlag):
     LAGGING = 2  # A live follower of this node needs a snapshot.
     REFILLING = 4  # This node has dropped or lost its rows, and can copy more of them now.
     NO_MAJORITY = 8  # One of them holds ranges, and has no quorum without dead nodes.
-    LACKS_LOG = 16  # This node was passed, and does not have all its dropped entries again.
+    LACKS_LOG = 16  # This node was passed, and no leader sends it the entries that it dropped.
 
 
 class GroupReport(msgspec.Struct, frozen=True, array_like=True):
@@ -99,6 +99,14 @@ class GroupWatch:
         """Return whether some Raft group holds ranges, and can commit nothing."""
         return bool(self.reporting(Trouble.NO_MAJORITY) or self.unserved())
 
+    def lacking_logs(self) -> tuple[NodeId, ...]:
+        """List the nodes whose dropped entries keys wait for, if no absence explains that wait."""
+        ring, membership = self._node.ring, self._node.membership
+        if not self.unserved() or membership.dead or ring.token_map.passed:
+            return ()
+        is_refilling = any(map(membership.is_recovering, ring.members))
+        return () if is_refilling else self.reporting(Trouble.LACKS_LOG)
+
     def unable_to_report(self) -> tuple[NodeId, ...]:
         """List the live members that run release 0.7."""
         return tuple(
@@ -145,17 +153,17 @@ class GroupWatch:
             it.log.ownership.leaving or groups.misplaced(it) for it in members
         )
         since_ns = node.env.now_ns() - QUIET_TIMEOUT_MS * groups.stretch * 1_000_000
-        is_sent_rows = any(
-            it.log.needs_snapshot and it.leader and it.heard_ns > since_ns for it in members
-        )
+        led = [it for it in members if it.leader and it.heard_ns > since_ns]
+        is_sent_rows = any(it.log.needs_snapshot for it in led)
+        lacks_log = any(it.log.end < it.log.forgotten and it not in led for it in members)
         has_dropped = bounds.lacks_serial and not bounds.is_passed
         found = {
             Trouble.MISPLACED: holds_others or not groups.is_in_place(),
             Trouble.LAGGING: any(map(self._has_laggard, members)),
             Trouble.REFILLING: is_sent_rows or node.refill.is_copying,
             Trouble.NO_MAJORITY: groups.missed(),
-            Trouble.LACKS_LOG: has_dropped
-            or any(it.log.end < it.log.forgotten for it in members),
+            # A group whose members have all dropped their logs is not even loaded.
+            Trouble.LACKS_LOG: lacks_log or (has_dropped and not is_sent_rows),
         }
         return Trouble(sum(trouble for trouble, is_found in found.items() if is_found))
 
@@ -187,6 +195,8 @@ class GroupWatch:
                 numbers = node.groups.replications()
                 shares = (_share_outside(before + served, number) for number in numbers)
                 self._unserved = float(f"{max(shares, default=0):.2g}")
+            elif before is None and served is None:
+                self._unserved = 0  # The last figure is too old by now.
             before = served
 
 

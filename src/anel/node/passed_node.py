@@ -10,7 +10,8 @@
 
 A crash before the mark has ended starts all this again. If the witnesses are no majority, then::
 
-    it has missed no purge      it ends the mark, checks that again, and serves with its rows
+    it has missed no purge      it ends the mark, checks that again, and serves with its rows;
+                                if a purge has come between, it marks itself again
     it has missed one           the other replicas had the rows at its mark, so one witness is
                                 enough, once no live replica is still copying
     and there is no witness     it stays passed until an operator accepts the loss of its rows
@@ -20,7 +21,8 @@ Source: CORRECTNESS 33; decisions 0128 and 0143.
 
 import logging
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from enum import Enum, auto
 from typing import Protocol
 
 from anel.coordinator.replica import Replica
@@ -47,9 +49,6 @@ META = b"lacks-serial"  # Present from the drop until the rows are back. On disk
 # Present while it tries to return with its rows. It then acts as passed even without a mark.
 KEEPS_META = b"keeps-serial"  # On disk since format 7: never change.
 RETRY_MS = 500
-_NOT_OUTDATED = (
-    "too few nodes have them; it has missed no purge, and is about to serve them again"
-)
 _UNHEARD = "it has not yet heard from enough nodes"
 
 _log = logging.getLogger("anel.ring")
@@ -64,6 +63,14 @@ class Host(healing.Host, Protocol):
     group_keyspaces: Keyspaces
     lost_ranges: LostRanges
     serial_purging: SerialPurging
+
+
+class _Step(Enum):
+    """What a marked node does with its serial rows."""
+
+    DROP = auto()
+    KEEP = auto()
+    GIVE_UP = auto()  # It drops them although some have no witness.
 
 
 class PassedNode:
@@ -122,9 +129,10 @@ class PassedNode:
     @property
     def has_loss_to_accept(self) -> bool:
         """Whether this node keeps outdated rows, or keys wait for entries that it has dropped."""
-        watch = self._node.group_watch
-        lacks_log = self._node.settings.node in watch.reporting(Trouble.LACKS_LOG)
-        return bool(self.obstacle or (lacks_log and watch.unserved()))
+        node = self._node
+        if self._marked_at(node.ring.view) is not None:
+            return bool(self.obstacle)
+        return node.settings.node in node.group_watch.lacking_logs()
 
     def accept_loss(self) -> None:
         """Give up the rows and log entries that no other node may have."""
@@ -149,23 +157,48 @@ class PassedNode:
                     node.store.put_meta(META, None)
                     self._bounds.lacks_serial = False
                     _log.info("this node has its serial rows again")
-            elif mark is not None and mark == dropped_for:
-                await self._unmark(mark, "has dropped its serial rows")
-            elif mark is None and self._may_keep_rows():
-                if self._is_epoch_known_to_all():  # No later purge can pass this node by.
-                    _log.info("this node has missed no purge, and serves with its serial rows")
-                    node.serial_purging.rejoin()
-                    self._stop_keeping()
-            elif mark is not None and self._keeps_rows and self._may_keep_rows():
-                await synced(node.store)
-                await self._unmark(mark, "returns with its serial rows")
-            elif witnesses := await self._witnesses(mark or 0):
-                await self._drop(witnesses)
+            elif mark is None:
+                await self._check_kept_rows()
+            elif mark == dropped_for:
+                await self._propose(RingView.unpassing, mark, "has dropped its serial rows")
+            elif await self._drop_or_keep(mark):
                 dropped_for = mark
                 continue
             await pause(node.env, RETRY_MS)
 
+    async def _drop_or_keep(self, mark: int) -> bool:
+        """Ask for witnesses, and act on their replies; return whether the rows are dropped."""
+        node, replies = self._node, await self._poll_whole_peers()
+        # A node that has marked itself again does not know the epoch of its first mark.
+        step = self._next_step(list(replies.values()), 0 if self._keeps_rows else mark)
+        self._note(step if isinstance(step, str) else "")
+        if step is _Step.KEEP:
+            node.store.put_meta(KEEPS_META, b"\1")
+            await synced(node.store)
+            await self._propose(RingView.unpassing, mark, "returns with its serial rows")
+        if step is _Step.GIVE_UP:
+            self._leave_groups()
+        if is_dropping := step in (_Step.DROP, _Step.GIVE_UP):
+            await self._drop(list(replies))
+        return is_dropping
+
+    def _note(self, obstacle: str) -> None:
+        if obstacle and obstacle != self.obstacle:
+            _log.warning("this node keeps its outdated serial rows, since %s", obstacle)
+        self.obstacle = obstacle
+
     # ------------------------------------------------------------------ a return with the rows
+
+    async def _check_kept_rows(self) -> None:
+        """Look for a missed purge once more, now that no later one can pass this node by."""
+        if not self._may_keep_rows():
+            await self._propose(RingView.passing, None, "is passed again")
+        elif not self._has_current_gossip():
+            self._note(_UNHEARD)
+        else:
+            _log.info("this node has missed no purge, and serves with its serial rows")
+            self._node.serial_purging.rejoin()
+            self._stop_keeping()
 
     def _may_keep_rows(self) -> bool:
         """Return whether the rows are those of a lagging replica, as far as this node has heard.
@@ -176,23 +209,17 @@ class PassedNode:
         is_outdated = node.serial_purging.may_lack_deletions or node.ring.view.accepted_losses
         return not (is_outdated or node.store.recovering)
 
-    def _is_epoch_known_to_all(self) -> bool:
-        """Return whether the gossip of all live peers is of this epoch.
-
-        One of them must have taken part in any purge, so they must be a majority with this node.
-        """
+    def _has_current_gossip(self) -> bool:
+        """Return whether the live peers' gossip is of this epoch, and would show any purge."""
         node, membership = self._node, self._node.membership
         peers = [
             it for it in membership.endpoints() if it.is_alive and it is not membership.own
         ]
-        has_majority = 2 * len(membership.dead) < len(node.ring.members)
+        whole = filter(self._is_whole, (it.node for it in peers))
         return (
-            has_majority
-            and any(self._is_whole(it.node) for it in peers)
-            and all(
-                "release" in it.states and it.states.get("ring_epoch") == node.ring.epoch
-                for it in peers
-            )
+            2 * len(membership.dead) < len(node.ring.members)
+            and all(it.states.get("ring_epoch") == node.ring.epoch for it in peers)
+            and any(map(node.serial_purging.is_followed_by, whole))
         )
 
     def _stop_keeping(self) -> None:
@@ -206,29 +233,20 @@ class PassedNode:
     # ------------------------------------------------------------------ witnesses
 
     def _is_whole(self, peer: NodeId) -> bool:
-        node = self._node
-        return peer not in node.ring.token_map.passed and not node.membership.is_recovering(
-            peer
-        )
+        is_passed = peer in self._node.ring.token_map.passed
+        return not (is_passed or self._node.membership.is_recovering(peer))
 
-    async def _witnesses(self, mark: int) -> list[NodeId]:
-        """List the nodes that have all that this one would drop; none if it must keep its rows."""
+    async def _poll_whole_peers(self) -> dict[NodeId, RangesReply]:
         node, epoch = self._node, self._node.ring.epoch
-        replies = {
+        return {
             peer: reply
             for peer, reply in (await node.lost_ranges.poll(epoch)).items()
             if reply.epoch == epoch == node.ring.epoch
             if peer != node.settings.node and self._is_whole(peer)
         }
-        obstacle = self._obstacle_in(list(replies.values()), mark)
-        if obstacle and obstacle != self.obstacle:
-            _log.warning("this node keeps its outdated serial rows, since %s", obstacle)
-        self.obstacle = obstacle
-        if obstacle == _NOT_OUTDATED:
-            node.store.put_meta(KEEPS_META, b"\1")
-        return [] if obstacle else list(replies)
 
-    def _obstacle_in(self, replies: list[RangesReply], mark: int) -> str:
+    def _next_step(self, replies: list[RangesReply], mark: int) -> _Step | str:
+        """Return what to do with the rows, or why that has to wait."""
         node = self._node
         if not replies:
             return "no undamaged node answers"
@@ -239,36 +257,26 @@ class PassedNode:
         restarted = opened_since(mark, (run for each in replies for run in each.restarted))
         if without(stored, restarted) != stored and not self._has_accepted_loss:
             return "the ring has lost all other copies of some of them"
-        counts, replications = (
-            self._count_witnesses(replies, stored),
-            node.groups.replications(),
-        )
-        if all(it in replications and 2 * counts[it] > replications[it].total for it in counts):
-            return ""
+        counts = self._count_witnesses(replies, stored)
+        copies = {number: it.total for number, it in node.groups.replications().items()}
+        if all(number in copies and 2 * counts[number] > copies[number] for number in counts):
+            return _Step.DROP
         if self._may_keep_rows() and node.history.all_support(Feature.RELEASE_0_8):
-            return _NOT_OUTDATED if self._is_epoch_known_to_all() else _UNHEARD
+            return _Step.KEEP if self._has_current_gossip() else _UNHEARD
         unwitnessed = [number for number, count in counts.items() if not count]
         if self._has_accepted_loss:
-            if unwitnessed:
-                self._leave_groups()
-            return ""
-        if self._may_keep_rows():
-            return "too few nodes have them; it serves them again once all nodes are upgraded"
+            return _Step.GIVE_UP if unwitnessed else _Step.DROP
         if unwitnessed:
-            number = unwitnessed[0]
-            name = node.group_keyspaces.name_of(number) or f"number {number}"
+            name = node.group_keyspaces.name_of(unwitnessed[0]) or f"number {unwitnessed[0]}"
             return f"no live, undamaged node has all its rows of keyspace {name}"
-        return self._copying_elsewhere()
+        if self._may_keep_rows():
+            return "only a minority of the replicas has them, and not all members are upgraded"
+        return self._copying_elsewhere() or _Step.DROP
 
     def _copying_elsewhere(self) -> str:
         """Say so if another replica is about to become a witness without this node's help."""
-        node, watch = self._node, self._node.group_watch
-        if self._marked_at(node.ring.view) is None:
-            return ""  # Nobody reports now, and this node would itself count as lagging.
-        if any(
-            it != node.settings.node
-            for it in watch.reporting(Trouble.REFILLING | Trouble.LAGGING)
-        ):
+        own, watch = self._node.settings.node, self._node.group_watch
+        if any(it != own for it in watch.reporting(Trouble.REFILLING | Trouble.LAGGING)):
             return "too few nodes have them until another replica has finished copying"
         older = watch.unable_to_report()
         return _UNHEARD if any(it not in older for it in watch.unreported()) else ""
@@ -378,7 +386,10 @@ class PassedNode:
                 await pause(env, RETRY_MS)
             await pause(env, 1)
 
-    async def _unmark(self, mark: int, how: str) -> None:
+    async def _propose(
+        self, following: Callable[[RingView, NodeId], RingView], mark: int | None, how: str
+    ) -> None:
+        """Propose to set or end this node's mark, unless that has changed meanwhile."""
         node = self._node
 
         def make(_: Stamp) -> tuple[str, bytes] | None:
@@ -386,7 +397,7 @@ class PassedNode:
             if self._marked_at(view) != mark:
                 return None
             what = f"node {short(node.settings.node)} {how}"
-            return what, encode(view.unpassing(node.settings.node))
+            return what, encode(following(view, node.settings.node))
 
         decided: Signal[object] = Signal()
         node.log.propose(EntryKind.RING, make, decided.fire)

@@ -84,6 +84,12 @@ class SerialPurging(Purging):
         """Whether a peer has reached CLOSED in a purge whose tombstones this node may lack."""
         return any(each.closed > self.progress.synced for each in self._told())
 
+    def is_followed_by(self, peer: NodeId) -> bool:
+        """Return whether a peer has taken part in this purge since its own last mark ended."""
+        progress = dict(self._members()).get(peer)
+        returned_at = dict(self._services.ring.view.returned).get(peer, 0)
+        return progress is not None and progress.epoch >= returned_at
+
     def rejoin(self) -> None:
         """Record the purge that began while this node was passed, and that has removed nothing."""
         instant = max((each.instant for each in self._told()), default=0)

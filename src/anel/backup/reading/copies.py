@@ -41,6 +41,7 @@ from anel.errors import CommandFailed, CorruptData
 from anel.metadata.log_store import META as LOG_META
 from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
+from anel.node.passed_node import KEEPS_META
 from anel.node.passed_node import META as LACKS_SERIAL
 from anel.paxos.acceptor_state import unpack_state
 from anel.paxos.ballot import NO_BALLOT, Ballot
@@ -357,6 +358,7 @@ def _unpassed(copies: Sequence[NodeCopy], latest: RingView) -> list[NodeCopy]:
         copy
         for copy in copies
         if not any(copy.node in dict(view.passed or ()) for view in (latest, copy.view))
+        and not copy.store.get_meta(KEEPS_META)
     ]
 
 

@@ -18,7 +18,6 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.metadata.built_in_placement import may_hold_rows
 from anel.metadata.change_draft import MACHINE
 from anel.node.disk_space import Level, Purgeable
-from anel.node.group_watch import Trouble
 from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
@@ -337,11 +336,7 @@ def _help_for_a_return(node: NodeParts) -> str:
 
 def dropped_logs(evidence: Evidence) -> Iterator[Finding]:
     """A node that has dropped entries votes for no log without them, even if no other has them."""
-    node, watch = evidence.node, evidence.node.group_watch
-    is_refilling = any(map(node.membership.is_recovering, node.ring.members))
-    if not watch.unserved() or node.passing.away() or is_refilling:
-        return
-    if nodes := watch.reporting(Trouble.LACKS_LOG):
+    if nodes := evidence.node.group_watch.lacking_logs():
         commands = " and ".join(f"`anel accept-loss {short(each)}`" for each in nodes)
         yield Finding(
             f"some keys wait for writes that {_names(nodes)} dropped after being passed",

@@ -221,7 +221,7 @@ def test_a_returned_node_is_not_ready_until_it_has_its_serial_rows(shown):
     ring.ring.start(DEAD)
     node = ring.node(DEAD)
     readiness = Readiness(node, lambda: True)
-    node.passed_node._obstacle_in = lambda *_: "no live, undamaged node has them"
+    node.passed_node._next_step = lambda *_: "no live, undamaged node has them"
     ring.until(lambda: "keeps its" in ring.node(0).health.findings()[0].text)
     assert "keeps its outdated serial rows: no live, undamaged node" in readiness.lacks()
     text = shown(ring)
@@ -231,7 +231,7 @@ def test_a_returned_node_is_not_ready_until_it_has_its_serial_rows(shown):
     assert (works["storm"], works["redis"]) == (1, 0)
 
     node.groups.is_in_place = lambda: False
-    del node.passed_node._obstacle_in
+    del node.passed_node._next_step
     ring.until(lambda: "copying its serial" in ring.node(0).health.findings()[0].text)
     assert "copying" in readiness.lacks()
     assert not ring.status(0).nodes[DEAD].in_sync
