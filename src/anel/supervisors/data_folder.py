@@ -369,6 +369,10 @@ def _known_place(node: dict[str, Any]) -> dict[str, str]:
 
 def place(folder: DataFolder, ring: dict[str, Any], offset: int, options: UpOptions) -> None:
     """Give every node its addresses for this run, and write its settings."""
+    served = [node.get("has_served") for node in ring["nodes"]]
+    if len(served) > 1 and all(served) and ring.get("port_offset") != offset:
+        # From a list with other addresses, a node that loses its store would derive another ring.
+        ring["has_changed"] = True
     ring["port_offset"] = offset
     ring["durability"] = options.durability or DURABILITIES[0]
     ring["routing"] = options.routing or ROUTINGS[0]
@@ -409,8 +413,8 @@ def write_settings(folder: DataFolder, ring: dict[str, Any]) -> None:
 def node_text(ring: dict[str, Any], node: dict[str, Any]) -> str:
     """Return the text of one node's anel.toml.
 
-    It lists the ring's members until the first membership change. After that the nodes know the
-    members themselves, and only need seeds to find each other.
+    It lists the ring's members until they or their ports first change. After that the nodes know
+    the members themselves, and only need seeds to find each other.
     """
     has_changed = ring.get("has_changed")
     others = [other["internode"] for other in ring["nodes"] if other is not node]
