@@ -46,7 +46,7 @@ groups:
           summary: "{{ $labels.instance }} found its store damaged and is being refilled"
           description: >-
             All other nodes must stay up until it is whole: put off restarts. `anel status` says
-            what the refill waits for. Look at the disk.
+            what the refill waits for. Look at the disk, and see docs/howto/recover-from-damage.md.
 
       - alert: AnelDiskFull
         expr: anel_disk_level >= 2

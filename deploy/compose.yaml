@@ -11,6 +11,7 @@ services:
       ANEL_ACCESS_KEY_ID: ${ANEL_ACCESS_KEY_ID:?set it in .env}
       ANEL_SECRET_ACCESS_KEY: ${ANEL_SECRET_ACCESS_KEY:?set it in .env}
       # These are created if they are absent. Commas separate several names.
+      ANEL_DECLARE_ENABLED: ${ANEL_DECLARE_ENABLED:-true} # A restore turns it off.
       ANEL_DECLARE_BUCKETS: uploads
       ANEL_DECLARE_QUEUES: jobs
       ANEL_DECLARE_SNS_TOPICS: alerts

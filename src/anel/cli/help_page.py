@@ -55,7 +55,7 @@ GROUPS = {
         "restore": "Restore a backup into a running ring.",
         "limit": "List or set the size limits of Redis databases and buckets.",
         "reclaim": "Free the disk space of deleted data now.",
-        "salvage": "Save what is readable in damaged stores, and list what is lost.",
+        "salvage": "Save what is readable in damaged stores.",
         "accept-loss": "Let a damaged node serve without the data it lost.",
     },
     "Simulate and learn": {

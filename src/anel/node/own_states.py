@@ -62,7 +62,7 @@ def states_of(settings: NodeSettings, store: Store) -> dict[str, str | int]:
         **({} if settings.process is None else {"process": settings.process}),
         **({_ENCRYPTION_KEYS: " ".join(keys)} if keys else {}),
         "recovering": int(store.recovering),
-        "damage": store.damage[:DAMAGE_CHARS_MAX],
+        "damage": store.damage[-DAMAGE_CHARS_MAX:],  # Its end says where the store is.
         "level": level_of(settings),
         **dict(settings.doors),
     }

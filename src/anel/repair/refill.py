@@ -34,7 +34,7 @@ from anel.storage.store import synced
 
 RETRY_MS = 1000  # Between attempts while a node is missing.
 ACCEPTED_TRIES = 10  # After an accepted loss, the refill ends after this many attempts.
-_WAYS_OUT = "restore a backup of it, or accept the loss"
+_WAYS_OUT = "try `anel salvage` before you accept the loss and restore a backup"
 
 _log = logging.getLogger("anel.repair")
 
@@ -103,6 +103,11 @@ class Refill:
     def is_copying(self) -> bool:
         """Whether the store lacks rows of replicas that are not passed (CORRECTNESS 33)."""
         return self._services.store.recovering and not self._has_all_but_passed
+
+    @property
+    def lacks_source(self) -> bool:
+        """Whether the refill waits for rows that no undamaged node can send."""
+        return self.waiting_for.endswith(_WAYS_OUT)
 
     def stop(self) -> None:
         """Stop the refill; the store remains in the recovering state."""

@@ -28,6 +28,7 @@ from anel.ring.change_messages import Join, Joined, Verdict
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Pull, Pulled, Ring
 from anel.ring.ring_view import RING_ID_SIZE, Member, RingView, decode, ring_view
+from anel.storage.folder import HOW_TO, LOST
 from anel.storage.store import Store, synced
 
 _log = logging.getLogger("anel.ring")
@@ -41,7 +42,8 @@ RETRY_MS = 500
 SAY_EVERY_NS = 10_000_000_000
 FORGOTTEN = (
     "the damaged store held the ring's view, and no member has connected yet; they will when "
-    "they are up. If this node was alone in its ring, move its data folder away to start anew"
+    "they are up. If this node ran alone, keep its folder, stop it and run `anel salvage`; see "
+    f"{HOW_TO}"
 )
 
 Outcome: TypeAlias = ConfigurationError | str | None
@@ -171,9 +173,7 @@ class Joining:
         is_here = known is not None and known.address == own.address
         if is_here and not (self._may_have_asked or self._store.recovering):
             # It must not vote as the member that it was. The node restarts, and is refilled.
-            self._store.distrust(
-                "the store was lost: the ring has a member with this node's id"
-            )
+            self._store.distrust(f"{LOST}: the ring has a member with this node's id")
             return "its store has to be set aside first"
         # It was decided before a crash or a lost reply. Or the store was damaged, and the view
         # with it: a member is one wherever it listens by now.

@@ -22,6 +22,7 @@ import msgspec
 from anel.env import Env, NodeId, short
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
+from anel.storage.folder import LOST
 from anel.storage.store import Store
 
 Marks: TypeAlias = tuple[int, ...]
@@ -124,7 +125,7 @@ class FirstDisks:
         if _differ(own, theirs):
             if self._is_contradicted(own, theirs) and self.gives_way_to(peer, told):
                 reason = f"node {short(peer)} knows an earlier disk of this node"
-                self._store.distrust(f"the store was lost: {reason} {self._note_of(own)}")
+                self._store.distrust(f"{LOST}: {reason} {self._note_of(own)}")
             return False
         merged = tuple(one or other for one, other in zip_longest(own, theirs, fillvalue=0))
         # A node without a mark must not take the side of a founder that may yet give way.

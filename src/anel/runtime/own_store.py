@@ -16,6 +16,7 @@ from anel.runtime.env import RuntimeEnv
 from anel.runtime.identity import STORE, Identity, note_store, outlive
 from anel.runtime.machine import Machine
 from anel.runtime.threads import SyncThread
+from anel.storage.folder import LOST
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
@@ -139,9 +140,7 @@ class OwnStore:
                 "of this node"
             )
         elif self.is_new:
-            store.distrust(
-                "the store was lost: other nodes have seen an earlier generation of this node"
-            )
+            store.distrust(f"{LOST}: other nodes have seen an earlier generation of this node")
 
     def close(self, *, flush: bool) -> None:
         """Close the store: durably if `flush` is set, otherwise as a crash would."""

@@ -46,6 +46,7 @@ from anel.runtime.siblings import Siblings
 
 DRAIN_S = 3.0  # How long requests in flight get to finish.
 PARENT_PERIOD_S = 0.5
+UNCOLLECTED_S_MAX = 60  # A node that does not get to serve may wait for an operator for days.
 SETTLE_S = 0.25  # The delay from opening the doors to collecting the garbage of startup.
 
 for door in DOORS.values():  # Import now, while `anel up` has not yet told the node to start.
@@ -160,6 +161,7 @@ class NodeProcess:
             self.stop("the parent process has exited")
 
     async def _announce(self) -> None:
+        self._loop.call_later(UNCOLLECTED_S_MAX, gc.enable)
         await self.server.serving()
         if not self.server.is_serving:
             return  # The node has left its ring, which it reports when it stops.

@@ -40,6 +40,7 @@ from anel.runtime.admin.measures import (
 from anel.runtime.admin.overload import OverloadWatch
 from anel.runtime.admin.readiness import Readiness
 from anel.runtime.admin.role_orders import RoleOrders
+from anel.runtime.admin.scrub_progress import ScrubProgress
 from anel.runtime.born import settings_of
 from anel.runtime.cpu_wait import CpuWait
 from anel.runtime.encryption_file import read_encryption_keys
@@ -65,13 +66,13 @@ from anel.runtime.net.wiretap import Wiretap
 from anel.runtime.open_files import clients_max
 from anel.runtime.own_store import OwnStore, StoreKind
 from anel.runtime.reserve import Reserve
-from anel.runtime.scrub_progress import ScrubProgress
 from anel.runtime.siblings import Siblings
 from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, load
 from anel.runtime.upkeep import Upkeep
 from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
+from anel.storage.folder import HOW_TO, aside_in
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
 from anel.system.sockets import HAS_UNIX_SOCKETS
@@ -178,6 +179,7 @@ class NodeServer:
         self._quota: ClientQuota | None = None
         self._make_host: Callable[..., DoorHost] | None = None
         self._restarting: asyncio.Task[None] | None = None
+        self._start_empty: Callable[[], None] | None = None  # See `NodeAdmin`.
         self._is_serving = asyncio.Event()
         self._process = b""
         self._started_ns = 0
@@ -357,6 +359,12 @@ class NodeServer:
         self._keep_reserve()  # Before the first write is acknowledged.
         if store.damage:
             log.error("store damaged: %s", store.damage)
+        if aside := aside_in(store.damage):
+            log.error(
+                "keep %s: if no other node can refill this one, `anel salvage` recovers its "
+                "data from there; see %s",
+                *(aside, HOW_TO),
+            )
         doors = tuple(
             (name, address_text(self.reached[name])) for name in DOORS if name in self.addresses
         )
@@ -521,6 +529,8 @@ class NodeServer:
             faults_at=self._faults_at,
             backups=self._backups,
             role_orders=self._role_orders(),
+            data=self._data if self._store_kind == "rocks" else None,
+            start_empty=self._start_empty,
             scrub_age_s=lambda: self._scrub.age_s if self._scrub else -1,
             advice_when_down=self.config.advice_when_down,
             function_states=lambda: self.functions.states() if self.functions else {},
@@ -561,16 +571,26 @@ class NodeServer:
         Monitors can then see what the node is waiting for, instead of taking it to be hung.
         """
         if self._opening is None and self.departure is None and "http" in self.ports.bound:
-            self._opening = vital_task(self._loop, self.ports.open("http"), self._fatal)
+            self._opening = vital_task(self._loop, self._open_early(), self._fatal)
+
+    async def _open_early(self) -> None:
+        await self.ports.open("http")
+        if (
+            self.node.store.recovering
+        ):  # It may wait for an operator, whose commands log in here.
+            await self._serve_orders()
+
+    async def _serve_orders(self) -> None:
+        if self._orders is None and self._store_kind == "rocks" and HAS_UNIX_SOCKETS:
+            self._orders = await self._role_orders().serve(
+                self._loop, self._data, self._take_order
+            )
 
     async def _open_each_door(self, earlier: asyncio.Task[None] | None) -> None:
         if earlier is not None:
             await earlier
         self.ports.queue_clients()
-        if self._store_kind == "rocks" and HAS_UNIX_SOCKETS:
-            self._orders = await self._role_orders().serve(
-                self._loop, self._data, self._take_order
-            )
+        await self._serve_orders()
         if self._creator is not None:
             assert self._logins is not None
             await self._creator.start(self.node, self.ports, self._logins, self._encryption)
@@ -690,7 +710,7 @@ class NodeServer:
             self._founding.correct(self._node, links.refused_peers())
         if store is not None and store.found_corrupt and self._restarting is None:
             log.error(
-                "store damaged: %s; restarting, then recovering from the other replicas",
+                "store damaged: %s; restarting, then recovering from the other replicas, if any",
                 store.damage,
             )
             self._restarting = vital_task(self._loop, self._start_over(), self._fatal)

@@ -21,6 +21,7 @@ Source: CORRECTNESS 6.
 """
 
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -35,6 +36,10 @@ _WITH_CHANGES = 2  # Adds pending changes of large rows.
 _FIRST_FORMAT = 1
 _NOTE = "DAMAGED"
 _FORMAT_TEXT = "anel store format "
+
+HOW_TO = "docs/howto/recover-from-damage.md"
+LOST = "the store was lost"  # Then the store that is set aside is a new, empty one.
+_ASIDE = re.compile(r"; set aside in (.*damaged-\d+)")  # Earlier releases write this too.
 
 
 class StoreFolder:
@@ -188,6 +193,17 @@ def note_in(store: Path) -> str:
     return (
         (store / _NOTE).read_text(errors="replace").strip() if (store / _NOTE).exists() else ""
     )
+
+
+def with_aside(damage: str, aside: Path | None) -> str:
+    """Add to a description of damage, which nodes gossip, where the store was set aside."""
+    return f"{damage}; {'nothing of it is left' if aside is None else f'set aside in {aside}'}"
+
+
+def aside_in(damage: str) -> str:
+    """Return the folder that holds the data of a damaged store, or "" if there is none."""
+    found = _ASIDE.search(damage)
+    return found[1] if found and not damage.startswith(LOST) else ""
 
 
 def write_durably(path: Path, text: str, *, mode: int = 0o666) -> None:

@@ -1,8 +1,8 @@
 """Opens a store's folder; a damaged store is set aside and replaced by an empty one.
 
 These count as damage: a missing part, a note left by a process that read corrupt bytes, a
-Corruption or missing-file error from RocksDB, a manifest that is shorter or older than the
-ledger says, and a sequence number below the ledger's. Anything beyond the ledger that a power
+Corruption or missing-file error from RocksDB, EIO on a read, a manifest that is shorter or older
+than the ledger says, and a sequence number below the ledger's. Anything beyond the ledger that a power
 loss tore, in a commit log or the manifest, was never acknowledged and is dropped. Other errors
 (permissions, no space, too many open files) raise DiskFailed: the node does not start, and
 nothing is changed.
@@ -10,8 +10,10 @@ nothing is changed.
 Source: CORRECTNESS 6.
 """
 
+import errno
 import logging
 import os
+import re
 import shutil
 from collections.abc import Callable, Collection, Mapping
 from contextlib import closing
@@ -21,9 +23,9 @@ from typing import NamedTuple
 from rocksdict import Rdict
 
 from anel.errors import DiskFailed
-from anel.limits import CACHE_BYTES
+from anel.limits import CACHE_BYTES, MIB
 from anel.storage.checkpoint import copy_checkpoint, is_table, link
-from anel.storage.folder import StoreFolder, size_of
+from anel.storage.folder import StoreFolder, size_of, with_aside
 from anel.storage.key_spaces import META, RECOVERING
 from anel.storage.ledger import Ledger, Mark, manifest_in_use, manifest_path, read_mark
 from anel.storage.parts.copies import PARTS, link_parts
@@ -38,9 +40,11 @@ from anel.storage.rocks_options import (
 )
 from anel.system.files import sync_folder
 
-GONE = "the store is gone; nothing of it is left, being refilled from the other replicas"
+GONE = with_aside("the store is gone", None)
 _log = logging.getLogger("anel.storage")
 _LOOKS = 10
+# How RocksDB reports EIO on a read. On a write it is no damage: nothing acknowledged is lost.
+_BAD_SECTOR = re.compile(rf"IO error: While (pread|reading) .*: {os.strerror(errno.EIO)}")
 
 
 class Opened(NamedTuple):
@@ -73,8 +77,8 @@ def open_folder(
         return _create(
             folder, GONE if must_exist and not folder.is_creating() else "", now_ns, cache_bytes
         )
-    damage = folder.missing_part()
-    mark = read_mark(folder.synced)
+    damage = folder.missing_part() or _unreadable_file(folder)
+    mark = None if damage else read_mark(folder.synced)
     if not damage and mark is None:
         damage = "the file synced is missing or unreadable"
     if not damage and mark is not None:
@@ -84,14 +88,7 @@ def open_folder(
         if isinstance(opened, Opened):
             return opened
         damage = opened
-    aside = folder.set_aside()
-    where = "nothing of it is left" if aside is None else f"set aside in {aside}"
-    return _create(
-        folder,
-        f"{damage}; {where}, being refilled from the other replicas",
-        now_ns,
-        cache_bytes,
-    )
+    return _create(folder, with_aside(damage, folder.set_aside()), now_ns, cache_bytes)
 
 
 def create_from_copy(
@@ -148,7 +145,24 @@ def _put_metas(folder: StoreFolder, metas: Mapping[bytes, bytes]) -> None:
 def damage_in(error: BaseException) -> str:
     """Return the text of a RocksDB error if it reports damage, otherwise ""."""
     text = str(error)
-    return text if text.startswith("Corruption") or "No such file" in text else ""
+    is_damage = text.startswith("Corruption") or "No such file" in text
+    return text if is_damage or _BAD_SECTOR.search(text) else ""
+
+
+def _unreadable_file(folder: StoreFolder) -> str:
+    """Describe a bad sector in the files that are checked before RocksDB opens, or return ""."""
+    database = folder.database
+    logs = sorted(database.glob("MANIFEST-*")) + sorted(database.glob("*.log"))
+    for path in filter(Path.exists, (folder.synced, database / "CURRENT", *logs)):
+        with path.open("rb") as file:
+            try:
+                while file.read(MIB):
+                    pass
+            except OSError as error:
+                if error.errno != errno.EIO:
+                    raise
+                return f"{path.name} cannot be read: {error.strerror}"
+    return ""
 
 
 def missing_values(database: Rdict, folder: Path) -> str:

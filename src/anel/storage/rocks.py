@@ -667,7 +667,7 @@ class RocksStore(RecordStore):
             self.found_corrupt = True
             self.damage = damage
             self._note(damage)
-            return CorruptData(f"{damage}; restart the node: its store will be refilled")
+            return CorruptData(f"{damage}; the node sets its store aside, see `anel status`")
         if "ncomplete" in text:
             return Overloaded("the disk cannot keep up with the writes; retry shortly")
         return DiskFailed(f"the disk refuses writes: {text}")

@@ -23,6 +23,7 @@ from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.opening import damage_in, missing_values, release
 from anel.storage.parts.copies import PARTS
 from anel.storage.parts.folder import name_of, read_part
+from anel.storage.parts.states import LOST_STATE
 from anel.storage.parts.stubs import file_of, filled, hollow, is_stub
 from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_options import STATES_FAMILY, STRICT, write_options
@@ -77,6 +78,10 @@ class StoreCopy:
     def is_recovering(self) -> bool:
         """Whether its node was being refilled after damage, so that rows may be missing."""
         return next(self._run(self._states, RECOVERING, after(RECOVERING)), None) is not None
+
+    @property
+    def has_lost_parts(self) -> bool:
+        return next(self._run(self._states, LOST_STATE, after(LOST_STATE)), None) is not None
 
     @property
     def has_changes(self) -> bool:

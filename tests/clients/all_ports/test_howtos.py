@@ -58,7 +58,16 @@ NOT_RUN = [
     (".*", r"\s*(struck|problem|warning|healing|purge) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
-    ("compose", "", "it needs containers: tests/containers"),
+    (
+        "compose",
+        "",
+        "tests/containers and tests/process/commands/test_compose_recipes.py play it",
+    ),
+    (
+        "recover-from-damage",
+        "",
+        "test_compose_recipes.py and test_salvaged_rings.py play it",
+    ),
     ("branch-a-ring", "pytest ", "tests/process/testing/test_starting_data.py runs it"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
     ("deploy", "python -m bench.large_store", "it writes stores of 1 and 10 GiB"),

@@ -11,14 +11,13 @@ from pathlib import Path
 
 import pytest
 import redis
-import yaml
 
 from anel.registry import base_ports
 from anel.runtime.net.reached import TELLING_DOORS
 from tests.clients.kit.compose_clients import Clients, clients_of, fetch
+from tests.process.kit.compose import environment
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
-from tools.source import ROOT
 
 ANEL = str(Path(sys.executable).with_name("anel"))
 FIRST = {
@@ -81,13 +80,12 @@ def node(tmp_path):
 
 
 def test_variables_alone_give_a_login_on_every_port_and_replace_it_at_a_restart(node):
-    service = yaml.safe_load((ROOT / "deploy/compose.yaml").read_text())["services"]["anel"]
     published = {
         "ANEL_ADVERTISE_RESP_PUBLISHED": "127.0.0.1:0",
         "ANEL_ADVERTISE_CQL_PUBLISHED": "127.0.0.1:0",
         "ANEL_ADVERTISE_KAFKA_PUBLISHED": "localhost:0",
     }
-    variables = service["environment"] | published
+    variables = environment(FIRST) | published
     first = clients_of("127.0.0.1", FIRST, node.ports)
     with node.running(variables | FIRST):
         wait_until(lambda: node.anel("ready").returncode == 0)

@@ -1,6 +1,7 @@
 """Damage to a store's files (anel.storage.opening, folder, ledger): noticed, set aside."""
 
 import errno
+import io
 import resource
 import shutil
 import time
@@ -12,6 +13,7 @@ from typing import cast
 import pytest
 
 from anel.errors import ConfigurationError, CorruptData, DiskFailed, UnknownFormat
+from anel.storage.folder import aside_in
 from anel.storage.opening import missing_values
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import STATES_FAMILY
@@ -126,7 +128,7 @@ def test_damage_found_at_open_sets_the_whole_store_aside(path: Path, case: str) 
     store = open_store(path)
     assert store.recovering
     assert told in store.damage
-    assert "refilled from the other replicas" in store.damage
+    assert aside_in(store.damage) == (str(path / "damaged-1") if was_there else "")
     assert numbers_in(store) == []
     assert (path / "damaged-1").exists() == was_there
     store.close()
@@ -400,3 +402,39 @@ def test_a_disk_that_refuses_a_side_file_is_told_with_the_store_and_its_lock_is_
     store = open_store(path)
     assert numbers_in(store) == list(range(ROWS))
     store.close()
+
+
+@pytest.mark.parametrize(
+    ("doing", "is_damage"),
+    [
+        ("pread offset 4096 len 3997", True),
+        ("reading file sequentially", True),
+        ("appending to file", False),
+        ("fdatasync", False),
+    ],
+)
+def test_eio_is_damage_only_on_a_read(path: Path, doing: str, is_damage: bool) -> None:
+    store = open_store(path)
+    fault = store.fault(Exception(f"IO error: While {doing}: 000012.sst: Input/output error"))
+    assert isinstance(fault, CorruptData if is_damage else DiskFailed)
+    store.close()
+    open_store(path).close()
+    assert (path / "damaged-1").exists() == is_damage
+
+
+@pytest.mark.parametrize("pattern", ["*.log", "MANIFEST-*", "CURRENT"])
+def test_a_bad_sector_at_the_start_is_damage(path: Path, pattern: str, monkeypatch) -> None:
+    class BadSector(io.BytesIO):
+        def read(self, *_):
+            raise OSError(errno.EIO, "Input/output error")
+
+    bad, real = only(path, pattern).stat(), Path.open
+
+    def opening(file, *args, **options):
+        is_bad = file.exists() and file.stat().st_ino == bad.st_ino
+        return BadSector() if is_bad else real(file, *args, **options)
+
+    monkeypatch.setattr(Path, "open", opening)
+    store = open_store(path)
+    store.close()
+    assert "cannot be read: Input/output error; set aside in" in store.damage

@@ -28,6 +28,7 @@ from typing import Any, Literal
 import msgspec
 
 from anel import __version__
+from anel.backup.losses import losses_for_manifest
 from anel.backup.restoring.runs import Run
 from anel.backup.unfinished import runs_in, unfinished_in
 from anel.data.schema.schema import Schema
@@ -192,6 +193,8 @@ class DiskCheckpoints:
             has_changes=bool(store.large.waiting),
             is_recovering=store.recovering,
             runs=runs_in(store, node.schema.schema),
+        ) | losses_for_manifest(
+            self._data, node.settings.node, lacks_parts=bool(store.parts.lost)
         )
 
     def keep(self, instant: Instant, done: Done) -> None:
@@ -236,7 +239,8 @@ class DiskCheckpoints:
             answer(msgspec.json.encode(outcome))
 
         if order.do == "checkpoint-probe":
-            tell({"members": [member.node.hex() for member in self._node.ring.view.members]})
+            members = self._node.ring.view.members if self._node.ring.is_formed else ()
+            tell({"members": [member.node.hex() for member in members]})
         elif order.do == "checkpoint-take":
             self._node.checkpoints.take(tell, stopped)
         else:

@@ -40,6 +40,7 @@ class Entry(msgspec.Struct):
         files: The chunks of each file of the folder that `anel restore` reads.
         sent_bytes: The total size of the chunks that the target lacked.
         unfinished: The restores into the ring that had not ended.
+        losses: Why it may lack data through damage (`anel.backup.losses`).
     """
 
     name: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.-]*$")]
@@ -51,6 +52,7 @@ class Entry(msgspec.Struct):
     files: dict[_Path, list[Chunk]]
     sent_bytes: int = 0
     unfinished: list[Unfinished] = []
+    losses: list[str] = []
 
     def pieces(self) -> Iterator[Piece]:
         for path in self.files:
@@ -74,6 +76,7 @@ class Heading(msgspec.Struct, order=True):
     name: str
     ring_id: str
     unfinished: list[Unfinished] = []
+    losses: list[str] = []
 
 
 class Contents(msgspec.Struct):

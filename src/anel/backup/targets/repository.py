@@ -43,7 +43,7 @@ from anel.backup.targets.entries import (
     seal,
 )
 from anel.backup.targets.progress import Step, tell
-from anel.backup.targets.retention import Keep, surplus
+from anel.backup.targets.retention import Keep, before_losses, surplus
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import INCOMING, Target, open_target
 from anel.errors import CommandFailed
@@ -83,6 +83,7 @@ class Pruned(NamedTuple):
         keep: The numbers that were applied, including those that the target remembered.
         is_versioned: Whether the bucket has kept what was deleted, as older versions.
         needed: The backups that were kept only because of an unfinished restore.
+        before_losses: Those that were kept only because later ones may lack data through damage.
     """
 
     removed: list[str]
@@ -90,6 +91,7 @@ class Pruned(NamedTuple):
     keep: Keep
     is_versioned: bool
     needed: Sequence[str] = ()
+    before_losses: Sequence[str] = ()
 
 
 class _Lease:
@@ -263,7 +265,8 @@ class Repository:
         backups = list(self.each(Heading))
         old = surplus(backups, keep) - {spared}
         needed_names = old & needs(self, backups) if old else set()
-        removed = sorted(old - needed_names)
+        whole = old & before_losses(backups)
+        removed = sorted(old - needed_names - whole)
         is_versioned = self.target.delete([_name_of(name) for name in removed])
         own = _PRUNING + token_hex(8)
         with (
@@ -294,7 +297,9 @@ class Repository:
             )
             freed_bytes = sum(leftovers.values()) + unused.size_bytes
             Step("deleting").run(delete, items, freed_bytes)
-        return Pruned(removed, freed_bytes, keep, is_versioned, sorted(needed_names))
+        return Pruned(
+            removed, freed_bytes, keep, is_versioned, sorted(needed_names), sorted(whole)
+        )
 
     def _remember(self, keep: Keep) -> Keep:
         """Store the numbers of daily and weekly backups, and fill in those that are not given.

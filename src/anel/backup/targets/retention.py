@@ -17,14 +17,29 @@ class Keep(NamedTuple):
 
 def surplus(backups: Iterable[Heading], keep: Keep) -> set[str]:
     """Return the names of the backups that no rule keeps."""
-    by_ring: dict[str, list[Heading]] = {}
-    for backup in sorted(backups, reverse=True):
-        by_ring.setdefault(backup.ring_id, []).append(backup)
     names: set[str] = set()
-    for own in by_ring.values():
+    for own in _by_ring(backups):
         kept = _last_of_each(own, _day, keep.daily) | _last_of_each(own, _week, keep.weekly)
         names |= {backup.name for backup in own[keep.newest :]} - kept
     return names
+
+
+def before_losses(backups: Iterable[Heading]) -> set[str]:
+    """Return each ring's last whole backup, and the last before each loss that its newest names."""
+    names: set[str] = set()
+    for own in _by_ring(backups):
+        names.update([each.name for each in own if not each.losses][:1])
+        for loss in own[0].losses:
+            names.update([each.name for each in own if loss not in each.losses][:1])
+    return names
+
+
+def _by_ring(backups: Iterable[Heading]) -> Iterable[list[Heading]]:
+    """Return the backups of each ring, the newest first."""
+    by_ring: dict[str, list[Heading]] = {}
+    for backup in sorted(backups, reverse=True):
+        by_ring.setdefault(backup.ring_id, []).append(backup)
+    return by_ring.values()
 
 
 def _last_of_each(

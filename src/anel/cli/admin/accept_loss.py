@@ -3,6 +3,7 @@
 from anel.cli.admin.status import gather, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.screen import emit
+from anel.storage.folder import HOW_TO, aside_in
 from anel.supervisors.data_folder import DataFolder
 
 
@@ -31,6 +32,13 @@ def accept_loss(
         question = "Give up the serial rows and log entries that only this node has or had?"
     elif not yes:
         click.echo(f"node {name}: {node['damage'] or 'no damage is known'}", err=True)
+    aside = aside_in(node["damage"])
+    if aside and not yes:
+        click.echo(
+            "The node would go on WITHOUT ANY of the data in that store. Try `anel salvage` "
+            f"first, which recovers all that can be read; see {HOW_TO}",
+            err=True,
+        )
     if not yes:
         click.confirm(question, abort=True)
     door = node["doors"].get("http")
@@ -43,4 +51,6 @@ def accept_loss(
         else "continues with the data it has"
     )
     text = f"node {name} {goes_on}; `anel status` says what is left to do"
+    if aside:
+        text += f"\nkeep {aside}, which was set aside: `anel salvage` can still read it"
     emit({"node": node["id"]}, as_json=as_json, text=lambda: text)

@@ -101,6 +101,10 @@ def gather(contact: Contact, folder: DataFolder) -> dict[str, Any]:
         key=_naturally,
     )
     report["problems"] = [by_number(line, report["nodes"]) for line in problems]
+    aftermath = (line for own in owns.values() for line in own.get("aftermath", ()))
+    report["aftermath"] = [
+        by_number(line, report["nodes"]) for line in dict.fromkeys(aftermath)
+    ]
     troubled = max((first, *owns.values()), key=trouble_in)
     report["health"] = joined_verdict(troubled, owns.values(), report["nodes"])
     report["measurements"] = {id_: own.get("measurements") for id_, own in owns.items() if id_}
@@ -368,6 +372,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
     ]
     if damage:
         pairs.append(("damage", "\n".join(damage)))
+    if report.get("aftermath"):
+        pairs.append(("past damage", "\n".join(map(printable, report["aftermath"]))))
     pairs.append(("next", report["next_step"] or "nothing to do"))
     return pairs
 

@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from anel.backup.losses import loss_warning, losses_for_manifest, losses_of
 from anel.backup.node.checkpoint_files import (
     MANIFEST,
     checkpoint_folder,
@@ -52,11 +53,12 @@ from anel.printable import printable
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
 from anel.repair.serial_purging import META as SERIAL_PURGE_META
+from anel.ring.ring import META as RING_META
 from anel.runtime.identity import STORE, has_left
 from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders
 from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
-from anel.storage.folder import write_durably
+from anel.storage.folder import HOW_TO, write_durably
 from anel.storage.parts.copies import PARTS, link_parts
 from anel.storage.store_copy import StoreCopy
 from anel.supervisors.data_folder import DataFolder
@@ -68,6 +70,7 @@ _PROBE_S = 3.0
 _OLDER = "some nodes run an earlier release"
 _FULL = "a node's disk has no room for a checkpoint"
 _OTHERS = "the ring has other nodes too"
+_AFTER_DAMAGE = f"keep your earlier backups, and see `anel salvage` in {HOW_TO}"
 
 Manifests = dict[str, dict[str, Any]]
 
@@ -116,6 +119,9 @@ def backup(data: str, node: int | None, to: str | None, *, as_json: bool) -> Non
     target = Path(to) if to is not None else folder.path / "backups" / name
     manifests, reason = copy_nodes(folder, target, node, with_ids=to is None)
     _report(target, manifests, reason, as_json=as_json)
+    damaged = [each for each in manifests.values() if each["recovering"]]
+    if damaged and 2 * len(damaged) > len(damaged[0]["members"]):
+        raise CommandFailed(f"{target} lacks the data of the damaged stores: {_AFTER_DAMAGE}")
 
 
 def copy_nodes(
@@ -144,6 +150,7 @@ def copy_nodes(
 def _report(target: Path, manifests: Manifests, reason: str, *, as_json: bool) -> None:
     is_one = is_instant(list(manifests.values()))
     answer = {"backup": str(target), "is_instant": is_one, "nodes": manifests}
+    answer["losses"] = losses_of(manifests.values())
     answer["unfinished"] = msgspec.to_builtins(unfinished_of(manifests.values()))
     emit(
         answer, as_json=as_json, text=lambda: _text(target, manifests, "" if is_one else reason)
@@ -331,7 +338,8 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
     if not _is_whole(source):
         raise CommandFailed(
             f"the store in {source} is missing or damaged: start its node, which recovers "
-            "from the other replicas, or back up the other nodes one by one with --node K"
+            "from the other replicas, or back up the other nodes one by one with --node K. "
+            f"If there are none, {_AFTER_DAMAGE}"
         )
     parts = _database(source).with_name(PARTS)
     try:
@@ -342,17 +350,19 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
         raise DiskFailed(f"the files in {parts} cannot be copied: {error}") from error
     identity = json.loads((source / "node.json").read_bytes())
     with closing(StoreCopy(target / "db")) as store:
-        schema = opened_schema(store)
+        if store.is_recovering and store.get_meta(RING_META) is None:
+            raise CommandFailed(f"the node in {source} has lost its store: {_AFTER_DAMAGE}")
+        node, schema = NodeId(bytes.fromhex(identity["node_id"])), opened_schema(store)
         purges = [store.get_meta(name) for name in (PURGE_META, SERIAL_PURGE_META)]
         manifest = manifest_of(
             identity["cluster_name"],
-            NodeId(bytes.fromhex(identity["node_id"])),
+            node,
             opened_view(store),
             schema,
             has_changes=store.has_changes,
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),
-        )
+        ) | losses_for_manifest(source, node, lacks_parts=store.has_lost_parts)
     if instant is not None:
         manifest["instant"] = msgspec.to_builtins(instant)
     manifest = with_files(manifest, target)
@@ -382,6 +392,7 @@ def _text(target: Path, copies: Manifests, reason: str) -> str:
         for name, copy in copies.items()
         if copy["recovering"]
     ]
+    lines += map(loss_warning, losses_of(copies.values()))
     lines += (printable(each.warning()) for each in unfinished_of(copies.values()))
     lines.append(
         "its files are hard links to the ring's files: copy the backup to another disk to "

@@ -543,6 +543,8 @@ def salvage(*, as_json: bool, **given: Any) -> int:
 def accept_loss(*, node: str, yes: bool, data: str, contact: str | None, as_json: bool) -> None:
     """Let NODE serve again after store damage without the data that only it held.
 
+    Try `anel salvage` first: it recovers the data of a store that was set aside.
+
     For rows of which there was one copy. A passed node that keeps its outdated serial rows deletes
     them. NODE is a number of `anel up`, or an id's beginning.
     """

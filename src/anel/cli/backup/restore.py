@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from anel.backup.losses import loss_warning, losses_of
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.reading.selection import (
     Keys,
@@ -112,6 +113,8 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             table.is_serial for table in run.tables
         ):
             _tell(_MAY_BE_TORN)
+        for loss in losses_of(backup.manifests.values()):
+            _tell(f"warning: {loss_warning(loss)}")
         keys = next((table for table in run.tables if table.has_elements), None)
         has_scripts = not options.only and any(table.keyspace == REDIS for table in run.tables)
         scripts, roles = backup.scripts() if has_scripts else [], backup.roles()

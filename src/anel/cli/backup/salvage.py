@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from anel.backup.losses import note_loss
 from anel.backup.reading.backup_set import BackupSet, manifests_below, read_manifest
 from anel.backup.salvaging.salvage import REPORT, Origin, Salvage, Verdict
 from anel.backup.targets.fetching import local_backup
@@ -82,6 +83,8 @@ def run(options: SalvageOptions) -> dict[str, Any]:
         assert first is not None
         store = job.copies[0].store
         if store.folder != first.live or first.missing_part() or store.findings:
+            if not verdict.is_whole:
+                note_loss(first.root.parent, "a salvage could not save everything", time.time())
             aside = job.install(first)
             answer |= {"is_installed": True, "report": str(first.live / REPORT)}
             answer["set_aside"] = str(aside or "")

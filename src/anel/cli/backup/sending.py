@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from anel import __version__
+from anel.backup.losses import loss_warning, losses_of
 from anel.backup.node.checkpoint_files import MANIFEST
 from anel.backup.targets.entries import Chunk, Entry, Piece
 from anel.backup.targets.progress import Step
@@ -35,6 +36,8 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
     """Back up a ring, and then prune the target unless `keep` is None."""
     repository.names()  # A wrong target fails before any node is paused.
     ring = _Ring(contact)
+    if not ring.status["is_ready"] and (problems := ring.status.get("problems")):
+        raise CommandFailed(f"no backup was made: {problems[0]}; see `anel status`")
     taken_s = time.time()
     instant = ring.take()
     try:
@@ -47,9 +50,8 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
             nodes=len(instant["nodes"]),
             files=ring.files(instant["id"], instant["nodes"]),
         )
-        entry.unfinished = unfinished_of(
-            ring.manifest(entry, node) for node in instant["nodes"]
-        )
+        manifests = [ring.manifest(entry, node) for node in instant["nodes"]]
+        entry.unfinished, entry.losses = unfinished_of(manifests), losses_of(manifests)
         archived = repository.add(entry, lambda piece: ring.read(instant["id"], piece))
     except FileChanged as error:
         with suppress(AnelError):  # Otherwise the next run tells the node.
@@ -75,6 +77,7 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
         f"{instant['pause_ms']} ms",
         *(f"node {node[:8]} was away; the others hold its rows" for node in instant["missing"]),
         *(printable(each.warning()) for each in entry.unfinished),
+        *map(loss_warning, entry.losses),
     ]
     if archived:
         lines.append(f"{archived:,} archived chunks were sent again; {ARCHIVE_ADVICE}")

@@ -4,6 +4,7 @@ from typing import Any
 
 import msgspec
 
+from anel.backup.losses import loss_warning
 from anel.backup.targets.entries import Entry, Heading
 from anel.backup.targets.repository import BACKUPS, CHUNKS, Pruned, Repository
 from anel.backup.targets.retention import Keep
@@ -41,6 +42,7 @@ def list_backups(repository: Repository, *, as_json: bool) -> None:
         for facts in backups
         for each in msgspec.convert(facts["unfinished"], list[Unfinished])
     )
+    lines += (f"{it['name']}: {loss_warning(loss)}" for it in backups for loss in it["losses"])
     emit({"backups": backups}, as_json=as_json, text=lambda: "\n".join(lines))
 
 
@@ -105,11 +107,13 @@ def pruned_text(pruned: Pruned) -> str:
         text += f"\nthe target keeps {keep.daily} daily and {keep.weekly} weekly backups"
     if pruned.needed:
         text += f"\nkept until the ring's restores have ended: {', '.join(pruned.needed)}"
+    if pruned.before_losses:
+        text += f"\nkept, since later backups may lack data: {', '.join(pruned.before_losses)}"
     return text
 
 
 def facts_of(entry: Entry) -> dict[str, Any]:
-    names = ("name", "taken_at", "cluster_name", "ring_id", "nodes", "sent_bytes")
+    names = ("name", "taken_at", "cluster_name", "ring_id", "nodes", "sent_bytes", "losses")
     return {name: getattr(entry, name) for name in names} | {
         "bytes": entry.size_bytes,
         "unfinished": msgspec.to_builtins(entry.unfinished),

@@ -315,6 +315,7 @@ class StatusReport(msgspec.Struct):
         backup: The state of backups to a target; null without a backup or a schedule.
         restores: The unfinished restores, if the answering node has a replica of their records.
         led_groups: How many Raft groups the answering node leads.
+        aftermath: The losses and the damaged stores that this node's folder still holds.
     """
 
     cluster_name: str
@@ -346,6 +347,7 @@ class StatusReport(msgspec.Struct):
     healing: HealingReport = msgspec.field(default_factory=HealingReport)
     purge: PurgeReport = msgspec.field(default_factory=PurgeReport)
     measurements: MeasurementsReport = msgspec.field(default_factory=MeasurementsReport)
+    aftermath: list[str] = []
 
 
 def node_names(status: StatusReport) -> dict[str, str]:

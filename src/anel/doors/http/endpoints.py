@@ -240,7 +240,8 @@ class Endpoints:
         if content_type != JSON:
             respond(failure(InvalidRequest(f"the body must be {JSON}; nothing was done"), 415))
             return
-        if not self._backend.is_ready:
+        # A damaged node may not get ready before its loss is accepted.
+        if not self._backend.is_ready and request.path != "/accept-loss":
             reason = "the node is starting or stopping; nothing was done, retry soon"
             respond(failure(NotReady(reason)))
             return

@@ -22,6 +22,7 @@ from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
+from anel.storage.folder import HOW_TO, aside_in
 
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
 
@@ -121,6 +122,50 @@ def separate_rings(evidence: Evidence) -> Iterator[Finding]:
             )
 
 
+def has_lost_its_ring(node: NodeParts) -> bool:
+    """Return whether a node's view of its ring went with its store, and no peer has sent it again."""
+    return (
+        node.store.recovering and not node.ring.is_formed and bool(node.admission.waiting_for)
+    )
+
+
+def lost_ring(node: NodeParts) -> Iterator[Finding]:
+    """The only cause that a node without a ring can find."""
+    if has_lost_its_ring(node):
+        name = _name(node.settings.node)
+        is_aside = bool(aside_in(node.store.damage))
+        fate = "has set its damaged store aside" if is_aside else "has lost its store"
+        way = "stop it and run `anel salvage`" if is_aside else "restore a backup"
+        yield Finding(
+            f"{name} {fate}, and no other node refills it",
+            f"keep the folder of {name}. If it ran alone, or its peers are damaged too, {way}; "
+            f"otherwise start its peers. See {HOW_TO}",
+            failure=f"{name} serves no client",
+            is_problem=True,
+        )
+
+
+def stranded_stores(evidence: Evidence) -> Iterator[Finding]:
+    """A refill needs all other replicas, so two damaged nodes wait for each other for ever."""
+    node = evidence.node
+    damaged = [it for it in evidence.members if it.states.get("recovering") and it.is_alive]
+    if len(damaged) < 2 and not node.refill.lacks_source:
+        return
+    if holders := [each.node for each in damaged if _aside_of(each)]:
+        anew = ", and `anel ring --begin-log-anew`" * bool(node.log.voters.lost_for_good())
+        yield Finding(
+            f"the damaged store{'s' * (len(holders) > 1)} of {_names(holders)} had to be set "
+            "aside, and the refill cannot end by itself",
+            f"keep all folders, and recover their data with `anel salvage`, as {HOW_TO} shows. "
+            f"Only if that fails, accept the loss (`anel accept-loss`{anew}) and restore a backup",
+            is_problem=True,
+        )
+
+
+def _aside_of(endpoint: Endpoint) -> str:
+    return aside_in(str(endpoint.states.get("damage", "")))
+
+
 def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
     node = evidence.node
     if not (lost := node.log.voters.lost_for_good()):
@@ -166,6 +211,16 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
             "is lost, use `anel replace`, or `anel remove` if the others have room for its data. "
             f"Then {remedy}"
         )
+    for each in evidence.members:
+        if (
+            (aside := _aside_of(each))
+            and (space := node.disk_space.of(each.node))
+            and space.level
+        ):
+            remedy = (
+                f"move {aside} of {_name(each.node)} to another disk, and keep it until the node "
+                f"is refilled: that damaged store takes the refill's space. See {HOW_TO}"
+            )
     yield Finding(text, remedy, failure=failure, is_problem=True)
 
 
@@ -484,6 +539,7 @@ CAUSES: list[Callable[[Evidence], Iterable[Finding]]] = [
     wrong_clocks,
     old_releases,
     separate_rings,
+    stranded_stores,
     log_without_majority,
     lack_of_space,
     lack_of_inodes,

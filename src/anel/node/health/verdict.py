@@ -17,7 +17,7 @@ from anel.env import NodeId
 from anel.internode.handshake import ClockConflict, Hello
 from anel.metadata.built_in_placement import may_hold_rows
 from anel.node.health.availability import Availability, Margin
-from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text
+from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text, lost_ring
 from anel.node.health.detour import Detour
 from anel.node.health.forecast import Forecast
 from anel.node.health.monitor import Monitor
@@ -105,7 +105,7 @@ class Health:
         """List what is wrong, the most urgent first."""
         node = self._node
         if not node.ring.is_formed:
-            return []
+            return list(lost_ring(node))
         members, ailing = node.membership.endpoints(), self.monitor.ailing()
         evidence = Evidence(node, members, ailing, self.clock_conflicts(), self.refused_peers())
         return [finding for cause in CAUSES for finding in cause(evidence)]
@@ -122,6 +122,8 @@ class Health:
 
     def _weigh(self, findings: Sequence[Finding]) -> tuple[State, str]:
         node = self._node
+        if not node.ring.is_formed:
+            return State.FAILING, findings[0].failure
         keyspaces: dict[tuple[Replication, tuple[NodeId, ...]], list[str]] = {}
         for keyspace in filter(may_hold_rows, node.schema.keyspaces()):
             absent = _absent(findings, is_serial=_has_serial_table(keyspace))

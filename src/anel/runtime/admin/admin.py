@@ -4,8 +4,10 @@ import logging
 import re
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
+from pathlib import Path
 
 from anel import __version__
+from anel.backup.losses import LOSSES, losses_in, note_loss
 from anel.backup.node.restore_service import Restoring
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
@@ -56,7 +58,7 @@ from anel.membership.endpoint import Endpoint, Standing
 from anel.node.cut_off import is_cut_off
 from anel.node.disk_space import RECLAIM
 from anel.node.health.availability import Availability
-from anel.node.health.causes import overload_texts, share_without_room
+from anel.node.health.causes import has_lost_its_ring, overload_texts, share_without_room
 from anel.node.health.vitals import vitals_of
 from anel.node.node import Node
 from anel.registry import DOORS
@@ -81,9 +83,11 @@ from anel.runtime.admin.ring_orders import (
 )
 from anel.runtime.admin.role_orders import RoleOrders, key_warnings
 from anel.runtime.admin.sites import datacenter_warnings, survivals
+from anel.runtime.identity import STORE
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
 from anel.security.permissions import keyspace_path
+from anel.storage.folder import HOW_TO
 
 log = logging.getLogger("anel.server")
 
@@ -112,6 +116,8 @@ class NodeAdmin:
         backups: The node's backup service, or None if the node has no data folder.
         advice_when_down: The setting of that name.
         scrub_age_s: Returns how long ago the scrub last finished, or -1.
+        data: The node's folder, if it has one.
+        start_empty: Restarts the node as a new, empty ring; None if it may have peers.
     """
 
     def __init__(
@@ -131,7 +137,11 @@ class NodeAdmin:
         advice_when_down: str = "",
         role_orders: RoleOrders | None = None,
         scrub_age_s: Callable[[], int] = lambda: -1,
+        data: Path | None = None,
+        start_empty: Callable[[], None] | None = None,
     ) -> None:
+        self._data = data
+        self._start_empty = start_empty
         self._scrub_age_s = scrub_age_s
         self._advice_when_down = advice_when_down
         self._role_orders = role_orders
@@ -221,6 +231,8 @@ class NodeAdmin:
             purge=purge_report(node),
             measurements=measurements_report(node),
         )
+        if self._data is not None:
+            report.aftermath = list(_aftermath(node, self._data))
         report.behind = list(self._behind(report))
         report.next_step = verdict.findings[0].remedy if verdict.findings else _routine(report)
         if self._advice_when_down and any(each.state == "dead" for each in report.nodes):
@@ -410,17 +422,35 @@ class NodeAdmin:
                 f"this is node {self._node.settings.node.hex()}, and it reaches no node {node[:40]}"
             )
         if self._node.passed_node.has_loss_to_accept:
-            log.warning("accepted the loss of the serial rows that only this node has or had")
+            self._note_loss("the serial rows that only it had")
             self._node.passed_node.accept_loss()
+            return
+        if has_lost_its_ring(self._node):
+            if self._start_empty is None:
+                raise InvalidRequest(
+                    "this node has lost its ring with its store, and cannot tell whether it had "
+                    f"peers: start them, or see {HOW_TO}"
+                )
+            self._note_loss("its whole store")
+            self._start_empty()
             return
         if not self._node.refill.waiting_for:
             raise InvalidRequest(
                 "this node's recovery is not blocked, so there is no loss to accept; see "
                 "`anel status`"
             )
-        log.warning("accepted the loss of data that only the damaged store held")
+        self._note_loss("the data that only its damaged store held")
         self._node.refill.accept_loss()
         self._node.groups.accept_loss()
+
+    def _note_loss(self, lost: str) -> None:
+        text = f"node {short(self._node.settings.node)} accepted the loss of {lost}"
+        if self._data is not None:
+            try:
+                note_loss(self._data, text, self._node.env.wall_us() / 1e6)
+            except OSError as error:
+                raise InvalidRequest(f"the loss cannot be recorded: {error}") from error
+        log.warning("%s", text)
 
     def order_roles(self, order: bytes, by: Actor, done: Callable[[bytes], None]) -> None:
         assert self._role_orders is not None
@@ -488,7 +518,7 @@ class NodeAdmin:
     def _describe_self(self, report: NodeReport) -> None:
         store = self._node.store
         report.state = "recovering" if store.recovering else "up"
-        if not self._node.ring.is_formed:
+        if not self._node.ring.is_formed and not has_lost_its_ring(self._node):
             report.state = "joining"
         report.rows = self._node.rows()
         report.disk_bytes = store.disk_bytes()
@@ -538,7 +568,7 @@ class NodeAdmin:
         for node in (each for each in report.nodes if not each.is_out):
             endpoint = self._node.membership.endpoint(NodeId(bytes.fromhex(node.id)))
             if node.state == "recovering":
-                yield f"node {node.id[:8]} is being refilled after damage: {node.damage}"
+                yield f"node {node.id[:8]} lacks the rows of its damaged store"
                 if node.is_self and self._node.refill.waiting_for:
                     yield f"the refill waits for {self._node.refill.waiting_for}"
             elif node.lacks_serial_rows:
@@ -597,6 +627,20 @@ def _describe(report: NodeReport, endpoint: Endpoint) -> None:
         report.disk = vitals.disk.name.lower() if vitals.disk else ""
         report.is_detoured = vitals.is_detoured
         report.lacks_serial_rows = vitals.lacks_serial
+
+
+def _aftermath(node: Node, data: Path) -> Iterator[str]:
+    """Yield what earlier damage has left in a node's folder, for an operator to clear away."""
+    if node.store.recovering:
+        return
+    data, losses = data.absolute(), losses_in(data)
+    yield from losses
+    if losses:
+        yield f"prunes keep the last backup from before that loss, until you delete {data / LOSSES}"
+    if stores := sorted(map(str, (data / STORE).glob("damaged-*"))):
+        yield f"node {short(node.settings.node)} has set aside {', '.join(stores)}"
+    if losses or stores:
+        yield f"before you delete anything, read about `anel salvage` in {HOW_TO}"
 
 
 def _is_agreed(keyspace: Keyspace) -> bool:

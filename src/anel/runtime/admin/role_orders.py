@@ -25,7 +25,14 @@ import msgspec
 from anel.config import OPERATOR_SOCKET, Tls
 from anel.doors.kit.schema_port import SchemaPort
 from anel.env import short
-from anel.errors import AnelError, InvalidRequest, RequestFailed, RequestRefused, partly_done
+from anel.errors import (
+    AnelError,
+    InvalidRequest,
+    NotReady,
+    RequestFailed,
+    RequestRefused,
+    partly_done,
+)
 from anel.node.node import Node
 from anel.node.own_states import nodes_without_key
 from anel.runtime.net import local_socket
@@ -137,6 +144,10 @@ class RoleOrders:
         """Decode one order and carry it out; `by` is its sender, for the audit log."""
         try:
             order = msgspec.json.decode(line, type=RoleOrder)
+            if order.do != "enter" and not self._node.ring.is_formed:
+                raise NotReady(
+                    "this node is in no ring, and so knows no roles; see `anel status`"
+                )
             if order.do == "list":
                 answer(msgspec.json.encode({"roles": [_report(e) for e in self._node.roles]}))
             elif order.do == "enter" and by is not _BY:

@@ -2,24 +2,29 @@
 
 import asyncio
 import logging
+from contextlib import closing
 from dataclasses import replace
 from typing import Any, cast
 
 from anel.doors.kit.door import Connection, OpenDoor, Session
 from anel.env import Address, address_text
 from anel.internode.handshake import Hello
+from anel.runtime.identity import STORE
 from anel.runtime.net import listener
+from anel.runtime.net.ports import vital_task
 from anel.runtime.net.reached import resolved
 from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.server import NodeServer
 from anel.runtime.standalone.given_login import set_login
 from anel.runtime.standalone.variables import Standalone, second_port_variable
+from anel.storage.folder import StoreFolder
 
 log = logging.getLogger("anel.server")
 
 # A container does not know the name of its service, so it takes any name without a dot: nobody
 # can register one, as DNS rebinding would need. The others are the container's host.
 _HOST_NAMES = ("*", "host.docker.internal", "host.containers.internal")
+_ANSWER_S = 1.0  # For the answer to `anel accept-loss` to leave before the node restarts.
 
 
 class StandaloneServer(NodeServer):
@@ -33,6 +38,7 @@ class StandaloneServer(NodeServer):
     def __init__(self, standalone: Standalone, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._standalone = standalone
+        self._start_empty = self._restart_empty
         self._published: dict[int, Address] = {}  # What clients are told, by second port.
 
     async def start(self) -> None:
@@ -51,9 +57,12 @@ class StandaloneServer(NodeServer):
         await super().start()
 
     def stop(self) -> None:
+        self._close_second_ports()
+        super().stop()
+
+    def _close_second_ports(self) -> None:
         while self.ports.second:
             self.ports.second.popitem()[1].close()
-        super().stop()
 
     def adapt_door(self, name: str, door: OpenDoor) -> OpenDoor:
         if (session_at := door.session_at) is None:
@@ -76,7 +85,24 @@ class StandaloneServer(NodeServer):
         pass  # Clients are not told the advertised addresses unless variables give them.
 
     def _tell_that_it_waits(self) -> None:
-        pass  # The console would take a password that the variables have replaced.
+        # With any other store, the console would take a password that the variables have replaced.
+        if self.node.store.recovering:
+            self._close_second_ports()  # Or clients would wait in their backlogs.
+            super()._tell_that_it_waits()
+
+    def _restart_empty(self) -> None:
+        # The present store has never been in a ring, so it holds nothing.
+        assert self.node.store.recovering
+        assert not self.node.ring.is_formed
+        if self._restarting is None:
+            self._restarting = vital_task(self._loop, self._found_ring(), self._fatal)
+
+    async def _found_ring(self) -> None:
+        await asyncio.gather(*(each.drain(_ANSWER_S) for each in self.listeners.values()))
+        self.kill()
+        with closing(StoreFolder(self._data / STORE)) as folder:
+            folder.begin_creating("")
+        await self._start_over()
 
     async def _open_each_door(self, earlier: asyncio.Task[None] | None) -> None:
         # First, so that credentials which the variables have replaced open no door.

@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.runtime.scrub_progress import SAVE_PERIOD_S, ScrubProgress
+from anel.runtime.admin.scrub_progress import SAVE_PERIOD_S, ScrubProgress
 from anel.storage.memory import MemoryStore
 from anel.storage.syncer import ImmediateSyncer
 from tests.unit.storage.rows import put
