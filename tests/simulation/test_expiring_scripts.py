@@ -120,3 +120,8 @@ def test_other_keys_are_written_meanwhile_and_a_script_with_time_fails_soon(
         cache.world.run(APART_MS)
     assert ("X3" in str(script.reply())) == bool(before)
     assert cache.luas[0].runs == runs
+
+
+def test_a_script_that_would_stop_its_group_does_not_wait_for_its_time(monkeypatch):
+    monkeypatch.setattr("anel.raft.leading.slow_programs._SHARED_ATTEMPTS_MAX", 0)
+    assert "X3: the keys are contended" in str(Cache(monkeypatch).begin_script(RESCUE).reply())

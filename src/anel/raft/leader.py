@@ -75,7 +75,12 @@ from anel.raft.messages import (
 from anel.raft.plain_tables import WriteBack
 from anel.raft.progress import ProgressTracker
 from anel.raft.ranges.handover import Handover
-from anel.raft.ranges.ownership import Drop, Forget, Open, RangeOwnership, RangeStep, without
+from anel.raft.ranges.ownership import (
+    Open,
+    RangeStep,
+    is_valid,
+    without,
+)
 from anel.raft.read_index import Read, ReadIndex
 from anel.raft.replication import Replicator
 from anel.raft.retries import Discarded
@@ -638,7 +643,7 @@ class Leader:
         """Append the first queued step that is still valid, and discard those before it."""
         while self._steps:
             step = self._steps.pop(0)
-            if _is_valid(step, self.member.log.ownership) and (
+            if is_valid(step, self.member.log.ownership) and (
                 not isinstance(step, Open) or self._host.has_rows(step)
             ):
                 stamp = self._next_stamp()
@@ -791,16 +796,3 @@ def _too_large() -> InvalidRequest:
         f"a request's changes and its reply may have {_ITEM_BYTES_MAX} bytes together: "
         "read less at once"
     )
-
-
-def _is_valid(step: RangeStep, ownership: RangeOwnership) -> bool:
-    """Return whether `step` can be applied to `ownership` and has not been applied before."""
-    if isinstance(step, Open) and step.chosen is not None:
-        return without(step.spans, ownership.from_rounds) == step.spans
-    if isinstance(step, Open):
-        return ownership.last_opened.get(step.source, 0) < step.sealed
-    if isinstance(step, Drop):
-        return ownership.leaving is not None and ownership.leaving.sealed == step.sealed
-    owned = [(first, last) for first, last, _ in ownership.owned]
-    is_owned = not without(step.spans, owned)
-    return is_owned and (isinstance(step, Forget) or ownership.leaving is None)

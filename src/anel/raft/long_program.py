@@ -23,6 +23,7 @@ from typing import NamedTuple
 
 from anel.data.mutation import TABLE_SIZE
 from anel.env import Callback, NodeId
+from anel.errors import Overloaded
 from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_SLICE_STEPS
 from anel.programs.partitions import HeldError
 from anel.programs.program import CROSS_PARTITION, RESTAMPING, UnsureError
@@ -144,15 +145,17 @@ class LongProgram:
             try:
                 return self._run(own_since, now_ms)
             except TooEarlyError as early:
+                if self.stops_group:
+                    raise Overloaded(
+                        "the keys are contended and keep expiring: retry"
+                    ) from early
                 self._wait(early.due_ms - max(now_ms, self._wall_ms()))
                 now_ms = min(early.due_ms, self._wall_ms())
             except UnsureError:
                 if self.stops_group or not own_since:
                     raise
                 self._wait(CLOCK_DRIFT_MS_MAX)
-                own_since = (
-                    0  # Every clock has passed `now_ms`, whichever of them set an expiry.
-                )
+                own_since = 0  # Every clock has passed `now_ms`, so none needs an allowance.
 
     def _run(self, own_since: int, now_ms: int) -> list[Item]:
         request, program = self.request, self.request.program

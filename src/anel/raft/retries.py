@@ -20,9 +20,8 @@ from anel.limits import GROUP_ATTEMPTS_MS, KIB, MIB
 from anel.raft.messages import ClientRequest, Item, ProgramId
 
 _RETAINED_BYTES_MAX = 8 * MIB  # Of results whose entries have left the log: 40,000 short ones.
-_RESULT_BYTES_MAX = (
-    4 * KIB
-)  # Of a larger one only the id is retained, so it displaces no others.
+# Of a larger result only the id is retained, so that it displaces no others.
+_RESULT_BYTES_MAX = 4 * KIB
 _ID_BYTES = 200  # What Python keeps for each result, besides its bytes.
 
 
@@ -76,18 +75,16 @@ class ResultCache:
 
     def retain(self, index: int, stamp: int, appended_ns: int) -> None:
         """Keep the results of the oldest entry, which leaves the log early, until `expire`."""
-        if self._of_entry and self._of_entry[0][0] == index:
-            results, size_bytes = self._of_entry.popleft()[1], 0
-            for id_, result in results.items():
-                if len(result) > _RESULT_BYTES_MAX:
-                    self._by_id[id_] = Discarded()
-                else:
-                    size_bytes += len(result)
-            size_bytes += _ID_BYTES * len(results)
-            self._retained.append(_Retained(appended_ns, stamp, size_bytes, list(results)))
-            self._retained_bytes += size_bytes
-        else:
-            self.compact(index, stamp)
+        has_results = bool(self._of_entry) and self._of_entry[0][0] == index
+        results = self._of_entry.popleft()[1] if has_results else {}
+        size_bytes = _ID_BYTES * (1 + len(results))
+        for id_, result in results.items():
+            if len(result) > _RESULT_BYTES_MAX:
+                self._by_id[id_] = Discarded()
+            else:
+                size_bytes += len(result)
+        self._retained.append(_Retained(appended_ns, stamp, size_bytes, list(results)))
+        self._retained_bytes += size_bytes
 
     def expire(self, before_ns: int) -> None:
         """Drop the retained results that are older than this, or exceed their bound."""

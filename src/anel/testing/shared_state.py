@@ -9,7 +9,9 @@ from anel.data.schema.schema import REDIS_SERVER, Schema
 from anel.data.schema.schema_state import Stamp
 from anel.data.size_limits import Limit, Limitable, LimitChange, limit_of
 from anel.doors.resp.protocol.reply import bulks
-from anel.errors import AnelError, RequestFailed
+from anel.errors import RequestFailed
+from anel.metadata.schema_changes import Done
+from anel.node.node import Node
 from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS
 from anel.testing.local_node import LocalNode
 from anel.testing.local_ring import LocalRing
@@ -39,11 +41,10 @@ def load_limits(ring: LocalRing, limits: Limits) -> None:
             schema = LimitChange(*limited, *limit).apply(schema, stamp)
         return schema
 
-    refusal: AnelError | None = ring.ask(
-        _serving(ring),
-        lambda node, done: node.schema.change("restore size limits", apply, done),
-    )
-    if refusal is not None:
+    def change(node: Node, done: Done) -> None:
+        node.schema.change("restore size limits", apply, done)
+
+    if (refusal := ring.ask(_serving(ring), change)) is not None:
         raise refusal
 
 

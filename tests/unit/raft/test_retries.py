@@ -50,3 +50,12 @@ def test_a_retry_beyond_the_bound_of_results_is_in_doubt_and_does_not_run_again(
     monkeypatch.setattr(retries, "_RETAINED_BYTES_MAX", 300)
     assert "X12" in str(retried(ring, "INCR count"))
     assert ring.ask(0, "GET count") == "1"
+
+
+def test_an_empty_entry_that_leaves_the_log_early_puts_no_program_in_doubt():
+    results = retries.ResultCache(0)
+    results.retain(1, stamp=50, appended_ns=10)
+    results.expire(9)
+    assert results.forgotten == 0
+    results.expire(10)
+    assert results.forgotten == 50

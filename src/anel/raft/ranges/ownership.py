@@ -205,3 +205,16 @@ def by_keyspace(spans: Iterable[Span]) -> Iterator[tuple[int, Span]]:
 
 def leaves_in(spans: Iterable[Span]) -> list[int]:
     return [leaf for first, last in spans for leaf in range(first, last + 1)]
+
+
+def is_valid(step: RangeStep, ownership: RangeOwnership) -> bool:
+    """Return whether `step` can be applied to `ownership` and has not been applied before."""
+    if isinstance(step, Open) and step.chosen is not None:
+        return without(step.spans, ownership.from_rounds) == step.spans
+    if isinstance(step, Open):
+        return ownership.last_opened.get(step.source, 0) < step.sealed
+    if isinstance(step, Drop):
+        return ownership.leaving is not None and ownership.leaving.sealed == step.sealed
+    owned = [(first, last) for first, last, _ in ownership.owned]
+    is_owned = not without(step.spans, owned)
+    return is_owned and (isinstance(step, Forget) or ownership.leaving is None)

@@ -51,9 +51,7 @@ from anel.programs.rows import Rows, TooEarlyError
 
 _RUNS_MAX = 10  # Expiry, and writes that bypass programs such as a repair's, can force a rerun.
 _SLOW_RUN_COST = 4  # A slow run that an expiry spoils counts as so many, which allows three.
-_QUICK_RUNS = (
-    2  # A quick script is seldom spoiled again, and need not wait for the future at first.
-)
+_QUICK_RUNS = 2  # A quick script is seldom spoiled again, so it first repeats at once.
 _AHEAD_MS_MIN = 20  # For the way from a run to its commit.
 _AHEAD_MS_MAX = 10_000  # Its keys may be held for so long, if the next run ends early.
 
