@@ -13,6 +13,7 @@ from anel.node import healing_watch, judge
 from anel.node.health.verdict import State
 from anel.node.own_states import PREVIOUS_LEVEL
 from anel.node.passed_node import PassedNode
+from anel.repair.purging import Phase
 from anel.simulation.world import CALM
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
@@ -190,6 +191,16 @@ def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded
     story.settings = {}
     for machine in story.machines:
         story._bounce(machine, 100)
+    assert story.ends_well()
+
+
+def test_a_purge_that_only_some_nodes_could_close_does_not_keep_a_ring_stuck():
+    story = Story(5, has_old_judges=True)
+    story.cut_two_off_during_a_return()
+    assert story.passes(3, 4)
+    purge = story.node(0).serial_purging
+    purge._is_held = lambda: False  # As if none of its own ranges had moved.
+    story.until(lambda: purge.progress.phase == Phase.CLOSED)
     assert story.ends_well()
 
 

@@ -72,6 +72,8 @@ class PurgeProgress(NamedTuple):
         epoch: The ring epoch at which it reached that phase.
         mark: From READY on, the node sends nothing that was issued or read up to this time.
             Before CLOSED it is the instant of the previous purge, or 0 from release 0.6.
+            In between it is 0, or the instant once the node has been SYNCED. A node that goes
+            back to CLOSED after a ring change keeps it.
     """
 
     instant: int
@@ -85,11 +87,23 @@ class PurgeProgress(NamedTuple):
         return self.instant if self.phase >= Phase.CLOSED else self.mark
 
     @property
-    def synced(self) -> int:
-        """A time such that the node has seen all members reach SYNCED in every purge up to it."""
-        if self.phase >= Phase.READY:
-            return self.instant
-        return self.instant - 1 if self.phase >= Phase.CLOSED else self.mark
+    def is_comparing(self) -> bool:
+        """Whether the node is past CLEAR but has never been READY, so no node removes anything."""
+        return self.phase in (Phase.CLOSED, Phase.SYNCED) and self.mark <= self.instant
+
+    def may_have_missed(self, peers: Sequence["PurgeProgress"]) -> bool:
+        """Return whether, by its peers' states, tombstones may be gone that this node never had."""
+        if self.phase < Phase.CLOSED:
+            synced_to = self.mark
+        else:
+            has_synced = self.phase >= Phase.SYNCED or self.mark > 0
+            synced_to = self.instant if has_synced else self.instant - 1
+        # The purges of which it is known what came before them.
+        known = [self.instant, *(it.instant for it in peers if it.phase < Phase.CLOSED)]
+        return any(
+            it.closed > synced_to and not (it.is_comparing and it.instant in known)
+            for it in peers
+        )
 
     def __str__(self) -> str:
         """Format it as a gossip state."""
@@ -444,7 +458,7 @@ class Purging:
             await self._reach(Phase.CLOSED)
         elif progress.phase == Phase.CLOSED:
             if await self._sweep():
-                await self._reach(Phase.SYNCED)
+                await self._reach(Phase.SYNCED, max(progress.mark, progress.instant))
         elif progress.phase == Phase.SYNCED:
             mark = self._clock.now()
             await self._end_requests()

@@ -81,8 +81,8 @@ class SerialPurging(Purging):
 
     @property
     def may_lack_deletions(self) -> bool:
-        """Whether a peer has reached CLOSED in a purge whose tombstones this node may lack."""
-        return any(each.closed > self.progress.synced for each in self._told())
+        """Whether the peers may have purged tombstones that this node never had."""
+        return self.progress.may_have_missed(self._told())
 
     def is_followed_by(self, peer: NodeId) -> bool:
         """Return whether a peer has taken part in this purge since its own last mark ended."""

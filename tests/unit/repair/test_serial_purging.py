@@ -5,6 +5,7 @@ import pytest
 from anel.data import mutation, row
 from anel.data.schema.schema import REDIS
 from anel.internode.messages import Origin, Status
+from anel.repair.purging import Phase, PurgeProgress
 from anel.repair.serial_purging import META
 from anel.simulation.ring import COLUMN, suffix_of, table_of
 from tests.kit.passing import PassingRing
@@ -52,3 +53,26 @@ def test_a_new_disk_learns_its_fence_with_the_other():
     ring.ring.lose_disk(ring.indexes[1])
     ring.until(lambda: ring.node(1).replica.bounds.is_known)
     assert ring.node(1).replica.bounds.serial.fence > before
+
+
+@pytest.mark.parametrize(
+    ("own", "peer", "has_missed"),
+    [
+        ((10, Phase.DROPPED, 1, 15), (20, Phase.CLEAR, 2, 10), False),
+        ((10, Phase.DROPPED, 1, 15), (20, Phase.CLOSED, 2, 0), True),
+        ((20, Phase.CLEAR, 1, 10), (20, Phase.CLOSED, 2, 0), False),
+        ((20, Phase.CLOSED, 1, 0), (20, Phase.SYNCED, 2, 20), False),
+        ((20, Phase.CLOSED, 1, 0), (20, Phase.READY, 2, 25), True),
+        ((20, Phase.CLOSED, 1, 0), (20, Phase.CLOSED, 3, 25), True),
+        ((20, Phase.CLOSED, 1, 0), (30, Phase.BEGUN, 2, 20), True),
+        ((20, Phase.CLOSED, 1, 20), (20, Phase.DROPPED, 2, 25), False),
+    ],
+)
+def test_a_purge_is_missed_only_if_it_may_have_removed_something(own, peer, has_missed):
+    assert PurgeProgress(*own).may_have_missed([PurgeProgress(*peer)]) == has_missed
+
+
+@pytest.mark.parametrize(("previous", "has_missed"), [(10, False), (20, True)])
+def test_a_peer_that_holds_up_a_purge_shows_which_one_came_before(previous, has_missed):
+    peers = [PurgeProgress(30, Phase.CLOSED, 2, 0), PurgeProgress(30, Phase.CLEAR, 2, previous)]
+    assert PurgeProgress(10, Phase.DROPPED, 1, 15).may_have_missed(peers) == has_missed
