@@ -1,7 +1,7 @@
 """Nodes with many objects: how space comes back, and what their upkeep costs.
 
     python -m bench.many_objects delete [--nodes 1] [--gib 20] [--in-blobs] [--costs]
-    python -m bench.many_objects files [--count 500000]
+    python -m bench.many_objects files [--count 500000] [--folder DIR]
 
 `delete` uploads objects of 0.2 to 5 MiB, and deletes a random 5 % and then 30 %. Nine tenths of that
 space must be back within two minutes, and less than a twentieth of it may be written meanwhile.
@@ -23,7 +23,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
-from random import Random
+from random import Random, choice
 from statistics import median
 from threading import Event
 
@@ -36,11 +36,11 @@ from bench.processes import cpu_s, io_bytes, peak_mib
 from bench.recovery import Meter
 from bench.s3 import BUCKET, request
 from bench.s3_load import S3_HEADERS
-from bench.servers import ROOT, Server, ring
+from bench.servers import ROOT, Server, metric, ring
 
 GIB = 1 << 30
 FREED_SHARE, FREED_S, WRITTEN_SHARE, UPLOAD_RATIO_MAX = 0.9, 120, 1 / 20, 1.25
-PATIENCE_S = 900
+PATIENCE_S, SETTLING_S = 900, 30
 TINY_BYTES, TINY_PER_OBJECT = 512, 500
 DISTINCT_OBJECTS = 20  # Of the tiny parts, since a target would take an fsync for each.
 _POOL = os.urandom(64 * MIB)
@@ -71,7 +71,7 @@ def kept_ring(
     folder: Path, nodes: int, constants: dict[str, dict[str, int]] | None = None
 ) -> AbstractContextManager[Server]:
     """Run a ring whose data stays, with some constants of its modules changed."""
-    folder.mkdir(exist_ok=True)
+    folder.mkdir(parents=True, exist_ok=True)
     variables = {
         "PYTHONPATH": str(ROOT / "tests" / "comparison" / "launcher"),
         "COMPARISON_THRESHOLDS": json.dumps(constants),
@@ -231,38 +231,42 @@ def files(folder: Path, options: argparse.Namespace) -> bool:
         "anel.doors.kit.parts.writer": {"_PART_COST": 1},
     }
     full, size = folder / "full", TINY_BYTES * TINY_PER_OBJECT
+    bodies = [body_of(number, size) for number in range(DISTINCT_OBJECTS)]
     with kept_ring(full, 1, tiny) as server:
         s3(server, "PUT")
+        present = int(metric(server.http[0], "anel_part_files"))
         each(
             "uploading",
-            lambda number: s3(server, "PUT", number, body_of(number % DISTINCT_OBJECTS, size)),
-            range(options.count // TINY_PER_OBJECT),
+            lambda number: s3(server, "PUT", f"tiny-{number}", choice(bodies)),
+            range(present, options.count, TINY_PER_OBJECT),
         )
     count = sum(name.endswith(".part") for *_, names in os.walk(full) for name in names)
     with kept_ring(folder / "empty", 1) as empty, kept_ring(full, 1) as server:
-        wait_until(lambda: is_idle(server))
+        time.sleep(SETTLING_S)  # The node checks its list of files in the background.
         for name, node in (("no", empty), (f"{count:,}", server)):
             print(
-                f"with {name} files a node starts in {node.ready_s:.1f} s, and rests after "
-                f"{cpu_s(node.pids):.1f} s of CPU with {peak_mib(node.pids[0]):.0f} MiB"
+                f"with {name} files a node starts in {node.ready_s:.1f} s, and has used "
+                f"{cpu_s(node.pids):.1f} s of CPU and {peak_mib(node.pids[0]):.0f} MiB after {SETTLING_S} s"
             )
         s3(empty, "PUT")
-        ratio = median(upload_s(server, turn) / upload_s(empty, turn) for turn in range(7))
-        print(f"an upload costs {ratio:.2f} times as much as on the empty node")
+        turns = [(upload_s(server, turn), upload_s(empty, turn)) for turn in range(7)]
+        ratio, net = (
+            median(own[kind] / other[kind] for own, other in turns) for kind in (0, 1)
+        )
+        print(
+            f"an upload costs {ratio:.2f} times as much, or {net:.2f} without background work"
+        )
         back_up(server, full)
     return bool(count >= options.count and ratio <= UPLOAD_RATIO_MAX)
 
 
-def is_idle(server: Server) -> bool:
-    before = cpu_s(server.pids)
-    time.sleep(3)
-    return cpu_s(server.pids) - before < 0.12
-
-
-def upload_s(server: Server, turn: int) -> float:
-    before, body = cpu_s(server.pids), body_of(0, 2 * MIB)
+def upload_s(server: Server, turn: int) -> tuple[float, float]:
+    """Return the CPU of some uploads, with and without that of resting for as long."""
+    before, began, body = cpu_s(server.pids), time.monotonic(), body_of(0, 2 * MIB)
     each("uploading", lambda number: s3(server, "PUT", f"{turn}-{number}", body), range(32))
-    return cpu_s(server.pids) - before
+    after = cpu_s(server.pids)
+    time.sleep(time.monotonic() - began)
+    return after - before, after - before - (cpu_s(server.pids) - after)
 
 
 def main() -> None:
@@ -280,11 +284,14 @@ def main() -> None:
     parser.add_argument(
         "--costs", action="store_true", help="also measure backups, a refill and the scrub"
     )
+    parser.add_argument(
+        "--folder", type=Path, help="keep the data here; `files` goes on from it"
+    )
     options = parser.parse_args()
     if options.costs and options.nodes == 1:
         parser.error("--costs needs --nodes 3")
     with tempfile.TemporaryDirectory() as name:
-        is_good = trials[options.trial](Path(name), options)
+        is_good = trials[options.trial](options.folder or Path(name), options)
     sys.exit(not is_good)
 
 

@@ -7,7 +7,16 @@ from tests.promises.sample import samples
 
 # Left out, not skipped, in a clone without the history: CI takes no skips. `tests/formats` has
 # what that release wrote.
-collect_ignore = [] if is_in_history(RELEASE_0_2) else ["test_targets.py", "test_upgrade.py"]
+collect_ignore = (
+    []
+    if is_in_history(RELEASE_0_2)
+    else [
+        "test_copied_parts.py",
+        "test_targets.py",
+        "test_upgrade.py",
+        "test_upgraded_space.py",
+    ]
+)
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -12,6 +12,7 @@ Pitfalls of rocksdict 0.3.29:
 - The lock is released only when every handle of every column family is gone.
 - `set_options` holds the GIL during its fsyncs, so it stalls the loop from any thread.
 - `compact_range` drops RocksDB's status, so failures are read from its count of errors.
+- An iterator only borrows the bytes of its bound, which must therefore outlive it.
 - `set_iterate_lower_bound` sets the upper bound, so backward scans have no bound of RocksDB's.
 
 Source: CORRECTNESS 5, 6 and 7.
@@ -21,7 +22,7 @@ import logging
 import shutil
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import groupby, pairwise
@@ -48,6 +49,8 @@ from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
 from anel.storage.parts.folder import PartFolder
+from anel.storage.parts.states import FILE_STATE, read_entry
+from anel.storage.parts.stubs import PartFile
 from anel.storage.records import RecordStore
 from anel.storage.rocks_options import (
     FAMILIES,
@@ -80,6 +83,7 @@ _COMPACTED_BYTES = 32 * MIB  # Per compaction: half a second, for which `close` 
 _MARKERS_MAX = 50
 
 _PAST_TABLES = b"\xff" * 32
+_PAST_FILE_STATES = after(FILE_STATE)
 
 _log = logging.getLogger("anel.storage")
 
@@ -289,6 +293,19 @@ class RocksStore(RecordStore):
         except Exception as error:
             raise DiskFailed(str(self._write_fault(error))) from error
 
+    def listed_parts(self) -> Iterator[PartFile]:
+        """Return the part files that are in use now. Any thread may read the result, also later."""
+        rows = _below(self._states, _PAST_FILE_STATES)
+
+        def read() -> Iterator[PartFile]:
+            rows.seek(FILE_STATE)
+            while rows.valid():
+                yield read_entry(rows.key(), rows.value())[0]
+                rows.next()
+            rows.status()
+
+        return read()
+
     def fill_disk(self, *, is_full: bool) -> None:
         """Simulate a full disk, or end that simulation; for tests."""
         present: object = self.database
@@ -347,13 +364,13 @@ class RocksStore(RecordStore):
             for start, end in _runs_of(table, size_bytes):
                 if inside := keys[bisect_left(keys, start) : bisect_left(keys, end)]:
                     ranges.append((inside[0], inside[-1]))
-        self._reclaim(ranges)
+        self.run_in_compactor(*(partial(self._compact, family, *each) for each in ranges))
 
     def run_in_compactor(self, *jobs: Callable[[], None]) -> None:
         """Queue jobs for the compactor's thread. If one fails, the whole queue is given up."""
         is_busy = bool(self._to_compact)
         self._to_compact += jobs
-        if not is_busy:
+        if jobs and not is_busy:
             self._compact_next()
 
     def replace(self, changes: Sequence[tuple[bytes, bytes, bytes]]) -> None:

@@ -189,6 +189,9 @@ class Parts(Protocol):
     def reread(self, key: bytes, done: Callable[[bytes | None], None]) -> None:
         """Call back with a lost part's row if its file is sound after all, and else with None."""
 
+    def verify(self, numbers: list[int]) -> None:
+        """Read some files that seem damaged, so that their parts are recorded as lost."""
+
     def forget_lost(self, keys: list[bytes]) -> None:
         """Take lost parts off the record."""
 

@@ -23,8 +23,8 @@ from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.opening import damage_in, missing_values, release
 from anel.storage.parts.copies import PARTS
 from anel.storage.parts.folder import name_of, read_part
-from anel.storage.parts.states import LOST_STATE
-from anel.storage.parts.stubs import file_of, filled, hollow, is_stub
+from anel.storage.parts.states import FILE_STATE, LOST_STATE, read_entry
+from anel.storage.parts.stubs import PartFile, file_of, filled, hollow, is_stub
 from anel.storage.rocks_files.log_format import broken_header
 from anel.storage.rocks_options import STATES_FAMILY, STRICT, write_options
 from anel.storage.store import Record
@@ -87,6 +87,10 @@ class StoreCopy:
     def has_changes(self) -> bool:
         """Whether large rows have pending changes (`anel.storage.large_rows`)."""
         return bool(self._changes)
+
+    def listed_parts(self) -> Iterator[PartFile]:
+        for entry in self._run(self._states, FILE_STATE, after(FILE_STATE)):
+            yield read_entry(*entry)[0]
 
     def get_meta(self, name: bytes) -> bytes | None:
         """Read one named state."""

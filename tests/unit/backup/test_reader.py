@@ -6,8 +6,15 @@ from hashlib import sha256
 import pytest
 
 from anel.backup.node import digests, reader
-from anel.backup.node.checkpoint_files import checkpoint_folder, with_files, write_manifest
+from anel.backup.node.checkpoint_files import (
+    checkpoint_folder,
+    with_files,
+    write_manifest,
+    write_part_list,
+)
 from anel.doors.kit.backups.backup_orders import ListFiles
+from anel.storage.parts.folder import crc_of, name_of, read_part
+from anel.storage.parts.stubs import PartFile
 from tests.process.kit.waiting import wait_until
 
 CHANGING = ["db/000002.log"]
@@ -29,12 +36,20 @@ class Files:
             self.read.append(path.relative_to(self.folder).as_posix())
             return reader.chunks_of(path)
 
+        def part_of(parts, file):
+            self.read.append(f"parts/{name_of(file.number)}")
+            return read_part(parts, file)
+
         monkeypatch.setattr(digests, "chunks_of", chunks_of)
+        monkeypatch.setattr(digests, "read_part", part_of)
 
     def back_up(self, *, loses_answers=False):
         """Check a whole listing, and return the files that were read for it."""
-        source, found, self.read = reader.CheckpointReader(self.data), {}, []
+        source, found, self.read = reader.CheckpointReader(self.data, pytest.fail), {}, []
         lost = set()
+        parts = {int(path.stem): path.read_bytes() for path in self.folder.rglob("*.part")}
+        listed = [PartFile(number, len(data), crc_of(data)) for number, data in parts.items()]
+        write_part_list(self.folder, sorted(listed))
 
         def is_complete():
             page = source.listing(ListFiles("", "1", len(found)))
@@ -49,6 +64,7 @@ class Files:
         assert {self.folder / path: chunks for path, chunks in found.items()} == {
             path: [(sha256(path.read_bytes()).hexdigest(), path.stat().st_size)]
             for path in self.folder.rglob("*.*")
+            if path.name != "parts.list"
         }
         return sorted(self.read)
 

@@ -38,7 +38,7 @@ class BackupService:
 
     def __init__(self, node: Node, config: NodeConfig) -> None:
         self._node = node
-        self._reader = CheckpointReader(Path(config.data))
+        self._reader = CheckpointReader(Path(config.data), node.store.parts.verify)
         self._schedule = Schedule(node, config.backup, partial(BackupProcess, config))
         self.report = self._schedule.report
         node.door_calls.answerers[_CALLS] = self._on_call

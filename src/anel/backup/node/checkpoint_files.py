@@ -4,6 +4,7 @@
 
     DATA/checkpoints/ID/db/              the store: hard links, where the disk allows it
     DATA/checkpoints/ID/parts/           its part files, which are linked after the pause
+    DATA/checkpoints/ID/parts.list       their numbers, sizes and CRCs; no part of the backup
     DATA/checkpoints/ID/manifest.json    node, time, ring, and the files of db/; written last
 
     {"do": "checkpoint-probe"}                     ->   {"members": [...]}
@@ -22,7 +23,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import starmap
 from pathlib import Path
+from struct import Struct
 from typing import Any, Literal
 
 import msgspec
@@ -39,8 +42,9 @@ from anel.node.node import Node
 from anel.ring.ring_view import RingView
 from anel.storage.checkpoint import Checkpoint, sizes
 from anel.storage.folder import write_durably
-from anel.storage.parts.copies import PARTS, link_parts, measure_parts
+from anel.storage.parts.copies import PARTS, damage_text, link_listed, measure_parts
 from anel.storage.parts.folder import hold
+from anel.storage.parts.stubs import PartFile
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done, Syncer
 
@@ -51,6 +55,7 @@ WITH_PARTS = 3  # It has part files, and may have such changes too.
 SALVAGED = 4  # It may have holes too (`anel.backup.reading.damage`).
 MANIFEST = "manifest.json"
 _FOLDER = "checkpoints"
+_PART_LIST, _LISTED_PART = "parts.list", Struct(">QII")
 _HOLD_TRIES_MAX, _HOLD_PAUSE_S = 10_000, 0.002  # A store removes a few files at a time.
 
 log = logging.getLogger("anel.server")
@@ -98,6 +103,15 @@ def with_files(manifest: dict[str, Any], copy: Path) -> dict[str, Any]:
     return manifest
 
 
+def write_part_list(checkpoint: Path, files: Iterable[PartFile]) -> None:
+    with (checkpoint / _PART_LIST).open("wb") as listing:
+        listing.writelines(starmap(_LISTED_PART.pack, files))
+
+
+def read_part_list(checkpoint: Path) -> Iterator[PartFile]:
+    return starmap(PartFile, _LISTED_PART.iter_unpack((checkpoint / _PART_LIST).read_bytes()))
+
+
 def stored_bytes(manifest: dict[str, Any]) -> int:
     """Return the size of a copy's files."""
     return int(sum(manifest["files"].values()) + manifest.get("parts", {}).get("size_bytes", 0))
@@ -138,6 +152,7 @@ class _Begun:
     checkpoint: Checkpoint
     resources: ExitStack = field(default_factory=ExitStack)
     manifest: dict[str, Any] = field(default_factory=dict)
+    parts: Iterable[PartFile] = ()
 
 
 class DiskCheckpoints:
@@ -185,6 +200,7 @@ class DiskCheckpoints:
         node, store, begun = self._node, self._store, self._begun[id_]
         store.write_log()
         begun.checkpoint.pin()
+        begun.parts = store.listed_parts()
         begun.manifest = manifest_of(
             self._cluster_name,
             node.settings.node,
@@ -200,20 +216,32 @@ class DiskCheckpoints:
     def keep(self, instant: Instant, done: Done) -> None:
         begun, folder = self._begun[instant.id], checkpoint_folder(self._data, instant.id)
         resources = begun.resources.pop_all()  # From now on only the thread may release them.
+        damaged: list[int] = []
 
-        def is_wanted(path: str) -> bool:
-            if instant.id not in self._begun:
-                raise DiskFailed("the checkpoint was dropped")
-            return True
+        def until_dropped(files: Iterable[PartFile]) -> Iterator[PartFile]:
+            for file in files:
+                if instant.id not in self._begun:
+                    raise DiskFailed("the checkpoint was dropped")
+                yield file
 
         def complete() -> None:
             with resources:
+                # First, since RocksDB deletes none of its files until the list has been read.
+                write_part_list(folder, begun.parts)
+                begun.parts = ()
                 begun.checkpoint.complete()
-                link_parts(self._parts, folder / PARTS, is_wanted)
+                files = until_dropped(read_part_list(folder))
+                damaged.extend(link_listed(self._parts, folder / PARTS, files))
+            if damaged:
+                raise DiskFailed(damage_text(damaged))
             manifest = begun.manifest | {"instant": msgspec.to_builtins(instant)}
             write_manifest(folder, with_files(manifest, folder))
 
-        self._worker.run(complete, done)
+        def completed(error: BaseException | None) -> None:
+            self._store.parts.verify(damaged)  # The next attempt then goes without them.
+            done(error)
+
+        self._worker.run(complete, completed)
 
     def drop(self, id_: str) -> None:
         if (begun := self._begun.pop(id_, None)) is not None:

@@ -9,29 +9,28 @@ Source: decision 0077.
 """
 
 from collections.abc import Iterator
-from itertools import pairwise, repeat
+from itertools import pairwise
 from pathlib import Path
 
 from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_OWN_CHUNK_BYTES
-from anel.storage.parts.folder import SUFFIX
 from anel.storage.rocks_files.blob_format import blob_records
 
 
 def chunk_sizes(path: Path) -> Iterator[int]:
     """Yield the sizes of a file's chunks, each less than twice `BACKUP_CHUNK_BYTES`."""
     file_bytes = path.stat().st_size
-    if path.suffix == SUFFIX and 0 < file_bytes < 2 * BACKUP_CHUNK_BYTES:
-        yield file_bytes
-        return
     if path.suffix != ".blob":
         for start in range(0, file_bytes, BACKUP_CHUNK_BYTES):
             yield min(BACKUP_CHUNK_BYTES, file_bytes - start)
         return
     for start, end in pairwise(sorted({0, *_large_records(path), file_bytes})):
-        # The last chunk takes the rest, since the record of a part is just over one chunk.
-        count = max(0, (end - start) // BACKUP_CHUNK_BYTES - 1)
-        yield from repeat(BACKUP_CHUNK_BYTES, count)
-        yield end - start - count * BACKUP_CHUNK_BYTES
+        yield from value_chunk_sizes(end - start)
+
+
+def value_chunk_sizes(size_bytes: int) -> list[int]:
+    """Cut one value. The last chunk takes the rest, since a part may be just over one chunk."""
+    count = max(0, size_bytes // BACKUP_CHUNK_BYTES - 1)
+    return [BACKUP_CHUNK_BYTES] * count + [size_bytes - count * BACKUP_CHUNK_BYTES]
 
 
 def _large_records(path: Path) -> Iterator[int]:

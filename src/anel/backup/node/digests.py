@@ -13,18 +13,24 @@ Source: decision 0145.
 
 import logging
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from hashlib import sha256
+from io import BytesIO
+from itertools import groupby
 from pathlib import Path
-from typing import TypeAlias
+from typing import BinaryIO, TypeAlias
 
 import msgspec
 
-from anel.backup.node.chunking import chunk_sizes
+from anel.backup.node.checkpoint_files import read_part_list
+from anel.backup.node.chunking import chunk_sizes, value_chunk_sizes
+from anel.errors import StorageError
 from anel.storage.checkpoint import is_table
-from anel.storage.parts.copies import PARTS, shards_in
-from anel.storage.parts.folder import SUFFIX
+from anel.storage.parts.copies import PARTS, check_inodes
+from anel.storage.parts.folder import SHARD_FILES, SUFFIX, name_of, read_part
+from anel.storage.parts.stubs import PartFile
 
 Chunks: TypeAlias = list[tuple[str, int]]  # The SHA-256 and the size of each.
 Hashed: TypeAlias = tuple[str, Chunks]  # A file's path in its checkpoint, and its chunks.
@@ -36,8 +42,11 @@ log = logging.getLogger("anel.server")
 
 def chunks_of(path: Path) -> Chunks:
     with path.open("rb") as file:
-        chunks = map(file.read, chunk_sizes(path))
-        return [(sha256(data).hexdigest(), len(data)) for data in chunks]
+        return _hashed(file, chunk_sizes(path))
+
+
+def _hashed(file: BinaryIO, sizes: Iterable[int]) -> Chunks:
+    return [(sha256(data).hexdigest(), len(data)) for data in map(file.read, sizes)]
 
 
 class Digests:
@@ -46,12 +55,30 @@ class Digests:
     def __init__(self, path: Path) -> None:
         self._path = path
 
-    def files(self, checkpoint: Path) -> Iterator[Hashed]:
-        """Yield a checkpoint's database and part files in a fixed order; forget all others."""
-        yield from self._folder(checkpoint, "db", sorted(os.listdir(checkpoint / "db")))
+    def files(self, checkpoint: Path, damaged: list[int]) -> Iterator[Hashed]:
+        """Yield a checkpoint's database and part files in a fixed order; forget all others.
+
+        Args:
+            damaged: Gets the numbers of the part files that fail their CRC. They have no chunks.
+        """
+
+        def hash_part(file: PartFile) -> Chunks:
+            try:
+                data = read_part(checkpoint / PARTS, file)
+            except StorageError:
+                damaged.append(file.number)
+                return []
+            return _hashed(BytesIO(data), value_chunk_sizes(len(data)))
+
+        paths = sorted((checkpoint / "db").iterdir())
+        hashers = {f"db/{path.name}": partial(chunks_of, path) for path in paths}
+        yield from self._folder(checkpoint, "db", hashers)
         used = {self._list_of("db")}
-        for shard, names in shards_in(checkpoint / PARTS):
-            yield from self._folder(checkpoint, f"{PARTS}/{shard}", names)
+        for shard, files in groupby(
+            read_part_list(checkpoint), lambda it: it.number // SHARD_FILES
+        ):
+            hashers = {f"{PARTS}/{name_of(it.number)}": partial(hash_part, it) for it in files}
+            yield from self._folder(checkpoint, f"{PARTS}/{shard}", hashers)
             used.add(self._list_of(f"{PARTS}/{shard}"))
         for path in set(self._path.glob("*")) - used:
             path.unlink(missing_ok=True)
@@ -61,14 +88,15 @@ class Digests:
         if folder := path.rpartition("/")[0]:
             self._list_of(folder).unlink(missing_ok=True)
 
-    def _folder(self, checkpoint: Path, folder: str, names: list[str]) -> Iterator[Hashed]:
+    def _folder(
+        self, checkpoint: Path, folder: str, hashers: Mapping[str, Callable[[], Chunks]]
+    ) -> Iterator[Hashed]:
         known, found = self._load(folder), {}
-        for name in names:
-            path = f"{folder}/{name}"
+        for path, hash_file in hashers.items():
             facts = os.stat(f"{checkpoint}/{path}")
-            identity = f"{name} {facts.st_ino} {facts.st_size} {facts.st_mtime_ns}"
-            chunks = known.get(identity) or chunks_of(checkpoint / path)
-            if name.endswith(SUFFIX) or is_table(name):
+            identity = f"{path} {facts.st_ino} {facts.st_size} {facts.st_mtime_ns}"
+            chunks = known.get(identity) or hash_file()
+            if path.endswith(SUFFIX) or is_table(path):
                 found[identity] = chunks
             yield path, chunks
         if found != known:
@@ -89,6 +117,7 @@ class Digests:
         packed = msgspec.msgpack.encode(files)
         try:
             self._path.mkdir(exist_ok=True)
+            check_inodes(self._path)
             self._list_of(folder).write_bytes(sha256(packed).digest() + packed)
         except OSError as error:  # A full disk must not prevent a backup.
             log.warning("the next backup will read the files of %s again: %s", folder, error)

@@ -4,7 +4,7 @@ import json
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from pathlib import Path
 
@@ -12,6 +12,7 @@ from anel.backup.node.checkpoint_files import MANIFEST, checkpoint_folder, store
 from anel.backup.node.digests import Digests, Hashed, chunks_of
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX
+from anel.storage.parts.copies import PARTS, damage_text
 
 _AHEAD_FILES_MAX = 2 * BACKUP_LISTED_CHUNKS_MAX  # Hashed and not yet asked for.
 _WAIT_S = 0.05
@@ -30,6 +31,7 @@ class _Hashing:
         self._ahead: deque[Hashed] = deque()  # Only the thread appends.
         self._page: list[Hashed] = []  # The last answer, which may be asked for again.
         self._total_bytes = 0
+        self.damaged: list[int] = []
         self._error: OSError | None = None
         self._is_done = self.is_abandoned = False
         threading.Thread(target=self._run, args=[skip], name="anel-backup", daemon=True).start()
@@ -69,7 +71,9 @@ class _Hashing:
     def _files(self) -> Iterator[Hashed]:
         text = (self._folder / MANIFEST).read_bytes()
         self._total_bytes = stored_bytes(json.loads(text)) + len(text)
-        yield from self._digests.files(self._folder)
+        yield from self._digests.files(self._folder, self.damaged)
+        if self.damaged:
+            raise OSError(f"{damage_text(self.damaged)}; see `anel status`")
         yield MANIFEST, chunks_of(self._folder / MANIFEST)
 
 
@@ -77,10 +81,13 @@ class CheckpointReader:
     """Lists and reads the files of this node's checkpoints for a backup.
 
     `listing` and `read` raise OSError if the checkpoint is gone or cannot be read.
+
+    Args:
+        verify: Has the store read the part files with these numbers, which seem damaged.
     """
 
-    def __init__(self, data: Path) -> None:
-        self._data = data
+    def __init__(self, data: Path, verify: Callable[[list[int]], None]) -> None:
+        self._data, self._verify = data, verify
         self._digests = Digests(data / "store" / "digests")
         self._hashings: dict[str, _Hashing] = {}
 
@@ -93,18 +100,30 @@ class CheckpointReader:
                 self._hashings.pop(next(iter(self._hashings))).is_abandoned = True
             folder = checkpoint_folder(self._data, instant)
             self._hashings[instant] = _Hashing(folder, self._digests, skip)
-        listing = self._hashings[instant].listing(skip)
+        try:
+            listing = self._hashings[instant].listing(skip)
+        except OSError:
+            self._verify(self._hashings[instant].damaged)
+            raise
         if listing.is_complete:
             del self._hashings[instant]  # A repeated request begins again.
         return listing
 
     def read(self, order: Read) -> Data:
+        if order.has_changed:
+            self._distrust(order.path)
         with (checkpoint_folder(self._data, order.instant) / order.path).open("rb") as file:
             file.seek(order.offset)
-            data = file.read(order.size)
-        if order.has_changed:
-            self._digests.forget(order.path)
-        return Data(data)
+            try:
+                return Data(file.read(order.size))
+            except OSError:
+                self._distrust(order.path)
+                raise
+
+    def _distrust(self, path: str) -> None:
+        self._digests.forget(path)
+        if path.startswith(f"{PARTS}/"):
+            self._verify([int(Path(path).stem)])
 
     def close(self) -> None:
         for hashing in self._hashings.values():

@@ -172,7 +172,7 @@ class _Copier:
                 step.report(totals.size_bytes, total_bytes)
         if sound:
             self._new.states.put(*totals.state())
-            link_parts(source, target, sound.__contains__)
+            link_parts(source, target, sorted(sound))
         for key in self._lost_parts:
             self._store.views.findings["a part file is damaged or missing"] = None
             self._narrowing.add_lost(key)

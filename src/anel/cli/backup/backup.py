@@ -59,7 +59,7 @@ from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders
 from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
 from anel.storage.folder import HOW_TO, write_durably
-from anel.storage.parts.copies import PARTS, link_parts
+from anel.storage.parts.copies import PARTS, damage_text, link_listed, link_parts
 from anel.storage.store_copy import StoreCopy
 from anel.supervisors.data_folder import DataFolder
 
@@ -334,6 +334,22 @@ def _is_whole(source: Path) -> bool:
     return database.is_dir() and not (database.parent / "DAMAGED").exists()
 
 
+def _copy_store(database: Path, target: Path) -> None:
+    parts = database.with_name(PARTS)
+    try:
+        with held(parts):
+            copy_database(database, target / "db")
+            with closing(StoreCopy(target / "db")) as store:
+                damaged = link_listed(parts, target / PARTS, store.listed_parts())
+    except OSError as error:
+        raise DiskFailed(f"the files in {parts} cannot be copied: {error}") from error
+    if damaged:
+        raise CommandFailed(
+            f"in {parts}, {damage_text(damaged)}: back up the running ring, which then records "
+            "or repairs the loss, or see `anel salvage`"
+        )
+
+
 def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Copy:
     if not _is_whole(source):
         raise CommandFailed(
@@ -341,13 +357,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             "from the other replicas, or back up the other nodes one by one with --node K. "
             f"If there are none, {_AFTER_DAMAGE}"
         )
-    parts = _database(source).with_name(PARTS)
-    try:
-        with held(parts):
-            copy_database(_database(source), target / "db")
-            link_parts(parts, target / PARTS)
-    except OSError as error:
-        raise DiskFailed(f"the files in {parts} cannot be copied: {error}") from error
+    _copy_store(_database(source), target)
     identity = json.loads((source / "node.json").read_bytes())
     with closing(StoreCopy(target / "db")) as store:
         if store.is_recovering and store.get_meta(RING_META) is None:

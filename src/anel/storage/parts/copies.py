@@ -1,44 +1,38 @@
 """Shares a store's part files with a checkpoint, a backup or a twin, by hard links.
 
-A copy has the folder `parts` beside its database, like a store. Its stubs say which files count.
-It may have a few more, which were written after its instant or were about to be removed.
+A copy has the folder `parts` beside its database, like a store. It has the files that its
+database lists (`anel.storage.parts.states`).
 
 Source: CORRECTNESS 28; decision 0145.
 """
 
+import errno
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterable, Iterator
+from itertools import groupby
 from pathlib import Path
 
-from anel.storage.parts.folder import SUFFIX
-from anel.system.files import sync_file, sync_folder
+from anel.limits import INODES_FREE_MIN
+from anel.storage.parts.folder import SUFFIX, name_of
+from anel.storage.parts.stubs import PartFile
+from anel.system.files import free_inodes, sync_file, sync_folder
 
 PARTS = "parts"
 
 
-def shards_in(parts: Path) -> Iterator[tuple[str, list[str]]]:
-    """Yield the name of each shard that has whole files, with their names."""
-    for shard in sorted(os.listdir(parts)) if parts.exists() else ():
-        if shard.isdecimal():
-            names = [
-                name for name in sorted(os.listdir(parts / shard)) if name.endswith(SUFFIX)
-            ]
-            if names:
-                yield shard, names
-
-
-def link_parts(
-    source: Path, target: Path, is_wanted: Callable[[str], bool] = lambda _: True
-) -> None:
-    """Link or copy part files into a new folder, durably. A running store must be held.
+def link_parts(source: Path, target: Path, paths: Iterable[str] | None = None) -> None:
+    """Link or copy part files into a new folder, durably.
 
     Args:
-        is_wanted: Is asked about each file's path within the folder.
+        paths: Those of the files within the folder, shard by shard; by default, all.
     """
-    for shard, names in shards_in(source):
+    for shard, inside in groupby(
+        _paths_in(source) if paths is None else paths, os.path.dirname
+    ):
         (target / shard).mkdir(parents=True)
-        for path in filter(is_wanted, [f"{shard}/{name}" for name in names]):
+        check_inodes(target)
+        for path in inside:
             old, new = f"{source}/{path}", f"{target}/{path}"  # A Path costs more than a link.
             try:
                 os.link(old, new)
@@ -50,10 +44,49 @@ def link_parts(
             sync_folder(folder)
 
 
+def link_listed(source: Path, target: Path, files: Iterable[PartFile]) -> list[int]:
+    """Link the files of a store that is held; return the numbers of missing and truncated ones."""
+    damaged = []
+
+    def whole() -> Iterator[str]:
+        for file in files:
+            try:
+                size_bytes = os.stat(f"{source}/{name_of(file.number)}").st_size
+            except OSError:
+                size_bytes = -1
+            if size_bytes == file.size_bytes:
+                yield name_of(file.number)
+            else:
+                damaged.append(file.number)
+
+    link_parts(source, target, whole())
+    return damaged
+
+
+def damage_text(numbers: list[int]) -> str:
+    others = f", like {len(numbers) - 1:,} more" if numbers[1:] else ""
+    return f"the part file {name_of(numbers[0])} is damaged or missing{others}"
+
+
+def check_inodes(folder: Path) -> None:
+    """Raise OSError if a copy is about to take the inodes that RocksDB needs."""
+    if (inodes := free_inodes(folder)) is not None and inodes <= INODES_FREE_MIN:
+        raise OSError(
+            errno.ENOSPC, f"{os.strerror(errno.ENOSPC)}: only {inodes} inodes are free"
+        )
+
+
 def measure_parts(parts: Path) -> dict[str, int]:
     """Return the number and the size of the part files, as a manifest has them."""
     count = size_bytes = 0
-    for shard, names in shards_in(parts):
-        count += len(names)
-        size_bytes += sum(os.stat(f"{parts}/{shard}/{name}").st_size for name in names)
+    for path in _paths_in(parts):
+        count += 1
+        size_bytes += os.stat(f"{parts}/{path}").st_size
     return {"count": count, "size_bytes": size_bytes}
+
+
+def _paths_in(parts: Path) -> Iterator[str]:
+    for shard in sorted(os.listdir(parts)) if parts.exists() else ():
+        if shard.isdecimal():
+            names = sorted(os.listdir(parts / shard))
+            yield from (f"{shard}/{name}" for name in names if name.endswith(SUFFIX))

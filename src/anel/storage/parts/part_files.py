@@ -35,7 +35,7 @@ from anel.storage.parts.audit import audit
 from anel.storage.parts.disk import Disk
 from anel.storage.parts.file_queue import FileQueue
 from anel.storage.parts.folder import SHARD_FILES, crc_of
-from anel.storage.parts.states import LOST_STATE, TOTALS_STATE, Totals
+from anel.storage.parts.states import LOST_STATE, TOTALS_STATE, Totals, entry_name, read_entry
 from anel.storage.parts.stubs import PartFile, file_of, hollow, is_stub
 from anel.storage.record_forms import kind_of
 from anel.storage.store import Changes, Record
@@ -46,6 +46,7 @@ LOST_MAX = 100  # More mean a failing disk, so a store that others can refill co
 _SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOMEM
 _FILES_PER_KEPT_INODE = SHARD_FILES // 4  # A backup takes a few folders for each shard.
 _INODES_KEPT = 4 * INODES_FREE_MIN  # For RocksDB, which puts many parts into one file.
+_VERIFIED_MAX = 100  # Files at once, on the event loop; the scrub finds the others.
 
 _log = logging.getLogger("anel.storage")
 
@@ -286,6 +287,14 @@ class PartFiles:
                 found.append(stubs.filled(hollow(stub), self.disk.read(file_of(stub))))
 
         self.queue.run(read, lambda _: done(found[0] if found else None))
+
+    def verify(self, numbers: list[int]) -> None:
+        for name in map(entry_name, numbers[:_VERIFIED_MAX]):
+            with suppress(StorageError):  # The caller reports these files in any case.
+                if entry := self._store.read_state(name):
+                    key = read_entry(name, entry)[1]
+                    if stub := self.stub_at(key):
+                        self.read(key, stub)
 
     def forget_lost(self, keys: list[bytes]) -> None:
         """Take lost parts off the record, and remove what is left of their files."""

@@ -7,6 +7,7 @@ of the event loop, so a move changes no row, and a round may end anywhere.
 Source: Lu et al., "WiscKey" (FAST 2016), 3.3.2; decision 0145.
 """
 
+import logging
 import re
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -15,13 +16,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol, TypeAlias
 
+from mmh3 import hash128
 from rocksdict import Rdict
 
 from anel.errors import Overloaded
 from anel.limits import MIB
 from anel.storage.rocks_files.blob_format import blob_records, read_blob
 from anel.storage.space.guard import MOVING_BYTES, SpaceGuard
-from anel.storage.summary import record_hash
 
 # A round begins when such a share of all large values is garbage, and takes the files that have
 # that share. To free a byte it moves at most 1, 7 or 63.
@@ -39,6 +40,8 @@ _REST_NS = 10_000_000_000  # After a round, since the next one lists all files a
 _FILE = re.compile(
     r"blob_file_number: (\d+) .*?total_blob_bytes: (\d+) .*?garbage_blob_bytes: (\d+)"
 )
+
+_log = logging.getLogger("anel.storage")
 
 _Steps: TypeAlias = Iterator[bool]  # Each step says whether the next one can follow at once.
 _Values: TypeAlias = list[tuple[bytes, int | None]]  # Keys, and the hashes of their records.
@@ -81,7 +84,7 @@ class BlobCollector:
         self._store, self._families, self._guard, self._folder = store, families, guard, folder
         self._share = _USUAL_SHARE
         self._steps: _Steps | None = None
-        self._due_ns = self._newest_file = 0
+        self._due_ns = self._newest_file = self._left_files = 0
         # By hash: the newest file before a value moved. An interrupted round leaves equal copies,
         # and each would otherwise pass for the live one and make garbage of it, without end.
         self._moved_from: dict[int, int] = {}
@@ -117,6 +120,7 @@ class BlobCollector:
     def _round(self) -> _Steps:
         share, self._share = self._share, _USUAL_SHARE
         self._due_ns = self._store.now_ns() + _LOOK_NS
+        self._left_files = 0
         self._measure()
         for family in self._families():
             files = deque(self._worst_files(family, share))
@@ -134,6 +138,12 @@ class BlobCollector:
                     self._store.compact_keys(family, keys)
                 yield True
                 self._measure()
+        if share == _THOROUGH_SHARE and self._left_files:
+            _log.warning(
+                "%d blob files keep their garbage, because their values have no room to move, or "
+                "local backups or twins share them",
+                self._left_files,
+            )
 
     def _measure(self) -> None:
         self.garbage_bytes = sum(
@@ -166,6 +176,7 @@ class BlobCollector:
             file = files.popleft()
             # Beyond its quota a store still moves one usual file, or it could never shrink.
             if file.live_bytes > max(room_bytes // 2, MOVING_BYTES):
+                self._left_files += 1
                 continue
             self._guard.check_move(file.live_bytes)
             # A file that a local backup or a twin shares stays on the disk when it is deleted.
@@ -174,6 +185,7 @@ class BlobCollector:
             path = self._folder / f"{file.number:06}.blob"
             self._store.run_in_compactor(partial(_read, path, values, may_be_shared))
             yield True
+            self._left_files += not values and path.exists()
             for key, hashed in values:
                 while _is_busy(family):
                     self._guard.check_move(0)  # A paused compaction would never end the wait.
@@ -187,7 +199,7 @@ class BlobCollector:
         """Write a key's value again, unless it has replaced the one in the file."""
         if (value := family.get(key)) is None:
             return
-        present = record_hash(key, value)
+        present = hash128(key + value)
         if hashed in (None, present) and file.number > self._moved_from.get(present, 0):
             self._guard.charge(len(key) + len(value))
             family.put(key, value)
@@ -203,7 +215,7 @@ def _read(path: Path, values: _Values, may_be_shared: bool) -> None:
         if may_be_shared or path.stat().st_nlink == 1:
             for record in blob_records(file):
                 key, value = read_blob(file, record)
-                values.append((key, None if value is None else record_hash(key, value)))
+                values.append((key, None if value is None else hash128(key + value)))
 
 
 def _is_busy(family: Rdict) -> bool:

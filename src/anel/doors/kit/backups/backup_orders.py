@@ -24,7 +24,10 @@ from anel.printable import duration_text
 _NodeId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{32}\Z")]
 _Name = Annotated[str, msgspec.Meta(pattern=r"^[0-9][0-9A-Za-z-]{0,63}\Z")]
 _Path = Annotated[
-    str, msgspec.Meta(pattern=r"^(db/|parts/[0-9]{1,20}/)?[0-9A-Za-z][0-9A-Za-z._-]{0,127}\Z")
+    str,
+    msgspec.Meta(
+        pattern=r"^((db/)?[0-9A-Za-z][0-9A-Za-z._-]{0,127}|parts/[0-9]{1,18}/[0-9]{1,18}\.part)\Z"
+    ),
 ]
 _Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
 
