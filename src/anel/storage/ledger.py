@@ -11,6 +11,7 @@ size. Two slots are written alternately, so a torn write spoils only one::
 Source: CORRECTNESS 6.
 """
 
+import errno
 import os
 import zlib
 from collections.abc import Callable
@@ -49,10 +50,7 @@ class Mark(NamedTuple):
 
 def read_mark(path: Path) -> Mark | None:
     """Return the latest mark, or None if the file is missing or neither slot is valid."""
-    try:
-        data = path.read_bytes()
-    except FileNotFoundError:
-        return None
+    data = _readable_bytes(path)
     marks = []
     for at in (0, _SLOT_STRIDE):
         body = data[at : at + _SLOT.size]
@@ -64,12 +62,19 @@ def read_mark(path: Path) -> Mark | None:
 
 def manifest_in_use(database: Path) -> int:
     """Return the number of the manifest that CURRENT names, or -1 if it is unreadable."""
-    try:
-        name = (database / "CURRENT").read_text().strip()
-    except (FileNotFoundError, UnicodeDecodeError):
-        return -1
+    name = _readable_bytes(database / "CURRENT").decode(errors="replace").strip()
     number = name.removeprefix("MANIFEST-")
     return int(number) if number.isdecimal() else -1
+
+
+def _readable_bytes(path: Path) -> bytes:
+    """Return a file's bytes, or none if it is missing or has a bad sector."""
+    try:
+        return path.read_bytes()
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.EIO):
+            raise
+        return b""
 
 
 def manifest_path(database: Path, number: int) -> Path:

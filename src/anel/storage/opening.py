@@ -78,7 +78,7 @@ def open_folder(
             folder, GONE if must_exist and not folder.is_creating() else "", now_ns, cache_bytes
         )
     damage = folder.missing_part() or _unreadable_file(folder)
-    mark = None if damage else read_mark(folder.synced)
+    mark = read_mark(folder.synced)
     if not damage and mark is None:
         damage = "the file synced is missing or unreadable"
     if not damage and mark is not None:
@@ -88,7 +88,14 @@ def open_folder(
         if isinstance(opened, Opened):
             return opened
         damage = opened
-    return _create(folder, with_aside(damage, folder.set_aside()), now_ns, cache_bytes)
+    if (aside := folder.set_aside()) is None and folder.stores():
+        # The last start may have been interrupted. If this named a store, it would count as current.
+        damage += (
+            "; it may be among the stores that were set aside, so try `anel salvage` first"
+        )
+    else:
+        damage = with_aside(damage, aside)
+    return _create(folder, damage, now_ns, cache_bytes)
 
 
 def create_from_copy(
@@ -152,8 +159,7 @@ def damage_in(error: BaseException) -> str:
 def _unreadable_file(folder: StoreFolder) -> str:
     """Describe a bad sector in the files that are checked before RocksDB opens, or return ""."""
     database = folder.database
-    logs = sorted(database.glob("MANIFEST-*")) + sorted(database.glob("*.log"))
-    for path in filter(Path.exists, (folder.synced, database / "CURRENT", *logs)):
+    for path in sorted(database.glob("MANIFEST-*")) + sorted(database.glob("*.log")):
         with path.open("rb") as file:
             try:
                 while file.read(MIB):

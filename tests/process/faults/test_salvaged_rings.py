@@ -1,5 +1,6 @@
 """Under test: rings of real processes come back from damage, as docs/howto/recover-from-damage.md says."""
 
+import json
 from contextlib import suppress
 from functools import partial
 from random import Random
@@ -7,7 +8,8 @@ from random import Random
 import pytest
 import redis
 
-from tests.process.faults.test_damaged_folders import PATIENCE_MS
+from anel.backup.losses import note_loss
+from tests.process.faults.test_damaged_folders import IN_ORDER, PATIENCE_MS, stop_node
 from tests.process.kit.evidence import by_length
 from tests.process.kit.live_ring import PATIENT_NODES, is_at_rest, own_offset, started
 from tests.process.kit.up_process import UpProcess, anel
@@ -94,3 +96,19 @@ def test_a_damaged_node_is_refilled_after_its_ring_has_moved_to_other_ports(tmp_
         wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
         assert client.get("key") == b"value"
         assert "node 0 has set aside" in anel("status", "--data", str(data)).stdout
+
+
+def test_the_last_whole_backup_stays_while_the_node_that_lost_data_is_away(tmp_path):
+    data = tmp_path / "data"
+
+    def back_up():
+        options = ("--target", str(tmp_path / "target"), "--keep", "1", "--json")
+        return json.loads(anel("backup", "--data", str(data), *options).stdout)
+
+    with started(data, 3) as up:
+        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        whole = back_up()["name"]
+        note_loss(data / "node2", "a loss was accepted", 0)
+        assert back_up()["before_losses"] == [whole]
+        stop_node(up, 2, IN_ORDER)
+        assert back_up()["before_losses"] == [whole]

@@ -437,4 +437,11 @@ def test_a_bad_sector_at_the_start_is_damage(path: Path, pattern: str, monkeypat
     monkeypatch.setattr(Path, "open", opening)
     store = open_store(path)
     store.close()
-    assert "cannot be read: Input/output error; set aside in" in store.damage
+    assert aside_in(store.damage) == str(path / "damaged-1")
+
+
+def test_a_start_that_ended_after_setting_a_store_aside_still_names_salvage(path: Path) -> None:
+    (path / "live").rename(path / "damaged-1")
+    store = open_store(path)
+    store.close()
+    assert "`anel salvage`" in store.damage

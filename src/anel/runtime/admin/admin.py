@@ -87,7 +87,7 @@ from anel.runtime.identity import STORE
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
 from anel.security.permissions import keyspace_path
-from anel.storage.folder import HOW_TO
+from anel.storage.folder import HOW_TO, aside_in
 
 log = logging.getLogger("anel.server")
 
@@ -631,8 +631,8 @@ def _describe(report: NodeReport, endpoint: Endpoint) -> None:
 
 def _aftermath(node: Node, data: Path) -> Iterator[str]:
     """Yield what earlier damage has left in a node's folder, for an operator to clear away."""
-    if node.store.recovering:
-        return
+    if aside_in(node.store.damage):
+        return  # The line about the present damage says it.
     data, losses = data.absolute(), losses_in(data)
     yield from losses
     if losses:
