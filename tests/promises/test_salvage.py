@@ -1,7 +1,12 @@
 """After damage and a salvage, every kind of data reads as it was, or the report covers it."""
 
+from contextlib import ExitStack, closing
+
 import pytest
 
+from anel.backup.reading.backup_set import BackupSet
+from anel.backup.reading.copies import Copies, NodeCopy
+from anel.cli.backup.salvage import SalvageOptions, run
 from anel.data.schema.schema import OWNERS
 from anel.doors.aws import salvaged as aws
 from anel.doors.aws.sqs.salvaged import QUEUE
@@ -13,9 +18,13 @@ from anel.doors.kit.backups.table_rows import check_of
 from anel.doors.kit.changes.salvaged import SHARD
 from anel.doors.kit.objects.salvaged import OBJECTS
 from anel.doors.resp import salvaged as resp
+from anel.runtime.identity import node_of
 from anel.storage.damaged.family import DamagedFamily
+from anel.storage.store_copy import StoreCopy
+from tests.formats.make_samples import RELEASES, unpack
 from tests.process.kit.evidence import by_length
 from tests.promises.damage.sweep import TARGETS, Sweep
+from tests.unit.storage.rows import open_store
 
 CHECKS = (
     *(resp.KEYS, resp.FUNCTIONS, http.FILE, http.VALUE),
@@ -74,3 +83,23 @@ def test_the_sweep_catches_a_planted_bug(sweep, monkeypatch, owner, method, bug)
 
     monkeypatch.setattr(owner, method, bug)
     assert any(map(is_caught, range(TABLE, 500, len(TARGETS))))
+
+
+@pytest.mark.parametrize("name", list(RELEASES)[::-1])
+def test_the_stores_of_an_earlier_release_are_salvaged_whole(name, tmp_path):
+    def rows(backup):
+        return [list(backup.records(table)) for table in backup.tables()], backup.roles()
+
+    unpack(name, tmp_path)
+    stores = sorted(tmp_path.glob("data/*/store"))
+    with ExitStack() as stack:
+        opened = [stack.enter_context(closing(StoreCopy(it / "live/db"))) for it in stores]
+        before = rows(
+            Copies(list(map(NodeCopy.of, (node_of(it.parent) for it in stores), opened)))
+        )
+    for store in stores:
+        (store / "live/db/CURRENT").unlink()
+        open_store(store).close()  # It sets the store aside.
+    assert run(SalvageOptions(str(tmp_path / "data"), tmp_path / "after"))["losses"] == []
+    with closing(BackupSet(tmp_path / "after")) as after:
+        assert rows(after) == before

@@ -2,10 +2,11 @@
 
     python -m tests.promises.damage.sweep FOLDER FIRST_SEED END_SEED [STEP] [--serve]
 
-FOLDER keeps the aged node between runs. With --serve, a node starts on each result.
+FOLDER keeps the aged node between runs. With --serve, a node starts on each result, or restores it.
 """
 
 import argparse
+import gc
 import json
 import os
 import re
@@ -106,7 +107,8 @@ class Sweep:
         if draw.random() < 0.5:  # The node meets the damage first.
             with suppress(AnelError):
                 open_store((data / LIVE).parent).close()
-        if database := self._salvage(data, trial):
+        to = self._work / "backup" if serves and seed % 3 == 2 else None
+        if database := self._salvage(SalvageOptions(str(data), to, accept_older=True), trial):
             found = things_in(database)
             self._compare(found, bad_keys, trial)
             if serves:
@@ -137,29 +139,24 @@ class Sweep:
                     self._compare(things_of(backup), lost, trial)
                     yield trial
 
-    def _salvage(self, data: Path, trial: Trial) -> Path | None:
+    def _salvage(self, first: SalvageOptions, trial: Trial) -> Path | None:
         """Run the command, and follow its advice; return the resulting database."""
-        options = SalvageOptions(str(data))
+        options = first
         while True:
             try:
                 answer = run(options)
                 break
             except AnelError as error:
-                advised = options._replace(
-                    accept_older=options.accept_older or "--accept-older" in error.text,
-                    to=self._work / "backup" if "add --to" in error.text else options.to,
-                )
-                if advised == options:
+                if options.to or "add --to" not in error.text:
                     trial.outcome, trial.refusal = "refused", error.text
                     return None
-                options = advised
+                options = options._replace(to=self._work / "backup")
         trial.lines = ["{outcome}: {what}".format(**loss) for loss in answer["losses"]]
+        is_older = any(line.startswith("older") for line in trial.lines)
         assert answer["is_whole"] == (not trial.lines)
-        trial.outcome = (
-            "older" if options.accept_older else "partial" if trial.lines else "whole"
-        )
-        trial.outcome += ", by a restore" * bool(options.to)
-        return (options.to / "node0" if options.to else data / LIVE) / "db"
+        trial.outcome = "older" if is_older else "partial" if trial.lines else "whole"
+        trial.outcome += ", by a restore" * (options.to != first.to)
+        return (options.to / "node0" if options.to else Path(options.data, LIVE)) / "db"
 
     def _bad_keys(self, file: Path, live: Path) -> list[bytes]:
         """Return the keys whose newest values were in the damaged place."""
@@ -215,7 +212,7 @@ class Sweep:
 
     def _serve(self, data: Path, found, trial: Trial) -> None:
         """Real clients read each sample as it was, unless its door has lost something."""
-        written, is_restore = self._written, trial.outcome.endswith("restore")
+        written, is_restore = self._written, (self._work / "backup").exists()
         with Ring(self._work / "new" if is_restore else data, 1, *FUNCTIONS) as ring:
             if is_restore:
                 ring.anel("restore", self._work / "backup", "--roles")
@@ -318,6 +315,7 @@ def main() -> int:
     parser.add_argument("--serve", action="store_true")
     given = parser.parse_args()
     sweep, totals = Sweep(given.folder), Counter()
+    gc.freeze()
     for seed in range(*given.seeds):
         trial = sweep.play(seed, serves=given.serve)
         print(

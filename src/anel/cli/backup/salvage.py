@@ -138,6 +138,10 @@ def _result_folder(to: Path | None, store: StoreFolder | None) -> Iterator[Path]
     if any(folder.iterdir()):
         raise CommandFailed(f"{folder} is not empty: name a new folder with --to")
     try:
+        if store and not to and folder.stat().st_uid == 0 != store.root.stat().st_uid:
+            raise CommandFailed(
+                f"the node could not use a store that root has made: run this as the owner of {store.root}"
+            )
         yield folder
         is_kept = to is not None
     finally:

@@ -37,6 +37,7 @@ class DamagedFamily:
 
     def __init__(self, views: Views, family: int) -> None:
         self._views, self._family = views, family
+        self._unnamed: dict[tuple[str, tuple[int, ...]], TableFile | None] = {}
         self.holes = KeyRanges()
         self.doubtful: dict[bytes, None] = {}
 
@@ -49,7 +50,7 @@ class DamagedFamily:
         try:
             value: bytes | None = self._views.family(self._family, without).get(key)
         except Exception as error:  # rocksdict raises plain Exceptions.
-            table = self._table_in(damage := _damage(error))
+            table = self._table_in(damage := _damage(error), without)
             if table is None or table.start <= key < table.end:
                 raise CorruptData(damage) from error
             return self.get(key, (*without, table.number))  # Level 0 is asked for every key.
@@ -84,7 +85,7 @@ class DamagedFamily:
                 return
             if key is not None:  # Only the error of a seek compares with those of other seeks.
                 start = key + b"\0"
-            elif table := self._table_in(damage):
+            elif table := self._table_in(damage, without):
                 stop = _end_of_damage(view, start, end, damage)
                 self._views.findings[f"{table.number:06}.sst is damaged or missing"] = None
                 self.holes.add(max(start, table.start), min(stop, table.end))
@@ -107,9 +108,26 @@ class DamagedFamily:
             self.holes.add(*only(key))
             return older
 
-    def _table_in(self, damage: str) -> TableFile | None:
-        numbers = _SSTABLE.findall(damage)
-        return self._views.tables[int(numbers[-1])] if numbers else None
+    def _table_in(self, damage: str, without: tuple[int, ...]) -> TableFile | None:
+        """Return the sstable that an error is about, if it is about one."""
+        if numbers := _SSTABLE.findall(damage):
+            return self._views.tables[int(numbers[-1])]
+        if not _BLOB.search(damage) and (damage, without) not in self._unnamed:
+            # Some errors about a table's properties lack its name.
+            tables = sorted(self._views.tables.values(), key=lambda table: table.level)
+            causes = (table for table in tables if self._causes(table, damage, without))
+            self._unnamed[damage, without] = next(causes, None)
+        return self._unnamed.get((damage, without))
+
+    def _causes(self, table: TableFile, damage: str, without: tuple[int, ...]) -> bool:
+        def fails(*others: int) -> bool:
+            view = self._views.family(self._family, (*without, *others))
+            return _damage_at(_seek(view, *only(table.start))) == damage
+
+        try:
+            return fails() and not fails(table.number)
+        except CorruptData:  # This view does not have the table.
+            return False
 
 
 def _seek(view: Rdict, start: bytes, end: bytes) -> RdictIter:

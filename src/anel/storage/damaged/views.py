@@ -59,7 +59,7 @@ class Views:
     def __init__(self, folder: Path, scratch: Path, sizes: Mapping[str, int] | None) -> None:
         self._database, self._scratch, self._sizes = folder / "db", scratch, sizes
         self._mark = read_mark(folder / "synced")
-        self._views: dict[tuple[int, ...], tuple[Rdict, Rdict]] = {}
+        self._views: dict[tuple[tuple[int, ...], ...], tuple[Rdict, Rdict]] = {}
         self.findings: dict[str, None] = {}
         self.behind = ""
         write_options(scratch, TO_LAST_WHOLE, opens_lazily=True)
@@ -87,12 +87,12 @@ class Views:
 
     def family(self, family: int, without: tuple[int, ...] = ()) -> Rdict:
         """Return a column family as it is without the tables with these numbers."""
-        if without not in self._views:
-            self._views[without] = self._open(
-                (_TABLE_DELETED, self.tables[number].level, number, _FAMILY, family)
-                for number in without
-            )
-        return self._views[without][family]
+        edits = tuple(
+            (_TABLE_DELETED, self.tables[it].level, it, _FAMILY, family) for it in without
+        )
+        if edits not in self._views:
+            self._views[edits] = self._open(edits)
+        return self._views[edits][family]
 
     def undone_keys(self) -> Iterator[bytes]:
         """Yield the keys of the records that were changed after a break, as far as they are known."""
