@@ -84,10 +84,14 @@ class NodeCopy(NamedTuple):
     schema: Schema
     view: RingView
     damage: Damage | None
+    truncations: dict[bytes, int]  # When each of its tables was last truncated, by id.
 
     @classmethod
     def of(cls, node: NodeId, store: CopiedStore) -> "NodeCopy":
-        return cls(node, store, opened_schema(store), opened_view(store), damage_of(store))
+        schema = opened_schema(store)
+        tables = (table for keyspace in schema.keyspaces() for table in keyspace.tables)
+        truncations = {table.id: table.truncated_at for table in tables}
+        return cls(node, store, schema, opened_view(store), damage_of(store), truncations)
 
 
 class _Place(NamedTuple):
@@ -240,16 +244,8 @@ class Copies:
 
     def _holders(self, table: Table) -> list[NodeCopy]:
         """Return the copies that no truncation or purge of the table has left behind."""
-        holders = []
-        for copy in self._serial if table.is_serial else self._plain:
-            keyspace = copy.schema.keyspace(table.keyspace)
-            known = None if keyspace is None else keyspace.table(table.name)
-            if known is not None and (known.id, known.truncated_at) == (
-                table.id,
-                table.truncated_at,
-            ):
-                holders.append(copy)
-        return holders
+        copies = self._serial if table.is_serial else self._plain
+        return [copy for copy in copies if copy.truncations.get(table.id) == table.truncated_at]
 
     def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
         """Read a table's merged records in key order, keys without the table's id.

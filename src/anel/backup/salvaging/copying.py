@@ -45,7 +45,7 @@ from anel.storage.parts.states import LOST_STATE, Totals
 from anel.storage.parts.stubs import file_of, is_stub, whole_bytes
 from anel.storage.store import Record
 from anel.storage.store_copy import StoreCopy
-from anel.storage.summary import DIRTY_STATE, HAS_TOMBSTONES, TABLE_STATE, after
+from anel.storage.summary import DIRTY_STATE, HAS_TOMBSTONES, LEAF_STATE, TABLE_STATE, after
 
 GROUP_ID_SIZE = 8
 
@@ -73,12 +73,12 @@ def copy_store(
 class _Copier:
     def __init__(self, store: DamagedStore, new: NewDatabase, damage: Damage) -> None:
         self._store, self._new, self._damage = store, new, damage
-        self._marks: set[bytes] = set()
+        self._summaries: dict[bytes, bytes] = {}
         self._changes: list[Record] = []
         self._large_rows: list[bytes] = []  # Those whose pending changes may be in a hole.
         self._earlier: dict[bytes, bytes] = {}  # Older values of the schema and the ring.
         self._lost_parts: list[bytes] = []
-        self._narrowing = Narrowing(store, self._marks, new.records_between)
+        self._narrowing = Narrowing(store, self._summaries, new.records_between)
 
     def run(self, parts: Path, stand_in: CopiedStore | None) -> None:
         store, damage = self._store, self._damage
@@ -114,8 +114,8 @@ class _Copier:
         states = self._store.states
         for name, value in states.scan():
             kind = name[:1]
-            if kind == DIRTY_STATE:
-                self._marks.add(name)
+            if kind in (DIRTY_STATE, LEAF_STATE):
+                self._summaries[name] = value
             elif name in states.doubtful and name[1:] in (SCHEMA_META, RING_META):
                 self._earlier[name[1:]] = value
             elif name in states.doubtful or name.startswith(META + INDEX_META):

@@ -7,7 +7,7 @@ Source: CORRECTNESS 7.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from anel.backup.reading.damage import Leaf, leaves_in
 from anel.backup.salvaging.stores import DamagedStore
@@ -31,7 +31,7 @@ class Narrowing:
     """Takes a store that has been scanned.
 
     Args:
-        marks: The names of its dirty marks.
+        summaries: Its dirty marks, and its chunks of leaves, by name.
         copied: Reads the records that the scan has yielded, between two keys.
 
     Attributes:
@@ -42,10 +42,10 @@ class Narrowing:
     def __init__(
         self,
         store: DamagedStore,
-        marks: set[bytes],
+        summaries: Mapping[bytes, bytes],
         copied: Callable[[bytes, bytes], Iterable[Record]],
     ) -> None:
-        self._store, self._marks, self._copied = store, marks, copied
+        self._store, self._summaries, self._copied = store, summaries, copied
         self.holes, self.current = KeyRanges(), KeyRanges()
         self.leaves: dict[bytes, Leaf] = {}
 
@@ -68,10 +68,10 @@ class Narrowing:
         store, table, first = self._store, summary.table, chunk * CHUNK_LEAVES
         keys = _keys_of(table, first, CHUNK_LEAVES)
         # After a break in the commit log, the states may be of another time than the rows.
-        if store.views.behind or store.states.is_lost(name := chunk_name(table, chunk)):
+        if store.views.behind or (name := chunk_name(table, chunk)) in store.states.holes:
             yield keys
             return
-        if stored := store.state(name):
+        if stored := self._summaries.get(name):
             summary.load_chunk(chunk, stored)
         certain, older = defaultdict[int, int](int), defaultdict[int, int](int)
         counts = Counter[int]()
@@ -80,7 +80,9 @@ class Narrowing:
             (older if is_doubtful else certain)[leaf_of(key)] ^= record_hash(key, value)
             counts[leaf_of(key)] += not is_doubtful
         for group in range(first, first + CHUNK_LEAVES, GROUP_LEAVES):
-            if (mark := mark_name(table, group)) in self._marks or mark in store.states.holes:
+            if (
+                mark := mark_name(table, group)
+            ) in self._summaries or mark in store.states.holes:
                 yield _keys_of(table, group, GROUP_LEAVES)
                 continue
             for leaf in range(group, group + GROUP_LEAVES) if stored or counts else ():

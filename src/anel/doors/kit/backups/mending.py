@@ -16,8 +16,9 @@ from typing import NamedTuple, TypeVar
 
 from anel.data import row
 from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key, suffix_in
+from anel.data.schema.schema import Table
 from anel.doors.kit.backups.objects import Reader, Source
-from anel.doors.kit.backups.rows import key_of, partition_of, partition_prefix
+from anel.doors.kit.backups.rows import key_of, name_of, partition_of, partition_prefix
 from anel.doors.kit.object_rows import object_in, object_row, suffix_of
 from anel.storage.damaged.key_ranges import KeyRange, KeyRanges, only
 from anel.storage.store import Record
@@ -90,9 +91,13 @@ class Mender(Reader):
 
     def __init__(self, backup: Source, taken_ms: int, doubts: Doubts) -> None:
         super().__init__(backup, taken_ms, taken_ms)
+        self._tables = {name_of(table): table for table in backup.tables()}
         self.doubts = doubts
         self.patch = Patch()
         self.losses: dict[Loss, None] = {}
+
+    def table(self, name: str) -> Table | None:
+        return self._tables.get(name)
 
     def take_patch(self) -> Patch:
         patch, self.patch = self.patch, Patch()
