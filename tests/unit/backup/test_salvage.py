@@ -9,6 +9,7 @@ from random import Random
 import msgspec
 import pytest
 
+from anel.backup.losses import note_loss
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.salvaging.salvage import REPORT
 from anel.backup.twin import twin_nodes
@@ -364,6 +365,35 @@ def test_a_store_that_is_being_refilled_does_not_count(ring):
     ring[1].set_aside()
     shutil.rmtree(ring[1].live.with_name("damaged-1"))
     assert any(line.startswith("older: any data") for line in together(ring[:2])[1])
+
+
+def test_an_ordinary_backup_does_not_count_among_salvaged_copies(ring, tmp_path):
+    together(ring[:1])
+    backup(str(ring[1].home), None, str(tmp_path / "results/earlier"), as_json=True)
+    assert any("its copy is a backup" in line for line in read(tmp_path / "results")[1])
+
+
+def test_stores_that_are_being_refilled_do_not_vouch_for_the_roles(ring):
+    for each in ring[:2]:
+        each.write(metas=[(b"roles", fresh(0))])
+        each.flip(fresh(0))
+        each.set_aside()
+    assert any("rights that were revoked" in line for line in together(ring)[1])
+
+
+def test_an_unusable_later_store_does_not_cost_the_earlier_one(ring):
+    ring[0].set_aside()
+    ring[0].write(metas=[(b"schema", None)])
+    rows, report = together(ring[:1])
+    assert rows == ROWS
+    assert any("a later store of the node cannot be read" in line for line in report)
+
+
+def test_a_recorded_loss_keeps_the_result_from_being_whole(node, tmp_path):
+    note_loss(node.home, "a loss was accepted", 0)
+    assert salvage(SalvageOptions(str(node.home)), as_json=False) == 3
+    assert not node.salvage(to=tmp_path / "saved")["is_whole"]
+    assert not node.salvage(source=tmp_path / "saved", to=tmp_path / "again")["is_whole"]
 
 
 def test_a_copy_that_missed_a_purge_is_used_only_if_accepted_and_needed(ring):

@@ -29,6 +29,7 @@ from anel.storage.damaged.key_ranges import KeyRange, KeyRanges
 from anel.storage.store import Record
 from anel.storage.summary import after, leaf_bounds, leaf_of, record_hash
 
+_UNSALVAGED = Damage(behind="its copy is a backup, which may be from an earlier time")
 _TOMBSTONES = b"", STATIC
 
 
@@ -45,7 +46,7 @@ class _Judge:
     def __init__(self, backup: Copies, taken_ms: int) -> None:
         self._backup, self._taken_ms = backup, taken_ms
         self._tables = {table.id: table for table in backup.tables()}
-        self._damages = [(copy.node, copy.damage or Damage()) for copy in backup.copies]
+        self._damages = [(copy.node, copy.damage or _UNSALVAGED) for copy in backup.copies]
         self._doubts = Doubts()
         self._mender = Mender(backup, taken_ms, self._doubts)
         checks = [load(place) for door in DOORS.values() for place in door.checks]
@@ -141,10 +142,15 @@ class _Judge:
 
     def _judge_states(self) -> None:
         """Report on what every node keeps: the roles, the schema and the Lua scripts."""
-        backup, damages = self._backup, self._damages
+        backup, old_images = self._backup, self._backup.old_images()
+        damages = [
+            each
+            for each, copy in zip(self._damages, backup.copies, strict=True)
+            if not copy.store.is_recovering and copy not in old_images
+        ]
         members = len(backup.view.members) - len(backup.view.out)
         current = {node for node, it in damages if not (it.behind or it.lacks_roles)}
-        if all(damage.lacks_roles for _, damage in damages):
+        if any(damage.lacks_roles for _, damage in damages) and not (current or backup.roles()):
             self._mender.report("all roles, with their rights and access keys")
         elif members - len(current) > members // 2:
             self._older("the schema and the roles; check for rights that were revoked")

@@ -27,11 +27,18 @@ REPORT = "LOST.txt"
 
 
 class Origin(NamedTuple):
-    """A node, and the name of its copy in the result."""
+    """A node, and the name of its copy in the result.
+
+    Attributes:
+        losses: What its store is known to have lacked before this damage.
+        may_be_torn: It comes from a backup that was not one instant.
+    """
 
     name: str
     node: NodeId
     cluster_name: str
+    losses: tuple[str, ...] = ()
+    may_be_torn: bool = False
 
 
 class Copied(NamedTuple):
@@ -61,7 +68,7 @@ class Verdict:
 
     @property
     def is_whole(self) -> bool:
-        return not (self.losses if self.is_final else self.has_gaps)
+        return not self.losses and (self.is_final or not self.has_gaps)
 
 
 class Salvage(ExitStack):
@@ -109,18 +116,16 @@ class Salvage(ExitStack):
     def copy(self) -> None:
         """Raise CommandFailed unless at least one node gets a copy."""
         for origin, stores in self._stores.items():
-            own = [
-                Copied(origin, store, self._target / (origin.name + f"-later{at}" * bool(at)))
-                for at, store in enumerate(stores if self.has_peers else stores[:1])
-            ]
-            try:
-                for each in own:
-                    self._copy(each)
-                self.copies += own
-            except CorruptData as error:
-                self.left_out[origin.name] = error.text
-                for each in own:
-                    shutil.rmtree(each.folder, ignore_errors=True)
+            # The later stores come first, because the first one is behind without them.
+            for at in reversed(range(len(stores if self.has_peers else stores[:1]))):
+                name = f"{origin.name}-later{at}" if at else origin.name
+                try:
+                    self._copy(copied := Copied(origin, stores[at], self._target / name))
+                    self.copies.append(copied)
+                except CorruptData as error:
+                    self.left_out[name] = error.text
+                    stores[0].behind = "a later store of the node cannot be read"
+                    shutil.rmtree(self._target / name, ignore_errors=True)
         if not self.copies:
             raise CommandFailed("; ".join(map(": ".join, self.left_out.items())))
 
@@ -134,6 +139,8 @@ class Salvage(ExitStack):
                     f"node {short(node)} is no member of that ring: check its node.json, and "
                     "any --schema-from"
                 )
+        if self.has_peers and copied.store.has_lost_standing:
+            copied.store.behind = "it is unknown whether its store was complete and current"
         states = stand_in.store if stand_in else None
         copy_store(copied.store, copied.folder, states, accepts_older=self._accepts_older)
 
@@ -155,6 +162,10 @@ class Salvage(ExitStack):
             )
             if verdict.is_final:
                 verdict.losses = mend(backup, now_ms)
+            earlier = dict.fromkeys(loss for origin in self._stores for loss in origin.losses)
+            verdict.losses += (
+                Loss(Outcome.LOST, f"earlier data, because {it}") for it in earlier
+            )
             if not self.has_peers and len(backup.view.everyone) == 1:
                 verdict.obstacle = lone.obstacle(self.copies[0].store, backup)
                 self._settlement = lone.Settlement.of(backup, now_ms)
@@ -162,7 +173,7 @@ class Salvage(ExitStack):
 
     def complete(self, verdict: Verdict) -> None:
         """Write the report and the manifests, which make the result a backup."""
-        if verdict.is_final:
+        if verdict.is_final or verdict.losses:
             lines = [printable(": ".join(loss)) for loss in verdict.losses] or [
                 "nothing is lost"
             ]
@@ -175,8 +186,11 @@ class Salvage(ExitStack):
             )
             if self._settlement is None:
                 manifest["format"] = SALVAGED
+                manifest |= {"losses": origin.losses, "may_be_torn": origin.may_be_torn}
             elif verdict.losses:
-                manifest["losses"] = [f"it was salvaged, and lacks what its {REPORT} lists"]
+                manifest["losses"] = [
+                    f"it was salvaged; its {REPORT} lists what is lost or older"
+                ]
             write_manifest(folder, manifest | {"salvaged_from": store.folder.name})
 
     def install(self, folder: StoreFolder) -> Path | None:

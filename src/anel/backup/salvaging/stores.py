@@ -1,20 +1,20 @@
 """Opens the stores of a node that a salvage reads."""
 
-import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from anel.errors import CorruptData
+from anel.node import passed_node
+from anel.repair import purging, serial_purging
 from anel.ring.ring import META as RING_META
 from anel.ring.ring_view import RingView, decode
 from anel.storage.damaged.family import DamagedFamily
 from anel.storage.damaged.views import RECORDS, STATES, Views
-from anel.storage.folder import StoreFolder, note_in
+from anel.storage.folder import LOST, StoreFolder, aside_in, note_in
 from anel.storage.key_spaces import META, RECOVERING
 
 # The notes of `Store.distrust` in all releases. Such a store is sound, but outdated.
-_OUTDATED = ("old copy", "the store was lost")
-_SET_ASIDE = re.compile(r"damaged-\d+")  # A store that is being refilled names its predecessor.
+_OUTDATED = ("old copy", LOST)
 
 
 class DamagedStore:
@@ -47,6 +47,12 @@ class DamagedStore:
     @property
     def is_recovering(self) -> bool:
         return self.state(RECOVERING) is not None
+
+    @property
+    def has_lost_standing(self) -> bool:
+        """Whether a state is lost that says if the store counts among a ring's replicas."""
+        names = passed_node.META, passed_node.KEEPS_META, purging.META, serial_purging.META
+        return any(map(self.states.is_lost, (RECOVERING, *(META + name for name in names))))
 
     @property
     def view(self) -> RingView | None:
@@ -87,7 +93,7 @@ def chosen_stores(
         if store.view is not None:
             later.insert(0, store)
         # Numbers do not give the order: stores may be deleted, and earlier releases reuse theirs.
-        name = ["", *_SET_ASIDE.findall((store.state(RECOVERING) or b"").decode())][-1]
+        name = Path(aside_in((store.state(RECOVERING) or b"").decode())).name
     if not later:
         raise CorruptData(f"{folder.root} has no store with data")
     return later

@@ -109,8 +109,12 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
                     "add the results of any other machines, or accept the list with --partial"
                 )
         run = Restore(source, plan, link, _tell)
-        if not (backup.is_instant or backup.is_salvaged) and any(
-            table.is_serial for table in run.tables
+        # The stores of a stopped ring are of one instant, although they are salvaged one by one.
+        may_be_torn = any(each.get("may_be_torn", True) for each in backup.manifests.values())
+        if (
+            not backup.is_instant
+            and may_be_torn
+            and any(table.is_serial for table in run.tables)
         ):
             _tell(_MAY_BE_TORN)
         for loss in losses_of(backup.manifests.values()):

@@ -3,12 +3,12 @@
 import shutil
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from anel.backup.losses import note_loss
-from anel.backup.reading.backup_set import BackupSet, manifests_below, read_manifest
+from anel.backup.losses import losses_in, losses_of, note_loss
+from anel.backup.reading.backup_set import BackupSet, is_instant, manifests_below, read_manifest
 from anel.backup.salvaging.salvage import REPORT, Origin, Salvage, Verdict
 from anel.backup.targets.fetching import local_backup
 from anel.backup.targets.progress import tell
@@ -56,6 +56,9 @@ def run(options: SalvageOptions) -> dict[str, Any]:
     data = DataFolder(options.data)
     with ExitStack() as stack:
         nodes = {} if options.source else dict(_locked_stores(data, options.store, stack))
+        for folder in nodes.values():
+            if options.to and options.to.resolve().is_relative_to(folder.root.resolve()):
+                raise CommandFailed(f"--to must name a folder outside {folder.root}")
         first = next(iter(nodes.values()), None)
         target = stack.enter_context(_result_folder(options.to, first))
         stand_in = None
@@ -114,16 +117,23 @@ def _locked_stores(
         names += [each.name for each in folder.stores()]
         # With ids, the results of several machines can be collected in one folder.
         own_name = name if data.read() else f"{name}-{short(identity.node)}"
-        yield Origin(own_name, identity.node, identity.cluster_name), folder
+        losses = () if wanted else tuple(losses_in(path))
+        yield Origin(own_name, identity.node, identity.cluster_name, losses), folder
     if not names or (wanted and wanted not in names):
         raise CommandFailed(f"no node in {data.path} has a store {wanted or 'to salvage'}")
 
 
 def _copies_in(backup: Path) -> Iterator[tuple[Origin, Path, dict[str, int]]]:
-    for path in manifests_below(backup):
-        manifest = read_manifest(path)
+    manifests = {path: read_manifest(path) for path in manifests_below(backup)}
+    losses, may_be_torn = (
+        tuple(losses_of(manifests.values())),
+        not is_instant([*manifests.values()]),
+    )
+    for path, manifest in manifests.items():
         node = NodeId(bytes.fromhex(manifest["node_id"]))
-        origin = Origin(f"node-{short(node)}", node, manifest["cluster_name"])
+        origin = Origin(
+            f"node-{short(node)}", node, manifest["cluster_name"], losses, may_be_torn
+        )
         yield origin, path.parent, manifest["files"]
 
 
@@ -137,6 +147,8 @@ def _result_folder(to: Path | None, store: StoreFolder | None) -> Iterator[Path]
     folder.mkdir(_PRIVATE, parents=True, exist_ok=True)
     if any(folder.iterdir()):
         raise CommandFailed(f"{folder} is not empty: name a new folder with --to")
+    with suppress(PermissionError):  # A mounted folder may belong to another user.
+        folder.chmod(_PRIVATE)
     try:
         if store and not to and folder.stat().st_uid == 0 != store.root.stat().st_uid:
             raise CommandFailed(
@@ -193,11 +205,9 @@ def _text(answer: dict[str, Any]) -> str:
         for path in answer["not_read"]
     )
     if losses:
-        lines += [
-            "",
-            *losses_text(losses, _LINES_MAX).splitlines(),
-            f"the whole list is in {answer['report']}",
-        ]
+        lines += ["", *losses_text(losses, _LINES_MAX).splitlines()]
+        if "report" in answer:
+            lines.append(f"the whole list is in {answer['report']}")
     elif answer["is_final"] and "report" in answer:
         lines += ["", "nothing is lost"]
     return "\n".join(map(printable, [*lines, "", *_next_steps(answer)]))

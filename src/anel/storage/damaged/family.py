@@ -131,6 +131,7 @@ class DamagedFamily:
 
 
 def _seek(view: Rdict, start: bytes, end: bytes) -> RdictIter:
+    """Return an iterator. rocksdict only borrows `end`, so keep it while the iterator moves."""
     options = ReadOptions()
     options.set_iterate_upper_bound(end)
     rows = view.iter(options)
