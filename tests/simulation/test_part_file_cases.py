@@ -9,7 +9,7 @@ from anel.data.schema.schema import KAFKA, S3
 from anel.doors.kafka.logs.parts import LOG_PARTS
 from anel.doors.kafka.topics.part_users import offsets_in
 from anel.doors.kit.objects.part_users import objects_with
-from anel.files.rows import ONLY_ROW, PARTS, prefix_of, written
+from anel.files.rows import ONLY_ROW, PARTS, cells_of, prefix_of, written
 from anel.internode.messages import Origin, Status
 from anel.simulation.doors import backend_of
 from anel.storage.parts import part_files
@@ -96,3 +96,17 @@ def test_lost_parts_return_to_all_replicas_when_one_gets_its_files_back(site):
     stores[0].disk.files.update(files)
     assert site.world.run(30_000, lambda: not any(it.parts.lost for it in stores))
     assert all(store.page(*whole) == page for store in stores)
+
+
+def test_a_part_that_arrives_after_its_sweep_stays_deleted(site):
+    parts, write = site.store.parts, site.store.parts.write
+
+    async def write_late(name, key, *rest, **options):
+        if name == PARTS:
+            await parts.delete_part(key, parts.backend.now())
+        await write(name, key, *rest, **options)
+
+    parts.write = write_late
+    part = site.wire.wait(partial(parts.put, value(1))).only
+    key = prefix_of(parts.table(PARTS), part.digest) + ONLY_ROW
+    assert not any(cells_of(it.store.get(key) or b"", 0) for it in site.ring.machines)

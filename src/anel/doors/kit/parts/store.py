@@ -179,7 +179,10 @@ class PartStore:
 
         listed = row_of({b"part": key, b"crc": part.crc})
         await self.write(LISTS, version, list_suffix(number), listed)
-        await self.write(PARTS, key, ONLY_ROW, row_of({b"data": data}))
+        # A late part must not be raised above the sweeper's deletion: no list would name it.
+        await self.write(
+            PARTS, key, ONLY_ROW, row_of({b"data": data}), server_stamped=stamp is None
+        )
         return part
 
     async def delete_part(self, key: bytes, timestamp: int) -> None:
@@ -207,7 +210,13 @@ class PartStore:
             await self.ring.write(table, change, server_stamped=False)
 
     async def write(
-        self, name: str, key: bytes, suffix: bytes, row_at: Callable[[int], bytes]
+        self,
+        name: str,
+        key: bytes,
+        suffix: bytes,
+        row_at: Callable[[int], bytes],
+        *,
+        server_stamped: bool = True,
     ) -> None:
         """Write the row that `row_at` builds from a timestamp; retry transient errors."""
         table = self.table(name)
@@ -217,7 +226,7 @@ class PartStore:
         async def attempt() -> None:
             now = self.backend.now()
             change = mutation.one_row(now, prefix_of(table, key), suffix, row_at(now))
-            await self.ring.write(table, change, server_stamped=True)
+            await self.ring.write(table, change, server_stamped=server_stamped)
 
         for _ in range(FILE_WRITE_TRIES_MAX - 1):
             try:
