@@ -40,7 +40,7 @@ from bench.servers import ROOT, Server, metric, ring
 
 GIB = 1 << 30
 FREED_SHARE, FREED_S, WRITTEN_SHARE, UPLOAD_RATIO_MAX = 0.9, 120, 1 / 20, 1.25
-PATIENCE_S, SETTLING_S = 900, 30
+PATIENCE_S, SETTLING_S = 900, 120
 TINY_BYTES, TINY_PER_OBJECT = 512, 500
 DISTINCT_OBJECTS = 20  # Of the tiny parts, since a target would take an fsync for each.
 _POOL = os.urandom(64 * MIB)
@@ -162,7 +162,7 @@ def delete(folder: Path, options: argparse.Namespace) -> bool:
             meter.kill(1)
             print(f"a refill takes {meter.cost_s('replace', '1'):.1f} s of CPU on all nodes")
     if options.costs:
-        scrub(folder, options.nodes, gib)
+        scrub(folder, options.nodes)
     return is_good
 
 
@@ -211,12 +211,12 @@ def back_up(server: Server, folder: Path) -> None:
     print(f"a backup's list of chunks has {entry_bytes / MIB:.1f} MiB")
 
 
-def scrub(folder: Path, nodes: int, gib: float) -> None:
+def scrub(folder: Path, nodes: int) -> None:
     hurried = {"anel.storage.upkeep": {"SCRUB_RECORDS_PER_S": 10**6}}
     with kept_ring(folder, nodes, hurried) as server:
         pids = server.pids
         used_s, read = cpu_s(pids), io_bytes(pids, "rchar")
-        wait_until(lambda: io_bytes(pids, "rchar") - read > nodes * gib * GIB)
+        time.sleep(20)
         each_s = (cpu_s(pids) - used_s) / (io_bytes(pids, "rchar") - read) * GIB
     print(f"the scrub takes {each_s:.1f} s of CPU for each GiB of a node")
 
@@ -242,14 +242,14 @@ def files(folder: Path, options: argparse.Namespace) -> bool:
         )
     count = sum(name.endswith(".part") for *_, names in os.walk(full) for name in names)
     with kept_ring(folder / "empty", 1) as empty, kept_ring(full, 1) as server:
-        time.sleep(SETTLING_S)  # The node checks its list of files in the background.
+        time.sleep(SETTLING_S)  # After a start, the node audits its files and sweeps its lists.
         for name, node in (("no", empty), (f"{count:,}", server)):
             print(
                 f"with {name} files a node starts in {node.ready_s:.1f} s, and has used "
                 f"{cpu_s(node.pids):.1f} s of CPU and {peak_mib(node.pids[0]):.0f} MiB after {SETTLING_S} s"
             )
         s3(empty, "PUT")
-        turns = [(upload_s(server, turn), upload_s(empty, turn)) for turn in range(7)]
+        turns = [(upload_s(server), upload_s(empty)) for _ in range(7)]
         ratio, net = (
             median(own[kind] / other[kind] for own, other in turns) for kind in (0, 1)
         )
@@ -260,10 +260,10 @@ def files(folder: Path, options: argparse.Namespace) -> bool:
     return bool(count >= options.count and ratio <= UPLOAD_RATIO_MAX)
 
 
-def upload_s(server: Server, turn: int) -> tuple[float, float]:
+def upload_s(server: Server) -> tuple[float, float]:
     """Return the CPU of some uploads, with and without that of resting for as long."""
     before, began, body = cpu_s(server.pids), time.monotonic(), body_of(0, 2 * MIB)
-    each("uploading", lambda number: s3(server, "PUT", f"{turn}-{number}", body), range(32))
+    each("uploading", lambda number: s3(server, "PUT", f"{began}-{number}", body), range(32))
     after = cpu_s(server.pids)
     time.sleep(time.monotonic() - began)
     return after - before, after - before - (cpu_s(server.pids) - after)
