@@ -68,11 +68,11 @@ def mend_log(log: Remains, policy: Policy, name: str) -> None:
         [*(it.first for it in spans), head.end],
     )
     lost += (gap for gap in zip(starts, ends, strict=True) if _is_lost(log, head, *gap))
-    for first, end in _joined(lost, head.start):
+    for first, end in _joined(lost, head.start) if stored or spans else ():
         mender.report(f"offsets {first} to {end - 1} of {name}")
     if stored is None:
         mender.report(
-            f"the bounds of {name}, which now has offsets {head.start} to {head.end - 1}"
+            f"the bounds of {name}, and any records before offset {head.start}; new ones begin at {head.end}"
         )
     elif not (lost or log.has_hole()):
         return
