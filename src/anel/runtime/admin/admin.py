@@ -421,7 +421,7 @@ class NodeAdmin:
             raise InvalidRequest(
                 f"this is node {self._node.settings.node.hex()}, and it reaches no node {node[:40]}"
             )
-        if self._node.passed_node.has_loss_to_accept:
+        if self._node.ring.is_formed and self._node.passed_node.has_loss_to_accept:
             self._note_loss("the serial rows that only it had")
             self._node.passed_node.accept_loss()
             return
