@@ -174,6 +174,22 @@ def test_a_wrongly_passed_node_keeps_one_of_the_last_two_copies(is_refill):
     assert story.ends_well()
 
 
+def test_it_keeps_that_copy_in_a_ring_that_has_once_accepted_a_loss():
+    story = Story(3, has_old_judges=True)
+    story.node(2).passed_node.accept_loss()
+    story.until(lambda: story.rules.view.accepted_losses)
+    story.until(lambda: all(story.node(at).groups.is_in_place() for at in range(3)))
+    story.kill_one_during_a_copy(is_refill=False)
+    assert story.passes(1)
+    story._crash(story.machines[2:])
+    story._bring_back(story.machines[1:2])
+    story.world.run(OUTAGE_MS)
+    obstacle = story.node(1).passed_node.obstacle
+    story._recover()
+    assert [it for it in story.ring.complaints if "accepted a loss by itself" not in it] == []
+    assert "only a minority" in obstacle
+
+
 def test_a_drop_of_one_of_the_last_two_copies_is_caught(monkeypatch):
     monkeypatch.setattr(PassedNode, "_count_witnesses", lambda *_: {})
     story = Story(3, has_old_judges=True)

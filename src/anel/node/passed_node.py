@@ -271,6 +271,8 @@ class PassedNode:
             return f"no live, undamaged node has all its rows of keyspace {name}"
         if self._may_keep_rows():
             return "only a minority of the replicas has them, and not all members are upgraded"
+        if not (node.serial_purging.may_lack_deletions or node.store.recovering):
+            return "only a minority of the replicas has them, and the ring has accepted a loss"
         return self._copying_elsewhere() or _Step.DROP
 
     def _copying_elsewhere(self) -> str:
