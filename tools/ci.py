@@ -82,17 +82,15 @@ FULL = (
     Part("sim", is_background=True),
 )
 SHORT = (
-    Part("test", budget_min=7),
-    Part("test-slow", budget_min=3),
+    Part("test", budget_min=5),
+    Part("test-slow", budget_min=4),
     Part("pythons", budget_min=2),
-    Part("process", budget_min=14),
-    Part("promises", budget_min=9),
-    Part("compare", is_pytest=False, budget_min=2),
+    Part("process", budget_min=11),
+    Part("promises", budget_min=12),
     Part("clients", budget_min=8),
-    Part("howtos", budget_min=2),
-    Part("browser", budget_min=1),
+    Part("browser", budget_min=3),
     Part("check", is_pytest=False, is_background=True, budget_min=2),
-    Part("sim", is_background=True, budget_min=10),
+    Part("sim", is_background=True, budget_min=13),
 )
 
 

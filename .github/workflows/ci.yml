@@ -24,8 +24,8 @@ jobs:
         parts:
           - { short: test test-slow pythons check, full: test-all pythons check }
           - { short: process, full: process }
-          - { short: promises howtos, full: promises howtos }
-          - { short: compare clients browser, full: compare clients ledger shop-test browser }
+          - { short: promises, full: promises howtos }
+          - { short: clients browser, full: compare clients ledger shop-test browser }
           - { short: sim, full: sim }
     runs-on: ubuntu-24.04
     timeout-minutes: 90
