@@ -27,7 +27,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import groupby, pairwise
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, TypeAlias, cast
 
 from rocksdict import (
     BottommostLevelCompaction,
@@ -44,7 +44,7 @@ from anel.errors import AnelError, CorruptData, DiskFailed, Overloaded
 from anel.limits import CACHE_BYTES, KIB, LEAVES, MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.folder import StoreFolder
-from anel.storage.key_spaces import ENTRY_STATE
+from anel.storage.key_spaces import ENTRY_STATE, META
 from anel.storage.large_rows import CHANGE_STATE
 from anel.storage.log_buffer import LogBuffer
 from anel.storage.opening import Opened, damage_in, open_folder, release
@@ -63,6 +63,7 @@ from anel.storage.rocks_options import (
 )
 from anel.storage.row_cache import RowCache
 from anel.storage.space.blob_collector import BlobCollector
+from anel.storage.space.compaction_cost import is_worth_compacting
 from anel.storage.space.disk_usage import database_bytes
 from anel.storage.space.freed_ranges import FreedRanges, PurgedRanges
 from anel.storage.space.full_disk import FullDisk
@@ -84,8 +85,15 @@ _MARKERS_MAX = 50
 
 _PAST_TABLES = b"\xff" * 32
 _PAST_FILE_STATES = after(FILE_STATE)
+_ALL_STATES = b"", b"\xff"
+_VALUE_STATES = (
+    b"",
+    after(META),
+)  # Log entries and pending changes keep rows' values for a while.
 
 _log = logging.getLogger("anel.storage")
+
+_Ranges: TypeAlias = Sequence[tuple[bytes, bytes]]
 
 
 class RocksStore(RecordStore):
@@ -323,7 +331,7 @@ class RocksStore(RecordStore):
         self.blobs.request()
         runs = _runs_of(table, self._database_bytes())
         # In a small store, a file of deletion markers may overlap nothing, and only move down.
-        self._reclaim(runs, is_forced=len(runs) == 1)
+        self._reclaim(runs, [_VALUE_STATES, _entries_of(table)], is_forced=len(runs) == 1)
 
     def _compact_all(self) -> None:
         """Compact every table. Small ones that follow each other are compacted together."""
@@ -339,19 +347,22 @@ class RocksStore(RecordStore):
             if size_bytes >= _COMPACTED_BYTES:
                 bounds += [end for _, end in _runs_of(table, int(count * row_bytes))]
                 size_bytes = 0
-        self._reclaim(list(pairwise([*bounds, _PAST_TABLES])))
+        self._reclaim(list(pairwise([*bounds, _PAST_TABLES])), [_ALL_STATES])
 
-    def _reclaim(
-        self, ranges: Sequence[tuple[bytes, bytes]], *, is_forced: bool = False
-    ) -> None:
-        if self.compactor is None or not ranges:
+    def _reclaim(self, records: _Ranges, states: _Ranges, *, is_forced: bool = False) -> None:
+        if self.compactor is None:
             return
         compact = partial(self._compact, self.database, is_forced=is_forced)
         self.run_in_compactor(
-            *(partial(compact, *each) for each in ranges),
-            # Conditional writes keep values among the states for a while.
-            partial(self._compact, self._states, b"", b"\xff"),
+            *(partial(compact, *each) for each in records),
+            partial(self._compact_states, states),
         )
+
+    def _compact_states(self, ranges: _Ranges) -> None:
+        """Compact some states, unless that would mostly rewrite indexes. Runs in the compactor."""
+        if is_worth_compacting(self._states, ranges):
+            for start, end in ranges:
+                self._compact(self._states, start, end)
 
     def compact_keys(self, family: Rdict, keys: list[bytes]) -> None:
         """Compact the ranges that hold some keys, which drops their earlier values."""
@@ -383,7 +394,7 @@ class RocksStore(RecordStore):
         began_ns = self._now_ns()
         self._compact(self.database, first, last, is_forced=True)
         if first[:TABLE_SIZE] in self._derives:  # The purge has removed index entries too.
-            self._compact(self._states, ENTRY_STATE, after(ENTRY_STATE))
+            self._compact(self._states, *_entries_of(first[:TABLE_SIZE]))
         self.purged.rest(began_ns, self._now_ns())
 
     def write_rows(self, rows: RowChanges, changes: Changes) -> None:
@@ -417,7 +428,8 @@ class RocksStore(RecordStore):
             self._adapt_due_ns = now_ns + _ADAPT_PERIOD_NS
             self._adapt_to_disk()
         if not self.found_corrupt:
-            self._reclaim(self.freed.take(now_ns))
+            if freed := self.freed.take(now_ns):
+                self._reclaim(freed, [_VALUE_STATES])
             if (self._must_compact or guard.wants_compaction) and not self._to_compact:
                 self._compact_all()
         return super().work(until_ns) | self._collect_blobs(until_ns)
@@ -610,6 +622,7 @@ class RocksStore(RecordStore):
         batch.delete_range(start, end, self._states_handle)
         self._add_states(batch, states)
         self._write(batch, patient=True)
+        self._reclaim([], [(start, end)])
 
     def _add_states(self, batch: WriteBatch, states: Changes) -> None:
         handle = self._states_handle
@@ -709,6 +722,10 @@ class RocksStore(RecordStore):
 def _size_of(changes: Changes) -> int:
     """Return the bytes that changes add; removals count for nothing, so that they always pass."""
     return sum([len(key) + len(value) for key, value in changes if value])
+
+
+def _entries_of(table: bytes) -> tuple[bytes, bytes]:
+    return ENTRY_STATE + table, after(ENTRY_STATE + table)
 
 
 def _runs_of(table: bytes, size_bytes: int) -> list[tuple[bytes, bytes]]:

@@ -38,6 +38,7 @@ FAMILIES = "default", STATES_FAMILY
 TO_LAST_WHOLE = "kPointInTimeRecovery"
 STRICT = "kTolerateCorruptedTailRecords"
 
+COMPACTION_BYTES_MAX = 200 << 20
 SHORT_DISK_BYTES = 256 << 20  # With less free space, a usual compaction might not fit.
 
 
@@ -59,7 +60,7 @@ def compaction_options(family: str, compactions: Compactions) -> dict[str, str]:
         "level0_file_num_compaction_trigger": 4 if is_usual else 2,
         "target_file_size_base": (8 if is_usual else 2) << 20,
         "max_bytes_for_level_base": (32 if is_usual else 8) << 20,
-        "max_compaction_bytes": (200 if is_usual else 12) << 20,
+        "max_compaction_bytes": COMPACTION_BYTES_MAX if is_usual else 12 << 20,
         "disable_auto_compactions": compactions is Compactions.PAUSED,
     }
     return {name: str(value).lower() for name, value in options.items()}

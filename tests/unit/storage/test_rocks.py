@@ -13,6 +13,7 @@ from anel.errors import DiskFailed, Overloaded
 from anel.limits import MIB
 from anel.programs.rows import pages
 from anel.storage.folder import size_of
+from anel.storage.key_spaces import ENTRY_STATE
 from anel.storage.space.freed_ranges import QUIET_NS
 from anel.storage.summary import DIRTY, after
 from anel.storage.syncer import Done, ImmediateSyncer
@@ -242,6 +243,36 @@ def test_large_values_are_checkpointed_by_their_size_and_not_by_the_time(
         store.work(1)
         dirty.append(DIRTY in store.summary(TABLE).states)
     assert dirty == [True, False]
+    store.close()
+
+
+@pytest.mark.parametrize("ending", ["truncate", "drop the index"])
+def test_an_index_is_compacted_when_it_ends_and_not_for_other_tables(
+    tmp_path: Path, ending: str
+) -> None:
+    def large_files() -> set[str]:
+        return {each["name"] for each in store.database.live_files() if each["size"] > MIB}
+
+    store, random = open_store(tmp_path), Random(1)
+    store.compactor = ImmediateSyncer()
+    store.apply(put(1, b"indexed"))
+    names = [ENTRY_STATE + TABLE + b"%08d" % number for number in range(20_000)]
+    store.write((), [(name, random.randbytes(1_000)) for name in names])
+    store.write((), [(name, b"changed") for name in names[::100]])
+    store.reclaim(TABLE)
+    before = large_files()
+    assert len(before) == 3
+
+    store.write((), [(name, b"again") for name in names[::100]])
+    store.put_meta(b"any", b"state")
+    store.reclaim(b"E" * 16)
+    assert large_files() == before
+
+    if ending == "truncate":
+        store.truncate(TABLE)
+    else:
+        store.drop_entries(TABLE, ())
+    assert not large_files()
     store.close()
 
 
