@@ -28,7 +28,7 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           description: >-
             Start the node again: the others keep what it misses, and copy its rows after ten
-            minutes if they can. Lost for good? Replace or remove it (docs/howto/grow-a-ring.md).
+            minutes if they can. Lost for good? Replace or remove it (docs/howto/recover-a-dead-node.md).
 
       - alert: AnelNodeNotServing
         expr: anel_ready == 0
@@ -56,7 +56,7 @@ groups:
           summary: "{{ $labels.instance }} has no room for new data"
           description: >-
             Once most replicas are full, writes that add data are refused. Delete data, add a node
-            or add disk space (docs/howto/size-a-ring.md). `anel reclaim` frees what
+            or add disk space (docs/howto/recover-from-a-full-disk.md). `anel reclaim` frees what
             anel_disk_reclaimable_bytes counts.
 
       - alert: AnelDiskFilling
@@ -178,7 +178,7 @@ groups:
           summary: "{{ $value | humanize1024 }}B of deleted data on {{ $labels.instance }} wait for an absent node"
           description: >-
             That is more than a quarter of the free space. Start the node that `anel status` names,
-            or replace or remove it (docs/howto/grow-a-ring.md).
+            or replace or remove it (docs/howto/recover-a-dead-node.md).
 
       - alert: AnelRingChangeStuck
         expr: anel_ring_changing == 1 and delta(anel_ring_change_percent[1h]) == 0

@@ -55,7 +55,7 @@ NOT_RUN = [
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
     (".*", "pip install ", "the tests install the pinned versions instead"),
-    (".*", r"\s*(struck|problem|warning|healing|purge) ", "it is output"),
+    (".*", r"\s*(struck|problem|warning|Ring anel|table) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
     (
@@ -77,22 +77,11 @@ NOT_RUN = [
         "it needs S3: tests/process/commands/test_backup_target.py",
     ),
     (
-        "backup-and-restore",
-        ".* --(table|queue) ",
-        "tests/clients/all_ports/test_restore_selection.py runs it",
-    ),
-    (
-        "backup-and-restore",
-        ".* --bucket ",
-        "tests/clients/all_ports/test_restore_reports.py runs it",
-    ),
-    (
         "grow-a-ring|troubleshoot",
         "anel ring --token-layout",
         "it would convert the shared ring",
     ),
     ("grow-a-ring", "anel leave 1 2", "the story needs these nodes for its later steps"),
-    ("grow-a-ring", "place = ", "tests/process/ring/test_place.py sets it"),
     ("add-a-door", "make check", "CI runs it"),
     ("add-a-door", "async def count", "it is a fragment of a door"),
     (
@@ -111,9 +100,8 @@ NOT_RUN = [
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
-    ("upgrade", "anel restore --at", "the sentence names the option without a value"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
-    ("use-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
+    ("come-from-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
 ]
 STORIES: dict[str, Callable[[Reader], None]] = {}
 BRIEFLY = "--minutes 0.03"
@@ -264,7 +252,6 @@ def backup_and_restore(reader: Reader) -> None:
     target = {"/mnt/backups": str(reader.folder / "target")}
     for start in ("--target", "list /", "verify", "prune"):
         reader.run(f"anel backup {start}", target)
-    reader.run("anel backup list", {"TARGET": target["/mnt/backups"]})
     reader.run("anel backup")
     (backup,) = (reader.ring.data / "backups").iterdir()
     named = {"2026-12-18T221500Z": backup.name}
@@ -274,8 +261,6 @@ def backup_and_restore(reader: Reader) -> None:
     copies = reader.folder / "backups"
     reader.up("anel up --nodes 1")
     reader.run("anel restore /mnt", target)
-    reader.shell("redis-cli DEL cart:1")
-    reader.run("anel restore /mnt", target)  # With --match.
     assert reader.shell("redis-cli GET cart:1") == "lamp\n"
     reader.up("anel up --nodes 1")
     shutil.copytree(copies, reader.ring.data / "backups")
@@ -325,12 +310,23 @@ def break_your_services(reader: Reader) -> None:
 
 @story
 def come_from_cassandra(reader: Reader) -> None:
+    reader.run("cqlsh 127.0.0.1 9042")
+    reader.run_all("CREATE")
+    assert reader.run("from cassandra").endswith("True\n")
     reader.run("cqlsh cassandra", copy_schema(reader))
     reader.run_all()
     read = "SELECT JSON * FROM shop.orders; DROP KEYSPACE shop"
     copied = reader.shell(f'cqlsh {HOST} 9042 -e "{read}"')
     assert '"note": null, "price": 0.123456789012345' in copied
     reader.shell("anel ring; anel lookup lamp")
+
+
+@story
+def come_from_kafka(reader: Reader) -> None:
+    reader.run("printf")
+    assert "0 ana book\n1 bo lamp\n" in reader.run("kcat")
+    reader.run("from confluent_kafka")
+    kill_and_start(reader)
 
 
 @story
@@ -363,33 +359,40 @@ def grow_a_ring(reader: Reader) -> None:
     reader.run("anel ring --suspend-healing")
     wait_for(reader, "suspended")
     reader.run("anel ring --resume-healing")
-    reader.run("anel status --json")
     reader.run("anel add --nodes 2 --dry-run", contact)
     reader.run_all("anel add")  # Nodes 3, 4 and 5.
-    leaving, dying = node_id(reader, 3), node_id(reader, 5)
     reader.run("anel leave 1")
-    reader.run("anel leave ID", contact | {"ID": leaving})
-    reader.shell("anel kill 2")
-    reader.run("anel start 2")
-    reader.shell("anel kill 2")
-    wait_until_dead(reader)
-    reader.run("anel replace 2")
-    reader.shell("anel kill 4")
-    wait_until_dead(reader)
-    reader.run("anel remove 2", {"2": "4"})
+    reader.run("anel leave ID", contact | {"ID": node_id(reader, 3)})
     reader.run("anel keyspace alter")
     # The removal of a node with the only replica of some rows waits, so it can be cancelled.
     reader.shell("anel keyspace create single --replication 1")
     reader.shell(f'cqlsh {HOST} 9042 -e "CREATE TABLE single.t (k int PRIMARY KEY)"')
-    remove = reader.take("anel remove ID", contact | {"ID": dying})
     reader.shell("anel kill 5")
     wait_until_dead(reader)
-    for order in ("anel ring --give-up", "anel ring --accept-loss"):
-        removal, _ = reader.start(remove)
+    for order in (reader.take("anel ring --give-up"), "anel ring --accept-loss"):
+        removal, _ = reader.start("anel remove 5")
         wait_for(reader, "--accept-loss")
-        reader.run(order)
+        reader.shell(order)
         removal.wait(HANG_SECONDS)
     assert removal.returncode == 0
+
+
+@story
+def recover_a_dead_node(reader: Reader) -> None:
+    reader.up("anel up --nodes 5")
+    by_id = {"HOST:PORT": f"{HOST}:8500", "ID": node_id(reader, 4)}
+    cures = [
+        (2, "start", {}),
+        (2, "replace", {}),
+        (3, "remove", {"2": "3"}),
+        (4, "remove", by_id),
+    ]
+    for node, cure, instead in cures:
+        reader.shell(f"anel kill {node}")
+        wait_until_dead(reader)
+        wait_for(reader, "recover-a-dead-node.md")
+        reader.run(f"anel {cure}", instead)
+        wait_for(reader, " is well: ")
 
 
 @story
@@ -423,7 +426,9 @@ def register_services(reader: Reader) -> None:
 def run_functions(reader: Reader) -> None:
     files = {"app.py": reader.take("def handler"), "functions.toml": reader.take("[functions")}
     reader.up(f"{reader.take('anel up')} --nodes 1", files)
-    table = next(c for language, c in examples(PAGES["use-dynamodb"]) if language == "python")
+    table = next(
+        c for language, c in examples(PAGES["come-from-dynamodb"]) if language == "python"
+    )
     stream = 'StreamSpecification={"StreamEnabled": True, "StreamViewType": "NEW_IMAGE"}'
     reader.write("table.py", table.replace("BillingMode", f"{stream}, BillingMode"))
     reader.shell("AWS_DEFAULT_REGION=us-east-1 python table.py")
@@ -460,7 +465,7 @@ def share_files(reader: Reader) -> None:
 
 
 @story
-def size_a_ring(reader: Reader) -> None:
+def recover_from_a_full_disk(reader: Reader) -> None:
     _, log = reader.start(reader.take("anel status --watch"))
     wait_until(lambda: "nodes up" in log.read_text())
     reader.run_all()
@@ -476,6 +481,20 @@ def troubleshoot(reader: Reader) -> None:
 
 
 @story
+def undo_a_deletion(reader: Reader) -> None:
+    reader.up("anel up --nodes 1")
+    reader.shell("redis-cli MSET cart:1 lamp cart:2 book")
+    target = {"/mnt/backups": str(reader.folder / "target")}
+    name = reader.shell(f"anel backup --target {target['/mnt/backups']}").split()[0]
+    reader.shell("redis-cli DEL cart:1 cart:2")
+    assert name in reader.run("anel backup list", target)
+    assert "cart:1" in reader.run("anel restore", target | {"NAME": name})
+    report = reader.run("anel restore", target | {"NAME": name})
+    assert report[report.index("  table") :] in PAGES["undo-a-deletion"]
+    assert reader.shell("redis-cli GET cart:1") == "lamp\n"
+
+
+@story
 def upgrade(reader: Reader) -> None:
     reader.up("anel up --nodes 1 --agreement rounds")  # Like a ring that began with 0.1.
     reader.run("anel --version")
@@ -485,27 +504,3 @@ def upgrade(reader: Reader) -> None:
     reader.take("anel ring --group-layout")  # The sentence names the option without a value.
     reader.run("anel ring --group-layout per-set")
     reader.shell("anel down")
-
-
-@story
-def use_cql(reader: Reader) -> None:
-    reader.run("cqlsh 127.0.0.1 9042")
-    reader.run_all("CREATE")
-    assert reader.run_all().endswith("True\n")
-
-
-@story
-def use_dynamodb(reader: Reader) -> None:
-    reader.run_all("export")
-    reader.run("import boto3")
-    kill_and_start(reader)
-    reader.up(f"{reader.take('anel up')} --nodes 1")
-
-
-@story
-def use_kafka(reader: Reader) -> None:
-    reader.run("printf")
-    assert "0 ana book\n1 bo lamp\n" in reader.run("kcat")
-    reader.run("from confluent_kafka")
-    kill_and_start(reader)
-    reader.up(f"{reader.take('anel up')} --nodes 1")
