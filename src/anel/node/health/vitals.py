@@ -9,7 +9,7 @@ from enum import IntEnum
 
 import msgspec
 
-from anel.membership.endpoint import Endpoint
+from anel.membership.endpoint import STATE_VALUE_CHARS_MAX, Endpoint
 from anel.node.group_watch import GroupReport
 
 STATE = "vitals"  # Between nodes: never change, like the names of the fields.
@@ -60,7 +60,11 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
         state = _State(
             **msgspec.structs.asdict(self), leader_datacenter=leader_datacenter, groups=groups
         )
-        return msgspec.json.encode(state).decode()
+        while True:  # JSON's escapes can make the texts too long.
+            text, obstacle = msgspec.json.encode(state).decode(), state.drop_obstacle
+            if len(text) <= STATE_VALUE_CHARS_MAX or not obstacle:
+                return text
+            state = msgspec.structs.replace(state, drop_obstacle=obstacle[:-1])
 
 
 class _State(Vitals, frozen=True):
