@@ -40,7 +40,15 @@ def test_objects_from_before_and_from_a_suspension_are_the_version_null(s3, buck
     second = put(s3, place, b"second")
     assert read(s3, place | {"VersionId": "null"}) == b"before"
     set_versioning(s3, bucket, "Suspended")
-    assert read(s3, put(s3, place, b"third")) == b"third"
+    upload = place | {"UploadId": s3.create_multipart_upload(**place)["UploadId"]}
+    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1)["ETag"]}]
+    for answer in (
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts}),
+        s3.copy_object(**place, CopySource=second),
+        s3.put_object(**place, Body=b"third"),
+    ):
+        assert "VersionId" not in answer
+    assert read(s3, place | {"VersionId": "null"}) == b"third"
     assert ids(s3, bucket) == [["null", second["VersionId"]], []]
     assert (
         s3.delete_object(**place).items() >= {"DeleteMarker": True, "VersionId": "null"}.items()
@@ -75,6 +83,30 @@ def test_a_marker_hides_its_key_until_it_is_deleted(s3, bucket, place):
         s3.delete_bucket(Bucket=bucket)
     s3.delete_object(**marker)
     s3.delete_bucket(Bucket=bucket)
+
+
+def test_a_marker_has_no_tags_and_takes_no_acl(s3, place):
+    for code in ("NoSuchKey", "MethodNotAllowed"):
+        for call, more in (
+            (s3.get_object_tagging, {}),
+            (s3.put_object_tagging, {"Tagging": {"TagSet": []}}),
+            (s3.delete_object_tagging, {}),
+            (s3.put_object_acl, {"ACL": "private"}),
+            (s3.put_object_acl, {"ACL": "public-read"}),
+        ):
+            with aws.refused(code=code):
+                call(**place, **more)
+        s3.delete_object(**place)
+
+
+def test_an_id_of_another_store_fails_only_its_own_deletion(s3, bucket, place):
+    named = ("7d1c52f0-3b9e-4a41-9c55-0e2f6b8a1d34", put(s3, place, b"1")["VersionId"])
+    entries = [{"Key": "key", "VersionId": each} for each in named]
+    answer = s3.delete_objects(Bucket=bucket, Delete={"Objects": entries})
+    assert [(it["VersionId"], it["Code"]) for it in answer["Errors"]] == [
+        (named[0], "NoSuchVersion")
+    ]
+    assert (answer["Deleted"], ids(s3, bucket)) == (entries[1:], [[], []])
 
 
 def test_every_call_takes_and_returns_the_id(s3, bucket, place):
@@ -121,7 +153,7 @@ def test_conditions_are_about_the_current_version(s3, place):
 def test_a_bucket_is_emptied_page_by_page(local, s3, bucket, place):
     put(s3, place, b"1")
     set_versioning(s3, bucket, "Suspended")
-    put(s3, place, b"2")
+    s3.put_object(**place, Body=b"2")
     set_versioning(s3, bucket)
     (marker,) = s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "key"}]})[
         "Deleted"

@@ -6,7 +6,7 @@ Source: Amazon S3 API Reference, "Error responses".
 from email.utils import formatdate
 
 from anel.doors.aws.errors import AwsError
-from anel.doors.kit.objects.records import MarkerError, ObjectError
+from anel.doors.kit.objects.records import NULL, MarkerError, ObjectError
 
 STATUSES = {
     "AccessDenied": 403,
@@ -72,6 +72,11 @@ def version_headers(version_id: str, *, is_marker: bool = False) -> list[tuple[s
     """Return the headers that name a version; a bucket without versioning has no id to give."""
     headers = [("x-amz-version-id", version_id)] if version_id else []
     return headers + [("x-amz-delete-marker", "true")] * is_marker
+
+
+def new_version_headers(version_id: str) -> list[tuple[str, str]]:
+    """Name an upload's version, unless that is "null", which the next upload replaces."""
+    return version_headers("" if version_id == NULL else version_id)
 
 
 def invalid(message: str) -> S3Error:

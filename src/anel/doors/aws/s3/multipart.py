@@ -19,7 +19,12 @@ from anel.doors.aws.s3.checksums import (
     algorithm_named,
 )
 from anel.doors.aws.s3.conditions import check_source, write_condition
-from anel.doors.aws.s3.errors import S3Error, invalid, malformed, version_headers
+from anel.doors.aws.s3.errors import (
+    S3Error,
+    invalid,
+    malformed,
+    new_version_headers,
+)
 from anel.doors.aws.s3.lifecycle import expiration
 from anel.doors.aws.s3.metadata import STORAGE_CLASS, encryption_of, metadata_of
 from anel.doors.aws.s3.transfer import digests, receive
@@ -132,7 +137,7 @@ async def complete(call: Call) -> Response:
         **Checksum.parse(stored.checksum).members(),
     }
     headers = [*expiration(stored), *encryption_of(stored.metadata)]
-    headers += version_headers(stored.version_id)
+    headers += new_version_headers(stored.version_id)
     return xml.response("CompleteMultipartUploadResult", result, *headers)
 
 

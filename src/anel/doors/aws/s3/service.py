@@ -9,7 +9,7 @@ from anel.doors.aws.s3.errors import S3Error, invalid, not_built, of_store, unen
 from anel.doors.aws.s3.routes import CREATE_BUCKET, LIST_BUCKETS, OPERATIONS, PREFLIGHT
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
-from anel.doors.kit.objects.records import BUCKET_NAME, NULL, ObjectError
+from anel.doors.kit.objects.records import BUCKET_NAME, NULL, MarkerError, ObjectError
 from anel.doors.kit.objects.store import ObjectStore
 from anel.security.permissions import Kind, Permission
 from anel.security.roles import NOBODY
@@ -23,9 +23,16 @@ _NOT_BUILT = (  # Prefixes of headers.
     *("x-amz-mfa", f"{encryption.HEADER}-customer-"),
     "x-amz-copy-source-server-side-encryption-",
 )
+# These answer 405 on a delete marker, even if the request does not name it.
+_NOT_ON_MARKERS = (
+    "PutObjectAcl",
+    "GetObjectTagging",
+    "PutObjectTagging",
+    "DeleteObjectTagging",
+)
 _ON_VERSIONS = (
     *("GetObject", "HeadObject", "DeleteObject", "GetObjectAttributes", "GetObjectAcl"),
-    *("PutObjectAcl", "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging"),
+    *_NOT_ON_MARKERS,
 )
 
 
@@ -65,6 +72,8 @@ class S3:
         except ObjectError as error:
             if call.is_outsider and not await _may_know_of(call, error):
                 raise call.denied() from None
+            if error.reason == "NoSuchKey" and known.name in _NOT_ON_MARKERS:
+                await _refuse_marker(call)
             raise of_store(error) from None
 
 
@@ -90,6 +99,16 @@ def _authorized(call: Call, known: Operation) -> Call:
     else:
         call.require(permission, call.bucket_name)
     return call
+
+
+async def _refuse_marker(call: Call) -> None:
+    """Answer 405 if a key is missing because of a delete marker, which no failed write tells."""
+    try:
+        await call.object()
+    except MarkerError as error:
+        raise of_store(MarkerError(error.marker, is_named=True)) from None
+    except ObjectError as error:
+        raise of_store(error) from None
 
 
 async def _may_know_of(call: Call, error: ObjectError) -> bool:

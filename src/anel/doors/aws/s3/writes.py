@@ -10,7 +10,6 @@ from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import (
     Call,
     check_names,
-    check_version,
     copy_source,
     empty,
     source_version,
@@ -22,6 +21,7 @@ from anel.doors.aws.s3.errors import (
     in_own_terms,
     invalid,
     malformed,
+    new_version_headers,
     not_built,
     of_store,
     version_headers,
@@ -37,7 +37,15 @@ from anel.doors.aws.s3.public import acls
 from anel.doors.aws.s3.transfer import digests, receive
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
-from anel.doors.kit.objects.records import NULL, Cause, Condition, Entry, Object, ObjectError
+from anel.doors.kit.objects.records import (
+    NULL,
+    VERSION_ID,
+    Cause,
+    Condition,
+    Entry,
+    Object,
+    ObjectError,
+)
 from anel.errors import AnelError
 from anel.limits import S3_PAGE_ENTRIES_MAX
 from anel.security.permissions import Kind, Permission
@@ -94,7 +102,7 @@ def _about(stored: Object) -> list[tuple[str, str]]:
     checksum = Checksum.parse(stored.checksum)
     placement = [each for each in stored.metadata.headers.items() if is_placement(each[0])]
     headers = [("ETag", f'"{stored.etag}"'), *checksum.headers(), *placement]
-    return headers + expiration(stored) + version_headers(stored.version_id)
+    return headers + expiration(stored) + new_version_headers(stored.version_id)
 
 
 async def copy_object(call: Call) -> Response:
@@ -141,7 +149,7 @@ async def copy_object(call: Call) -> Response:
     )
     result = {"ETag": f'"{stored.etag}"', "LastModified": xml.timestamp(stored.modified_ms)}
     about = [*expiration(stored), *encryption_of(stored.metadata)]
-    about += version_headers(stored.version_id) + source_version(source)
+    about += new_version_headers(stored.version_id) + source_version(source)
     return xml.response("CopyObjectResult", result | checksum.members(), *about)
 
 
@@ -201,12 +209,19 @@ async def delete_objects(call: Call) -> Response:
     is_quiet = xml.text(request, "Quiet", "").strip().lower() == "true"
     deletions = [_deletion(call, xml.members(entry)) for entry in request["Object"]]
     refusal = await _refusal_to_destroy(call) if any(each[1] for each in deletions) else None
-    allowed = [each for each in deletions if not (refusal and each[1])]
+    # An application that has come from another store may still have that store's ids.
+    unknown = S3Error("NoSuchVersion", "The specified version does not exist.")
+    refusals = {
+        named: refusal or (None if VERSION_ID.fullmatch(named) else unknown)
+        for _, named, _ in deletions
+        if named
+    }
+    allowed = [each for each in deletions if not refusals.get(each[1])]
     outcomes = iter(await call.store.delete_many(call.bucket_name, allowed, cause=call.cause()))
     result: Json = {"Deleted": [], "Error": []}
     for key, named, _ in deletions:
         names: Json = {"Key": key, "VersionId": named or None}
-        outcome = refusal if refusal and named else next(outcomes)
+        outcome = refusals.get(named) or next(outcomes)
         if isinstance(outcome, ObjectError):
             outcome = of_store(outcome)
         elif isinstance(outcome, AnelError):
@@ -226,7 +241,6 @@ def _deletion(call: Call, entry: Json) -> tuple[str, str, Condition]:
     if not key:
         raise S3Error("UserKeyMustBeSpecified", "A key must not be empty")
     check_names(call.bucket_name, key)
-    check_version(version_id or NULL)
     if entry.keys() & {"LastModifiedTime", "Size"}:
         raise not_built("A deletion on the condition of a time or a size")
     etags = etags_in(xml.text(entry, "ETag")) if "ETag" in entry else None
