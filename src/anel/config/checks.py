@@ -32,6 +32,13 @@ from anel.limits import (
 )
 from anel.registry import INTERNODE, base_ports
 
+OPENABLE_DOORS = (
+    "resp",
+    "kafka",
+    "cql",
+    "aws",
+)  # The HTTP port serves the data of all of them.
+
 
 def check_together(config: NodeConfig, *, is_standalone: bool = False) -> None:
     """Raise ConfigurationError if a value is out of range or contradicts another.
@@ -43,6 +50,7 @@ def check_together(config: NodeConfig, *, is_standalone: bool = False) -> None:
     _check_tls(config.tls)
     _check_addresses(config, is_standalone=is_standalone)
     _check_host_names(config)
+    _check_open_ports(config)
     _check_replaces(config)
     _check_layout(config)
     _check_backup(config)
@@ -84,6 +92,24 @@ def _check_host_names(config: NodeConfig) -> None:
                 f'host_names[{index}] is {name!r}; accepted: a name such as "s3.example.org", '
                 "without a scheme, a port or a wildcard"
             )
+
+
+def _check_open_ports(config: NodeConfig) -> None:
+    for index, door in enumerate(config.insecure_open_ports):
+        if door not in OPENABLE_DOORS:
+            raise ConfigurationError(
+                f"insecure_open_ports[{index}] is {door!r}; accepted: {', '.join(OPENABLE_DOORS)}"
+            )
+    if config.insecure_open_ports and config.passwords != "required":
+        raise ConfigurationError(
+            "insecure_open_ports names some ports, but no port of this node needs a login: "
+            "require passwords, or remove the setting"
+        )
+    if config.insecure_open_scripts and not config.insecure_open_ports:
+        raise ConfigurationError(
+            "insecure_open_scripts is true, but insecure_open_ports names no port: name one, or "
+            "remove the setting"
+        )
 
 
 def _check_faults(config: NodeConfig) -> None:

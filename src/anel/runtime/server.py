@@ -71,6 +71,7 @@ from anel.runtime.threads import PASSWORD_THREADS, ThreadPool, load
 from anel.runtime.upkeep import Upkeep
 from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
+from anel.security.guests import Guest, open_port_warnings
 from anel.security.logins import Logins
 from anel.storage.folder import HOW_TO, aside_in
 from anel.storage.records import RecordStore
@@ -492,6 +493,7 @@ class NodeServer:
         """Create the objects that the doors share, and return a factory of `DoorHost`s."""
         assert self._password_threads is not None
         assert self.transport is not None
+        runs_code = self.config.insecure_open_scripts
         self._logins = Logins(
             env,
             node.roles,
@@ -499,7 +501,10 @@ class NodeServer:
             passwords=self.config.passwords,
             draw=self._machine.draw,
             encryption=self._encryption,
+            guests=[Guest(it, runs_code=runs_code) for it in self.config.insecure_open_ports],
         )
+        for text in open_port_warnings(self._logins.guests.values()):
+            warn_loudly(self.config, log, text)
         sweep_when_ready(node, env, self._logins)
         if self.config.functions:
             report_starting(node.door_calls, self._name, self.config.functions)

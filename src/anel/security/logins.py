@@ -11,7 +11,7 @@ error at login, and some even after this one.
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from hashlib import blake2b
 from typing import NamedTuple, Protocol, TypeAlias, TypeVar
@@ -23,6 +23,7 @@ from anel.limits import PROCESSES_MAX
 from anel.security.access_keys import AccessKeys
 from anel.security.audit import FailedLogins, Origin
 from anel.security.encryption import EncryptionKeys
+from anel.security.guests import Guest
 from anel.security.passes import Passes
 from anel.security.password import COST, SALT_SIZE, Cost, digest_of, hashed, opens
 from anel.security.role import NAME_BYTES_MAX
@@ -77,6 +78,7 @@ class Logins:
             name.
         draw: Returns the given number of cryptographically random bytes.
         encryption: The keys that the secrets of access keys are encrypted with.
+        guests: The principals of the ports that are open although passwords are required.
 
     Attributes:
         passes: Session tokens, which a client sends as the password with an empty name.
@@ -94,6 +96,7 @@ class Logins:
         cost: Cost = COST,
         draw: Callable[[int], bytes] | None = None,
         encryption: EncryptionKeys | None = None,
+        guests: Iterable[Guest] = (),
     ) -> None:
         self._draw = draw or env.random.randbytes
         self.passes = Passes(roles, env.now_ns, self._draw)
@@ -101,6 +104,7 @@ class Logins:
         self.signatures = Signatures(roles, self._keys, env)
         self.roles = roles
         self.passwords = passwords
+        self.guests = {each.door: each for each in guests}
         self.accepted = self.refused = self.hashed = 0
         self._env = env
         self._failures = FailedLogins(env)
@@ -117,6 +121,10 @@ class Logins:
     def at_first(self) -> Principal | None:
         """The principal of a client that has not logged in, or None if login is required."""
         return None if self.passwords == "required" else ANYONE
+
+    def without_login(self, door: str) -> Principal | None:
+        """Like `at_first`, for a door whose port can be open while the others need a login."""
+        return self.at_first or self.guests.get(door)
 
     def login(self, name: str, password: str | bytes, origin: Origin, done: Entered) -> None:
         """Log a client in; `done` gets its principal, or LoginFailed after a delay.

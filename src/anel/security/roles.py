@@ -150,6 +150,11 @@ class Principal:
         self._refresh()
         return self._is_superuser
 
+    @property
+    def is_anonymous(self) -> bool:
+        """Whether the client is served without a login."""
+        return isinstance(self, Anyone) and not self.is_superuser
+
     def may(self, permission: Permission, resource: str) -> bool:
         """Return whether the principal has a permission on a resource.
 

@@ -173,15 +173,17 @@ class AwsDoor(HttpDoor):
         return await service.handle(exchange.operation, parameters, caller)
 
     async def _identify(self, request: Request) -> Principal:
-        headers = request.headers
-        if refusal := self._gate.refusal_of_host(headers) or refusal_of_origin(headers):
+        headers, anonymous = request.headers, self.backend.logins.without_login("aws")
+        # A page that has pointed its own name at this node cannot sign.
+        wrong_host = self._gate.refusal_of_host(headers) if anonymous else ""
+        if refusal := wrong_host or refusal_of_origin(headers):
             raise AwsError("AccessDeniedException", refusal, status=403)
         # Required even without passwords: a web page's form cannot send it (CORRECTNESS 24).
         if "authorization" not in headers:
             raise AwsError(
                 "MissingAuthenticationTokenException", "Request is missing Authentication Token"
             )
-        return self.backend.logins.at_first or await self._signer(request)
+        return anonymous or await self._signer(request)
 
     def _caller(self, request: Request, principal: Principal) -> Caller:
         headers = request.headers

@@ -477,7 +477,7 @@ class Request(Call):
             self.done(change)
             return
         principal = self.session.principal
-        is_owned = change.change == "CREATED" and principal is not ANYONE
+        is_owned = change.change == "CREATED" and not principal.is_anonymous
         owner = principal.name if is_owned else ""
         assign_owner(
             self.session.door.backend.logins.roles, resource, owner, assigned, by=self.actor

@@ -76,6 +76,9 @@ def needs(tree: syntax.Statement, keyspace: str | None, catalog: Catalog) -> tup
 
 def _definition_needs(tree: syntax.Statement, keyspace: str | None) -> tuple[Need, ...]:
     match tree:
+        case syntax.CreateKeyspace() if tree.name in (*OWNERS, DYNAMODB):
+            # A guest may create keyspaces, but must not choose the replication of another port's.
+            return ((Permission.CREATE, DATA), (Permission.CREATE, keyspace_path(tree.name)))
         case syntax.CreateKeyspace():
             return ((Permission.CREATE, DATA),)
         case syntax.AlterKeyspace():

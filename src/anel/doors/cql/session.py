@@ -450,7 +450,7 @@ class CqlSession(PacedSession):
         """
         self.version = request.version
         self.options = options
-        principal = self.door.backend.logins.at_first
+        principal = self.door.backend.logins.without_login("cql")
         compression = options.get("COMPRESSION", "").lower()
         self.throws_on_overload = options.get("THROW_ON_OVERLOAD", "").lower() in {"1", "true"}
         if principal is None:

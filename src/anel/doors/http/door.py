@@ -72,11 +72,14 @@ class StatusDoor(HttpDoor):
         """Authenticate, authorise and answer one request."""
         refusal = self._gate.refusal_of_host(request.headers)
         entrance = self._entrance
-        if refusal:
-            respond(failure(InvalidRequest(refusal), 421))
-        elif request.path in HEALTH and not entrance.has_shown_anything(request):
-            respond = partial(self._tell_health, respond)
+        if request.path in HEALTH and (refusal or not entrance.has_shown_anything(request)):
+            if refusal or entrance.is_closed:
+                respond = partial(self._tell_health, respond)
             self.endpoints.answer(request, self._for_machine(ANYONE, request, respond))
+        elif refusal and entrance.checks_signature_of(request):
+            entrance.identify(request, partial(self._admit, request, respond))
+        elif refusal:
+            respond(failure(InvalidRequest(refusal), 421))
         elif request.path in (ANNOUNCE, SCRAPE):  # BitTorrent clients cannot log in.
             self.endpoints.answer(request, respond)
         elif request.method in ("GET", "HEAD") and request.path.startswith(_STATIC):
@@ -143,7 +146,7 @@ class StatusDoor(HttpDoor):
 
     def _tell_health(self, respond: Respond, response: Response) -> None:
         """Hide the reason for a failed health check from a client that has not logged in."""
-        if response.status != 200 and self._entrance.is_closed:
+        if response.status != 200:
             response = failure(NotReady("the node is not ready"), response.status)
         respond(response)
 

@@ -78,6 +78,10 @@ class Entrance:
         """Whether anonymous access is off."""
         return self._logins.at_first is None
 
+    def checks_signature_of(self, request: Request) -> bool:
+        """Return whether `identify` accepts this request only with a valid signature."""
+        return self._logins.passwords != "off" and is_signed(request)
+
     def has_shown_anything(self, request: Request) -> bool:
         """Return whether a request carries credentials: a header or a session cookie."""
         return "authorization" in request.headers or bool(self.pass_of(request))

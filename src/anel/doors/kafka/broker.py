@@ -61,7 +61,7 @@ class Broker:
         self.backend = backend = host.backend
         self.draw = host.draw
         self.config = host.config.kafka
-        self.security_protocol = "SASL_" * (host.config.passwords == "required") + (
+        self.security_protocol = "SASL_" * (backend.logins.without_login(DOOR) is None) + (
             "SSL" if host.config.tls.for_clients == "required" else "PLAINTEXT"
         )
         self._address = host.addresses[DOOR]

@@ -80,7 +80,8 @@ class KafkaSession(PacedSession):
         super().__init__(connection.write, connection.close, client=connection.client)
         self._broker = broker
         self._connection = connection
-        self._client = Client(connection.client, broker.backend.logins.at_first, node_address)
+        principal = broker.backend.logins.without_login("kafka")
+        self._client = Client(connection.client, principal, node_address)
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0

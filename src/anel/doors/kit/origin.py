@@ -3,6 +3,7 @@
 A page of another site can make a browser send requests to a node, through a form or by pointing
 its own host name at the node (DNS rebinding). So the Host of every request must be an IP address
 or a name of this node, and a request that changes something must not come from another origin.
+The doors take any Host for a health check, and for a request whose signature they verify.
 
 Source: CORRECTNESS 24.
 """

@@ -86,6 +86,7 @@ from anel.runtime.admin.sites import datacenter_warnings, survivals
 from anel.runtime.identity import STORE
 from anel.security.audit import Actor
 from anel.security.changes import assign_owner
+from anel.security.guests import open_port_warnings
 from anel.security.permissions import keyspace_path
 from anel.storage.folder import HOW_TO, aside_in
 
@@ -216,6 +217,7 @@ class NodeAdmin:
                 *datacenter_warnings(node),
                 *disk_warnings(node),
                 *key_warnings(node),
+                *open_port_warnings(self._logins.guests.values()),
                 *limit_warnings(node, names_buckets=self._logins.at_first is not None),
             ],
             survives=survivals(node, verdict.absent),

@@ -57,7 +57,7 @@ def test_requests_are_taken_however_they_are_cut(cuts: list[int]) -> None:
         (b"http://localhost:8500/healthz", b"localhost:8500", 200),
         (b"HTTP://127.0.0.1:8500/lookup?key=a", b"other.example", 200),
         (b"http://localhost:8500", b"localhost:8500", 200),
-        (b"http://other.example/healthz", b"localhost:8500", 421),
+        (b"http://other.example/status", b"localhost:8500", 421),
         (b"ftp://localhost/healthz", b"localhost", 404),
     ],
 )

@@ -16,7 +16,7 @@ from anel.doors.aws.s3.checksums import HASHERS, Hashes, header_of
 from anel.doors.aws.s3.errors import S3Error, in_own_terms, invalid
 from anel.doors.aws.s3.forms import Form
 from anel.doors.aws.s3.reads import EMBEDDING
-from anel.doors.aws.s3.routes import POST_OBJECT, PREFLIGHT, route
+from anel.doors.aws.s3.routes import LIST_BUCKETS, POST_OBJECT, PREFLIGHT, route
 from anel.doors.aws.service import ACCOUNT
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Request, Response
@@ -37,6 +37,13 @@ _ORIGIN = re.compile(r"[a-z]++://[^/?#]++")
 _OTHER_PATHS = (f"/{ACCOUNT}/", "/2015-03-31/functions")  # Of queues and of functions.
 _ABOUT = {"NoSuchBucket": ("BucketName", "Bucket"), "NoSuchKey": ("Key", "Key")}
 _NOT_FOR_PAGES = (Permission.CREATE, Permission.ALTER, Permission.DROP)
+_OF_LISTINGS = ("list-type", "versions", "uploads", "delimiter", "encoding-type", "max-keys")
+_MINIO_ADMIN = re.compile(r"/minio/admin/v[0-9]++/")
+_UNSERVED = ("NoSuchBucket", "MethodNotAllowed", "NotImplemented")
+_NO_MINIO_ADMIN = (
+    "MinIO's administration (`mc admin`) is not supported by Anel. Use `anel role` for users, "
+    "access keys and permissions, `anel limit` for quotas, and `anel status`"
+)
 
 
 def is_for_s3(path: str, headers: Mapping[str, str], gate: Gate) -> bool:
@@ -61,6 +68,8 @@ class S3Exchange:
         self._gate = gate
         self._headers = [("x-amz-request-id", request_id)]  # For the response, even an error.
         self._parameters: Json = {}
+        self._anonymous = store.backend.logins.without_login("aws")
+        self._path = ""
         self._forbids_embedding = False
         self._page_refusal: S3Error | None = None  # Unless the page asks for something public.
         self.api = API
@@ -71,8 +80,8 @@ class S3Exchange:
         backend = self._store.backend
         virtual_bucket = _virtual_bucket(request.headers, self._gate)
         is_below_own_name = bool(self._gate.subdomain(request.headers))
-        if not is_below_own_name and (refusal := self._gate.refusal_of_host(request.headers)):
-            raise S3Error("AccessDenied", refusal)
+        wrong_host = "" if is_below_own_name else self._gate.refusal_of_host(request.headers)
+        self._path = request.path
         path = decoded_path(request.path).removeprefix("/")
         query = {name: values[-1] for name, values in request.query.items()}
         headers = _with_hoisted(request.headers, query) if query else request.headers
@@ -89,6 +98,10 @@ class S3Exchange:
         self._parameters |= {"Headers": headers, "RequestId": self._request_id}
         self._parameters["QueryLists"] = request.query
 
+        # Under an unknown name a bucket in the Host is not seen, and its listing would look empty.
+        is_misread = operation is LIST_BUCKETS and not query.keys().isdisjoint(_OF_LISTINGS)
+        if wrong_host and operation is not HEALTH and (self._anonymous or is_misread):
+            raise S3Error("AccessDenied", wrong_host)
         logins, reader = backend.logins, Reader(request, backend)
         if operation is PREFLIGHT:
             await self._admit_preflight(bucket, headers)
@@ -99,9 +112,11 @@ class S3Exchange:
         if operation is POST_OBJECT:
             return await self._admit_form(request, bucket, reader)
         signing.check_expiry(query, backend.now_ms())
-        principal, chunks = logins.at_first, None
+        principal, chunks = self._anonymous, None
         if principal is None:
             principal = await signing.request_signer(logins, request, headers, virtual_bucket)
+            if wrong_host and principal is NOBODY:
+                raise S3Error("AccessDenied", wrong_host)
             if is_signed(request) and headers.get("x-amz-content-sha256") in SIGNED_CHUNKS:
                 chunks = logins.signatures.chunk_signatures(request)
         self._parameters["Payload"] = Payload(reader, headers, chunks)
@@ -119,6 +134,9 @@ class S3Exchange:
     def failure(self, error: AwsError) -> Response:
         if self._page_refusal and error.code == "AccessDenied":
             error = self._page_refusal
+        # Only after it has failed, since a bucket may be called `minio`.
+        if _MINIO_ADMIN.match(self._path) and in_own_terms(error)[0] in _UNSERVED:
+            error = S3Error("NotImplemented", _NO_MINIO_ADMIN)
         if self._forbids_embedding:
             self._headers.append((EMBEDDING, "same-origin"))
         code, status = in_own_terms(error)
@@ -144,7 +162,7 @@ class S3Exchange:
         )
         await form.read_fields()
         logins, fields = backend.logins, form.fields
-        principal = logins.at_first or await signing.form_signer(logins, request, fields)
+        principal = self._anonymous or await signing.form_signer(logins, request, fields)
         if "policy" in fields:
             form.check_policy(bucket, backend.now_ms())
         key = decoded_path(fields["key"].replace("%", "%25"))
@@ -165,7 +183,7 @@ class S3Exchange:
 
         A page needs no rule to embed a public object.
         """
-        is_open = self._store.backend.logins.at_first is not None
+        is_open = self._anonymous is not None
         page = _foreign_page(request, counts_embedding=is_open)
         if not page:
             self._forbids_embedding = is_open  # Some browsers do not say which page embeds it.

@@ -130,7 +130,7 @@ class SystemTables:
             return []
         traces = self._catalog.traces
         sees_all = reader.may(Permission.SELECT, table_path(*name))
-        shown = traces if sees_all else traces.of(reader.name)
+        shown = traces if sees_all else traces.of("" if reader.is_anonymous else reader.name)
         return node_rows.trace_chunks(shown, system_tables()[name], _OF_TRACES[name])
 
     def _chunks(self, target: SystemTable) -> Callable[[], Sequence[Chunk]]:

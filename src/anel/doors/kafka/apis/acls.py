@@ -27,7 +27,7 @@ from anel.security.permissions import (
     shown,
 )
 from anel.security.role import Role
-from anel.security.roles import ANYONE, Changes, Roles
+from anel.security.roles import Changes, Roles
 
 DESCRIBE_ACLS = Api(
     29,
@@ -210,7 +210,7 @@ async def delete_acls(call: Call, request: Message) -> Message:
 
 
 def _roles(call: Call) -> Roles:
-    if call.principal is ANYONE:
+    if call.principal.is_anonymous:
         raise KafkaError(
             Code.SECURITY_DISABLED, "ACLs are the permissions of roles; log in with SASL"
         )

@@ -52,7 +52,7 @@ def _user(users: AclUsers, name: bytes) -> Role | None:
     """
     text = name.decode(errors="replace")
     role = users.logins.roles.get(text)
-    if role is None and text == DEFAULT_USER and users.first() is not None:
+    if role is None and text == DEFAULT_USER and users.logins.at_first is not None:
         return Role(DEFAULT_USER, can_login=True, redis=f"nopass {EVERYTHING}")
     return role
 

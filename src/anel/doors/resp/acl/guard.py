@@ -116,6 +116,7 @@ class Guard:
         selectors: A command is allowed if one selector allows it with all its arguments.
         commands: The door's commands, by lower-case name.
         log: Records denials.
+        advice: Ends the text of each refusal.
     """
 
     def __init__(
@@ -124,9 +125,11 @@ class Guard:
         names: CommandNames,
         commands: Mapping[str, Command],
         log: AclLog,
+        advice: str = "",
     ) -> None:
         self.selectors = selectors
         self._log = log
+        self._advice = advice
         self._allowances = [_Allowance(selector, names) for selector in selectors]
         self._commands = commands
         self._of_one_key = {
@@ -151,7 +154,7 @@ class Guard:
         if denial is None:
             return self.sort_refusal(words)
         self._log.add(client, denial, client.user)
-        return error(f"NOPERM {refusal_text(denial, client.user)}")
+        return error(f"NOPERM {refusal_text(denial, client.user)}{self._advice}")
 
     def sort_refusal(self, words: list[bytes]) -> bytes | None:
         """Refuse a SORT that reads keys by pattern, unless the user may read every key."""

@@ -5,9 +5,12 @@ role`, gets the rules of the roles that it belongs to, plus those implied by its
 the table `redis.data`. SELECT allows reading, subscribing and tracking keys. MODIFY allows
 writing, publishing, flushing and killing scripts, and changing functions. Either allows running
 scripts and functions. ALTER allows changing size limits. A superuser may do everything.
+
+The guest of an open port may run every command but those on users and, by default, scripts.
 """
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 
 from anel.doors.resp.acl.guard import NOT_LOGGED_IN, Guard, NotLoggedIn
 from anel.doors.resp.acl.log import AclLog, Denial
@@ -16,6 +19,7 @@ from anel.doors.resp.acl.user_change import is_open
 from anel.doors.resp.client import DEFAULT_USER, Client
 from anel.doors.resp.declarations.command import Command
 from anel.doors.resp.declarations.key_access import READ, WRITE
+from anel.security.guests import Guest
 from anel.security.logins import Logins
 from anel.security.permissions import Permission, table_path
 from anel.security.roles import ANYONE, Principal
@@ -32,6 +36,8 @@ _OF_EVERYBODY = (
     "+time",
     "+acl|whoami",
 )
+_OF_GUESTS = ("+@all", "-acl", "+acl|whoami", "+acl|cat", "+acl|genpass")
+_ADVICE_FOR_GUESTS = "; log in, or for scripts see the setting insecure_open_scripts"
 
 
 class AclUsers:
@@ -51,17 +57,18 @@ class AclUsers:
         self.names = CommandNames(commands)
         self.log = AclLog()
         self._guards: dict[str, Guard] = {}
+        self._guest_guard: Guard | None = None
         logins.roles.listeners.append(self._roles_changed)
 
     def first(self) -> Principal | None:
         """Return the principal of a new connection, or None if it must log in."""
-        return self.logins.at_first or self.without_password(DEFAULT_USER)
+        return self.logins.without_login("resp") or self.without_password(DEFAULT_USER)
 
     def without_password(self, name: str) -> Principal | None:
         """Return the principal for a name that needs no password, or None if it needs one."""
         role = self.logins.roles.get(name)
         if role is None:
-            return self.logins.at_first if name == DEFAULT_USER else None
+            return self.logins.without_login("resp") if name == DEFAULT_USER else None
         may_enter = role.can_login and is_open(role)
         return self.logins.roles.principal(name) if may_enter else None
 
@@ -71,11 +78,22 @@ class AclUsers:
             return NOT_LOGGED_IN
         if principal is ANYONE or principal.is_superuser:
             return None
+        if isinstance(principal, Guest):
+            return self._guard_of_guest(principal)
         return self.guard_of(principal.name)
+
+    def _guard_of_guest(self, guest: Guest) -> Guard:
+        if self._guest_guard is None:
+            rules = _OF_GUESTS if guest.runs_code else (*_OF_GUESTS, "-@scripting")
+            selectors = [replace(EVERYTHING, commands=rules)]
+            self._guest_guard = Guard(
+                selectors, self.names, self.commands, self.log, _ADVICE_FOR_GUESTS
+            )
+        return self._guest_guard
 
     def may_configure(self, principal: Principal) -> bool:
         """Return whether Redis rules allow CONFIG SET; ALTER allows it only for size limits."""
-        if self.guard(principal) is None:
+        if principal.is_anonymous or principal.is_superuser:
             return True
         selectors = self.selectors(principal.name)
         ruled = [each for each in selectors if each != _permitted(principal)]

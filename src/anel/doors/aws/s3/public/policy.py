@@ -23,6 +23,10 @@ class UnenforcedError(Exception):
     """A valid policy that Anel cannot enforce; the text names the first reason."""
 
 
+class PublicActionError(UnenforcedError):
+    """The policy lets everyone do more than read, as `mc anonymous set public` does."""
+
+
 class _Statement(msgspec.Struct, rename="pascal", forbid_unknown_fields=True):
     effect: Literal["Allow", "Deny"]
     sid: str = ""
@@ -102,7 +106,7 @@ def _actions(statement: _Statement) -> list[str]:
         given.pop(_READ_VERSION, None)
     for action, as_written in given.items():
         if action not in (_READ, _LIST, _LOCATE):
-            raise UnenforcedError(f"the action {shown(as_written)}")
+            raise PublicActionError(f"the action {shown(as_written)}")
     return list(given)
 
 

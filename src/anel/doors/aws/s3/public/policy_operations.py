@@ -5,7 +5,7 @@ from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import Call, empty
 from anel.doors.aws.s3.errors import S3Error, unenforced
 from anel.doors.aws.s3.public import access
-from anel.doors.aws.s3.public.policy import UnenforcedError, grants_in
+from anel.doors.aws.s3.public.policy import PublicActionError, UnenforcedError, grants_in
 from anel.doors.kit.http import Response
 from anel.doors.kit.objects.records import POLICY, PRIVATE, Bucket
 from anel.limits import S3_POLICY_BYTES_MAX
@@ -22,6 +22,11 @@ async def put_policy(call: Call) -> Response:
     try:
         publishes = grants_in(document, call.bucket_name) != PRIVATE
     except UnenforcedError as reason:
+        if isinstance(reason, PublicActionError) and not call.caller.accepts_unenforced:
+            raise unenforced(
+                f"A bucket policy with {reason} is not supported by Anel. A bucket can be public "
+                "only for reading: allow s3:GetObject, or use `mc anonymous set download`"
+            ) from None
         call.caller.check_unenforced(f"A bucket policy with {reason}", unenforced)
         publishes = False
     await access.configure(call, POLICY, document, publishes=publishes)

@@ -42,7 +42,7 @@ from anel.security.permissions import (
     table_path,
 )
 from anel.security.role import Role
-from anel.security.roles import ANYONE, Changes, Make, Principal, Roles
+from anel.security.roles import Changes, Make, Principal, Roles
 
 
 def _columns(table: str, *columns: str) -> tuple[ColumnSpec, ...]:
@@ -96,7 +96,7 @@ class RolePlan:
             NotAuthorised: The client may not do this.
             RequestRefused: The statement is invalid.
         """
-        if call.principal is ANYONE:
+        if call.principal.is_anonymous:
             raise NotAuthorised(
                 "You have to be logged in and not anonymous to perform this request"
             )

@@ -60,7 +60,8 @@ async def _visible(broker: Broker, role: str | None, names: Iterable[str]) -> li
     roles, visible = broker.backend.logins.roles, []
     if role is not None and roles.get(role) is None:
         return []
-    principal = Anyone() if role is None else roles.principal(role)
+    anonymous = broker.backend.logins.without_login("kafka") or Anyone()
+    principal = anonymous if role is None else roles.principal(role)
     for count, name in enumerate(names, 1):
         if any(principal.may(each, Kind.KAFKA_TOPIC.path(name)) for each in TO_SEE):
             visible.append(name)
