@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from anel.backup.restoring.runs import KEY, RUNS, Run, TableClaim
+from anel.backup.runs import KEY, RUNS, Run, TableClaim
 from anel.data.mutation import ROW
 from anel.data.schema.keyspace import CLAIM_OPTION
 from anel.data.schema.schema import RESTORES, Schema, Table

@@ -5,13 +5,9 @@ from hashlib import sha256
 
 import pytest
 
+from anel.backup.manifest import with_files, write_manifest
 from anel.backup.node import digests, reader
-from anel.backup.node.checkpoint_files import (
-    checkpoint_folder,
-    with_files,
-    write_manifest,
-    write_part_list,
-)
+from anel.backup.node.checkpoint_files import checkpoint_folder, write_part_list
 from anel.doors.kit.backups.backup_orders import ListFiles
 from anel.storage.parts.folder import crc_of, name_of, read_part
 from anel.storage.parts.stubs import PartFile

@@ -14,7 +14,6 @@
 Source: `anel.node.checkpoints`.
 """
 
-import json
 import logging
 import os
 import shutil
@@ -30,30 +29,20 @@ from typing import Any, Literal
 
 import msgspec
 
-from anel import __version__
 from anel.backup.losses import losses_for_manifest
-from anel.backup.restoring.runs import Run
-from anel.backup.unfinished import runs_in, unfinished_in
-from anel.data.schema.schema import Schema
+from anel.backup.manifest import manifest_of, with_files, write_manifest
+from anel.backup.unfinished import runs_in
 from anel.env import NodeId
 from anel.errors import AnelError, DiskFailed
 from anel.node.checkpoints import Instant
 from anel.node.node import Node
-from anel.ring.ring_view import RingView
-from anel.storage.checkpoint import Checkpoint, sizes
-from anel.storage.folder import write_durably
-from anel.storage.parts.copies import PARTS, damage_text, link_listed, measure_parts
+from anel.storage.checkpoint import Checkpoint
+from anel.storage.parts.copies import PARTS, damage_text, link_listed
 from anel.storage.parts.folder import hold
 from anel.storage.parts.stubs import PartFile
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done, Syncer
 
-FORMAT = 1  # The format of manifest.json and of the checkpoint's folder.
-# The format if large rows have pending changes, which earlier releases would miss.
-WITH_CHANGES = 2
-WITH_PARTS = 3  # It has part files, and may have such changes too.
-SALVAGED = 4  # It may have holes too (`anel.backup.reading.damage`).
-MANIFEST = "manifest.json"
 _FOLDER = "checkpoints"
 _PART_LIST, _LISTED_PART = "parts.list", Struct(">QII")
 _HOLD_TRIES_MAX, _HOLD_PAUSE_S = 10_000, 0.002  # A store removes a few files at a time.
@@ -66,43 +55,6 @@ def checkpoint_folder(data: Path, id_: str) -> Path:
     return data / _FOLDER / id_
 
 
-def manifest_of(
-    cluster_name: str,
-    node: NodeId,
-    view: RingView,
-    schema: Schema,
-    *,
-    has_changes: bool,
-    is_recovering: bool,
-    runs: Iterable[Run],
-) -> dict[str, Any]:
-    """Return the manifest of a checkpoint taken now, without its files and instant."""
-    return {
-        "format": WITH_CHANGES if has_changes else FORMAT,
-        "release": __version__,
-        "taken_at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
-        "cluster_name": cluster_name,
-        "node_id": node.hex(),
-        "ring_id": view.ring_id.hex(),
-        "epoch": view.epoch,
-        "members": [member.node.hex() for member in view.members],
-        "recovering": is_recovering,
-        "tables": {
-            keyspace.name: [table.name for table in keyspace.tables]
-            for keyspace in schema.keyspaces()
-        },
-        "unfinished": msgspec.to_builtins(unfinished_in(runs, schema)),
-    }
-
-
-def with_files(manifest: dict[str, Any], copy: Path) -> dict[str, Any]:
-    """Add a complete copy's files to its manifest. Part files are only counted."""
-    manifest = manifest | {"files": sizes(copy / "db")}
-    if (copy / PARTS).exists():
-        manifest |= {"format": WITH_PARTS, "parts": measure_parts(copy / PARTS)}
-    return manifest
-
-
 def write_part_list(checkpoint: Path, files: Iterable[PartFile]) -> None:
     with (checkpoint / _PART_LIST).open("wb") as listing:
         listing.writelines(starmap(_LISTED_PART.pack, files))
@@ -110,11 +62,6 @@ def write_part_list(checkpoint: Path, files: Iterable[PartFile]) -> None:
 
 def read_part_list(checkpoint: Path) -> Iterator[PartFile]:
     return starmap(PartFile, _LISTED_PART.iter_unpack((checkpoint / _PART_LIST).read_bytes()))
-
-
-def stored_bytes(manifest: dict[str, Any]) -> int:
-    """Return the size of a copy's files."""
-    return int(sum(manifest["files"].values()) + manifest.get("parts", {}).get("size_bytes", 0))
 
 
 @contextmanager
@@ -132,11 +79,6 @@ def held(parts: Path) -> Iterator[None]:
     finally:
         if descriptor is not None:
             os.close(descriptor)
-
-
-def write_manifest(copy: Path, manifest: dict[str, Any]) -> None:
-    """Write the manifest, which completes a checkpoint. Its files must be durable first."""
-    write_durably(copy / MANIFEST, json.dumps(manifest, indent=1) + "\n")
 
 
 class _Order(msgspec.Struct):

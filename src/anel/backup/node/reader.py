@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from pathlib import Path
 
-from anel.backup.node.checkpoint_files import MANIFEST, checkpoint_folder, stored_bytes
+from anel.backup.manifest import MANIFEST, stored_bytes
+from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.node.digests import Digests, Hashed, chunks_of
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX

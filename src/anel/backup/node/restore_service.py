@@ -13,8 +13,8 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
+from anel.backup import runs
 from anel.backup.node.loading import Loader, check_key, check_record
-from anel.backup.restoring import runs
 from anel.backup.unfinished import runs_in, unfinished_in
 from anel.coordinator.merged_page import MergedPage
 from anel.data import row

@@ -8,20 +8,19 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from anel.backup.node.checkpoint_files import (
-    FORMAT,
-    MANIFEST,
+from anel.backup.manifest import (
     SALVAGED,
-    WITH_CHANGES,
-    WITH_PARTS,
+    check_files,
+    is_instant,
+    manifests_below,
+    read_manifest,
     stored_bytes,
 )
 from anel.backup.reading.copies import SALVAGE_ADVICE, Copies, NodeCopy
 from anel.backup.reading.judging import mend
 from anel.env import NodeId
 from anel.errors import CommandFailed, CorruptData
-from anel.storage.parts.copies import PARTS, measure_parts
-from anel.storage.store_copy import StoreCopy, is_deferred
+from anel.storage.store_copy import StoreCopy
 
 
 class BackupSet(Copies):
@@ -81,7 +80,7 @@ class BackupSet(Copies):
     def _open(
         self, copy: Path, manifest: dict[str, Any], fetch: Callable[[Path], None] | None
     ) -> StoreCopy:
-        _check_files(copy, manifest, with_parts=fetch is None)
+        check_files(copy, manifest, with_parts=fetch is None)
         self._stores.append(store := StoreCopy(copy / "db", fetch))
         if fetch is None:  # Damaged states cannot be passed over once some have been used.
             deque(store.metas(b""), maxlen=0)
@@ -90,75 +89,3 @@ class BackupSet(Copies):
     def close(self) -> None:
         for store in self._stores:
             store.close()
-
-
-def is_instant(manifests: list[dict[str, Any]]) -> bool:
-    """Return whether all copies were taken at one instant; true for any one-node ring."""
-    first = manifests[0]
-    if "instant" not in first:
-        return len(manifests) == len(first.get("members", ())) == 1
-    return all(each.get("instant") == first["instant"] for each in manifests)
-
-
-def manifests_below(folder: Path) -> list[Path]:
-    if not (found := _manifests_in(folder, 0, 1) or _collected_in(folder)):
-        raise CommandFailed(f"there is no backup in {folder}: no {MANIFEST} in it")
-    return found
-
-
-def _manifests_in(folder: Path, *depths: int) -> list[Path]:
-    return sorted(path for depth in depths for path in folder.glob("*/" * depth + MANIFEST))
-
-
-def _collected_in(folder: Path) -> list[Path]:
-    """Find the copies in TIME/NODE or MACHINE/TIME/NODE; a store must not have two."""
-    by_node: dict[str, Path] = {}
-    for path in _manifests_in(folder, 2, 3):
-        manifest = read_manifest(path)
-        node = manifest["node_id"] + manifest.get("salvaged_from", "")
-        if by_node.setdefault(node, path) != path:
-            raise CommandFailed(
-                f"{folder} holds several backups of node {node[:8]}, {by_node[node].parent} and "
-                f"{path.parent}; name a folder with one backup of each node"
-            )
-    if len({read_manifest(path).get("ring_id") for path in by_node.values()}) > 1:
-        raise CommandFailed(f"{folder} holds backups of several rings; name the folder of one")
-    return list(by_node.values())
-
-
-def read_manifest(path: Path) -> dict[str, Any]:
-    """Raise CommandFailed if a manifest is unreadable, or of an unknown format."""
-    try:
-        manifest = json.loads(path.read_bytes())
-        if manifest["format"] not in (FORMAT, WITH_CHANGES, WITH_PARTS, SALVAGED):
-            raise CommandFailed(
-                f"{path} has a format unknown to this release; use the release that created "
-                f"the backup, {manifest.get('release', 'unknown')}"
-            )
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        raise _incomplete(path.parent, error) from error
-    if missing := [it for it in ("node_id", "cluster_name", "files") if it not in manifest]:
-        raise _incomplete(path.parent, KeyError(*missing))
-    return dict(manifest)
-
-
-def _check_files(copy: Path, manifest: dict[str, Any], *, with_parts: bool) -> None:
-    """Raise CommandFailed if a file of a copy is missing or truncated."""
-    try:
-        for name, size in manifest["files"].items():
-            file = copy / "db" / name
-            if not is_deferred(file) and (found := file.stat().st_size) != size:
-                raise CommandFailed(f"{file} has {found} bytes, not {size}")
-        if with_parts and "parts" in manifest:
-            listed, present = manifest["parts"], measure_parts(copy / PARTS)
-            if present != listed:
-                raise ValueError(
-                    f"it has {present['count']:,} part files with {present['size_bytes']:,} bytes, "
-                    f"not {listed['count']:,} with {listed['size_bytes']:,}"
-                )
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        raise _incomplete(copy, error) from error
-
-
-def _incomplete(copy: Path, error: Exception) -> CommandFailed:
-    return CommandFailed(f"the backup in {copy} is incomplete: {error}")

@@ -4,7 +4,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from anel.backup.reading.selection import Keys, Keyspaces, Selection
-from anel.backup.restoring.runs import TableClaim
+from anel.backup.runs import TableClaim
 from anel.doors.kit.backups.objects import Wanted
 
 

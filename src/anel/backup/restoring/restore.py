@@ -23,13 +23,14 @@ from msgspec.structs import replace
 
 from anel.backup.reading.selection import Keyspaces
 from anel.backup.restoring.claims import Claims, overtaken
+from anel.backup.restoring.journal import Journal
 from anel.backup.restoring.left_out import NONCURRENT, other_state
 from anel.backup.restoring.link import ALL_TABLES, Link
 from anel.backup.restoring.plain_rows import hinted
 from anel.backup.restoring.plan import Plan
-from anel.backup.restoring.runs import Claimed, Journal, Run, TableClaim
 from anel.backup.restoring.tables import KeyCopy, PlainCopy, SerialCopy, TableCopy
 from anel.backup.restoring.writer import OUTCOMES, Writer
+from anel.backup.runs import Claimed, Run, TableClaim
 from anel.backup.unfinished import claimed_tables
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Schema, Table
 from anel.data.schema.table_claims import life_of

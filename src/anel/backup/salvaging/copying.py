@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from anel.backup.node.checkpoint_files import manifest_of
+from anel.backup.manifest import manifest_of
 from anel.backup.reading.copies import opened_schema, opened_view
 from anel.backup.reading.damage import META as DAMAGE_META
 from anel.backup.reading.damage import Damage

@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from anel.backup.node.checkpoint_files import MANIFEST, SALVAGED, with_files, write_manifest
+from anel.backup.manifest import MANIFEST, SALVAGED, with_files, write_manifest
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.reading.judging import mend
 from anel.backup.salvaging import lone

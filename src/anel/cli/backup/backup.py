@@ -29,16 +29,15 @@ from typing import Any, NamedTuple
 import msgspec
 
 from anel.backup.losses import loss_warning, losses_for_manifest, losses_of
-from anel.backup.node.checkpoint_files import (
+from anel.backup.manifest import (
     MANIFEST,
-    checkpoint_folder,
-    held,
+    is_instant,
     manifest_of,
     stored_bytes,
     with_files,
     write_manifest,
 )
-from anel.backup.reading.backup_set import is_instant
+from anel.backup.node.checkpoint_files import checkpoint_folder, held
 from anel.backup.reading.copies import opened_schema, opened_view
 from anel.backup.unfinished import runs_of, unfinished_of
 from anel.cli.failures import CommandFailed

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from anel.backup.node.checkpoint_files import WITH_CHANGES
+from anel.backup.manifest import WITH_CHANGES
 from anel.backup.reading.backup_set import BackupSet, is_instant
 from anel.backup.targets.fetching import LocalBackup
 from anel.backup.twin import TwinNode, twin_nodes

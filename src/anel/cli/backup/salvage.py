@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from anel.backup.losses import losses_in, losses_of, note_loss
-from anel.backup.reading.backup_set import BackupSet, is_instant, manifests_below, read_manifest
+from anel.backup.manifest import is_instant, manifests_below, read_manifest
+from anel.backup.reading.backup_set import BackupSet
 from anel.backup.salvaging.salvage import REPORT, Origin, Salvage, Verdict
 from anel.backup.targets.fetching import local_backup
 from anel.backup.targets.progress import tell

@@ -11,7 +11,7 @@ import msgspec
 
 from anel import __version__
 from anel.backup.losses import loss_warning, losses_of
-from anel.backup.node.checkpoint_files import MANIFEST
+from anel.backup.manifest import MANIFEST
 from anel.backup.targets.entries import Chunk, Entry, Heading, Piece
 from anel.backup.targets.progress import Step
 from anel.backup.targets.repository import FileChanged, Repository

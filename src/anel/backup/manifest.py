@@ -1,0 +1,147 @@
+"""Writes, finds and reads manifest.json, which describes one node's copy in a backup."""
+
+import json
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from anel import __version__
+from anel.backup.runs import Run
+from anel.backup.unfinished import unfinished_in
+from anel.data.schema.schema import Schema
+from anel.env import NodeId
+from anel.errors import CommandFailed
+from anel.ring.ring_view import RingView
+from anel.storage.checkpoint import sizes
+from anel.storage.folder import write_durably
+from anel.storage.parts.copies import PARTS, measure_parts
+from anel.storage.store_copy import is_deferred
+
+FORMAT = 1  # The format of manifest.json and of the checkpoint's folder.
+# The format if large rows have pending changes, which earlier releases would miss.
+WITH_CHANGES = 2
+WITH_PARTS = 3  # It has part files, and may have such changes too.
+SALVAGED = 4  # It may have holes too (`anel.backup.reading.damage`).
+MANIFEST = "manifest.json"
+
+
+def manifest_of(
+    cluster_name: str,
+    node: NodeId,
+    view: RingView,
+    schema: Schema,
+    *,
+    has_changes: bool,
+    is_recovering: bool,
+    runs: Iterable[Run],
+) -> dict[str, Any]:
+    """Return the manifest of a checkpoint taken now, without its files and instant."""
+    return {
+        "format": WITH_CHANGES if has_changes else FORMAT,
+        "release": __version__,
+        "taken_at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+        "cluster_name": cluster_name,
+        "node_id": node.hex(),
+        "ring_id": view.ring_id.hex(),
+        "epoch": view.epoch,
+        "members": [member.node.hex() for member in view.members],
+        "recovering": is_recovering,
+        "tables": {
+            keyspace.name: [table.name for table in keyspace.tables]
+            for keyspace in schema.keyspaces()
+        },
+        "unfinished": msgspec.to_builtins(unfinished_in(runs, schema)),
+    }
+
+
+def with_files(manifest: dict[str, Any], copy: Path) -> dict[str, Any]:
+    """Add a complete copy's files to its manifest. Part files are only counted."""
+    manifest = manifest | {"files": sizes(copy / "db")}
+    if (copy / PARTS).exists():
+        manifest |= {"format": WITH_PARTS, "parts": measure_parts(copy / PARTS)}
+    return manifest
+
+
+def stored_bytes(manifest: dict[str, Any]) -> int:
+    """Return the size of a copy's files."""
+    return int(sum(manifest["files"].values()) + manifest.get("parts", {}).get("size_bytes", 0))
+
+
+def write_manifest(copy: Path, manifest: dict[str, Any]) -> None:
+    """Write the manifest, which completes a checkpoint. Its files must be durable first."""
+    write_durably(copy / MANIFEST, json.dumps(manifest, indent=1) + "\n")
+
+
+def is_instant(manifests: list[dict[str, Any]]) -> bool:
+    """Return whether all copies were taken at one instant; true for any one-node ring."""
+    first = manifests[0]
+    if "instant" not in first:
+        return len(manifests) == len(first.get("members", ())) == 1
+    return all(each.get("instant") == first["instant"] for each in manifests)
+
+
+def manifests_below(folder: Path) -> list[Path]:
+    if not (found := _manifests_in(folder, 0, 1) or _collected_in(folder)):
+        raise CommandFailed(f"there is no backup in {folder}: no {MANIFEST} in it")
+    return found
+
+
+def _manifests_in(folder: Path, *depths: int) -> list[Path]:
+    return sorted(path for depth in depths for path in folder.glob("*/" * depth + MANIFEST))
+
+
+def _collected_in(folder: Path) -> list[Path]:
+    """Find the copies in TIME/NODE or MACHINE/TIME/NODE; a store must not have two."""
+    by_node: dict[str, Path] = {}
+    for path in _manifests_in(folder, 2, 3):
+        manifest = read_manifest(path)
+        node = manifest["node_id"] + manifest.get("salvaged_from", "")
+        if by_node.setdefault(node, path) != path:
+            raise CommandFailed(
+                f"{folder} holds several backups of node {node[:8]}, {by_node[node].parent} and "
+                f"{path.parent}; name a folder with one backup of each node"
+            )
+    if len({read_manifest(path).get("ring_id") for path in by_node.values()}) > 1:
+        raise CommandFailed(f"{folder} holds backups of several rings; name the folder of one")
+    return list(by_node.values())
+
+
+def read_manifest(path: Path) -> dict[str, Any]:
+    """Raise CommandFailed if a manifest is unreadable, or of an unknown format."""
+    try:
+        manifest = json.loads(path.read_bytes())
+        if manifest["format"] not in (FORMAT, WITH_CHANGES, WITH_PARTS, SALVAGED):
+            raise CommandFailed(
+                f"{path} has a format unknown to this release; use the release that created "
+                f"the backup, {manifest.get('release', 'unknown')}"
+            )
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise _incomplete(path.parent, error) from error
+    if missing := [it for it in ("node_id", "cluster_name", "files") if it not in manifest]:
+        raise _incomplete(path.parent, KeyError(*missing))
+    return dict(manifest)
+
+
+def check_files(copy: Path, manifest: dict[str, Any], *, with_parts: bool) -> None:
+    """Raise CommandFailed if a file of a copy is missing or truncated."""
+    try:
+        for name, size in manifest["files"].items():
+            file = copy / "db" / name
+            if not is_deferred(file) and (found := file.stat().st_size) != size:
+                raise CommandFailed(f"{file} has {found} bytes, not {size}")
+        if with_parts and "parts" in manifest:
+            listed, present = manifest["parts"], measure_parts(copy / PARTS)
+            if present != listed:
+                raise ValueError(
+                    f"it has {present['count']:,} part files with {present['size_bytes']:,} bytes, "
+                    f"not {listed['count']:,} with {listed['size_bytes']:,}"
+                )
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise _incomplete(copy, error) from error
+
+
+def _incomplete(copy: Path, error: Exception) -> CommandFailed:
+    return CommandFailed(f"the backup in {copy} is incomplete: {error}")
