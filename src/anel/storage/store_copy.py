@@ -1,8 +1,9 @@
 """Read-only access to a backup's copy of a store.
 
 A copy may lack tables (sstables and blob files) that are stored elsewhere. A dangling link holds
-the place of each, so a read that needs one fails with an error that names it. The table is then
-fetched and the read repeated. RocksDB thus decides which files a key needs, and caches no error.
+the place of each, so a read that needs one fails with an error that names it. Of an sstable only
+the footer is then fetched. The rest reads as zeros, so a read that needs a block fails with an
+error that says where it is. RocksDB thus decides which bytes a key needs, and caches no error.
 A part file is fetched when its stub is read.
 
 Source: `anel.storage.checkpoint` makes such copies.
@@ -12,9 +13,9 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeVar
+from typing import TypeAlias, TypeVar
 
-from rocksdict import AccessType, Options, Rdict
+from rocksdict import AccessType, Options, Rdict, ReadOptions
 
 from anel.data import row
 from anel.errors import CorruptData, DiskFailed
@@ -26,14 +27,19 @@ from anel.storage.parts.folder import name_of, read_part
 from anel.storage.parts.states import FILE_STATE, LOST_STATE, read_entry
 from anel.storage.parts.stubs import PartFile, file_of, filled, hollow, is_stub
 from anel.storage.rocks_files.log_format import broken_header
+from anel.storage.rocks_files.table_format import bad_block
 from anel.storage.rocks_options import STATES_FAMILY, STRICT, write_options
 from anel.storage.store import Record
 from anel.storage.summary import after
 
 T = TypeVar("T")
+Fetch: TypeAlias = Callable[[Path, slice], bool]
+"""Fetches at least some bytes of a file, and returns whether any of them were absent."""
 
 _TABLE_NAME = re.compile(r"\d+\.(?:sst|blob)\b")
 _NOWHERE = Path("deferred")
+_WHOLE = slice(None)
+_FOOTER = slice(-(16 << 10), None)  # With the table's properties, whose errors name no file.
 
 
 def defer(path: Path) -> bool:
@@ -51,15 +57,14 @@ class StoreCopy:
     """A backup's copy of one node's store, opened read-only.
 
     Args:
-        fetch: Replaces a deferred table with its file, or fetches a part file. Its errors
-            pass through.
+        fetch: Supplies deferred tables and part files. Its errors pass through.
 
     Raises:
         CorruptData: The copy is damaged or incomplete.
         DiskFailed: It cannot be read.
     """
 
-    def __init__(self, database: Path, fetch: Callable[[Path], None] | None = None) -> None:
+    def __init__(self, database: Path, fetch: Fetch | None = None) -> None:
         self._path, self._fetch = database, fetch
         self._parts = database.with_name(PARTS)
         for path in [*sorted(database.glob("*.log")), *sorted(database.glob("MANIFEST-*"))]:
@@ -112,11 +117,8 @@ class StoreCopy:
         if not is_stub(value):
             return record
         file = file_of(value)
-        if (
-            self._fetch is not None
-            and not (path := self._parts / name_of(file.number)).exists()
-        ):
-            self._fetch(path)
+        if self._fetch is not None:
+            self._fetch(self._parts / name_of(file.number), _WHOLE)
         try:
             return key, filled(hollow(value), read_part(self._parts, file))
         except CorruptData as error:
@@ -142,23 +144,22 @@ class StoreCopy:
         return database, database.get_column_family(STATES_FAMILY)
 
     def _attempt(self, read: Callable[[], T]) -> T:
-        while True:  # Each round fetches one more table, or raises.
+        while True:  # Each round fetches more bytes, or raises.
             try:
                 return read()
             except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
                 self._fetch_or_raise(error)
 
     def _run(self, family: Rdict, start: bytes, end: bytes) -> Iterator[Record]:
-        last = None
-        while True:  # Each round fetches one more table, or raises.
+        last, options = None, ReadOptions()
+        # Otherwise the next value is read too, after any number of deleted ones.
+        options.set_iterate_upper_bound(end)
+        while True:  # Each round fetches more bytes, or raises.
             try:
-                rows = family.iter()
+                rows = family.iter(options)
                 rows.seek(start)
                 while rows.valid():
-                    if (key := rows.key()) >= end:
-                        return
-                    yield key, rows.value()
-                    last = key
+                    yield (last := rows.key()), rows.value()
                     rows.next()
                 rows.status()  # Raises where it ended at a corrupt block or an absent table.
                 return
@@ -168,8 +169,10 @@ class StoreCopy:
 
     def _fetch_or_raise(self, error: Exception) -> None:
         for name in _TABLE_NAME.findall(str(error)):
-            if self._fetch is not None and is_deferred(self._path / name):
-                self._fetch(self._path / name)
+            path = self._path / name
+            is_unopened = path.suffix == ".sst" and is_deferred(path)
+            needed = _FOOTER if is_unopened else bad_block(str(error)) or _WHOLE
+            if self._fetch is not None and self._fetch(path, needed):
                 return
         kind = CorruptData if damage_in(error) else DiskFailed
         raise kind(f"the copy in {self._path} cannot be read: {error}") from error

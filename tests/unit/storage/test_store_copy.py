@@ -28,8 +28,16 @@ class Deferred:
             path.rename(self.elsewhere / path.name)
             assert defer(path)
 
-    def fetch(self, path):
-        (self.elsewhere / path.name).rename(path)
+    def fetch(self, path, needed):
+        whole = (self.elsewhere / path.name).read_bytes()
+        if is_deferred(path):
+            path.unlink()
+            path.write_bytes(bytes(len(whole)))
+        was_absent = path.read_bytes()[needed] != whole[needed]
+        with path.open("r+b") as file:
+            file.seek(needed.indices(len(whole))[0])
+            file.write(whole[needed])
+        return was_absent
 
     def between(self, start, end):
         return sorted(
@@ -59,7 +67,7 @@ def test_no_absent_table_hides_a_row_or_revives_an_older_one(tmp_path, seed):
 
     def batch():
         first = chance.randrange(80)
-        values = [None, chance.randbytes(8), chance.randbytes(BLOB_BYTES)]
+        values = [None, chance.randbytes(9_000), chance.randbytes(BLOB_BYTES)]
         return {
             b"%02d" % (first + chance.randrange(20)): chance.choice(values) for _ in range(9)
         }
@@ -71,10 +79,10 @@ def test_no_absent_table_hides_a_row_or_revives_an_older_one(tmp_path, seed):
 
 
 def test_a_failed_fetch_and_a_table_that_stays_absent_end_the_read(tmp_path):
-    def fail(_):
+    def fail(*_):
         raise CommandFailed("the target is down")
 
     made = Deferred(tmp_path, ranges(3))
-    for fetch, error in ((fail, CommandFailed), (lambda path: path.unlink(), CorruptData)):
+    for fetch, error in ((fail, CommandFailed), (lambda *_: False, CorruptData)):
         with pytest.raises(error), closing(StoreCopy(made.database, fetch)) as copy:
             list(copy.records(b"00", b"::"))

@@ -2,7 +2,6 @@
 
 import json
 from collections import deque
-from collections.abc import Callable
 from datetime import datetime
 from hashlib import sha256
 from pathlib import Path
@@ -20,7 +19,7 @@ from anel.backup.reading.copies import SALVAGE_ADVICE, Copies, NodeCopy
 from anel.backup.reading.judging import mend
 from anel.env import NodeId
 from anel.errors import CommandFailed, CorruptData
-from anel.storage.store_copy import StoreCopy
+from anel.storage.store_copy import Fetch, StoreCopy
 
 
 class BackupSet(Copies):
@@ -44,7 +43,7 @@ class BackupSet(Copies):
         StorageError: A copy cannot be read.
     """
 
-    def __init__(self, folder: Path, fetch: Callable[[Path], None] | None = None) -> None:
+    def __init__(self, folder: Path, fetch: Fetch | None = None) -> None:
         self._stores: list[StoreCopy] = []
         paths = {path: read_manifest(path) for path in manifests_below(folder)}
         found, copies, damaged = [], [], {}
@@ -77,9 +76,7 @@ class BackupSet(Copies):
         last = datetime.fromisoformat(max(manifest["taken_at"] for manifest in manifests))
         self.losses = mend(self, int(last.timestamp() + 1) * 1000) if self.is_salvaged else []
 
-    def _open(
-        self, copy: Path, manifest: dict[str, Any], fetch: Callable[[Path], None] | None
-    ) -> StoreCopy:
+    def _open(self, copy: Path, manifest: dict[str, Any], fetch: Fetch | None) -> StoreCopy:
         check_files(copy, manifest, with_parts=fetch is None)
         self._stores.append(store := StoreCopy(copy / "db", fetch))
         if fetch is None:  # Damaged states cannot be passed over once some have been used.

@@ -247,21 +247,20 @@ class Copies:
         copies = self._serial if table.is_serial else self._plain
         return [copy for copy in copies if copy.truncations.get(table.id) == table.truncated_at]
 
-    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
-        """Read a table's merged records in key order, keys without the table's id.
-
-        Args:
-            start: Start after this key; b"" to read all records.
-        """
+    def records(self, table: Table, start: bytes = b"", end: bytes = b"") -> Iterator[Record]:
+        """Read a table's merged records; see `Source`."""
         first = table.id + start + (b"\0" if start else b"")
-        records = self.stored(table, first, after(table.id))
-        if table.is_serial:
+        stop = table.id + end if end else after(table.id)
+        records = self.stored(table, first, stop)
+        if table.is_serial:  # A lock outside the range may have writes inside it.
             if start and first > (lock := prefix_of_key(table.id + start) + STATIC):
                 records = chain(self.stored(table, lock, lock + b"\0"), records)
+            if end and stop <= (lock := prefix_of_key(stop) + STATIC):
+                records = chain(records, self.stored(table, lock, lock + b"\0"))
             records = finished(records, self.row_at)
         for patch in self.patches:
-            records = patch.over(records, first, after(table.id))
-        return ((key[TABLE_SIZE:], value) for key, value in records if key >= first)
+            records = patch.over(records, first, stop)
+        return ((key[TABLE_SIZE:], value) for key, value in records if first <= key < stop)
 
     def stored(self, table: Table, first: bytes, end: bytes) -> Iterator[Record]:
         """Read the merged records with first <= key < end, including locks."""

@@ -30,7 +30,14 @@ from anel.data.schema.table_shape import shape_of
 from anel.data.schema.views import VIEW
 from anel.data.types.json_text import parse_json
 from anel.derived.due_index import due_cell
-from anel.doors.kit.backups.objects import Missing, Reader, Source, Wanted, kinds
+from anel.doors.kit.backups.objects import (
+    Missing,
+    Reader,
+    Source,
+    Wanted,
+    kinds,
+    records_within,
+)
 from anel.doors.kit.backups.rows import living, partition_of
 from anel.doors.kit.changes.outbox import OUTBOX
 from anel.doors.kit.changes.tables import CHANGE_TOPIC, own_name
@@ -190,8 +197,8 @@ class OneTable:
     def gap(self, table: Table) -> str:
         return self._backup.gap(self._old)
 
-    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
-        for key, raw in self._stored(start):
+    def records(self, table: Table, start: bytes = b"", end: bytes = b"") -> Iterator[Record]:
+        for key, raw in self._stored(start, end):
             if self._is_renamed and self._old.is_serial and OUTBOX in raw:
                 # Its changes would be relayed to the stream of the original.
                 kept = (each for each in row.decode(raw) if each.name not in _STREAM_CELLS)
@@ -199,14 +206,11 @@ class OneTable:
             else:
                 yield key, raw
 
-    def _stored(self, start: bytes) -> Iterator[Record]:
+    def _stored(self, start: bytes, end: bytes) -> Iterator[Record]:
         if not self._prefixes:
-            yield from self._backup.records(self._old, start)
-        for prefix in self._prefixes:
-            for key, raw in self._backup.records(self._old, max(start, prefix)):
-                if not key.startswith(prefix):
-                    break
-                yield key, raw
+            return self._backup.records(self._old, start, end)
+        spans = ((prefix, prefix + b"\xff") for prefix in self._prefixes)
+        return records_within(self._backup, self._old, spans, start, end)
 
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]:
         (new,) = self.tables()

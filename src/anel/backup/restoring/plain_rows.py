@@ -120,10 +120,7 @@ def revival(table: Table, wanted: bytes, present: bytes, now_ms: int) -> bytes:
 def _stored(backup: Source, table: Table, key: bytes) -> bytes:
     # A read starts after a key, and there is no greatest key below this one.
     before = key[:-1] + bytes((key[-1] - 1,)) + _PAST if key[-1] else key[:-1]
-    found, raw = next(
-        (each for each in backup.records(table, before) if each[0] >= key), (b"", b"")
-    )
-    return raw if found == key else b""
+    return dict(backup.records(table, before, key + b"\0")).get(key, b"")
 
 
 def _could_hide(stored: Entry, entry: Entry) -> bool:

@@ -1,6 +1,6 @@
-"""Chooses a target's backup for `anel restore`, and fetches it: whole, or the files that are read."""
+"""Chooses a target's backup for `anel restore`, and fetches it: whole, or the chunks that are read."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -20,21 +20,24 @@ from anel.backup.targets.scratch import kept_folder, scratch_folder
 from anel.backup.targets.stored import UnreadableError
 from anel.backup.targets.target import open_private
 from anel.errors import CommandFailed
+from anel.limits import BACKUP_TRANSFERS_MAX
 from anel.printable import bytes_text
 from anel.storage.parts.folder import SUFFIX
-from anel.storage.store_copy import defer, is_deferred
+from anel.storage.store_copy import Fetch, defer, is_deferred
+
+_FETCH_ALL = "`anel restore --check` of this whole backup fetches the rest for a salvage"
 
 
 class LocalBackup(NamedTuple):
     """A backup in a folder of this machine.
 
     Attributes:
-        fetch: Fetches one of its deferred files; see `BackupSet`.
+        fetch: Supplies its deferred files; see `BackupSet`.
         origin: The target that it comes from, and its entry there.
     """
 
     folder: Path
-    fetch: Callable[[Path], None] | None = None
+    fetch: Fetch | None = None
     origin: tuple[Repository, Entry] | None = None
 
 
@@ -92,10 +95,10 @@ def fetched(
         copy, origin = _Copy(repository, entry, folder), (repository, entry)
         if kept is None:
             copy.fetch_all_but_tables()
-            yield LocalBackup(folder, copy.fetch_file, origin)
+            yield LocalBackup(folder, copy.fetch_bytes, origin)
             return
         try:
-            copy.fetch(entry.files)
+            copy.fetch_all(kept)
             if isinstance(repository.target, EncryptedTarget):
                 is_worth_keeping = interruptions
             yield LocalBackup(folder, None, origin)
@@ -116,28 +119,63 @@ class _Copy:
     def __init__(self, repository: Repository, entry: Entry, folder: Path) -> None:
         self._repository, self._entry, self._folder = repository, entry, folder
         self._is_resumed = any(folder.iterdir())
+        self._fetched: set[Piece] = set()  # By `fetch_bytes`.
+        self._fault = ""  # Describes the first chunk that is damaged or missing.
+
+    def fetch_all(self, kept: Path) -> None:
+        """Fetch every sound chunk, even after a bad one, so that the copy can be salvaged."""
+        self._fetch_files(self._entry.files)
+        self._refuse_fault(
+            f"`anel salvage --from {kept} --to FOLDER` saves the rest of this one"
+        )
 
     def fetch_all_but_tables(self) -> None:
         with self._writing():
             others = (path for path in self._entry.files if not path.endswith(SUFFIX))
             paths = [path for path in others if not defer(self._place_of(path))]
-        self.fetch(paths)
+        self._fetch_files(paths)
+        self._refuse_fault(_FETCH_ALL)
 
-    def fetch_file(self, file: Path) -> None:
-        # A part file that its node had lost stays absent, which its reader reports.
-        if (path := file.relative_to(self._folder).as_posix()) in self._entry.files:
-            self.fetch([path])
+    def fetch_bytes(self, file: Path, needed: slice) -> bool:
+        if (path := file.relative_to(self._folder).as_posix()) not in self._entry.files:
+            return False  # A part file that its node had lost, which its reader reports.
+        pieces = list(self._entry.pieces_of(path))
+        start, end, _ = needed.indices(self._size_of(path))
+        first = sum(each.offset <= start for each in pieces) - 1
+        stop = sum(each.offset < end for each in pieces)
+        if pieces[first] in self._fetched:  # A scan has run into the next chunk.
+            stop += BACKUP_TRANSFERS_MAX - 1
+        if absent := [each for each in pieces[first:stop] if each not in self._fetched]:
+            with self._writing():
+                self._create(path)
+                size_bytes = sum(each.chunk.size for each in absent)
+                Step("fetching").run(self._fetch_piece, absent, size_bytes)
+            self._refuse_fault(_FETCH_ALL)
+            self._fetched.update(absent)
+        return bool(absent)
 
-    def fetch(self, paths: Collection[str]) -> None:
-        sizes = {path: sum(chunk.size for chunk in self._entry.files[path]) for path in paths}
+    def _fetch_files(self, paths: Collection[str]) -> None:
         with self._writing():
-            for path, size in sizes.items():
-                if is_deferred(place := self._place_of(path)):
-                    place.unlink()
-                with open(place, "r+b", opener=open_private) as file:
-                    file.truncate(size)
+            for path in paths:
+                self._create(path)
             pieces = (piece for path in paths for piece in self._entry.pieces_of(path))
-            Step("fetching").run(self._fetch_piece, pieces, sum(sizes.values()))
+            Step("fetching").run(self._fetch_piece, pieces, sum(map(self._size_of, paths)))
+
+    def _size_of(self, path: str) -> int:
+        return sum(chunk.size for chunk in self._entry.files[path])
+
+    def _create(self, path: str) -> None:
+        if is_deferred(place := self._place_of(path)):
+            place.unlink()
+        with open(place, "r+b", opener=open_private) as file:
+            file.truncate(self._size_of(path))
+
+    def _refuse_fault(self, advice: str) -> None:
+        if self._fault:
+            raise CommandFailed(
+                f"the backup {self._entry.name} cannot be restored: {self._fault}; `anel backup "
+                f"verify` tells which backups are whole, and {advice}"
+            )
 
     def _fetch_piece(self, piece: Piece) -> int:
         with open(self._folder / piece.path, "r+b") as file:
@@ -146,14 +184,20 @@ class _Copy:
                 try:
                     data = self._repository.read_chunk(piece.chunk)
                 except UnreadableError as error:
-                    place = self._repository.place_of(piece.chunk)
-                    raise CommandFailed(
-                        f"the backup {self._entry.name} cannot be restored: {place} is "
-                        f"{error.fault}; `anel backup verify` tells which backups are whole"
-                    ) from error
-                file.seek(piece.offset)
-                file.write(data)
+                    self._note_fault(piece, error)
+                else:
+                    file.seek(piece.offset)
+                    file.write(data)
         return piece.chunk.size
+
+    def _note_fault(self, piece: Piece, error: UnreadableError) -> None:
+        fault = f"{self._repository.place_of(piece.chunk)} is {error.fault}"
+        if error.fault == "archived":
+            self._fault = fault
+            self._refuse_fault("which chunks to bring back from the archive")
+        if not self._fault:
+            self._fault = fault
+            tell(f"warning: {fault}")
 
     def _place_of(self, path: str) -> Path:
         (self._folder / path).parent.mkdir(parents=True, exist_ok=True)

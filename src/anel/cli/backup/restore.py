@@ -1,7 +1,7 @@
 """`anel restore`: opens a backup, runs `anel.backup.restoring.restore` on it, and prints the outcome."""
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -38,6 +38,7 @@ from anel.doors.kit.backups.objects import Missing, Source, Wanted
 from anel.errors import AnelError
 from anel.printable import printable
 from anel.security.role import Role
+from anel.storage.store_copy import Fetch
 
 _OMITTED = Reason(
     "the backup was taken during an unfinished restore",
@@ -71,7 +72,7 @@ class RestoreOptions(NamedTuple):
     replace: bool = False
     only: Wanted | Keys | None = None
     undelete: bool = False
-    fetch: Callable[[Path], None] | None = None
+    fetch: Fetch | None = None
     origin: tuple[Repository, Entry] | None = None
 
 

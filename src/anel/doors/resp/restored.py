@@ -1,19 +1,20 @@
 """Some Redis keys of a backup, read as if the backup held nothing else."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import dropwhile, groupby, takewhile
+from itertools import groupby
 
 from msgspec.structs import replace
 
-from anel.data.mutation import ROW, TABLE_SIZE
+from anel.data.mutation import ROW, STATIC, TABLE_SIZE
 from anel.data.schema.schema import REDIS, REDIS_TABLE, Schema, Table
-from anel.doors.kit.backups.objects import Missing, Source
+from anel.doors.kit.backups.objects import Missing, Source, records_within
 from anel.doors.kit.backups.rows import head_key, key_of, living, partition_of, partition_prefix
 from anel.doors.resp.databases import DATABASES, SINGLE, database_of
 from anel.doors.resp.layout import NO_ELEMENT
 from anel.doors.resp.protocol.glob import check_patterns, matcher
 from anel.errors import CommandFailed
 from anel.storage.store import Record
+from anel.storage.summary import after
 
 
 def named_key(record_key: bytes) -> tuple[int, bytes] | None:
@@ -60,15 +61,15 @@ class SomeKeys:
     def tables(self) -> list[Table]:
         return list(self.schema.keyspaces()[0].tables)
 
-    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]:
+    def records(self, table: Table, start: bytes = b"", end: bytes = b"") -> Iterator[Record]:
         if (new := self._new_head) is None:
-            return self._chosen(table, start)
+            return self._chosen(table, start, end)
         # Tombstones are applied first, because they would not cover the new name.
-        rows = living(table, self._chosen(table, b""), now_ms=0)
+        rows = living(table, self._chosen(table, b"", b""), now_ms=0)
         renamed = (
             (_stem(new) + key.removeprefix(_stem(head_key(key))), raw) for key, raw in rows
         )
-        return dropwhile(lambda record: record[0] <= start, renamed)
+        return ((key, raw) for key, raw in renamed if start < key and (not end or key < end))
 
     def _head_of(self, name: bytes) -> bytes:
         head = b"".join(self._database.place(bytes(TABLE_SIZE), name))[TABLE_SIZE:]
@@ -76,25 +77,26 @@ class SomeKeys:
             raise CommandFailed("that name is reserved; choose another one for --as")
         return head
 
-    def _chosen(self, table: Table, start: bytes) -> Iterator[Record]:
-        for head, rows in groupby(self._candidates(table, start), key=_owner):
+    def _chosen(self, table: Table, start: bytes, end: bytes) -> Iterator[Record]:
+        for head, rows in groupby(self._candidates(table, start, end), key=_owner):
             if not head or self._is_chosen(head):  # Tombstones may cover the chosen keys.
                 yield from rows
 
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]:
         return iter(())  # Only plain tables have hints.
 
-    def _candidates(self, table: Table, start: bytes) -> Iterable[Record]:
-        if self._matchers:
-            return self._backup.records(table, start)
-        tags = map(self._database.tag_of, sorted(self._names))
-        prefixes = sorted(dict.fromkeys(map(partition_prefix, tags)))
-        found = (record for prefix in prefixes for record in self._partition(table, prefix))
-        return dropwhile(lambda record: record[0] <= start, found)
-
-    def _partition(self, table: Table, prefix: bytes) -> Iterator[Record]:
-        found = self._backup.records(table, prefix)
-        return takewhile(lambda record: record[0].startswith(prefix), found)
+    def _candidates(self, table: Table, start: bytes, end: bytes) -> Iterable[Record]:
+        database, spans = self._database, []
+        if not self._matchers:
+            for name in sorted(self._names):
+                prefix = partition_prefix(database.tag_of(name))
+                stem = _stem(prefix + database.suffix_of(name))
+                spans += (prefix, prefix + STATIC), (stem, after(stem))  # Tombstones, and rows.
+        elif database.tag is not None:
+            spans.append((prefix := partition_prefix(database.tag), prefix + b"\xff"))
+        else:
+            return self._backup.records(table, start, end)
+        return records_within(self._backup, table, sorted(dict.fromkeys(spans)), start, end)
 
     def _is_chosen(self, head: bytes) -> bool:
         number, name = named_key(head) or (None, b"")

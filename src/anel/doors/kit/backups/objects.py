@@ -15,7 +15,7 @@ Source: decision 0068.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import StrEnum
 from functools import cached_property
-from itertools import chain, takewhile
+from itertools import chain
 from typing import NamedTuple, Protocol
 
 from anel.data.mutation import FIRST_ROW_KIND
@@ -26,6 +26,7 @@ from anel.programs.claims import CLAIM
 from anel.programs.restore import content
 from anel.programs.rows import Rows
 from anel.registry import DOORS, load
+from anel.storage.damaged.key_ranges import KeyRange
 from anel.storage.store import Record
 
 
@@ -39,7 +40,11 @@ class Source(Protocol):
 
     def gap(self, table: Table) -> str: ...
 
-    def records(self, table: Table, start: bytes = b"") -> Iterator[Record]: ...
+    def records(self, table: Table, start: bytes = b"", end: bytes = b"") -> Iterator[Record]:
+        """Yield the records with start < key < end, in order; b"" is no bound.
+
+        Keys lack the table's id. Without `end`, records beyond the last one taken are fetched too.
+        """
 
     def waiting(self) -> Iterator[tuple[Table, list[Record]]]: ...
 
@@ -48,10 +53,16 @@ def tombstones_before(backup: Source, table: Table, start: bytes) -> Iterator[Re
     """Yield the tombstones that a read from the key `start` on misses in its first partition."""
     if start and start != (prefix := partition_of(start)):
         first_row = prefix + bytes((FIRST_ROW_KIND,))
-        yield from takewhile(
-            lambda record: record[0] < first_row and record[0] <= start,
-            backup.records(table, prefix),
-        )
+        yield from backup.records(table, prefix, min(first_row, start + b"\0"))
+
+
+def records_within(
+    backup: Source, table: Table, spans: Iterable[KeyRange], start: bytes, end: bytes
+) -> Iterator[Record]:
+    """Read like `Source.records`, but only inside some sorted ranges."""
+    for first, stop in spans:
+        if (low := max(first, start)) < (high := min(stop, end or stop)):
+            yield from backup.records(table, low, high)
 
 
 class Missing(CommandFailed):
@@ -333,8 +344,7 @@ class Reader:
         table, prefix = self.table(name), partition_prefix(key)
         if table is not None:
             passed = tombstones_before(self.backup, table, prefix + after)
-            found = chain(passed, self.backup.records(table, prefix + after))
-            own = takewhile(lambda record: record[0] < prefix + before, found)
+            own = chain(passed, self.backup.records(table, prefix + after, prefix + before))
             for whole, raw in living(table, own, self.now_ms):
                 if (suffix := whole[len(prefix) :]) != CLAIM:
                     yield suffix, raw
