@@ -14,6 +14,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 PIN = re.compile(r"^([\w.-]+)==([\w.]+)(?:; .+)?$")
 PINS = sorted((ROOT / "requirements").glob("*.txt"))
+DECISIONS = sorted((ROOT / "docs/design/decisions").glob("0*.md"))
 
 
 def name(requirement: str) -> str:
@@ -117,14 +118,25 @@ def test_python_has_no_upper_bound() -> None:
 def test_every_decision_has_all_its_parts() -> None:
     template = (ROOT / "docs/design/decisions/0000-template.md").read_text()
     parts = re.findall(r"^## .+$", template, re.MULTILINE)
-    for record in sorted((ROOT / "docs/design/decisions").glob("*.md")):
+    for record in DECISIONS:
         found = re.findall(r"^## .+$", record.read_text(), re.MULTILINE)
         assert [part for part in found if part in parts] == parts, record.name
 
 
+def test_the_index_lists_every_decision() -> None:
+    index = (ROOT / "docs/design/decisions/README.md").read_text()
+    assert [record.name for record in DECISIONS if f"({record.name})" not in index] == []
+
+
+def test_the_product_names_only_pages_that_exist() -> None:
+    command = ["git", "grep", "-ohE", r"docs/[a-z0-9/-]+\.md", "--", "src", "deploy"]
+    found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
+    assert {page for page in found.stdout.split() if not (ROOT / page).exists()} == set()
+
+
 def test_decisions_are_numbered_without_gap() -> None:
     numbers = []
-    for record in (ROOT / "docs/design/decisions").glob("*.md"):
+    for record in DECISIONS:
         merged = record.read_text().splitlines()[1].partition("; includes ")[2].split(";")[0]
         numbers += map(int, [record.name[:4], *re.findall(r"\d{4}", merged)])
     assert sorted(numbers) == list(range(len(numbers)))

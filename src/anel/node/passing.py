@@ -10,7 +10,7 @@ lacks it can neither take part in a purge nor exchange rows with one who does. T
 costs a full copy of its serial rows, so it is marked only once garbage matters
 (`anel.node.disk_space`), and only if the judge allows it (`anel.node.judge`).
 
-Source: CORRECTNESS 33; decisions 0128 and 0143.
+Source: CORRECTNESS 33; decisions 0021 and 0143.
 """
 
 import logging

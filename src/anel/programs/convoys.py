@@ -15,7 +15,7 @@ partitions do not.
 Scripts on several partitions name theirs as they run, so their convoy begins on the whole table. If
 it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
 
-Source: CORRECTNESS 16 and 23; decisions 0096 and 0132.
+Source: CORRECTNESS 16 and 23; decisions 0038 and 0066.
 """
 
 from collections.abc import Callable, Iterator

@@ -16,7 +16,7 @@ use, it reserves a stamp so far in the future, and its entry waits for that time
 A write whose language cannot take a new stamp stops the group from its start, as does a program
 whose earlier attempts were spoiled (`anel.raft.leading.slow_programs`).
 
-Source: CORRECTNESS 16 and 23; decisions 0066 and 0132.
+Source: CORRECTNESS 16 and 23; decision 0066.
 """
 
 from typing import NamedTuple

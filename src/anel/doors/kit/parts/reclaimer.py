@@ -14,7 +14,7 @@ timestamps that these deletions do not cover.
 
 All this is kept in memory only. Whatever a restart or an error leaves undone, the sweeper finds.
 
-Source: CORRECTNESS 29; decision 0127.
+Source: CORRECTNESS 29; decision 0082.
 """
 
 from itertools import islice

@@ -23,5 +23,5 @@ part, under locks (`execution.across_tags`). Scripts on one key see a rising TIM
 messages keep the order of their commits (`pubsub.script_messages`). Rings with Paxos rounds run no
 Lua, only the built-in scripts of `programs.known_scripts`.
 
-Source: CORRECTNESS 16, 18 and 19; decisions 0038, 0096, 0103 and 0136.
+Source: CORRECTNESS 16, 18 and 19; decisions 0038, 0103 and 0136.
 """
