@@ -39,7 +39,6 @@ class ElementLives:
         life_of: Returns the life of the elements of a head row, b"" for none.
 
     Attributes:
-        has_elements: Whether any element was seen.
         has_unreplicated: Whether some obsolete elements are too recent for this purge.
     """
 
@@ -49,7 +48,6 @@ class ElementLives:
         self._key = b""
         self._life = b""  # Of the key's head; empty: none.
         self._is_replicated = True
-        self.has_elements = False
         self.has_unreplicated = False
 
     def is_left_over(self, suffix: bytes, value: bytes, left: bytes) -> bool:
@@ -66,7 +64,6 @@ class ElementLives:
             self._life = self._life_of(left)
             self._is_replicated = row.stamp_of(value) <= self._instant
             return False
-        self.has_elements = True
         if suffix[:end] != self._key:
             self._key, self._life, self._is_replicated = suffix[:end], b"", True
         if decode_bytes(suffix, end)[0][:_LIFE_SIZE] == self._life:

@@ -14,6 +14,7 @@ Source: CORRECTNESS 2, 4 and 8.
 from anel.data import row
 from anel.data.row import BIAS, Entry, Kind
 
+NEVER_DUE = BIAS  # Later than any instant.
 _NEVER = -BIAS - 1
 _DELETIONS = (Kind.ROW_DELETION, Kind.COLLECTION_DELETION, Kind.TOMBSTONE)
 _PLAIN = (Kind.CELL, Kind.LIVENESS)
@@ -60,8 +61,18 @@ def _goes(entry: Entry, instant: int, floor: int) -> bool:
     )
 
 
+def due_at(value: bytes) -> int:
+    """Return an instant before which no purge changes a row that no tombstone covers."""
+    if value[1] == row.SIMPLE:
+        return NEVER_DUE
+    instants = (
+        entry.issued if entry.kind in _DELETIONS else entry.expiry_ms * 1000
+        for entry in row.decode(value)
+        if entry.kind not in _PLAIN
+    )
+    return min(instants, default=NEVER_DUE)
+
+
 def is_purgeable(value: bytes) -> bool:
     """Return whether a row has something that a later purge may remove."""
-    return value[1] != row.SIMPLE and any(
-        entry.kind not in _PLAIN for entry in row.decode(value)
-    )
+    return due_at(value) != NEVER_DUE

@@ -25,7 +25,7 @@ SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. 
 _STRING = b"\0"
 _LIFE_SIZE = 8
 # The row of a string without an expiry, from its shape to the end of its type.
-_PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
+PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
     row.SHAPE_AT : -4
 ]
 
@@ -40,7 +40,7 @@ def is_plain_string(head: bytes) -> bool:
 
     The result is False for such a row that also holds an earlier deletion.
     """
-    return head.startswith(_PLAIN_STRING, row.SHAPE_AT)
+    return head.startswith(PLAIN_STRING, row.SHAPE_AT)
 
 
 def life_of(head: bytes) -> bytes:

@@ -16,6 +16,7 @@ from struct import Struct
 from typing import NamedTuple
 
 from anel.data import row
+from anel.data.purging import NEVER_DUE
 from anel.data.row import HEADER_SIZE, Entry, Kind, decode, live_entries, stamp_of
 from anel.errors import CorruptData
 
@@ -87,12 +88,16 @@ class RowExpiry(NamedTuple):
 
     def has_ended(self, raw: bytes, instant: int) -> bool:
         """Return whether a row ended by `instant`, in microseconds, and was not written since."""
-        if not may_end(raw) or stamp_of(raw) > instant:
-            return False
+        return self.due_at(raw) <= instant
+
+    def due_at(self, raw: bytes) -> int:
+        """Return the first instant at which `has_ended` holds."""
+        if not may_end(raw):
+            return NEVER_DUE
         cells = [entry for entry in decode(raw) if entry.kind in {Kind.CELL, Kind.EXPIRING}]
         heads = [cell.timestamp for cell in cells if cell.name == self.head]
         end_ms = self.end_of(cells, heads[0]) if heads else None
-        return end_ms is not None and end_ms * 1000 <= instant
+        return NEVER_DUE if end_ms is None else max(end_ms * 1000, stamp_of(raw))
 
 
 def may_end(raw: bytes) -> bool:

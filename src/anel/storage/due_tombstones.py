@@ -25,6 +25,7 @@ class DueTombstones:
         self._instant = instant
         self._values: dict[bytes, bytes] = {}
         self._covers: Covers | None = None
+        self._span: tuple[bytes, bytes] | None = None
         self._passed = b""  # The rows up to this suffix have been purged of what they cover.
         self.has_kept = False
 
@@ -39,7 +40,7 @@ class DueTombstones:
     def add(self, suffix: bytes, value: bytes) -> None:
         """Add a tombstone. No row counts as passed after that."""
         self._values[suffix] = value
-        self._covers, self._passed = None, b""
+        self._covers, self._span, self._passed = None, None, b""
 
     def pass_row(self, suffix: bytes) -> None:
         """Note that the purge has written what it leaves of the records up to this one."""
@@ -59,6 +60,11 @@ class DueTombstones:
         starts = (ROW + start for start, _ in ranges)
         ends = (ROW + end if end else after(ROW) for _, end in ranges)
         return min(starts, default=ROW), max(ends, default=ROW)
+
+    def may_cover(self, start: bytes, end: bytes) -> bool:
+        """Return whether the tombstones may cover a row between two store keys."""
+        first, last = self._span = self._span or self.span()
+        return start < self.prefix + last and self.prefix + first < end
 
     def in_order(self) -> list[bytes]:
         """Note that all rows were passed, and list the suffixes in the order of their removal.

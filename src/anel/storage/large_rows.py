@@ -27,7 +27,6 @@ from anel.data.erasing import to_store
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import DiskFailed, Overloaded
 from anel.limits import ROW_BYTES_MAX, SMALL_WRITE_BYTES_MAX
-from anel.storage.record_forms import look_at
 from anel.storage.store import Record, RowChanges
 from anel.storage.summary import TableSummary, leaf_of, record_hash
 
@@ -163,8 +162,7 @@ class LargeRows:
         large.xor ^= digest
         self._waiting_bytes += len(name) + len(new)
         self._note(key, digest)
-        if look_at(((key, b"", new),))[1]:
-            self._store.summary(key[:TABLE_SIZE]).purgeable[leaf_of(key)] = 1
+        self._store.summary(key[:TABLE_SIZE]).purgeable.mark(leaf_of(key), key)
 
     def tidy(self, key: bytes) -> None:
         """Rewrite a row whose pending changes have grown large.

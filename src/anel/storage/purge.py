@@ -1,38 +1,41 @@
 """Purges tombstones that all replicas are known to have, leaf by leaf, in time slices.
 
-Only leaves that received something purgeable since the last purge are read; after a start, all
-are. A partition's tombstones sort before its rows, but are removed after them::
+A purge reads only the leaves, and the sections of large leaves, that are marked or due (`PurgeMarks`).
+A partition's tombstones sort before its rows, but are removed after them::
 
     P  tombstones   remembered, and removed last unless a covered row arrives (`DueTombstones`)
        rows         covered data (`anel.data.purging`) and elements of ended keys are removed
 
 If there are too many to remember, those read so far get a pass of their own over their rows.
 
-Overwriting a key that has elements writes nothing purgeable. In tables whose rows have
-elements, the purge therefore also reads leaves whose number of records has changed, and leaves
-with elements after any change.
+A section is also read if one of those tombstones reaches into it, or if it begins with the elements
+of a key whose life has changed.
 
 Source: CORRECTNESS 1, 8 and 23.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from typing import Protocol, TypeAlias
 
-from anel.data.element_lives import ElementLives
-from anel.data.mutation import FIRST_ROW_KIND, decode_deletion, prefix_of_key
-from anel.data.purging import is_purgeable, purged
-from anel.data.row_expiry import RowExpiry, may_end
+from anel.data.element_lives import ElementLives, head_suffix
+from anel.data.mutation import FIRST_ROW_KIND, ROW, decode_deletion, prefix_of_key
+from anel.data.purging import NEVER_DUE, due_at, purged
+from anel.data.redis_rows import is_plain_string
+from anel.data.row_expiry import RowExpiry
 from anel.errors import AnelError
 from anel.limits import LEAVES
 from anel.storage.due_tombstones import DueTombstones
 from anel.storage.parts.stubs import hollow
-from anel.storage.store import Page
+from anel.storage.record_forms import kind_of
+from anel.storage.space.purge_marks import MARKED, Section
+from anel.storage.store import Page, Record
 from anel.storage.summary import TableSummary, leaf_bounds
 from anel.storage.tombstones import TombstoneCache
 
 _RECORDS = 100  # Per step, as in the upkeep: about 0.1 ms, or 1 ms if all are removed.
 _BYTES = 256 * 1024
-_MARKED = 256  # Leaves in one step: about 0.1 ms.
+_SECTION_PAGES = 4  # Of the records that stay. One deletion makes a purge read so much,
+_SECTIONS = 4_096  # or this part of a larger table, whose sections then take about a MiB.
 _WORTH_IT = 8  # A table is compacted once an eighth of its records has been removed.
 
 _Change: TypeAlias = tuple[bytes, bytes, bytes]
@@ -46,6 +49,7 @@ class _Purged(Protocol):
     def tombstones(self) -> TombstoneCache: ...
 
     def summary(self, table: bytes) -> TableSummary: ...
+    def get(self, key: bytes) -> bytes | None: ...
     def outline(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
     def replace(self, changes: Sequence[_Change]) -> None: ...
     def reclaim(self, table: bytes) -> None: ...
@@ -67,16 +71,16 @@ class Purge:
         self._instant = instant
         self._summary: TableSummary | None = None
         self._expiry: RowExpiry | None = None  # Of the current table.
+        self._life_of: Callable[[bytes], bytes] | None = None
         self._leaf = -1  # The current leaf, or -1 between leaves.
-        self._next_leaf = 0
-        self._unmarked = range(0)  # Leaves that `_mark_changed` has yet to examine.
+        self._leaves: list[int] = []  # Those that are left of the current table, the next last.
+        self._section = Section(b"")
         self._steps: Iterator[bool] = iter(())  # Those that are left of the current leaf.
         self._prefix = b""
         self._due: DueTombstones | None = None  # Of the current partition.
         self._passed: list[DueTombstones] = []  # Of earlier partitions, to be removed next.
-        self._is_purgeable = False
-        self._has_elements = False
         self._lives: ElementLives | None = None
+        self._head = b""  # The key of the head row that `_lives` has seen last.
         self.removed = 0
         self.removed_bytes = 0
 
@@ -96,18 +100,14 @@ class Purge:
             summary = self._store.summary(table)
             if summary is not self._summary:  # Another table, or it was truncated.
                 self._summary = summary
-                self._next_leaf = 0
-                has_lives = self._expiry is not None and self._expiry.life_of is not None
-                self._unmarked = range(LEAVES if has_lives else 0)
-            if self._unmarked:
-                _mark_changed(summary, self._unmarked[:_MARKED])
-                self._unmarked = self._unmarked[_MARKED:]
+                self._life_of = self._expiry.life_of if self._expiry is not None else None
+                if self._life_of and summary.rows and not summary.purgeable.has_elements:
+                    summary.purgeable.expect_elements(summary.records_between(0, LEAVES))
+                self._leaves = summary.purgeable.leaves(self._instant)[::-1]
                 return True
-            leaf = summary.purgeable.find(1, self._next_leaf)
-            if leaf >= 0:
-                summary.purgeable[leaf] = 0  # Any purgeable write from now on sets it again.
-                self._leaf, self._next_leaf = leaf, leaf + 1
-                self._steps = self._purge_leaf(summary, leaf)
+            if self._leaves:
+                self._leaf = self._leaves.pop()
+                self._steps = self._purge_leaf(summary, self._leaf)
                 return True
             if summary.removed * _WORTH_IT > summary.rows:
                 summary.removed = 0
@@ -124,8 +124,8 @@ class Purge:
             if is_truncated or not next(self._steps, False):
                 self._end_leaf()
         except AnelError:  # The leaf begins again.
-            summary.purgeable[self._leaf] = 1
-            self._next_leaf = self._leaf
+            summary.purgeable.whole[self._leaf] = 1
+            self._leaves.append(self._leaf)
             self._end_leaf()
             raise
 
@@ -137,30 +137,64 @@ class Purge:
 
     def _purge_leaf(self, summary: TableSummary, leaf: int) -> Iterator[bool]:
         """Purge one leaf, and yield True between its steps."""
-        begun_records, begun_xor = summary.records[leaf], summary.leaf(leaf)
-        self._is_purgeable = self._has_elements = False
-        for records, more in self._pages(*leaf_bounds(summary.table, leaf)):
+        start, leaf_end = leaf_bounds(summary.table, leaf)
+        sections = summary.purgeable.begin(leaf, start, summary.records[leaf])
+        pages_max = max(_SECTION_PAGES, summary.rows // (_SECTIONS * _RECORDS))
+        done = 0
+        while done < len(sections):
+            section, done = sections[done], done + 1
+            end = sections[done].start if done < len(sections) else leaf_end
+            if is_read := self._must_read(section, end):
+                read_to = yield from self._purge_section(section, end, pages_max)
+                if read_to < end:
+                    sections.insert(done, Section(read_to))
+            if done < len(sections) and (is_read or done % _RECORDS == 0):
+                yield True
+        self._begin_partition(b"")
+        yield from self._remove_passed()
+        summary.purgeable.end(leaf, summary.records[leaf])
+
+    def _must_read(self, section: Section, end: bytes) -> bool:
+        if section.due <= self._instant or (
+            self._due and self._due.may_cover(section.start, end)
+        ):
+            return True
+        return section.head is not None and section.head[1] != self._head_at(section.head[0])[1]
+
+    def _head_at(self, key: bytes) -> tuple[bytes | None, bytes]:
+        """Return a head row and its life."""
+        head = self._store.get(key)
+        return head, self._life_of(head) if head and self._life_of else b""
+
+    def _purge_section(
+        self, section: Section, end: bytes, pages_max: int
+    ) -> Generator[bool, None, bytes]:
+        """Purge a section, or its front if that keeps `pages_max` pages; return where it stopped."""
+        self._section, self._head = section, b""
+        section.due, section.head = NEVER_DUE, None  # From now on, writes mark it again.
+        kept_pages = 0.0
+        for records, more in self._pages(section.start, end):
             changes: list[_Change] = []
             for key, value in records:
-                self._look(key, value, changes)
-            if not more:
+                if self._due is not None or not is_plain_string(value):
+                    self._look(key, value, changes)
+            read_to = records[-1][0] + b"\0" if more else end
+            if not read_to.startswith(self._prefix):
                 self._begin_partition(b"")
             self._replace(changes)
             due = self._due
             if due is not None:
-                due.pass_row(records[-1][0][len(due.prefix) :])
+                due.pass_row(read_to[len(due.prefix) :])
             yield from self._remove_passed()
             if due is not None and due.is_full:
                 yield from self._purge_covered(due)
                 yield from self._remove(due, due.in_order())
             if more:
+                kept_pages += _pages_in(records) * (1 - len(changes) / len(records))
+                if kept_pages >= pages_max and kind_of(records[-1][0]) >= FIRST_ROW_KIND:
+                    return read_to
                 yield True
-        if self._is_purgeable:
-            summary.purgeable[leaf] = 1
-        if not summary.records[leaf]:
-            summary.looked.pop(leaf, None)
-        elif self._lives is not None:
-            summary.looked[leaf] = begun_records, begun_xor if self._has_elements else None
+        return end
 
     def _pages(self, start: bytes, end: bytes) -> Iterator[Page]:
         """Yield the pages of a key range, each of which is read when it is asked for."""
@@ -173,14 +207,9 @@ class Purge:
 
     def _begin_partition(self, prefix: bytes) -> None:
         """End the current partition, all of whose records have been seen, and begin another."""
-        if self._lives is not None:
-            self._has_elements = self._has_elements or self._lives.has_elements
-            self._is_purgeable = self._is_purgeable or self._lives.has_unreplicated
         if self._due is not None:
             self._passed.append(self._due)
         self._prefix, self._due = prefix, None
-        life_of = self._expiry.life_of if self._expiry is not None else None
-        self._lives = ElementLives(self._instant, life_of) if life_of is not None else None
 
     def _look(self, key: bytes, stored: bytes, changes: list[_Change]) -> None:
         value = hollow(stored)
@@ -191,18 +220,38 @@ class Purge:
             self._look_at_tombstone(suffix, value)
             return
         left = purged(value, self._instant, self._due.over(suffix) if self._due else None)
-        if left and self._expiry is not None and self._expiry.has_ended(left, self._instant):
+        ends = self._expiry.due_at(left) if left and self._expiry is not None else NEVER_DUE
+        if ends <= self._instant:
             left = b""
-        if self._lives is not None and self._lives.is_left_over(suffix, value, left):
+        if self._is_left_over(suffix, value, left):
             left = b""
         if left != value:
             changes.append((key, stored, left))
-        if left and (is_purgeable(left) or (self._expiry is not None and may_end(left))):
-            self._is_purgeable = True
+        if left:
+            self._section.due = min(self._section.due, ends, due_at(left))
+
+    def _is_left_over(self, suffix: bytes, value: bytes, left: bytes) -> bool:
+        """Return whether a row is an element of a key that has ended."""
+        if self._life_of is None or suffix[:1] != ROW:
+            return False
+        its_head = head_suffix(suffix)
+        if self._lives is None or self._head != self._prefix + its_head:
+            self._lives = ElementLives(self._instant, self._life_of)
+            self._head = self._prefix + its_head
+            if suffix != its_head:  # The head was skipped, or there is none.
+                head, life = self._head_at(self._head)
+                if head:
+                    self._lives.is_left_over(its_head, head, head)
+                if self._head < self._section.start:
+                    self._section.head = self._head, life
+        is_left_over = self._lives.is_left_over(suffix, value, left)
+        if self._lives.has_unreplicated:
+            self._section.due = MARKED
+        return is_left_over
 
     def _look_at_tombstone(self, suffix: bytes, value: bytes) -> None:
-        if decode_deletion(value).issued > self._instant:
-            self._is_purgeable = True
+        if (issued := decode_deletion(value).issued) > self._instant:
+            self._section.due = min(self._section.due, issued)
             return
         if self._due is None:
             self._due = DueTombstones(self._prefix, self._instant)
@@ -241,7 +290,8 @@ class Purge:
             if self._store.tombstones.is_purging(due.prefix):  # Or it has gone to another node.
                 taken = due.take(suffixes[at : at + _RECORDS])
                 self._replace([(due.prefix + suffix, value, b"") for suffix, value in taken])
-        self._is_purgeable = self._is_purgeable or due.has_kept
+        if due.has_kept and self._summary is not None:
+            self._summary.purgeable.mark(self._leaf, due.prefix)
 
     def _replace(self, changes: list[_Change]) -> None:
         if not changes:
@@ -255,11 +305,6 @@ class Purge:
             self.removed_bytes += len(value) - len(left) + (0 if left else len(key))
 
 
-def _mark_changed(summary: TableSummary, leaves: range) -> None:
-    """Mark as purgeable the leaves in which a deleted key may have left elements behind."""
-    for leaf in leaves:
-        records = summary.records[leaf]
-        if records:
-            known, xor = summary.looked.get(leaf, (0, None))
-            if records != known or (xor is not None and summary.leaf(leaf) != xor):
-                summary.purgeable[leaf] = 1
+def _pages_in(records: list[Record]) -> float:
+    """Return how many pages some records fill as they are stored, without their part files."""
+    return max(len(records) / _RECORDS, sum([len(value) for _, value in records]) / _BYTES)

@@ -12,7 +12,6 @@ from anel.data.mutation import (
     TABLE_SIZE,
     decode_deletion,
 )
-from anel.data.row_expiry import may_end
 from anel.errors import CorruptData, InvalidRequest
 from anel.limits import ROW_BYTES_MAX
 from anel.storage.store import RowChanges
@@ -20,16 +19,13 @@ from anel.storage.store import RowChanges
 _KINDS = (PARTITION_DELETION, RANGE_DELETION, STATIC, ROW)
 
 
-def look_at(changes: Sequence[tuple[bytes, bytes, bytes]]) -> tuple[bool, bool]:
-    """Check the sizes of (key, old, new) changes, and return two flags.
-
-    The first is whether they write a partition or range tombstone, and the second whether they
-    write anything that a purge may later remove.
+def look_at(changes: Sequence[tuple[bytes, bytes, bytes]]) -> bool:
+    """Check the sizes of (key, old, new) changes; return whether they write a tombstone record.
 
     Raises:
         InvalidRequest: A row is too large.
     """
-    brings_tombstones = is_purgeable = False
+    brings_tombstones = False
     for key, _, new in changes:
         if len(new) > ROW_BYTES_MAX:
             raise InvalidRequest(
@@ -37,10 +33,8 @@ def look_at(changes: Sequence[tuple[bytes, bytes, bytes]]) -> tuple[bool, bool]:
                 "split it into several rows"
             )
         if new and kind_of(key) < FIRST_ROW_KIND:
-            brings_tombstones = is_purgeable = True
-        elif new and (new[1] != row.SIMPLE or may_end(new)):
-            is_purgeable = True
-    return brings_tombstones, is_purgeable
+            brings_tombstones = True
+    return brings_tombstones
 
 
 def check(suffix: bytes, value: bytes) -> None:

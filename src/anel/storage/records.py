@@ -214,8 +214,11 @@ class RecordStore(KeySpaces):
             self.gaps.note_write(key, new)
         if summary.has_tombstones:
             self.tombstones.note([(key, old or b"", new)])
-        if new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:  # As `may_end`.
-            summary.purgeable[leaf] = 1
+        if (
+            summary.purgeable.has_elements
+            or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
+        ):
+            summary.purgeable.note(leaf, key, old or b"", new)
         seed = HASH_SEED + len(key)
         change = _hash128(key + new, seed)
         if old is None:
@@ -742,8 +745,7 @@ class RecordStore(KeySpaces):
                 (key, self._take_waiting(key, old, states), new) for key, old, new in changes
             ]
         leaf = leaf_of(changes[0][0])
-        brings_tombstones, is_purgeable = look_at(changes)
-        has_tombstones = summary.has_tombstones or brings_tombstones
+        has_tombstones = look_at(changes) or summary.has_tombstones
         if known is None or has_tombstones != summary.has_tombstones:
             states.append((TABLE_STATE + table, b"\x01" if has_tombstones else b"\0"))
         state = summary.states[leaf]
@@ -766,11 +768,10 @@ class RecordStore(KeySpaces):
                 self.gaps.note_write(key, new)
         self._tables[table] = summary
         summary.has_tombstones = has_tombstones
-        if is_purgeable:
-            summary.purgeable[leaf] = 1
         if state in (CLEAN, SCRUBBING):
             summary.mark(leaf)
-        for (key, old, _), (_, stored) in zip(changes, records, strict=True):
+        for (key, old, new), (_, stored) in zip(changes, records, strict=True):
+            summary.purgeable.note(leaf, key, old, new)
             summary.note(leaf, key, old, stored or b"")
             self.large.forget(key)
         if has_tombstones:

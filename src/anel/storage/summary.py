@@ -25,17 +25,19 @@ Source: CORRECTNESS 7.
 
 from collections.abc import Iterable
 from functools import reduce
-from itertools import compress, groupby
+from itertools import compress, groupby, starmap
 from operator import itemgetter, xor
 from struct import Struct
 
 import mmh3
 
 from anel.data.mutation import TABLE_SIZE
-from anel.data.row import HEADER_SIZE, SIMPLE
+from anel.data.redis_rows import PLAIN_STRING
+from anel.data.row import HEADER_SIZE, SHAPE_AT, SIMPLE
 from anel.data.row_expiry import EXPIRY, FIRST_CELLS_END
 from anel.limits import LEAF_BITS, LEAVES
 from anel.storage.parts.stubs import STUB, hash_in
+from anel.storage.space.purge_marks import PurgeMarks
 from anel.storage.store import RowChanges
 
 CLEAN = 0
@@ -71,6 +73,11 @@ def record_hash(key: bytes, value: bytes) -> int:
     if value[:1] == STUB:
         return hash_in(value)
     return _hash128(key + value, HASH_SEED + len(key))
+
+
+def hash_of(records: Iterable[tuple[bytes, bytes]]) -> int:
+    """Return the XOR of the hashes of some records."""
+    return reduce(xor, starmap(record_hash, records), 0)
 
 
 def leaf_of(key: bytes) -> int:
@@ -142,9 +149,7 @@ class TableSummary:
         pending: The number of leaves that must still be re-read after a crash.
         removed: The number of records removed since disk space was last reclaimed.
         removing: For each leaf that is partly removed, the last removed key and the XOR of the rest.
-        purgeable: 1 for each leaf that may hold something for a purge to remove.
-        looked: For tables whose rows have elements, what the last purge found in each leaf: its
-            number of records, and its XOR if there were any elements.
+        purgeable: Where a purge may find something to remove.
         waiting: The XOR of the pending changes of large rows, by leaf (`large_rows`).
     """
 
@@ -156,7 +161,6 @@ class TableSummary:
         "direct",
         "has_tombstones",
         "leaves",
-        "looked",
         "pending",
         "purgeable",
         "records",
@@ -177,8 +181,7 @@ class TableSummary:
         self.records: list[int] | _Sparse = _Sparse()
         self.states = bytearray(LEAVES)
         self.direct: bytes | bytearray = self.states
-        self.purgeable = bytearray(LEAVES)
-        self.looked: dict[int, tuple[int, int | None]] = {}
+        self.purgeable = PurgeMarks()
         self.rows = 0
         self.removed = 0
         self.removing: dict[int, tuple[bytes, int]] = {}
@@ -208,7 +211,7 @@ class TableSummary:
 
     def purgeable_leaves(self) -> list[int]:
         """List the leaves with records in which a purge may find something to remove."""
-        marked = compress(range(LEAVES), self.purgeable) if self.rows else ()
+        marked = self.purgeable.leaves() if self.rows else ()
         return [leaf for leaf in marked if self.records[leaf]]
 
     def records_between(self, start: int, end: int) -> list[int]:
@@ -298,7 +301,7 @@ class TableSummary:
 
     def note_rows(self, rows: RowChanges) -> None:
         """Update the leaves for many written rows, none of which was removed."""
-        states, purgeable = self.states, self.purgeable
+        states, marks = self.states, self.purgeable
         leaves, blocks, records = self.leaves, self.blocks, self.records
         self.sums.clear()
         for (high, low), keys in groupby(rows, _token_head):  # Rows come by partition.
@@ -307,10 +310,15 @@ class TableSummary:
             change = 0
             for key in keys:
                 old, new = rows[key]
-                if not purgeable[leaf] and (
-                    new[1] != SIMPLE or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
+                if not marks.whole[leaf] and (  # As `PurgeMarks.note`, without the calls.
+                    new[1] != SIMPLE
+                    or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
+                    or (
+                        marks.has_elements
+                        and not (old or new).startswith(PLAIN_STRING, SHAPE_AT)
+                    )
                 ):
-                    purgeable[leaf] = 1  # As `may_end`.
+                    marks.mark(leaf, key)
                 if not is_dirty:
                     self.note(leaf, key, old, new)
                     continue
@@ -339,6 +347,7 @@ class TableSummary:
             self.blocks[leaf >> BLOCK_SHIFT] ^= self.leaves[leaf]
             self.rows -= self.records[leaf]
             self.leaves[leaf] = self.records[leaf] = 0
+            self.purgeable.whole[leaf] = 1  # The next purge then forgets the leaf's sections.
             self._forget_if_empty(leaf)
         self.sums.clear()
         self.mark(leaf)
@@ -360,7 +369,7 @@ class TableSummary:
         """Load a chunk of leaves from its last checkpoint."""
         leaf = chunk * CHUNK_LEAVES
         # This flag is not stored, so the next purge must read these leaves.
-        self.purgeable[leaf : leaf + CHUNK_LEAVES] = b"\1" * CHUNK_LEAVES
+        self.purgeable.whole[leaf : leaf + CHUNK_LEAVES] = b"\1" * CHUNK_LEAVES
         for digest, records in _LEAF.iter_unpack(checkpoint):
             if records:
                 self.leaves[leaf] = int.from_bytes(digest, "big")
@@ -386,7 +395,7 @@ class TableSummary:
         """Note that a group was dirty when the process died: its leaves must be read again."""
         first = group * GROUP_LEAVES
         self.states[first : first + GROUP_LEAVES] = bytes((PENDING,)) * GROUP_LEAVES
-        self.purgeable[first : first + GROUP_LEAVES] = b"\1" * GROUP_LEAVES
+        self.purgeable.whole[first : first + GROUP_LEAVES] = b"\1" * GROUP_LEAVES
         self.pending += GROUP_LEAVES
 
     def mark(self, leaf: int) -> None:
@@ -437,10 +446,7 @@ class TableSummary:
 
     def scanned(self, records: list[tuple[bytes, bytes]]) -> bytes:
         """Hash records that were read from the cursor on, and return the new cursor."""
-        digest = self._scan_xor
-        for key, value in records:
-            digest ^= record_hash(key, value)
-        self._scan_xor = digest
+        self._scan_xor ^= hash_of(records)
         self._scan_records += len(records)
         if records:
             self._cursor = records[-1][0] + b"\0"

@@ -283,7 +283,11 @@ def test_a_purge_keeps_no_note_of_an_empty_leaf(store: MemoryStore) -> None:
     store.apply(delete_partition(0, stamp=2))
     assert not store.purge({TABLE: KEY_EXPIRY}, 2).go_on(S)
     summary = store.summary(TABLE)
-    assert (summary.rows, summary.looked) == (0, {})
+    assert (summary.rows, summary.purgeable.leaves(), summary.purgeable._sections) == (
+        0,
+        [],
+        {},
+    )
 
 
 def test_the_scrub_rests_after_a_leaf_of_large_records(
