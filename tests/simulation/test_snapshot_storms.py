@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from anel.raft import log, snapshot
-from anel.raft.snapshot import ABSENT, DIFFERENT, EQUAL, SnapshotReceiver
+from anel.raft.snapshot import ABSENT, DIFFERENT, EQUAL, SnapshotReceiver, SnapshotSender
 from anel.simulation.script import Fault
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.process.kit.evidence import by_length
@@ -41,6 +41,39 @@ def complaints_of(seed):
 def test_queues_keep_their_promises_while_members_compare_runs(replies):
     assert [complaint for seed in SEEDS for complaint in complaints_of(seed)] == []
     assert min(replies[EQUAL], replies[DIFFERENT], replies[ABSENT]) > 0, replies
+
+
+@pytest.fixture
+def hints(replies, monkeypatch):
+    """Give hints for tables of any size, in turn: true ones, false ones, and none as in 0.7."""
+    monkeypatch.setattr(snapshot, "_HINTED_ROWS_MIN", 1)
+    monkeypatch.setattr(snapshot, "_HINTED_BYTES_MAX", 8_192)
+    given, hint = [], SnapshotReceiver._hint
+
+    def varied(*arguments):
+        if not (true := hint(*arguments)):
+            return b""
+        given.append((true, snapshot._NOTHING_NEWER, true, b"", true)[len(given) // 2 % 5])
+        return given[-1]
+
+    monkeypatch.setattr(SnapshotReceiver, "_hint", varied)
+    return given
+
+
+def test_queues_keep_their_promises_whatever_the_hints_say(hints):
+    assert [complaint for seed in SEEDS for complaint in complaints_of(seed)] == []
+    assert {b"", snapshot._NOTHING_NEWER} < set(hints)
+
+
+def test_a_sender_that_trusts_a_hint_is_caught(hints, monkeypatch):
+    newer_rows = SnapshotSender._newer_rows
+
+    def unverified(*arguments):
+        yield from newer_rows(*arguments)
+        return {}
+
+    monkeypatch.setattr(SnapshotSender, "_newer_rows", unverified)
+    assert any(map(complaints_of, range(1, 60)))
 
 
 def test_a_receiver_that_takes_every_run_for_equal_is_caught(replies, monkeypatch):

@@ -336,6 +336,7 @@ class NodeParts:
             schema=lambda: self.schema.schema,
             membership=self.membership,
             is_fenced=self.replica.fences.is_fenced,
+            is_catching_up=lambda table: self.groups.receiver.is_catching_up(table),
             holds_rows_back=lambda: self.groups.batch.may_hold_covered_rows,
             place=self.schema.placement_of,
             bounds=self.replica.bounds,

@@ -142,6 +142,11 @@ class GroupHost(ABC):
         found = self._services.schema.table_by_id(table)
         return 0 if found is None else found.truncated_at
 
+    def is_serial(self, table: bytes) -> bool:
+        """Return whether a table is known to be written only through its groups."""
+        found = self._services.schema.table_by_id(table)
+        return found is not None and found.is_serial
+
     def schema_digest(self) -> bytes:
         """Return enough of the schema's digest to tell whether a peer has the same."""
         return self._services.schema.digest[:16].encode()

@@ -24,38 +24,50 @@ sender in any term.
 A partition lies in one leaf, however large it is. So a leaf that fills more than one page is
 compared in runs of consecutive rows, and only the runs that differ are sent.
 
+A follower probably lacks just the rows that are stamped after its last applied entry, and its reply
+to TABLE names that stamp. A snapshot sends these rows first, and then repeats TABLE. A leaf is
+done if it now has the hash of all rows that the sender read; any other is compared as above. So the
+stamp is only a hint, and no row is skipped without a hash that shows it at the receiver.
+
 Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
 
 from collections import Counter, deque
 from collections.abc import Callable, Container, Generator, Iterator, Sequence
 from contextlib import suppress
-from functools import reduce
+from functools import partial, reduce
 from operator import xor
 from struct import Struct
 from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
+from anel.data.mutation import FIRST_ROW_KIND, KEY_TOKEN, TABLE_SIZE
+from anel.data.row import BIAS, STAMP
 from anel.env import NodeId
 from anel.errors import CorruptData, Overloaded, StorageError
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_PAGE_BYTES, GROUP_RUN_BYTES, LEAVES, SLICE_NS_MAX
+from anel.limits import GROUP_PAGE_BYTES, GROUP_RUN_BYTES, LEAVES, MIB, SLICE_NS_MAX
 from anel.raft.leading.page_stream import AHEAD, PageStream
 from anel.raft.member import GroupHost, Member
 from anel.raft.messages import APPEND_REPLY, SNAPSHOT, SNAPSHOT_REPLY
 from anel.raft.ranges.ownership import Open, RangeOwnership, Span, by_keyspace, leaves_in
 from anel.repair.pace import slice_after
+from anel.storage.parts.stubs import whole_bytes
+from anel.storage.record_forms import kind_of
 from anel.storage.store import Record
-from anel.storage.summary import leaf_bounds, leaf_of, record_hash
+from anel.storage.summary import hash_of, leaf_bounds, leaf_of
 
 TABLE, ROWS, LOG, STAGED, COMPARE = range(
     5
 )  # Page kinds. They are on the wire: never renumber.
 # The replies to COMPARE. After ABSENT, the receiver has no row in the rest of the leaf.
 EQUAL, DIFFERENT, ABSENT = b"=", b"!", b"0"
-_CAN_COMPARE = b"\0"  # Ends a reply to TABLE. Without it, release 0.5 sends no COMPARE.
+_CAN_COMPARE = b"\0"  # Follows a table's hashes. Without it, release 0.5 sends no COMPARE.
+_HINTED_ROWS_MIN = 1_000  # A smaller table is about as cheap to send as its hashes.
+_HINTED_BYTES_MAX = 16 * MIB  # Of one leaf: a transfer that starts over sends these again.
+_CATCHING_UP_MS = 2_000  # After the last page, anti-entropy stops waiting for a snapshot.
+_NOTHING_NEWER = b"\xff" * 8  # As a row's stamp.
 ABANDONED_MS = 10_000  # A transfer without a page for this long is forgotten.
 STAGED_MS = 60_000  # Staged rows expire; a sender that still needs them sends them again.
 _LOST = 0  # As a reply's page number: the transfer must start over.
@@ -68,6 +80,8 @@ _PASSES = 10  # After so many, what is left is what clients write during one pas
 _NEAR_MS = 50  # After a pass this short, the final one will be short too.
 _ROW = Struct(">II")
 _U64 = Struct(">Q")
+# After the hashes. Release 0.7 ignores it, or takes it for the hash of a leaf, which it then sends.
+_HINT_SIZE = len(_CAN_COMPARE) + _U64.size
 _FIRST_KEY_AT = _U64.size + _ROW.size  # In a page of rows.
 _HASH_SIZE = 16
 _MS = 1_000_000
@@ -129,6 +143,9 @@ class SnapshotSender:
         self._work, self._work_max = 0, _LEAVES_AT_ONCE
         self._unsent: list[bytes] = []  # The parts of the next page of rows.
         self._unsent_bytes = 0
+        self._since = (
+            b""  # The receiver's hint for the current table, encoded as a row's stamp.
+        )
         self.heard_ns = self._host.env.now_ns()
         self.is_nearly_done = self.has_ended = self.is_done = self.is_lost = False
         self._remaining = self._pages()
@@ -161,9 +178,18 @@ class SnapshotSender:
                     continue
                 leaves = leaves_in(spans[number])
                 if table not in remote:
-                    yield TABLE, table + msgspec.msgpack.encode((number, self._spans))
-                    hashes = yield from self._reply_to(self._stream.number)
-                    remote[table] = dict(zip(leaves, _hashes_in(hashes), strict=False))
+                    ask = partial(self._ask_hashes, table, number, leaves)
+                    remote[table], hint = yield from ask()
+                    # A handover's receiver may never have had these rows, however old they are.
+                    is_snapshot = end is not None and end[0] == LOG
+                    self._since = (
+                        hint if is_snapshot and summary.rows >= _HINTED_ROWS_MIN else b""
+                    )
+                    if self._since:
+                        read = yield from self._newer_rows(table, leaves, remote[table])
+                        if read:
+                            remote[table], _ = yield from ask()
+                        leaves = [it for it in read if remote[table].get(it, 0) != read[it]]
                 yield from self._rows(table, leaves, remote[table])
                 sums[table] = reduce(xor, remote[table].values(), 0)
             yield from self._drained()
@@ -179,6 +205,65 @@ class SnapshotSender:
             if self._last_page() is None:
                 yield None
             began_ns = host.env.now_ns()
+
+    def _ask_hashes(
+        self, table: bytes, keyspace: int, leaves: Sequence[int]
+    ) -> Generator[LastPage | None, None, tuple[dict[int, int], bytes]]:
+        """Return the receiver's hashes by leaf, and its hint or b""."""
+        yield TABLE, table + msgspec.msgpack.encode((keyspace, self._spans))
+        reply = yield from self._reply_to(self._stream.number)
+        hint = reply[-_U64.size :] if len(reply) % _HASH_SIZE == _HINT_SIZE else b""
+        return dict(zip(leaves, _hashes_in(reply.removesuffix(hint)), strict=False)), hint
+
+    def _newer_rows(
+        self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
+    ) -> Generator[LastPage | None, None, dict[int, int | None]]:
+        """Send the rows that are newer than the hint; return `_sift` of each leaf that differs."""
+        read = {}
+        for leaf in leaves:
+            self._work += 1
+            summary = self._host.store.summary(table)
+            if remote.get(leaf, 0) != summary.leaf(leaf) or not summary.is_known(leaf):
+                read[leaf] = yield from self._sift(*leaf_bounds(table, leaf))
+            if self._work >= self._work_max:
+                yield self._take_page()
+        if self._unsent:
+            yield self._take_page()
+        return read
+
+    def _sift(self, start: bytes, end: bytes) -> Generator[LastPage | None, None, int | None]:
+        """Send a leaf's newer rows; return the hash of all its rows, or None if too many are new."""
+        digest = sent_bytes = 0
+        while start < end:
+            if sent_bytes > _HINTED_BYTES_MAX:
+                return None
+            records, start = yield from self._read_run(start, end)
+            digest ^= hash_of(records)
+            newer = self._newer(records, self._since)
+            sent_bytes += whole_bytes(newer)
+            self._work += _READ_COST + len(records)
+            yield from self._add(self._host.store.filled(newer))
+            if self._work >= self._work_max:
+                yield self._take_page()
+        return digest
+
+    def _read_run(
+        self, start: bytes, end: bytes
+    ) -> Generator[None, None, tuple[list[Record], bytes]]:
+        """Return the next run of records, and the key at which to continue."""
+        while self._host.bounds.is_dropping:
+            yield None
+        records, more = self._host.store.outline(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
+        return records, records[-1][0] + b"\0" if more else end
+
+    def _newer(self, records: list[Record], since: bytes) -> list[Record]:
+        """Return the rows after a stamp, and all tombstones, which must precede their rows."""
+        has_tombstones = records and self._host.store.has_tombstones(records[0][0][:TABLE_SIZE])
+        return [
+            (key, value)
+            for key, value in records
+            if value[STAMP] > since or (has_tombstones and kind_of(key) < FIRST_ROW_KIND)
+        ]
 
     def _reply_to(self, number: int) -> Generator[None, None, bytes]:
         while number not in self._replies:
@@ -214,11 +299,17 @@ class SnapshotSender:
         """
         start = yield from self._copy(first, end)
         while start < end:
-            run = self._host.store.outline(start, end, _RECORDS_AT_ONCE, GROUP_RUN_BYTES)
-            if not run.records:
+            records, run_end = yield from self._read_run(start, end)
+            if not records:
                 return
-            run_end = run.records[-1][0] + b"\0" if run.more else end
-            yield COMPARE, msgspec.msgpack.encode((start, run_end, _hash_of(run.records)))
+            if self._since:  # With its few newer rows, the run will probably be equal.
+                newer = self._newer(records, self._since)
+                if 2 * whole_bytes(newer) > whole_bytes(records):
+                    newer = self._newer(records, _NOTHING_NEWER)
+                yield from self._add(self._host.store.filled(newer))
+                if self._unsent:
+                    yield self._take_page()
+            yield COMPARE, msgspec.msgpack.encode((start, run_end, _hash_of(records)))
             self._runs.append(_Run(self._stream.number, start, run_end))
             self._work, start = 0, run_end
             if (yield from self._copy_differing(waits=False)) > first:
@@ -251,17 +342,22 @@ class SnapshotSender:
         host = self._host
         while host.bounds.is_dropping:
             yield None
-        # The time of the read lets the receiver refuse rows from before a purge.
-        if not self._unsent:
-            self._unsent.append(_U64.pack(host.clock.last_us))
         found = host.store.page(start, end, _RECORDS_AT_ONCE, GROUP_PAGE_BYTES)
         self._work += _READ_COST
-        for key, value in found.records:
+        yield from self._add(found.records)
+        return found.records[-1][0] + b"\0" if found.more else end
+
+    def _add(self, records: list[Record]) -> Iterator[LastPage]:
+        """Add records that have just been read to the next pages, and yield the full ones."""
+        # The time of the read lets the receiver refuse rows from before a purge.
+        read_at = _U64.pack(self._host.clock.last_us)
+        for key, value in records:
+            if not self._unsent:
+                self._unsent.append(read_at)
             self._unsent += (_ROW.pack(len(key), len(value)), key, value)
             self._unsent_bytes += len(key) + len(value)
-        if self._unsent_bytes >= GROUP_PAGE_BYTES:
-            yield self._take_page()
-        return found.records[-1][0] + b"\0" if found.more else end
+            if self._unsent_bytes >= GROUP_PAGE_BYTES:
+                yield self._take_page()
 
     def _take_page(self) -> LastPage:
         page = b"".join(self._unsent)
@@ -310,8 +406,7 @@ def _hashes_in(reply: bytes) -> Iterator[int]:
 
 
 def _hash_of(records: Sequence[Record]) -> bytes:
-    hashes = [record_hash(key, value) for key, value in records]
-    return reduce(xor, hashes, 0).to_bytes(_HASH_SIZE, "big")
+    return hash_of(records).to_bytes(_HASH_SIZE, "big")
 
 
 def snapshot_end(member: Member) -> LastPage:
@@ -336,6 +431,7 @@ class _Transfer(NamedTuple):
     ]  # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
     leaf: int = 0  # The highest leaf at which a page has started.
     is_partial: bool = False  # Rows were left out for lack of disk space.
+    hinted: bytes = b""  # The last table for which the sender was given a hint.
 
 
 class SnapshotReceiver:
@@ -389,6 +485,14 @@ class SnapshotReceiver:
             for key, each in self._transfers.items()
             if now_ns - each.heard_ns < ABANDONED_MS * _MS
         }
+
+    def is_catching_up(self, table: bytes) -> bool:
+        """Return whether a snapshot is bringing the rows that this node has missed of a table."""
+        since_ns = self._host.env.now_ns() - _CATCHING_UP_MS * _MS
+        return any(
+            each.hinted == table and each.heard_ns > since_ns and not each.is_partial
+            for each in self._transfers.values()
+        )
 
     def arrived(self) -> list[Span]:
         """List the ranges whose rows have arrived, approximately, for progress reports."""
@@ -491,9 +595,11 @@ class SnapshotReceiver:
         )
         if kind == TABLE:
             keyspace, spans = _spans_decoder.decode(body[TABLE_SIZE:])
-            self._transfers[key] = transfer._replace(spans=spans)
             leaves = [span for each, span in by_keyspace(spans) if each == keyspace]
-            packed += self._hashes(body[:TABLE_SIZE], leaves) + _CAN_COMPARE
+            hashes = self._hashes(table := body[:TABLE_SIZE], leaves)
+            hint = self._hint(table, member)
+            self._transfers[key] = transfer._replace(spans=spans, hinted=table if hint else b"")
+            packed += hashes + _CAN_COMPARE + hint
             if number > 1:
                 host.env.send(peer, packed)
             else:
@@ -559,6 +665,15 @@ class SnapshotReceiver:
         return (
             DIFFERENT if run.records or store.outline(end, leaf_end, 1, 1).records else ABSENT
         )
+
+    def _hint(self, table: bytes, member: Member | None) -> bytes:
+        """Return the stamp up to which this node should have a table's rows, or b"" for no hint."""
+        host = self._host
+        summary = host.store.summary(table)
+        is_large = summary.rows >= _HINTED_ROWS_MIN or not summary.is_complete
+        if member is None or not (member.log.applied and is_large and host.is_serial(table)):
+            return b""
+        return _U64.pack(member.log.stamp_at(member.log.applied) + BIAS)
 
     def _hashes(self, table: bytes, spans: Sequence[Span]) -> bytes:
         """Return the hashes of the leaves in `spans`, or nothing if all of them are empty.

@@ -189,7 +189,16 @@ class AntiEntropy:
             return ComparisonStatus.TRUNCATED  # It is about to be truncated.
         if not self._services.store.summary(question.table).is_complete:
             return ComparisonStatus.INCOMPLETE
+        is_for_purge = question.purge[0] or question.serial_purge[0]
+        if not is_for_purge and self._awaits_snapshot(question.table):
+            return ComparisonStatus.BUSY
         return verdict_on_purges(self._services.bounds, question, is_serial=table.is_serial)
+
+    def _awaits_snapshot(self, table: bytes) -> bool:
+        """Return whether a repair would only repeat a snapshot's work. Ring changes never wait."""
+        return (
+            self._services.is_catching_up(table) and not self._services.ring.token_map.is_moving
+        )
 
     # For a purge.
 
@@ -324,6 +333,8 @@ class AntiEntropy:
         table = turn.table
         if services.tables.get(table.id) != table:
             return None  # Truncated, dropped or altered since the turn began.
+        if self._swept is None and self._awaits_snapshot(table.id):
+            return None
         self.comparisons += 1
         found: Comparison = await compare_with(
             services, turn.peer, table=table.id, truncated_at=table.truncated_at, spans=spans

@@ -151,6 +151,7 @@ class RepairServices:
 
     Attributes:
         is_fenced: Returns whether a truncation is blocking a table on this node now.
+        is_catching_up: Returns whether a Raft snapshot is bringing missed rows of a table.
         holds_rows_back: Returns whether rows that a tombstone may cover wait outside the store.
         admitted: Returns those of some records for which this node has room.
         place: Returns the placement of a keyspace's replicas.
@@ -166,6 +167,7 @@ class RepairServices:
     schema: SchemaSource
     membership: Membership
     is_fenced: Callable[[bytes], bool] = _never
+    is_catching_up: Callable[[bytes], bool] = _never
     holds_rows_back: Callable[[], bool] = bool
     admitted: Callable[[list[Record]], list[Record]] = list
     place: Callable[[Keyspace], Placement] = _as_defined

@@ -19,6 +19,8 @@ from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, GROUP_RUN_BYTES, KIB
 from anel.raft import snapshot
 from anel.raft.leader import Leader
+from anel.raft.leading.page_stream import AHEAD
+from anel.raft.messages import SNAPSHOT
 from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
 from anel.simulation.workloads.conditional_clients import Partition
 from anel.storage.memory import MemoryStore
@@ -26,6 +28,7 @@ from tests.kit.groups import GroupRing
 
 TABLES = 70
 KEYS, VALUE_BYTES = 400, 16 * KIB
+SCATTERED = range(10, KEYS, 20)  # Some of every run.
 
 
 def catch_up(changed):
@@ -54,6 +57,7 @@ def catch_up(changed):
     pages = []
     town.loses = watch
     town.start(2)
+    town.ring.machines[town.indexes[2]].store.work(1 << 62)  # It reads its dirty leaves again.
     assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
     return rows(2) == rows(0), pages
 
@@ -65,9 +69,70 @@ def test_a_member_is_sent_only_the_runs_of_a_large_partition_that_it_missed() ->
 
 
 def test_comparing_runs_by_their_keys_alone_is_caught(monkeypatch) -> None:
-    record_hash = snapshot.record_hash
-    monkeypatch.setattr(snapshot, "record_hash", lambda key, _: record_hash(key, b""))
+    hash_of = snapshot.hash_of
+    monkeypatch.setattr(snapshot, "hash_of", lambda run: hash_of((key, b"") for key, _ in run))
     assert not catch_up([150])[0]
+
+
+@pytest.fixture
+def hints(monkeypatch):
+    monkeypatch.setattr(snapshot, "_HINTED_ROWS_MIN", 1)
+
+
+def kinds_of(pages):
+    return {SNAPSHOT.unpack_from(page)[-1] & ~AHEAD for page in pages}
+
+
+def test_a_hint_brings_only_the_missed_rows_and_the_member_reads_no_others(hints) -> None:
+    is_equal, pages = catch_up(SCATTERED)
+    assert is_equal
+    assert sum(map(len, pages)) < 1.5 * len(SCATTERED) * VALUE_BYTES
+    assert snapshot.COMPARE not in kinds_of(pages)
+
+
+def test_a_leaf_with_many_missed_rows_is_compared_and_still_not_sent_whole(hints, monkeypatch):
+    monkeypatch.setattr(snapshot, "_HINTED_BYTES_MAX", 0)
+    is_equal, pages = catch_up(SCATTERED)
+    assert is_equal
+    assert sum(map(len, pages)) < 2 * len(SCATTERED) * VALUE_BYTES
+    assert snapshot.COMPARE in kinds_of(pages)
+
+
+def test_a_wrong_hint_costs_no_row(hints, monkeypatch) -> None:
+    monkeypatch.setattr(SnapshotReceiver, "_hint", lambda *_: snapshot._NOTHING_NEWER)
+    assert catch_up(SCATTERED)[0]
+
+
+def test_a_newer_row_is_not_sent_without_the_older_tombstone_over_it(
+    hints, monkeypatch
+) -> None:
+    town = GroupRing()
+    town.loses = lambda _source, _peer, message: message[0] == MessageType.LEAVES
+    town.add(0)
+    town.world.run(1_000)
+    town.stop(2)
+    town.add(0)
+    prefix = prefix_of(town.prefix[:TABLE_SIZE], token_of_key(town.prefix), b"deleted")
+    now = town.member(0).log.last_stamp
+    records = [
+        (PARTITION_DELETION, encode_deletion(Deletion(9, 9))),
+        (ROW + b"k\0\0\0\0", row.encode([row.cell(b"a", b"", 5), row.cell(b"b", b"", now)])),
+    ]
+    for index in (0, 1):
+        town.member(index).host.store.apply(encode(9, prefix, records))
+    town.world.run(GROUP_LOG_MS + 1_000)
+    merge, arrived = SnapshotReceiver._merge, []
+
+    def note(receiver, page):
+        assert receiver.is_catching_up(prefix[:TABLE_SIZE])
+        arrived.extend((key[len(prefix) :], it) for key, it in page if key.startswith(prefix))
+        return merge(receiver, page)
+
+    monkeypatch.setattr(SnapshotReceiver, "_merge", note)
+    town.start(2)
+    assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
+    assert arrived[:2] == records
+    assert not town.groups(2).receiver.is_catching_up(prefix[:TABLE_SIZE])
 
 
 def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch) -> None:
