@@ -27,6 +27,7 @@ from anel.doors.kit.objects.records import (
     Metadata,
     Object,
     ObjectError,
+    Rule,
     Upload,
     UploadedPart,
 )
@@ -38,6 +39,7 @@ from anel.doors.kit.objects.rows import (
     HEAD,
     HISTORY,
     LIFECYCLE,
+    OBJECT,
     PART,
     PAST,
     UPLOAD,
@@ -63,6 +65,7 @@ from anel.programs.rows import ManyDeletedError, Rows
 _GROWING = commands.Put, commands.BeginUpload, commands.PutPart
 _EXPIRY = Cause(principal="s3.amazonaws.com")
 _FIRST_TO_EXPIRE = row_of(UPLOAD, "")  # Objects follow the uploads.
+_ROWS_PER_SEEK = 4  # A scan's first page.
 
 
 class _EncodedObject(Object, frozen=True):
@@ -92,6 +95,23 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
     """Return the common prefix under which a listing groups a key, or None if none."""
     at = key.find(delimiter, len(prefix)) if delimiter and key.startswith(prefix) else -1
     return None if at < 0 else key[: at + len(delimiter)]
+
+
+def _covered_spans(rules: tuple[Rule, ...]) -> Iterator[tuple[bytes, bytes]]:
+    """Yield, in order and without overlaps, the ranges of rows that some rule may expire."""
+    of_uploads = sorted(rule.prefix for rule in rules if rule.abort_after_ms is not None)
+    of_versions = sorted(
+        rule.prefix
+        for rule in rules
+        if rule.removes_markers
+        or {rule.expire_after_ms, rule.expire_at_ms, rule.noncurrent_after_ms} != {None}
+    )
+    end = b""
+    for kind, prefixes in ((UPLOAD, of_uploads), (OBJECT, of_versions), (VERSION, of_versions)):
+        for prefix in prefixes:
+            if (start := row_of(kind, prefix)) >= end:
+                end = row_of(kind, prefix, PAST)
+                yield start, end
 
 
 def not_empty() -> ObjectError:
@@ -465,19 +485,26 @@ class Shard(Histories):
         """Apply the lifecycle rules to a batch of rows; return where to resume, or None."""
         rules = self._bucket().rules
         count = size_bytes = 0
-        end = row_of(VERSION, "", PAST)
         newest: dict[tuple[str, int], list[Entry]] = {}
+        spans = [
+            (max(first, start), end) for first, end in _covered_spans(rules) if start < end
+        ]
         try:
-            for suffix, raw in self._rows.scan(start, end, deleted_max=OBJECT_ROWS_SCANNED_MAX):
-                if kind_of(suffix) == UPLOAD:
-                    upload = object_in(raw, Upload, 0)
-                    if upload and any(self._has_come(rule.abort_ms(upload)) for rule in rules):
-                        count += len(self._end(upload))
-                elif suffix != WATCH and (stored := object_in(raw, Object, 0)):
-                    count += 3 * self._expire_version(stored, newest)
-                count, size_bytes = count + 1 + len(rules) // 8, size_bytes + len(raw)
-                if count >= OBJECT_ROWS_SCANNED_MAX or size_bytes >= RANGE_BYTES_MAX:
-                    return suffix + b"\0"
+            for seeks, span in enumerate(spans, 1):
+                if (count := count + _ROWS_PER_SEEK) >= OBJECT_ROWS_SCANNED_MAX and seeks > 1:
+                    return span[0]
+                for suffix, raw in self._rows.scan(
+                    *span, deleted_max=OBJECT_ROWS_SCANNED_MAX // seeks
+                ):
+                    if kind_of(suffix) == UPLOAD:
+                        upload = object_in(raw, Upload, 0)
+                        if upload and any(self._has_come(it.abort_ms(upload)) for it in rules):
+                            count += len(self._end(upload))
+                    elif stored := object_in(raw, Object, 0):
+                        count += 3 * self._expire_version(stored, newest)
+                    count, size_bytes = count + 1 + len(rules) // 8, size_bytes + len(raw)
+                    if count >= OBJECT_ROWS_SCANNED_MAX or size_bytes >= RANGE_BYTES_MAX:
+                        return suffix + b"\0"
         except ManyDeletedError as error:
             return error.suffix + b"\0"
         return None

@@ -210,6 +210,22 @@ def test_rules_expire_the_objects_and_uploads_that_they_match(site, monkeypatch)
     assert site.keys(name) == ["kept", "logs/5"]
 
 
+def test_rules_read_only_the_objects_under_their_prefixes_and_each_once(site, monkeypatch):
+    read = []
+    monkeypatch.setattr(
+        evaluator.Shard, "_expire_version", lambda _, it, __: bool(read.append(it.key))
+    )
+    name = site.bucket("prefixes")
+    for key in ("a", "log", "logs", "logs1", "lot", "tmp", "z"):
+        site.put(name, key)
+    rules = [Rule(prefix=each, expire_at_ms=0) for each in ("tmp", "logs", "log", "log")]
+    site.run(
+        site.store.configure(name, "lifecycle", b"", rules=[*rules, Rule(abort_after_ms=1)])
+    )
+    site.wait(2_000)
+    assert read == ["log", "logs", "logs1", "tmp"]
+
+
 def test_days_of_a_rule_end_at_midnight():
     stored = Object("a", 5, "", DAY_MS + 1, "", Metadata(), ())
     assert Rule(expire_after_ms=DAY_MS).expiry_ms(stored) == 3 * DAY_MS
