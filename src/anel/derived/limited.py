@@ -9,12 +9,13 @@
 Source: CORRECTNESS 34.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple
 
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.size_limits import Limit, Limitable, Policy
+from anel.derived.counting import ExpiringSum, observe, observers_of, stop_observing
 from anel.derived.live_bytes import LiveBytes, Replicas
 from anel.derived.recent_use import RecentUse
 from anel.env import Callback, Env, NodeId
@@ -62,7 +63,7 @@ class Limited:
 
     @property
     def used_bytes(self) -> int:
-        counted = self._held(self.count.sizes) + self.elsewhere[0]
+        counted = sum([each.total for each in self._held()]) + self.elsewhere[0]
         if self.count.is_complete:
             return counted
         return max(counted, self.earlier_bytes + self.count.growth)
@@ -74,8 +75,8 @@ class Limited:
             return self.used_bytes
         if self.limit.policy is Policy.ALL_KEYS:
             return 0
-        sizes, expiring = self.count.sizes, self.count.expiring
-        return self._held(sizes) - self._held(expiring) + self.elsewhere[0] - self.elsewhere[1]
+        held_bytes = sum([each.total - each.expiring for each in self._held()])
+        return held_bytes + self.elsewhere[0] - self.elsewhere[1]
 
     @property
     def excess_bytes(self) -> int:
@@ -89,8 +90,8 @@ class Limited:
         """Whether writes will soon be refused. A cache that evicts is meant to be full."""
         return self.lasting_bytes >= SIZE_LIMIT_NEAR * self.limit.size_bytes
 
-    def _held(self, sizes: Mapping[Replicas, int]) -> int:
-        return sum([size for replicas, size in sizes.items() if self._node in replicas])
+    def _held(self) -> list[ExpiringSum]:
+        return [each for replicas, each in self.count.sums.items() if self._node in replicas]
 
     def size_of(self, prefix: bytes, records: Iterable[Record]) -> int:
         """Return the bytes that a program writes, whatever they replace."""
@@ -152,7 +153,7 @@ class LimitedTable:
         self._is_counting = False
         self.by_name: dict[str, Limited] = {}
         self.recent_use = RecentUse()
-        store.observers[table] = self
+        observe(store, table, self)
 
     def add(self, kind: Limitable, name: str, limit: Limit, node: NodeId) -> Limited:
         self.by_name[name] = Limited(kind, name, limit, self._new_count(name), node)
@@ -165,7 +166,7 @@ class LimitedTable:
     def close(self) -> None:
         for name in list(self.by_name):
             self.remove(name)
-        self._store.observers.pop(self._table, None)
+        stop_observing(self._store, self._table, self)
 
     def named(self, name: str) -> Limited | None:
         self.check_observed()
@@ -177,8 +178,8 @@ class LimitedTable:
 
     def check_observed(self) -> None:
         """Count again if the store has made a change that it could not report."""
-        if self._table not in self._store.observers:
-            self._store.observers[self._table] = self
+        if self not in observers_of(self._store, self._table):
+            observe(self._store, self._table, self)
             self.count_again()
 
     def count_again(self) -> None:

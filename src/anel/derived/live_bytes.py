@@ -10,17 +10,16 @@ Source: CORRECTNESS 34.
 """
 
 from abc import ABC, abstractmethod
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable
-from heapq import heappop, heappush
 from typing import TypeAlias
 
 from anel.data.mutation import token_of_key
+from anel.derived.counting import NEVER, ExpiringSum
 from anel.env import NodeId
 from anel.limits import RANGE_BYTES_MAX
 from anel.storage.store import Record, Store
 
-NEVER = 0  # The expiry of bytes that have none.
 _PAGE = 64  # Rows. Only a gap in which a page ends is skipped.
 
 Replicas: TypeAlias = tuple[NodeId, ...]
@@ -35,9 +34,8 @@ class LiveBytes(ABC):
 
     Attributes:
         spans: The ranges of store keys that hold the rows, in order.
-        sizes, expiring: All live bytes, and those with an expiry, by their replicas.
+        sums: The live bytes, by their replicas.
         growth: By how much the rows have grown since the scan began, while it is under way.
-        expired_ms: The bytes that expire up to this time are not in the count.
     """
 
     def __init__(
@@ -47,10 +45,8 @@ class LiveBytes(ABC):
         self._replicas_of = replicas_of
         self.spans = self.spans_of(table, name)
         self._uncounted = self.spans[::-1]
-        self._due: dict[int, Counter[Replicas]] = {}
-        self._times: list[int] = []  # A heap of the keys of `_due`.
-        self.sizes, self.expiring = Counter[Replicas](), Counter[Replicas]()
-        self.growth = self.expired_ms = 0
+        self.sums = defaultdict[Replicas, ExpiringSum](ExpiringSum)
+        self.growth = 0
 
     @staticmethod
     @abstractmethod
@@ -100,20 +96,9 @@ class LiveBytes(ABC):
 
     def expire(self, now_ms: int) -> None:
         """Take out the bytes that have expired."""
-        while self._times and self._times[0] <= now_ms:
-            self.expired_ms = heappop(self._times)
-            due = self._due.pop(self.expired_ms)
-            self.sizes.subtract(due)
-            self.expiring.subtract(due)
+        for each in self.sums.values():
+            each.expire(now_ms)
 
-    def _add(self, key: bytes, size_bytes: int, expiry_ms: int) -> None:
-        if not size_bytes or NEVER != expiry_ms <= self.expired_ms:
-            return
-        replicas = self._replicas_of(token_of_key(key))
-        self.sizes[replicas] += size_bytes
-        if expiry_ms != NEVER:
-            if expiry_ms not in self._due:
-                self._due[expiry_ms] = Counter()
-                heappush(self._times, expiry_ms)
-            self._due[expiry_ms][replicas] += size_bytes
-            self.expiring[replicas] += size_bytes
+    def _add(self, key: bytes, size_bytes: int, expiry_ms: float) -> None:
+        if size_bytes:
+            self.sums[self._replicas_of(token_of_key(key))].add(size_bytes, expiry_ms)

@@ -1,4 +1,4 @@
-"""Counts the live keys of a partition, in memory, from the first time that it is asked for.
+"""Counts the live keys of a partition or a table, in memory, from the first request on.
 
 The first request starts a count in the background, a page at a time. From then on the store reports
 every change of the partition, whoever makes it: the log, a repair or a purge. Keys expire without a
@@ -8,12 +8,13 @@ Nothing is on disk, so nothing can drift or needs a migration, and writes to a p
 asks about cost no more. After a restart or a truncation the next request starts a new count.
 """
 
+from collections import defaultdict
 from collections.abc import Callable
-from heapq import heappop, heappush
 from math import inf
 from typing import NamedTuple
 
 from anel.data.row import stamp_of
+from anel.derived.counting import ExpiringSum, observe, observers_of, stop_observing
 from anel.env import Callback, Env
 from anel.errors import CorruptData
 from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_BYTES_MAX, TALLY_TIMES_MAX
@@ -21,102 +22,116 @@ from anel.storage.store import Store
 
 _PAGE = 256  # Rows counted in one turn: about a millisecond.
 _TURN_MS = 1
-_STALE_TIMES_MAX = 1_024  # Beyond twice the times in use; then the heap is rebuilt.
+_CHANGES_MIN = 10_000  # Even a count that has just begun follows so many: some 30 ms of work.
 
 
 class Keys(NamedTuple):
-    """Tells a `Tally` which rows of a partition count as keys, and when those expire.
+    """Tells a `Tally` which rows count as keys, and when those expire.
 
     Attributes:
         start, end: The range of the suffixes of those rows.
         expiry_of: Takes a suffix and a raw row. Returns when that key expires, in milliseconds or
             `inf`; None if the row is not a key, or is deleted.
         past: Returns the least suffix that a key after a given row can have.
+        group_of: Returns the sum in which a key's row counts, or None to leave it out.
     """
 
     start: bytes
     end: bytes
     expiry_of: Callable[[bytes, bytes], float | None]
     past: Callable[[bytes], bytes]
+    group_of: Callable[[bytes], int | None] = lambda _: 0
 
 
 class Tally:
-    """The number of live keys in one partition, valid while it is in `Store.observers`.
+    """The number of live keys under one prefix, valid for as long as the store reports to it.
+
+    Args:
+        is_lasting: If not, the tally ends once it has followed more changes since the last `renew`
+            than it has read rows.
 
     Attributes:
+        sums: By `Keys.group_of`.
         newest: The greatest timestamp of the rows that went into the count.
     """
 
-    def __init__(self, env: Env, store: Store, prefix: bytes, keys: Keys) -> None:
+    def __init__(
+        self, env: Env, store: Store, prefix: bytes, keys: Keys, *, is_lasting: bool = True
+    ) -> None:
         self._env = env
         self._store = store
         self._prefix = prefix
         self._keys = keys
         self._counted_to = keys.start  # The rows from here on have not been read yet.
-        self._count = self.newest = 0
-        self._expired_ms = 0  # Keys that expire up to this time are not in the count.
-        self._expiring: dict[float, int] = {}  # How many keys expire at each later time.
-        self._times: list[float] = []  # A heap of those times, and of some that are gone.
-        store.observers[prefix] = self
+        self._changes = self.newest = 0
+        self._changes_max = inf if is_lasting else _CHANGES_MIN
+        self.sums = defaultdict[int, ExpiringSum](ExpiringSum)
+        observe(store, prefix, self)
         env.set_timer(_TURN_MS, self._count_page)
 
     @classmethod
     def of(cls, env: Env, store: Store, prefix: bytes, keys: Keys) -> "Tally":
         """Return a partition's tally; start one if it has none."""
-        found = store.observers.get(prefix)
-        return found if isinstance(found, cls) else cls(env, store, prefix, keys)
+        found = (each for each in observers_of(store, prefix) if isinstance(each, cls))
+        return next(found, None) or cls(env, store, prefix, keys)
 
     @property
-    def _is_valid(self) -> bool:
-        return self._store.observers.get(self._prefix) is self
+    def is_valid(self) -> bool:
+        return self in observers_of(self._store, self._prefix)
+
+    @property
+    def is_complete(self) -> bool:
+        return self._counted_to >= self._keys.end and self.is_valid
 
     def count(self, now_ms: int, step: Callback) -> int | None:
-        """Return how many keys are live, or None if that is not known yet.
+        """Return how many keys are live, or None if that is not known yet."""
+        self.expire(now_ms, step)
+        return sum(each.total for each in self.sums.values()) if self.is_complete else None
 
-        Args:
-            step: Called for each expiry time that has passed since the last call. It may pause.
-        """
-        while self._times and self._times[0] <= now_ms:
-            self._count -= self._expiring.pop(time_ms := heappop(self._times), 0)
-            self._expired_ms = max(self._expired_ms, int(time_ms))
-            step()
-        if now_ms < self._expired_ms - CLOCK_DRIFT_MS_MAX:  # The clock has been set back.
-            self._give_up()
-        return self._count if self._counted_to >= self._keys.end and self._is_valid else None
+    def expire(self, now_ms: int, step: Callback = lambda: None) -> int:
+        """Do as `ExpiringSum.expire` for all sums."""
+        sums = list(self.sums.values())
+        expired = sum([each.expire(now_ms, step) for each in sums])
+        if any(now_ms < each.expired_ms - CLOCK_DRIFT_MS_MAX for each in sums):
+            self.close()  # The clock has been set back.
+        return expired
+
+    def renew(self) -> None:
+        self._changes = 0
+
+    def close(self) -> None:
+        stop_observing(self._store, self._prefix, self)
+        self.sums.clear()
 
     def on_change(self, suffix: bytes, old: bytes, new: bytes) -> None:
         keys = self._keys
-        if keys.start <= suffix < self._counted_to:
+        self._changes += 1
+        if self._changes > self._changes_max:
+            self.close()
+        elif keys.start <= suffix < self._counted_to:
             before, after = keys.expiry_of(suffix, old), keys.expiry_of(suffix, new)
             if before != after:
-                self._add(before, -1)
-                self._add(after, 1)
+                self._add(suffix, before, -1)
+                self._add(suffix, after, 1)
                 self.newest = max(self.newest, stamp_of(new or old))
 
-    def _add(self, expiry_ms: float | None, change: int) -> None:
-        if expiry_ms is None or expiry_ms <= self._expired_ms:
+    def _add(self, suffix: bytes, expiry_ms: float | None, change: int) -> None:
+        if expiry_ms is None or (group := self._keys.group_of(suffix)) is None:
             return
-        self._count += change
-        if expiry_ms == inf:
-            return
-        expiring = self._expiring
-        is_new = expiry_ms not in expiring
-        if is_new:
-            heappush(self._times, expiry_ms)
-        expiring[expiry_ms] = expiring.get(expiry_ms, 0) + change
-        if not expiring[expiry_ms]:
-            del expiring[expiry_ms]
-        if is_new and self._times_of_node() > TALLY_TIMES_MAX:
-            self._give_up()
-        elif len(self._times) > 2 * len(expiring) + _STALE_TIMES_MAX:
-            self._times = sorted(expiring)
+        found = self.sums[group]
+        is_new_time = expiry_ms != inf and expiry_ms not in found.due
+        found.add(change, expiry_ms)
+        if is_new_time and self._times_of_node() > TALLY_TIMES_MAX:
+            self.close()
 
     def _times_of_node(self) -> int:
-        observers = self._store.observers.values()
-        return sum(len(each._expiring) for each in observers if isinstance(each, Tally))
+        store = self._store
+        observers = (each for prefix in store.observers for each in observers_of(store, prefix))
+        tallies = (each for each in observers if isinstance(each, Tally))
+        return sum(len(each.due) for tally in tallies for each in tally.sums.values())
 
     def _count_page(self) -> None:
-        if not self._is_valid:
+        if not self.is_valid:
             return
         prefix, keys = self._prefix, self._keys
         try:
@@ -124,17 +139,15 @@ class Tally:
                 prefix + self._counted_to, prefix + keys.end, _PAGE, RANGE_BYTES_MAX
             )
         except CorruptData:  # The store has noted it, and the node will be refilled.
-            self._give_up()
+            self.close()
             return
+        self._changes_max += len(records)
         for key, value in records:
-            self._add(keys.expiry_of(key[len(prefix) :], value), 1)
+            suffix = key[len(prefix) :]
+            self._add(suffix, keys.expiry_of(suffix, value), 1)
             self.newest = max(self.newest, stamp_of(value))
         if has_more:
             self._counted_to = keys.past(records[-1][0][len(prefix) :])
             self._env.set_timer(_TURN_MS, self._count_page)
         else:
             self._counted_to = keys.end
-
-    def _give_up(self) -> None:
-        if self._is_valid:
-            del self._store.observers[self._prefix]

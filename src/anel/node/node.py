@@ -30,6 +30,7 @@ from anel.node.own_states import rows_in, states_of
 from anel.node.parts import NodeParts
 from anel.node.ring_history import UPGRADED
 from anel.node.settings import NodeSettings
+from anel.programs.port import Leadership
 from anel.ring.ring_view import RingView
 from anel.storage.store import Store
 from anel.storage.syncer import Syncer
@@ -70,6 +71,7 @@ class Node(NodeParts):
     ) -> None:
         super().__init__(env, store, settings, worker)
         self.health = Health(self)
+        self.leadership: Leadership = self._raft_engine
         self.is_ready = False
         self.refused: ConfigurationError | None = None
         self.when_refused: list[Callable[[ConfigurationError], object]] = []

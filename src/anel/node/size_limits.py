@@ -182,7 +182,8 @@ class SizeLimits:
         assert defined is not None
         table.check_observed()
         placement = self._placement_of(defined)
-        expired_ms = max(each.count.expired_ms for each in table.by_name.values())
+        sums = (each for it in table.by_name.values() for each in it.count.sums.values())
+        expired_ms = max((each.expired_ms for each in sums), default=0)
         if placement != self._placements[id_] or now_ms < expired_ms - CLOCK_DRIFT_MS_MAX:
             self._placements[id_] = placement
             table.count_again()
@@ -209,10 +210,9 @@ class SizeLimits:
         members = self._calls.count_peers() + 1
         shares: _Shares = {}
         for name, limited in table.by_name.items():
-            count = limited.count
             if held := [
-                (replicas, size_bytes, count.expiring[replicas])
-                for replicas, size_bytes in count.sizes.items()
+                (replicas, each.total, each.expiring)
+                for replicas, each in limited.count.sums.items()
                 if self._node in replicas and len(replicas) < members
             ]:
                 shares[name] = held

@@ -1,9 +1,11 @@
 """Measures the memory and CPU usage of this process."""
 
 import os
+import platform
+from functools import cache
 
 from anel.doors.resp.client import Usage
-from anel.system import processes
+from anel.system import processes, resources
 
 
 def usage() -> Usage:
@@ -19,4 +21,11 @@ def usage() -> Usage:
         spent.user_s,
         spent.system_s,
         os.getpid(),
+        *_system(),
     )
+
+
+@cache
+def _system() -> tuple[str, int]:
+    names = platform.uname()
+    return f"{names.system} {names.release} {names.machine}", resources.memory_bytes()

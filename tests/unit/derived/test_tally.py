@@ -6,7 +6,7 @@ import pytest
 
 from anel.data.mutation import one_row
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.derived import tally
+from anel.derived import counting, tally
 from anel.doors.resp.databases import SINGLE
 from anel.doors.resp.layout import deletion_row, string_row
 from anel.internode.messages import MessageType
@@ -58,7 +58,7 @@ def change(random):
 
 @pytest.mark.parametrize("copies", [1, 3])
 def test_the_count_follows_writes_and_expiry_without_a_scan(copies, monkeypatch):
-    monkeypatch.setattr(tally, "_STALE_TIMES_MAX", 0)
+    monkeypatch.setattr(counting, "_STALE_TIMES_MAX", 0)
     database, random = Database(copies), Random(1)
     for _ in range(12):
         for _ in range(12):

@@ -59,7 +59,7 @@ class Cache(Doors):
         while not counted.is_complete:
             counted.count_page()
         counted.expire(node.env.wall_us() // 1000)
-        return counted.sizes.total()
+        return counted.sums[()].total
 
 
 def is_refused(reply):

@@ -18,6 +18,7 @@ from anel.data.schema.keyspace import Index, Keyspace, Table
 from anel.derived.index_search import Lookup
 from anel.derived.limited import LimitedTable
 from anel.derived.sorted_index import SortedPage, SortedRange
+from anel.derived.tally import Keys, Tally
 from anel.doors.kit.peer_calls import DoorCalls
 from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
@@ -156,6 +157,15 @@ class Backend(Protocol):
             spared: The prefixes of partitions that must lose nothing. Unless all are certainly
                 empty, nothing is done and the error is `NotReady`.
         """
+
+    def led_leaves(self, table: bytes) -> list[tuple[int, int]]:
+        """List the spans of a table's leaves whose Raft groups this node leads."""
+
+    def has_tombstones(self, table: bytes) -> bool:
+        """Return whether this node's copy of a table may have range or partition tombstones."""
+
+    def start_tally(self, table: bytes, keys: Keys) -> Tally:
+        """Begin to count keys in this node's copy of a table, for as long as that is renewed."""
 
     @property
     def size_limits(self) -> Mapping[bytes, LimitedTable]:

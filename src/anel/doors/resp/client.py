@@ -117,6 +117,8 @@ class Usage(NamedTuple):
     user_s: float = 0
     system_s: float = 0
     process_id: int = 0
+    system: str = ""  # As `uname -srm` prints it.
+    system_memory_bytes: int = 0  # Of the machine, or the limit of its container.
 
 
 class ProcessFacts(NamedTuple):

@@ -173,7 +173,7 @@ def build_door(
         leases=None if lease_id is None else Leases(backend, partitions, lease_id, requeued),
         meter=meter,
         statistics=Statistics(meter, backend.now_ms()),
-        key_counts=KeyCounts(backend, databases, read_level),
+        key_counts=KeyCounts(backend, calls, databases, read_level),
     )
     users.logins.roles.listeners.append(door.apply_roles)
     return door

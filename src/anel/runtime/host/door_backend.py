@@ -7,6 +7,7 @@ from typing import Protocol
 from anel.config import ANYWHERE, parse_address
 from anel.data.schema.keyspace import Index
 from anel.data.schema.schema import Keyspace, Table
+from anel.derived.tally import Keys, Tally
 from anel.doors.kit.backend import NodePlace
 from anel.doors.kit.schema_port import SchemaPort
 from anel.env import Address, Callback, NodeId, Timer
@@ -75,6 +76,15 @@ class DoorBackend:
 
     def round_trip_ns(self) -> int:
         return self._node.requests.round_trips.longest_ns
+
+    def led_leaves(self, table: bytes) -> list[tuple[int, int]]:
+        return self._node.leadership.led_leaves(table)
+
+    def has_tombstones(self, table: bytes) -> bool:
+        return self._node.store.has_tombstones(table)
+
+    def start_tally(self, table: bytes, keys: Keys) -> Tally:
+        return Tally(self._node.env, self._node.store, table, keys, is_lasting=False)
 
     def is_built(self, table: Table, index: Index) -> bool:
         """Return whether this node has finished building its part of an index."""

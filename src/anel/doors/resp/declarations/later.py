@@ -16,7 +16,6 @@ _SHOWN_MAX = 128  # Bytes of the name, and of all arguments together, as in Redi
 LATER: dict[str, str] = {
     f"is not supported; {DOCUMENTED}": "swapdb",
     f"is for tests of redis-server itself; {DOCUMENTED}": "debug pfdebug pfselftest",
-    f"loads libraries into redis-server, which this is not; {DOCUMENTED}": "module",
     f"applies to a Redis primary and its replicas: a ring has no primary; {DOCUMENTED}": (
         "failover psync replconf replicaof slaveof migrate sync"
     ),

@@ -509,7 +509,8 @@ def is_head(suffix: bytes) -> bool:
     return suffix.endswith(_HEAD_END)
 
 
-def _expiry_of(suffix: bytes, raw: bytes) -> float | None:
+def expiry_of_key(suffix: bytes, raw: bytes) -> float | None:
+    """Implement `Keys.expiry_of`."""
     if not raw or not suffix.endswith(_HEAD_END):
         return None
     if plain_value(raw) is not None:  # Nearly every SET.
@@ -523,7 +524,7 @@ def _past_key(suffix: bytes) -> bytes:
     return suffix[: decode_bytes(suffix, 1)[1] - 1] + b"\1"
 
 
-_HEADS = Keys(ROW, _PAST_ROWS, _expiry_of, _past_key)
+_HEADS = Keys(ROW, _PAST_ROWS, expiry_of_key, _past_key)
 
 
 def _itself(key: bytes) -> bytes:

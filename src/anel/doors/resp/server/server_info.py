@@ -115,6 +115,7 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "redis_version": REDIS_VERSION,
             "anel_version": door.process.version,
             "redis_mode": "standalone",
+            "os": usage.system,
             "arch_bits": 64,
             "process_id": usage.process_id,
             "run_id": digest_of(
@@ -145,12 +146,25 @@ def _sections(client: Client) -> Iterable[tuple[str, Iterable[tuple[str, object]
             "used_memory_rss_human": _human(usage.resident_bytes),
             "used_memory_peak": usage.peak_bytes,
             "used_memory_peak_human": _human(usage.peak_bytes),
+            "used_memory_peak_perc": f"{usage.resident_bytes / max(usage.peak_bytes, 1):.2%}",
+            "total_system_memory": usage.system_memory_bytes,
+            "total_system_memory_human": _human(usage.system_memory_bytes),
             "maxmemory": limit.size_bytes,
             "maxmemory_human": _human(limit.size_bytes),
             "maxmemory_policy": limit.policy,
         }.items(),
     )
-    yield "Persistence", {"loading": int(not client.backend.ready), "aof_enabled": 1}.items()
+    yield (
+        "Persistence",
+        {
+            "loading": int(not client.backend.ready),
+            "async_loading": 0,
+            "rdb_bgsave_in_progress": 0,
+            "aof_enabled": 1,
+            "aof_rewrite_in_progress": 0,
+            "aof_last_write_status": "ok",  # A node stops if its commit log fails.
+        }.items(),
+    )
     yield (
         "Stats",
         {

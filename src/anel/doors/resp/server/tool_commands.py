@@ -3,7 +3,7 @@
 Source: redis-server 7.2.11.
 """
 
-from anel.doors.resp.client import Client
+from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.data_command import container, data_command
 from anel.doors.resp.declarations.command import (
     ADMIN,
@@ -13,7 +13,7 @@ from anel.doors.resp.declarations.command import (
     Keys,
     subcommand,
 )
-from anel.doors.resp.declarations.subcommand import refused
+from anel.doors.resp.declarations.subcommand import refused, run_subcommand
 from anel.doors.resp.programs.types.lists import OUT_OF_RANGE
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, out_of_range
 from anel.doors.resp.protocol.numbers import integer_of
@@ -106,6 +106,11 @@ def lolwut(client: Client, words: list[bytes]) -> bytes:
     return encode(Verbatim(text.encode()), client.protocol)
 
 
+def module(client: Client, words: list[bytes]) -> bytes | Operation:
+    """MODULE subcommand."""
+    return run_subcommand(client, words, MODULE)
+
+
 def _about_a_key(
     group: str,
     name: str,
@@ -171,7 +176,34 @@ MEMORY = _about_a_key(
     ),
     usage="Estimate how many bytes a key and its value take.",
 )
+_NO_MODULES = "manages libraries of redis-server, which this is not"
+MODULE = Command(
+    "module",
+    "subcommand ...",
+    -2,
+    module,
+    (),
+    "server",
+    "4.0.0",
+    "A container for module commands.",
+    subcommands=(
+        subcommand(
+            "module|list",
+            "",
+            2,
+            lambda *_: b"*0\r\n",
+            "4.0.0",
+            "Return an empty list.",
+            flags=ADMIN,
+        ),
+        refused("module|load", -3, "4.0.0", _NO_MODULES),
+        refused("module|loadex", -3, "7.0.0", _NO_MODULES),
+        refused("module|unload", 3, "4.0.0", _NO_MODULES),
+    ),
+    note="`LIST` is empty, and no module can be loaded.",
+)
 COMMANDS = (
+    MODULE,
     SLOWLOG,
     LATENCY,
     Command(

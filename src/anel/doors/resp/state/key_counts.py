@@ -1,23 +1,37 @@
 """How many keys each database has, for INFO's section `keyspace`.
 
-A node counts in the background, one page of rows at a time, and only on request. Concurrent
-requests share one count. The node then waits ten times as long as the count took, so the cost
+A node counts in the background, and only on request. It scans a small store. For a larger one it adds
+up the counts that the leaders keep (`led_keys`), and scans only if some leader has none. Concurrent
+requests share one count. After a scan the node waits ten times as long as that took, so the cost
 does not depend on how often monitoring tools ask.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.ring import Ring, spawn
 from anel.doors.resp.databases import Database
 from anel.doors.resp.layout import lasting_head_of
-from anel.env import Callback
+from anel.doors.resp.state.led_keys import LedKeys, Share
+from anel.env import Callback, NodeId
 from anel.errors import AnelError
-from anel.limits import RANGE_RECORDS_MAX, RESP_KEY_COUNT_REST_FACTOR, RESP_KEY_COUNT_REST_MS
+from anel.limits import (
+    KIB,
+    LEAVES,
+    RANGE_RECORDS_MAX,
+    RESP_KEY_COUNT_REST_FACTOR,
+    RESP_KEY_COUNT_REST_MS,
+)
+
+_SHARE = "led keys"  # Between nodes: never change.
+_SMALL_ROWS_MAX = 2_000  # Some 5 ms of a scan. Each KiB counts as another row.
+_POLL_MS = 100  # While a leader is counting.
 
 
 @dataclass(slots=True)
@@ -46,9 +60,16 @@ class KeyCounts:
     """
 
     def __init__(
-        self, backend: Backend, databases: Sequence[Database], level: ConsistencyLevel
+        self,
+        backend: Backend,
+        calls: PeerCalls,
+        databases: Sequence[Database],
+        level: ConsistencyLevel,
     ) -> None:
         self._backend = backend
+        self._calls = calls
+        calls.functions[_SHARE] = LedKeys(backend, databases).share
+        self._expired_at: dict[NodeId, int] = {}  # Each leader's latest `Share.expired`.
         self._databases = databases
         self._level = level
         self._began_ns = self._due_ns = backend.now_ns()
@@ -69,6 +90,44 @@ class KeyCounts:
             spawn(count, self._end, self._backend)
 
     async def _count(self, table: Table, began_ms: int) -> None:
+        if not (
+            await self._scan(table, began_ms, _SMALL_ROWS_MAX) or await self._ask_leaders()
+        ):
+            await self._scan(table, began_ms, inf)
+
+    async def _ask_leaders(self) -> bool:
+        """Add up the leaders' counts; return False unless they cover each leaf exactly once."""
+        backend, may_begin = self._backend, True
+        if not backend.all_nodes_support("RELEASE_0_8"):
+            return False
+        while True:  # Each leader counts at most once.
+            asked_ns = backend.now_ns()
+            answers = await self._calls.answers(_SHARE, may_begin)
+            shares = {node: Share(*answer) for node, answer in answers.items() if answer}
+            spans = sorted((it[0], it[1] + 1) for each in shares.values() for it in each.leaves)
+            if [*(start for start, _ in spans), LEAVES] != [0, *(end for _, end in spans)]:
+                return False
+            if all(each.counts is not None for each in shares.values()):
+                self._add_up(shares)
+                self.counted_ns = self._began_ns = asked_ns
+                return True
+            may_begin = False
+            await Ring(backend).sleep(_POLL_MS)
+
+    def _add_up(self, shares: dict[NodeId, Share]) -> None:
+        counts = [Count() for _ in self._databases]
+        for node, share in shares.items():
+            self.expired += max(0, share.expired - self._expired_at.get(node, share.expired))
+            for number, (keys, expires, mean_ttl_ms) in (share.counts or {}).items():
+                counts[number].keys += keys
+                counts[number].expires += expires
+                counts[number].ttl_ms += expires * mean_ttl_ms
+        self.counts = {number: count for number, count in enumerate(counts) if count.keys}
+        self._expired_at = {node: share.expired for node, share in shares.items()}
+        self._expired_until_ms = self._backend.now_ms()
+
+    async def _scan(self, table: Table, began_ms: int, rows_left: float) -> bool:
+        """Count by reading the rows; return False if there are too many."""
         ring = Ring(self._backend)
         counts: dict[int, Count] = {}
         expired = 0
@@ -77,6 +136,9 @@ class KeyCounts:
             async for page in ring.scan(
                 table, start, end, self._level, rows_max=RANGE_RECORDS_MAX, past=database.past
             ):
+                rows_left -= sum(1 + len(raw) // KIB for _, raw in page.rows)
+                if rows_left < 0:
+                    return False
                 now_ms = self._backend.now_ms()
                 for store_key, raw in page.rows:
                     head = None if database.key_of(store_key) is None else lasting_head_of(raw)
@@ -94,7 +156,8 @@ class KeyCounts:
             await ring.let_others_run()
         self.counts, self.counted_ns = counts, self._began_ns
         self.expired += expired
-        self._expired_until_ms = began_ms
+        self._expired_until_ms, self._expired_at = began_ms, {}
+        return True
 
     def _end(self, failure: AnelError | None) -> None:
         now_ns = self._backend.now_ns()

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import ROW, prefix_of_key, suffix_in
-from anel.derived.live_bytes import NEVER, LiveBytes, Replicas, Span
+from anel.derived.counting import NEVER
+from anel.derived.live_bytes import LiveBytes, Replicas, Span
 from anel.doors.resp.databases import SINGLE, database_of
 from anel.doors.resp.layout import Head, KeyType, lasting_head_of, prefix_of_tag
 from anel.doors.resp.programs.key_view import is_head
@@ -31,7 +32,7 @@ class DatabaseBytes(LiveBytes):
     ) -> None:
         super().__init__(store, table, name, replicas_of)
         self._elements: dict[bytes, int] = {}  # Also of lives that have ended, until the purge.
-        self._expiries: dict[bytes, int] = {}  # Of the lives that have a head.
+        self._expiries: dict[bytes, float] = {}  # Of the lives that have a head.
 
     @staticmethod
     def name_of(partition_key: bytes) -> str:
@@ -87,7 +88,7 @@ def _life(key: bytes, head: Head) -> bytes:
     return key.removesuffix(b"\0\0") + life.to_bytes(_LIFE_SIZE)
 
 
-def _rounded_expiry_ms(head: Head, raw: bytes) -> int:
+def _rounded_expiry_ms(head: Head, raw: bytes) -> float:
     if head.expire_at_ms is None:
         return NEVER
     ttl_ms = max(head.expire_at_ms - row.stamp_of(raw) // 1000, 0)

@@ -43,8 +43,8 @@ class Statistics:
         self._meter = meter
         self._base_operations: dict[str, OperationStats] = {}
         self._base_errors: dict[str, int] = {}
-        self._sample = (meter.now_ns(), 0)
-        self._rate = 0
+        self._sample = meter.now_ns(), (0, 0, 0)
+        self._rates = [0.0, 0.0, 0.0]
         self.traffic = Traffic()
         self.evicted = Counter[int]()
         self.hits = self.misses = self.connections = self.command_count = 0
@@ -83,7 +83,10 @@ class Statistics:
 
     def totals(self) -> Lines:
         """Yield the lines of the section `stats`."""
-        yield "instantaneous_ops_per_sec", self._ops_per_second()
+        calls, input_bytes, output_bytes = self._per_second()
+        yield "instantaneous_ops_per_sec", int(calls)
+        yield "instantaneous_input_kbps", f"{input_bytes / 1024:.2f}"
+        yield "instantaneous_output_kbps", f"{output_bytes / 1024:.2f}"
         yield "total_net_input_bytes", self.traffic.input_bytes
         yield "total_net_output_bytes", self.traffic.output_bytes
         yield "rejected_connections", self.traffic.refused
@@ -119,14 +122,17 @@ class Statistics:
                 )
                 yield f"latency_percentiles_usec_{name}", ",".join(parts)
 
-    def _ops_per_second(self) -> int:
-        """Return the rate between two INFO commands that are at least a second apart."""
+    def _per_second(self) -> list[float]:
+        """Return the rates of calls, input and output between two INFOs at least a second apart."""
         now_ns, (then_ns, before) = self._meter.now_ns(), self._sample
         if now_ns - then_ns >= _SECOND_NS:
             calls = sum(stats.calls for stats in self._meter.operations.values())
-            self._rate = (calls - before) * _SECOND_NS // (now_ns - then_ns)
-            self._sample = now_ns, calls
-        return self._rate
+            totals = calls, self.traffic.input_bytes, self.traffic.output_bytes
+            # The bytes may have been reset meanwhile.
+            growths = (max(0, each) for each in map(sub, totals, before))
+            self._rates = [each * _SECOND_NS / (now_ns - then_ns) for each in growths]
+            self._sample = now_ns, totals
+        return self._rates
 
     def _errors(self) -> dict[str, int]:
         base = self._base_errors

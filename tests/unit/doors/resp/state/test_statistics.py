@@ -53,3 +53,11 @@ def test_a_clients_probe_for_a_feature_is_refused_but_not_counted(
     assert info(client)["total_error_replies"] == "0"
     client.send(b"CLIENT NONSENSE")
     assert info(client)["total_error_replies"] == "1"
+
+
+def test_status_pages_find_the_rate_of_bytes_and_no_modules(client: FakeConnection) -> None:
+    client.door.statistics.traffic.input_bytes += 3 * 1024
+    client.node.pass_ms(2_000)
+    assert info(client)["instantaneous_input_kbps"] == "1.50"
+    assert client.send(b"MODULE LIST") == b"*0\r\n"
+    assert b"MODULE LOAD manages libraries" in client.send(b"MODULE LOAD json.so")
