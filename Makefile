@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all test-slow pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs readmes howtos wheel windows macos ci ci-full clean
+.PHONY: help run tools demo example test test-all test-slow pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs site readmes howtos wheel windows macos ci ci-full clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -192,6 +192,9 @@ ageing: $(VENV)/.test  ## A year at constant live data on RocksDB, in which no c
 docs: $(VENV)/.test  ## Check the documentation: links, error codes, targets, settings
 	$(PYTEST) tests/docs
 
+site: $(VENV)/.site  ## Build the manual as a searchable site in build/site/html; a broken link fails
+	@$(BIN)/python -m tools.site
+
 readmes: $(VENV)/.made  ## Try every command of the READMEs in fresh clones of HEAD: half an hour
 	@$(BIN)/python -m tools.try_readmes $(ARGS)
 
@@ -251,7 +254,12 @@ $(VENV)/.check: $(VENV)/.test requirements/check.txt
 	@$(INSTALL) -r requirements/check.txt
 	@touch $@
 
-$(VENV)/.browser: $(VENV)/.test requirements/browser.txt
+$(VENV)/.site: $(VENV)/.made requirements/site.txt
+	@echo "Installing what builds the site into $(VENV)"
+	@$(INSTALL) -r requirements/site.txt
+	@touch $@
+
+$(VENV)/.browser: $(VENV)/.test $(VENV)/.site requirements/browser.txt
 	@echo "Installing what drives the browser into $(VENV)"
 	@$(INSTALL) -r requirements/browser.txt
 	@touch $@
