@@ -14,7 +14,6 @@ from anel.simulation.scripted import Scripted
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.bucket_storm import BucketStorm
 from anel.simulation.storms.conditional_storm import ConditionalVerdict
-from anel.simulation.storms.health_storm import HealthStorm, health_storm
 from anel.simulation.storms.service_storm import ServiceVerdict
 from anel.simulation.storms.services import SERVICES
 from anel.simulation.storms.swarm_script import draw_swarm_script
@@ -22,6 +21,7 @@ from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.ending_storm import ending_storm
 from tests.simulation.storms.healing_storm import healing_storm
+from tests.simulation.storms.health_storm import HealthStorm, health_storm
 from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.outage_storm import outage_storm
 from tests.simulation.storms.passing_storm import passing_storm

@@ -18,11 +18,10 @@ from anel.doors.cql.statements.modify.writing import Run
 from anel.repair import hint_replay
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.cql_storm import CqlStorm
-from anel.simulation.storms.cql_variants import (
+from anel.simulation.storms.cql_variants import CollectionStorm, TableStorm
+from tests.simulation.storms.cql_variants import (
     VARIANTS,
-    CollectionStorm,
     DatacenterStorm,
-    TableStorm,
     TieStorm,
     play_variant,
 )

@@ -9,7 +9,7 @@ from anel.coordinator.disk_wait import DiskWait
 from anel.membership.endpoint import Standing
 from anel.membership.links import Links
 from anel.node.health import causes, detour
-from anel.simulation.storms.health_storm import health_storm
+from tests.simulation.storms.health_storm import health_storm
 
 pytestmark = pytest.mark.sim
 

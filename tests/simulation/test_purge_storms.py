@@ -6,8 +6,8 @@ from collections.abc import Iterator
 import pytest
 
 from anel.repair.purging import Purging
-from anel.simulation.storms.purge_storm import PurgeStorm
 from tests.process.kit.evidence import by_length
+from tests.simulation.storms.purge_storm import PurgeStorm
 
 SEEDS = 12
 PARTS = 4

@@ -7,8 +7,8 @@ import pytest
 
 from anel.simulation.storm import Verdict, play
 from anel.simulation.storms.cql_storm import play_cql
-from anel.simulation.storms.purge_storm import PurgeStorm
 from anel.storage import large_rows
+from tests.simulation.storms.purge_storm import PurgeStorm
 
 SEEDS = 6
 

@@ -69,11 +69,6 @@ def path_of(name: str) -> bytes:
     return TEXT.sort_key(name.encode())
 
 
-def name_of(path: bytes) -> str:
-    """Return the name of the column whose cell has this path."""
-    return TEXT.from_sort_key(path, 0)[0].decode()
-
-
 def pack(type_: CqlType, value: bytes) -> bytes:
     """Write a checked value with its type before it."""
     tag = _TAGS.get(type_.name)

@@ -45,7 +45,7 @@ class Join(msgspec.Struct, frozen=True, array_like=True):
     capacity: Annotated[float, Meta(gt=0)] = 1.0
     machine: _Machine = ""
     replaces_machine: _Machine = ""
-    knows_chains: bool = True  # Always; release 0.5 expects to hear it.
+    knows_chains: bool = True  # Unused; it keeps the later fields in their positions.
     room_bytes: int = -1  # For rows, if it knows.
     place: _Place = ""
 

@@ -414,17 +414,6 @@ def with_clock_steps(script: S, *, is_gentle: bool = False) -> S:
     return replace(script, steps=tuple(steps), options=options)
 
 
-def with_switch(script: S) -> S:
-    """Add a step that switches the ring from rounds to Raft groups in mid-run."""
-    random = Random(script.seed ^ 0x5517C4)
-    at_ms = round(script.duration_ms * random.uniform(0.2, 0.8), 3)
-    if clients := [each.at_ms for each in script.steps if each.kind is Kind.CLIENT]:
-        at_ms = max(0.0, random.choice(clients) - random.choice((0, 30, 100)))
-    steps = [*script.steps, Step(at_ms, Kind.SWITCH, 4 << 32)]
-    steps.sort(key=lambda step: (step.at_ms, step.number))
-    return replace(script, steps=tuple(steps), agreement="rounds", switches=True)
-
-
 def with_buckets(script: S) -> S:
     """Make the clients use buckets, and purge replaced values continuously."""
     return replace(with_purges(script), buckets=True)

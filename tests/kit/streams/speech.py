@@ -192,7 +192,7 @@ class CqlSpeech:
         if opcode == wire.RESULT and body[:4] == I32.pack(wire.KIND_PREPARED):
             source = Reader(body)
             source.int()
-            self._prepared[stream] = source.short_bytes()
+            self._prepared[stream] = source.take(source.short())
             self.is_ready = len(self._prepared) == 2
         return b""
 

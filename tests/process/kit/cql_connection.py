@@ -70,7 +70,7 @@ class CqlConnection:
         answer = self.ask(wire.PREPARE, wire.U32.pack(len(raw)) + raw + bytes(4))
         reader = Reader(answer.body)
         assert reader.int() == wire.KIND_PREPARED, answer
-        return reader.short_bytes()
+        return reader.take(reader.short())
 
     def answer(self) -> Answer:
         """Take the next answer; events that come before it are kept."""

@@ -11,16 +11,12 @@ from anel.doors.cql.statements.modify import write_execution
 from anel.errors import AnelError
 from anel.ring.ring_view import Location
 from anel.simulation.ring import view_of
-from anel.simulation.storms.cql_variants import (
-    CollectionStorm,
-    DatacenterStorm,
-    play_variant,
-    texts_of,
-)
+from anel.simulation.storms.cql_variants import CollectionStorm, texts_of
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.world import World
 from tests.kit.ring import QUORUM, WAIT_MS, WholeRing
 from tests.simulation.stories.bug import Bug
+from tests.simulation.storms.cql_variants import DatacenterStorm, play_variant
 
 LOCAL_QUORUM = ConsistencyLevel.LOCAL_QUORUM
 ADD_MILK = "UPDATE shop.carts SET items = items + ['milk'] WHERE id = 1"

@@ -5,7 +5,7 @@ import pytest
 from anel.data import undeclared
 from anel.data.schema.schema import UserType
 from anel.data.types.parse import parse_type
-from anel.data.types.scalars import SCALARS
+from anel.data.types.scalars import SCALARS, TEXT
 from anel.errors import CorruptData
 
 HOME = UserType("k", "home", (("street", "text"),))
@@ -82,4 +82,4 @@ def test_a_constant_has_its_natural_type(kind: str, text: str, name: str) -> Non
 
 @pytest.mark.parametrize("name", ["a", "Ünï", "with\0zero"])
 def test_a_name_becomes_a_path_and_back(name: str) -> None:
-    assert undeclared.name_of(undeclared.path_of(name)) == name
+    assert TEXT.from_sort_key(undeclared.path_of(name), 0)[0].decode() == name

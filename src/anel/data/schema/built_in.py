@@ -5,7 +5,6 @@ from collections.abc import Mapping
 import msgspec
 
 from anel.data.replication import Replication, simple
-from anel.data.schema.keyspace import Keyspace
 from anel.data.schema.schema import REDIS, REDIS_TABLE, Schema
 from anel.data.schema.schema_state import (
     Column,
@@ -43,13 +42,6 @@ def redis_schema(replication: int, rank: int = RANK_GUESSED) -> Schema:
         tables={REDIS_TABLE: table},
     )
     return Schema({REDIS: keyspace})
-
-
-def redis_keyspace(replication: int) -> Keyspace:
-    """Return keyspace `redis` with its table `data`, as every node knows it."""
-    keyspace = redis_schema(replication).keyspace(REDIS)
-    assert keyspace is not None
-    return keyspace
 
 
 def with_own_tables(

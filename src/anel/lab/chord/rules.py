@@ -148,21 +148,6 @@ def closest(reaches: Sequence[int], far: int, rule: Rule = Rule.AT_OR_BEYOND) ->
     return find(reaches, far) - 1
 
 
-def finger_to(nodes: Sequence[int], node: int, key: int, size: int) -> int:
-    """Return the node that the paper's rule forwards to, without building a finger table.
-
-    In a stable ring the last finger before k is suc(p + 2**i) for the greatest power that does
-    not pass the last node before k. Binary search makes this fast enough for 2**17 nodes.
-
-    Args:
-        nodes: The identifiers of all nodes, in ascending order.
-        node: The node that forwards. Neither it nor its successor may own the key.
-    """
-    goal = nodes[bisect_left(nodes, key) - 1]
-    power = ((goal - node) % size).bit_length() - 1
-    return successor(nodes, (node + (1 << power)) % size)
-
-
 def route(
     ring: Mapping[int, Tables],
     source: int,

@@ -70,7 +70,6 @@ class _Wanted:
 
     def __init__(self, done: Done) -> None:
         self.done = done
-        self.walkers = 0
 
 
 class Searcher:

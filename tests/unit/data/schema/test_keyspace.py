@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema.built_in import redis_keyspace
+from anel.data.schema.built_in import redis_schema
 from anel.data.schema.keyspace import Table, quoted
 from anel.data.schema.schema import Column
 
@@ -15,7 +15,7 @@ KEY = Column("k", "int", "partition")
         (Table(b"1", "k", "plain", (KEY, Column("v", "int"))), False),
         (Table(b"2", "k", "chosen", (KEY,), serial=True), True),
         (Table(b"3", "k", "counts", (KEY, Column("c", "counter"))), True),
-        (redis_keyspace(3).tables[0], True),
+        (redis_schema(3).keyspace("redis").tables[0], True),
     ],
 )
 def test_chosen_tables_counters_and_redis_are_serial(table: Table, *, is_serial: bool) -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema import schema_state
-from anel.data.schema.built_in import RANK_CHOSEN, redis_keyspace, redis_schema
+from anel.data.schema.built_in import RANK_CHOSEN, redis_schema
 from anel.data.schema.schema import (
     REDIS_TABLE_ID,
     Column,
@@ -376,7 +376,7 @@ def test_a_table_made_again_has_another_id_and_was_never_truncated() -> None:
 
 def test_the_latest_truncation_holds() -> None:
     schema = redis_schema(1)
-    table = redis_keyspace(1).tables[0]
+    table = redis_schema(1).keyspace("redis").tables[0]
     one, other = schema.truncated(table, 5), schema.truncated(table, 7)
     keyspace = one.merge(other).truncated(table, 6).keyspace("redis")
     assert keyspace is not None
@@ -384,7 +384,7 @@ def test_the_latest_truncation_holds() -> None:
 
 
 def test_the_redis_keyspace_is_as_documented() -> None:
-    keyspace = redis_keyspace(3)
+    keyspace = redis_schema(3).keyspace("redis")
     assert (keyspace.name, keyspace.replication_factor) == ("redis", 3)
     table = keyspace.table("data")
     assert table is not None

@@ -303,8 +303,8 @@ class FakeConnection:
         assert answer.opcode == wire.RESULT, answer.error
         reader = wire.Reader(answer.body)
         assert reader.int() == wire.KIND_PREPARED
-        id_ = reader.short_bytes()
-        return id_, reader.short_bytes() if self.version >= 5 else b""
+        id_ = reader.take(reader.short())
+        return id_, reader.take(reader.short()) if self.version >= 5 else b""
 
 
 def value_of(value: bytes | None) -> bytes:

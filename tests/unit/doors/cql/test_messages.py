@@ -66,7 +66,7 @@ def test_markers_and_partition_key_are_told(planned: Planned, client: FakeConnec
     body = client.ask(wire.PREPARE, U32.pack(len(raw)) + raw).body
     reader = wire.Reader(body)
     assert reader.int() == wire.KIND_PREPARED
-    assert len(reader.short_bytes()) == 16
+    assert len(reader.take(reader.short())) == 16
     assert (reader.int(), reader.int(), reader.int()) == (1, 2, 2)
     assert (reader.short(), reader.short()) == (1, 0)
     assert [reader.string() for _ in range(2)] == ["ks", "t"]
@@ -178,7 +178,7 @@ def test_a_client_of_version_5_that_prepared_elsewhere_is_told_of_changed_column
     body = other.ask(wire.EXECUTE, other.execute(id_, result=result, flags=flags)).body
     reader = wire.Reader(body)
     assert (reader.int(), reader.int(), reader.int()) == (2, 8 | 1, 2)
-    changed = reader.short_bytes()
+    changed = reader.take(reader.short())
     assert changed != result
     for one in (client, other):  # It may tell its other connections.
         body = one.ask(wire.EXECUTE, one.execute(id_, result=changed, flags=0x02)).body

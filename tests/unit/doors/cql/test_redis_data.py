@@ -11,7 +11,7 @@ from anel.data.clustering import encode_bytes
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, prefix_of
 from anel.data.row import Entry, Kind
-from anel.data.schema.built_in import redis_keyspace
+from anel.data.schema.built_in import redis_schema
 from anel.data.schema.schema import REDIS, REDIS_TABLE_ID
 from anel.data.token import murmur3_token
 from anel.doors.cql.redis_data import check_write, is_redis_data, shown
@@ -29,7 +29,7 @@ from anel.errors import AnelError, CorruptData, InvalidRequest, ReadTimeout
 
 NOW_MS = 1_000_000
 HEAD_US = 77
-TABLE = redis_keyspace(1).table("data")
+TABLE = redis_schema(1).keyspace("redis").table("data")
 
 
 def seen(raw: bytes, now_ms: int = NOW_MS) -> dict[bytes, Entry] | None:

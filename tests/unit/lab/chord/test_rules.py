@@ -1,11 +1,13 @@
 """Chord's pure rules: every golden table and look-up, and what each hop is worth."""
 
+from bisect import bisect_left
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from anel.lab.chord import rules
-from anel.lab.chord.rules import RoutingChoice, Rule, closest, finger_to, route, step
+from anel.lab.chord.rules import RoutingChoice, Rule, closest, route, step
 from tests.unit.lab.chord.golden import (
     BITS,
     EXTRA,
@@ -27,6 +29,13 @@ rings = st.integers(3, 10).flatmap(
         st.integers(0, (1 << bits) - 1),
     )
 )
+
+
+def finger_to(nodes, node, key, size):
+    """Return the next hop as `chord_arrays` finds it, without a finger table."""
+    goal = nodes[bisect_left(nodes, key) - 1]
+    power = ((goal - node) % size).bit_length() - 1
+    return nodes[bisect_left(nodes, (node + (1 << power)) % size) % len(nodes)]
 
 
 def test_the_figures_finger_tables() -> None:

@@ -66,7 +66,6 @@ COMPRESSED: Final = 0x01
 TRACING: Final = 0x02
 PAYLOAD: Final = 0x04
 WARNING: Final = 0x08
-BETA: Final = 0x10
 
 # Kinds of RESULT.
 KIND_VOID: Final = 1
@@ -168,10 +167,6 @@ class Reader:
     def long_string(self) -> str:
         """Read [long string]."""
         return _text(self.take(self.int()))
-
-    def short_bytes(self) -> bytes:
-        """Read [short bytes]."""
-        return self.take(self.short())
 
     def string_list(self) -> list[str]:
         """Read [string list]."""

@@ -144,11 +144,9 @@ class Trim(msgspec.Struct, frozen=True, array_like=True, tag=6):
 
     Attributes:
         deleted: Unused parts that the log can forget.
-        may_move: Always true; a leader of release 0.5 moves no batches without it.
     """
 
     deleted: list[PartName] = []
-    may_move: bool = True
 
 
 class Rewrite(msgspec.Struct, frozen=True, array_like=True, tag=7):

@@ -1,8 +1,7 @@
 """Stable Chord rings as sorted arrays, for rings too large to simulate node by node.
 
 Without failures or joins, the finger tables follow from the sorted identifiers alone. A hop is
-then one binary search (`rules.finger_to`, which is tested against real finger tables), so a
-ring of 2**17 nodes answers ten thousand lookups in a second.
+then one binary search, so a ring of 2**17 nodes answers ten thousand lookups in a second.
 """
 
 from bisect import bisect_left
@@ -44,7 +43,7 @@ def walk(nodes: Sequence[int], source: int, key: int) -> Walk:
     goal = bisect_left(nodes, key) - 1
     last, node, hops = nodes[goal], source, 0
     while node != last:
-        # This is `rules.finger_to`, inlined because it runs a hundred million times.
+        # The next finger starts at the greatest power of two that does not pass `last`.
         start = (node + (1 << ((last - node) % SIZE).bit_length() - 1)) % SIZE
         index = bisect_left(nodes, start)
         node = nodes[index] if index < len(nodes) else nodes[0]

@@ -19,7 +19,7 @@ def test_what_is_written_is_read() -> None:
     reader = Reader(body)
     assert reader.string() == "José"
     assert reader.string_list() == ["a", "b"]
-    assert reader.short_bytes() == b"id"
+    assert reader.take(reader.short()) == b"id"
     assert reader.string_map() == {"key": "value"}
     assert reader.at == len(body)
 

@@ -24,7 +24,7 @@ def others(bench: WritingBench) -> dict[str, tuple[str, bytes]]:
     for (name, path), value in bench.live().items():
         if name.encode() == undeclared.CELL:
             type_, plain = undeclared.unpack(value)
-            found[undeclared.name_of(path)] = (type_.name, plain)
+            found[TEXT.from_sort_key(path, 0)[0].decode()] = (type_.name, plain)
     return found
 
 

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from anel.data.mutation import PREFIX_HEAD_SIZE
-from anel.data.schema.built_in import redis_keyspace
+from anel.data.schema.built_in import redis_schema
 from anel.doors.cql.call import UNSET, VOID
 from anel.doors.cql.conditional.payload import decode_payload
 from anel.errors import InvalidRequest
@@ -140,7 +140,7 @@ def test_redis_data_is_written_by_its_rules(client: ProgramsClient) -> None:
 def with_redis(client: ProgramsClient) -> None:
     """Give the node the Redis door's keyspace."""
     schema = client.node.schema
-    known = redis_keyspace(1)
+    known = redis_schema(1).keyspace("redis")
     schema.known["redis"] = known
     for listener in schema.listeners:
         listener()

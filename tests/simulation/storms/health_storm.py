@@ -2,7 +2,7 @@
 
 Besides the short faults of any storm, disks hang or are very slow, single links are cut or lose
 messages, and nodes stay dead, each for up to half a minute. Every node has a steady client of Redis
-and of CQL (`anel.simulation.checkers.verdicts`), and the promises of `CqlStorm` hold as well.
+and of CQL (`tests.simulation.storms.health_verdicts`), and the promises of `CqlStorm` hold as well.
 
     python -m tools.soak health --seeds 500
 """
@@ -15,7 +15,6 @@ from random import Random
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import RequestFailed
-from anel.simulation.checkers.verdicts import HEALED_MS, VerdictChecker
 from anel.simulation.ring import Machine
 from anel.simulation.script import Fault, Kind, Script, Step, draw_script
 from anel.simulation.scripted import ScriptedCql
@@ -27,6 +26,7 @@ from anel.simulation.workloads.conditional_clients import (
     partition_of,
 )
 from anel.simulation.world import MS, Weather
+from tests.simulation.storms.health_verdicts import HEALED_MS, VerdictChecker
 
 DURATION_MS = 30_000
 CLIENT_MS = 500
