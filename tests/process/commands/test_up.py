@@ -63,6 +63,7 @@ def test_status_tells_how_the_ring_is_and_what_to_do(data: Path) -> None:
         status = wait_until(lambda: with_words(anel("status", *where), *words))
         assert status.returncode == 1
         assert f"anel start 1 --data {data}" in status.stdout
+        assert "docs/howto/recover-a-dead-node.md" in status.stdout
         told = json.loads(anel("status", "--json", *where).stdout)
         assert [node["state"] for node in told["nodes"] if node["node"] == 1] == ["stopped"]
 

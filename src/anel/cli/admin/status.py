@@ -12,7 +12,13 @@ from anel.cli.admin.healing import healing_text, joined_healing
 from anel.cli.admin.partition import explain_partition
 from anel.cli.admin.purges import joined_purge, purge_text
 from anel.cli.admin.sites import datacenters_text, leaders_text
-from anel.cli.admin.verdict import effect_lines, joined_verdict, measurements_text, trouble_in
+from anel.cli.admin.verdict import (
+    effect_lines,
+    joined_verdict,
+    measurements_text,
+    pages_for,
+    trouble_in,
+)
 from anel.cli.contact import Contact, ask_all
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL, CommandFailed
 from anel.cli.node_numbers import by_number, numbered, process_name, short_name
@@ -374,6 +380,8 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("damage", "\n".join(damage)))
     if report.get("aftermath"):
         pairs.append(("past damage", "\n".join(map(printable, report["aftermath"]))))
+    if pages := pages_for(report):
+        pairs.append(("manual", "\n".join(map(printable, pages))))
     pairs.append(("next", report["next_step"] or "nothing to do"))
     return pairs
 

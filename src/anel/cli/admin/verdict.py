@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeAlias
 
+from anel import manual
 from anel.cli.node_numbers import Node, by_number
 from anel.printable import duration_text, percent_text
 
@@ -54,6 +55,7 @@ def cause_of(absent: Sequence[str], predicate: str, remedy: str = "") -> Report:
         "remedy": remedy or f"start {names} again, or check why the others get no answer",
         "absent": list(absent),
         "splits_ring": False,
+        "page": "" if remedy else manual.DEAD_NODE,
     }
 
 
@@ -102,3 +104,11 @@ def measurements_text(report: Report, nodes: list[Node]) -> str:
         link, ends = max(lossy, key=lambda each: each[0]["loss"])
         lines.append(f"{percent_text(link['loss'])} of the probes {ends} are lost")
     return by_number("\n".join(lines), nodes)
+
+
+def pages_for(report: Report) -> list[str]:
+    """Return the pages of the manual that an operator may need now."""
+    causes = (report.get("health") or {}).get("causes", ())
+    if not causes and report.get("backup"):  # No node can tell that a deletion was a mistake.
+        return [f"if something was deleted: {manual.DELETION}"]
+    return list(dict.fromkeys(cause["page"] for cause in causes if cause.get("page")))

@@ -198,12 +198,14 @@ class CauseReport(msgspec.Struct):
         remedy: What an operator should do about it.
         absent: The ids of the nodes that count in no quorum because of it.
         splits_ring: Nodes refuse each other because of it.
+        page: The manual's page about it, if the remedy does not say everything.
     """
 
     text: str
     remedy: str
     absent: list[str]
     splits_ring: bool
+    page: str = ""
 
 
 class HealthReport(msgspec.Struct):
@@ -530,7 +532,7 @@ class RelayPort(Protocol):
     """Reaches the ring's other nodes for a client that reaches only this one."""
 
     def statuses(self, done: Callable[[dict[str, object]], None]) -> None:
-        """Collect the status of every node that answers, by id; it is empty for release 0.5."""
+        """Collect the status of every node that answers, by id."""
 
     def accept_loss(self, node: str, done: Answer) -> None:
         """Put a node's damaged store back in service, giving up data that only it held.

@@ -9,6 +9,7 @@ same one.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from anel import manual
 from anel.data.replication import Replication
 from anel.env import NodeId, address_text, short
 from anel.internode.handshake import ClockConflict, Hello
@@ -22,7 +23,7 @@ from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
 from anel.printable import duration_text, percent_text
-from anel.storage.folder import HOW_TO, aside_in
+from anel.storage.folder import aside_in
 
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
 
@@ -48,6 +49,7 @@ class Finding(NamedTuple):
         is_problem: Something does not work although the nodes are up, so `anel status` exits with 1.
         stops_service: This node fails `/readyz` until an operator has acted.
         splits_ring: Nodes refuse each other because of it, which looks like a network partition.
+        page: The page of the manual that leads an operator through it.
     """
 
     text: str
@@ -58,6 +60,7 @@ class Finding(NamedTuple):
     stops_service: bool = False
     splits_ring: bool = False
     lacking: Sequence[NodeId] = ()
+    page: str = ""
 
 
 class Evidence(NamedTuple):
@@ -93,7 +96,9 @@ def wrong_clocks(evidence: Evidence) -> Iterator[Finding]:
                 f"(at most {CLOCK_DRIFT_MS_MAX} ms are allowed)"
             )
             remedy = "synchronise the clocks (NTP); the nodes then reconnect by themselves"
-        yield Finding(text, remedy, is_problem=True, splits_ring=True)
+        yield Finding(
+            text, remedy, is_problem=True, splits_ring=True, page=manual.LOST_MAJORITY
+        )
 
 
 def old_releases(evidence: Evidence) -> Iterator[Finding]:
@@ -119,6 +124,7 @@ def separate_rings(evidence: Evidence) -> Iterator[Finding]:
                 "data folders away, and start them with `has_served = true`",
                 is_problem=True,
                 splits_ring=True,
+                page=manual.LOST_MAJORITY,
             )
 
 
@@ -139,7 +145,7 @@ def lost_ring(node: NodeParts) -> Iterator[Finding]:
         yield Finding(
             f"{name} {fate}, and no other node refills it",
             f"keep the folder of {name}. If it ran alone, or its peers are damaged too, {way}; "
-            f"otherwise start its peers. See {HOW_TO}",
+            f"otherwise start its peers. See {manual.DAMAGE}",
             failure=f"{name} serves no client",
             is_problem=True,
         )
@@ -156,7 +162,7 @@ def stranded_stores(evidence: Evidence) -> Iterator[Finding]:
         yield Finding(
             f"the damaged store{'s' * (len(holders) > 1)} of {_names(holders)} had to be set "
             "aside, and the refill cannot end by itself",
-            f"keep all folders, and recover their data with `anel salvage`, as {HOW_TO} shows. "
+            f"keep all folders, and recover their data with `anel salvage`, as {manual.DAMAGE} shows. "
             f"Only if that fails, accept the loss (`anel accept-loss`{anew}) and restore a backup",
             is_problem=True,
         )
@@ -185,6 +191,7 @@ def log_without_majority(evidence: Evidence) -> Iterator[Finding]:
         is_problem=True,
         stops_service=node.settings.node in outsiders
         or 2 * len(outsiders) >= len(node.ring.members),
+        page=manual.LOST_MAJORITY,
     )
 
 
@@ -219,9 +226,9 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
         ):
             remedy = (
                 f"move {aside} of {_name(each.node)} to another disk, and keep it until the node "
-                f"is refilled: that damaged store takes the refill's space. See {HOW_TO}"
+                f"is refilled: that damaged store takes the refill's space. See {manual.DAMAGE}"
             )
-    yield Finding(text, remedy, failure=failure, is_problem=True)
+    yield Finding(text, remedy, failure=failure, is_problem=True, page=manual.FULL_DISK)
 
 
 def share_without_room(node: NodeParts, replication: Replication) -> float:
@@ -284,7 +291,12 @@ def dead_nodes(evidence: Evidence) -> Iterator[Finding]:
     if 2 * len(ids) > len(evidence.members):
         own = _name(evidence.node.settings.node)
         remedy += f". If they do run, {own} is cut off from them: repair its network instead"
-    yield Finding(f"{_names(ids)} {'are' if len(ids) > 1 else 'is'} down", remedy, absent=ids)
+    yield Finding(
+        f"{_names(ids)} {'are' if len(ids) > 1 else 'is'} down",
+        remedy,
+        absent=ids,
+        page=manual.DEAD_NODE,
+    )
 
 
 def _machine_of(node: NodeParts, endpoint: Endpoint) -> str:
@@ -314,6 +326,7 @@ def out_nodes(evidence: Evidence) -> Iterator[Finding]:
             f"remove {' '.join(map(short, dead))}`; until then, deleted rows of plain tables stay "
             "on disk",
             absent=dead,
+            page=manual.DEAD_NODE,
         )
     for node in out:
         if node not in dead:
@@ -331,7 +344,12 @@ def refills(evidence: Evidence) -> Iterator[Finding]:
         remedy = "wait until the damaged node is refilled; all other nodes must be up meanwhile"
         if node.refill.waiting_for:
             remedy = f"unblock the recovery, which waits for {node.refill.waiting_for}"
-        yield Finding(f"{_name(each.node)} is being refilled after damage", remedy, [each.node])
+        yield Finding(
+            f"{_name(each.node)} is being refilled after damage",
+            remedy,
+            [each.node],
+            page=manual.DAMAGE,
+        )
 
 
 def lost_parts(evidence: Evidence) -> Iterator[Finding]:
@@ -349,7 +367,7 @@ def lost_parts(evidence: Evidence) -> Iterator[Finding]:
                 "start any replica that is down. If there is none, delete what has lost a part, "
                 "and upload or restore it again: see 'Lost parts' in docs/reference/health.md"
             )
-        yield Finding(text, remedy, is_problem=True)
+        yield Finding(text, remedy, is_problem=True, page=manual.DAMAGE)
 
 
 def returned_nodes(evidence: Evidence) -> Iterator[Finding]:

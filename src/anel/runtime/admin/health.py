@@ -15,7 +15,11 @@ def health_report(verdict: Verdict) -> HealthReport:
         since_seconds=round(verdict.since_s),
         causes=[
             CauseReport(
-                each.text, each.remedy, [node.hex() for node in each.absent], each.splits_ring
+                each.text,
+                each.remedy,
+                [node.hex() for node in each.absent],
+                each.splits_ring,
+                each.page,
             )
             for each in verdict.findings
         ],

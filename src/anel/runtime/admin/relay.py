@@ -37,7 +37,7 @@ class Relay:
 
     def statuses(self, done: Callable[[dict[str, object]], None]) -> None:
         def on_replies(replies: dict[NodeId, bytes]) -> None:
-            # A node of release 0.5 does not know the call, so its reply is empty.
+            # The reply of a node that failed to make its status is empty.
             others = {peer.hex(): msgspec.Raw(text or b"{}") for peer, text in replies.items()}
             done({own.node: own, **others})
 

@@ -29,6 +29,7 @@ export function verdictBanner() {
   const sentence = (text) => h("p", withCode(`${capitalized(text)}.`));
   if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence)) : null;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
+  const pages = [...new Set(health.causes.map((cause) => cause.page).filter(Boolean))];
   const line = (title, content) => h("div", h("dt", title), h("dd", content));
   return h(
     "div.banner.verdict",
@@ -41,6 +42,7 @@ export function verdictBanner() {
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
       purge.notes.length > 0 && line("Purge", purge.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
+      pages.length > 0 && line("Manual", pages.map((page) => h("p", h("code", page)))),
     ),
   );
 }
