@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing, redirect_stderr
 from io import StringIO
 
 import pytest
+from redis import Redis
 
 from anel.cli.backup import restore as under_test
 from anel.cli.backup.backup import backup
@@ -260,3 +261,30 @@ def test_a_node_that_does_not_know_a_request_is_named_as_an_earlier_release(site
     with pytest.raises(CommandFailed, match="runs an earlier release than this command"):
         link.send(b'{"do": "something of a later release"}')
     link.close()
+
+
+def test_a_restore_names_the_databases_whose_limit_evicts_its_keys(site, tmp_path, capsys):
+    limits = {
+        1: ("50kb", "allkeys-lru"),
+        2: ("1mb", "allkeys-lru"),
+        3: ("50kb", "volatile-lru"),
+    }
+    limits[4] = limits[3]  # Only its keys expire.
+    with ExitStack() as stack:
+        old = Site(stack, "rocksdb")
+        for number, (size, policy) in limits.items():
+            before, now = (
+                stack.enter_context(Redis(*each.node.address("resp"), db=number))
+                for each in (old, site)
+            )
+            for key in range(10):
+                before.set(key, bytes(10_000), ex=9_999 if number == 4 else None)
+            now.config_set("maxmemory", size, "maxmemory-policy", policy)
+        old.back_up(tmp_path)
+    capsys.readouterr()
+    site.restore(tmp_path)
+    (evicted,) = json.loads(capsys.readouterr().out)["not_restored"]
+    assert [line.partition(" has room for 50")[0] for line in evicted["names"]] == [
+        "Redis's database 1",
+        "Redis's database 4",
+    ]

@@ -1,17 +1,23 @@
-"""Looks at a backup's Redis keys before any is written."""
+"""Compares a backup's Redis keys with the ring's keys, layout and size limits."""
 
-from collections.abc import Iterator
-from itertools import islice
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, groupby, islice
+from typing import Any
 
 from anel.backup.reading.selection import named_key
 from anel.backup.restoring.link import Link
 from anel.data import row
+from anel.data.mutation import TABLE_SIZE
 from anel.data.redis_rows import KEY_EXPIRY
+from anel.data.row_expiry import may_end
 from anel.data.schema.schema import Table
+from anel.data.size_limits import Policy
 from anel.doors.kit.backups.objects import Finding, Source, Verdict
-from anel.doors.kit.backups.rows import living, name_of
+from anel.doors.kit.backups.rows import head_key, living, name_of
 from anel.errors import CommandFailed
 from anel.limits import RESTORE_GETS_MAX
+from anel.printable import bytes_text
 
 
 def survey_keys(
@@ -38,6 +44,29 @@ def refuse_database_0(source: Source, table: Table, link: Link, *, is_single: bo
             f"Redis's database 0 is {had} in the backup and {has} in this ring; restore into a "
             f"ring made with --redis-database-0 {had}, or choose other keyspaces with --keyspace"
         )
+
+
+def evictions(
+    source: Source, table: Table, now_ms: int, limits: Iterable[Mapping[str, Any]]
+) -> Iterator[str]:
+    """Describe the databases that must evict restored keys, given the ring's GET /limits."""
+    evicting = {
+        int(each["name"]): each for each in limits if each["policy"] != Policy.NO_EVICTION
+    }
+    sizes = Counter[int]()
+    live = living(table, source.records(table), now_ms) if evicting else ()
+    for head, rows in groupby(live, key=lambda record: head_key(record[0])):
+        if (named := named_key(head)) and (limit := evicting.get(named[0])):
+            first = next(rows)
+            if limit["policy"] == Policy.ALL_KEYS or may_end(first[1]):
+                own = chain([first], rows)  # noqa: B031 - It goes on.
+                sizes[named[0]] += sum(TABLE_SIZE + len(key) + len(raw) for key, raw in own)
+    for number, limit in sorted(evicting.items()):
+        if sizes[number] > (room := max(0, limit["limit_bytes"] - limit["lasting_bytes"])):
+            yield (
+                f"Redis's database {number} has room for {bytes_text(room)} of the "
+                f"{bytes_text(sizes[number])} of keys that {limit['policy']} may evict"
+            )
 
 
 def _heads(source: Source, table: Table, link: Link) -> Iterator[tuple[bytes, int, bytes]]:

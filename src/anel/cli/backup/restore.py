@@ -21,7 +21,7 @@ from anel.backup.reading.selection import (
 )
 from anel.backup.restoring.left_out import LeftOut, Reason
 from anel.backup.restoring.plan import Plan
-from anel.backup.restoring.redis_keys import refuse_database_0, survey_keys
+from anel.backup.restoring.redis_keys import evictions, refuse_database_0, survey_keys
 from anel.backup.restoring.restore import Restore, discard
 from anel.backup.restoring.room import require_room
 from anel.backup.restoring.writer import OUTCOMES
@@ -34,6 +34,7 @@ from anel.cli.contact import Contact
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import emit
 from anel.data.schema.schema import REDIS, Schema
+from anel.data.size_limits import limits_of
 from anel.doors.kit.backups.objects import Missing, Source, Wanted
 from anel.errors import AnelError
 from anel.printable import printable
@@ -43,6 +44,10 @@ from anel.storage.store_copy import Fetch
 _OMITTED = Reason(
     "the backup was taken during an unfinished restore",
     "choose an earlier one with --backup or --at",
+)
+_EVICTED = Reason(
+    "a size limit evicts some of the keys that were written",
+    "raise it with `anel limit`, and restore again with --merge",
 )
 _MAY_BE_TORN = (
     "warning: this backup is not one instant: transactions that ran while it was taken may be "
@@ -158,6 +163,9 @@ def restore(contact: Contact, options: RestoreOptions, *, as_json: bool) -> None
             if options.roles and roles:
                 outcome = link.put_roles(roles)
                 answer["roles"] |= {what: outcome[what] for what in OUTCOMES}
+            if keys and (own := link.schema().table(REDIS, keys.name)) and limits_of(own):
+                for line in evictions(source, keys, link.now_ms(), contact.get("/limits")):
+                    run.left_out.add(_EVICTED, [line])
         for damage in backup.passed_over.values():
             _tell(printable(f"warning: the other copies were used, because {damage}"))
         answer["losses"] = [loss._asdict() for loss in backup.losses]
