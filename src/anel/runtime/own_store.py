@@ -6,7 +6,10 @@ its data.
 
 import asyncio
 import logging
+import math
+import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Literal, TypeAlias
@@ -21,10 +24,16 @@ from anel.storage.log_buffer import LogBuffer
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
+from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
 
 log = logging.getLogger("anel.server")
 
 StoreKind: TypeAlias = Literal["rocks", "memory"]
+
+# Under load most tables are replaced sooner than this, and so need no parity.
+_PARITY_PERIOD_S = 10.0
+_PARITY_WORK_S = 0.3  # In each period: 3 % of a core.
+_PARITY_STOP_S = 2.0  # At a stop. Only a backlog, as after an upgrade, takes that long.
 
 
 class OwnStore:
@@ -61,6 +70,7 @@ class OwnStore:
         self._syncer: SyncThread | None = None
         self._compactor: SyncThread | None = None
         self._filer: SyncThread | None = None
+        self._parity: _ParityWriter | None = None
         self.is_new = False
         self.log_buffer: LogBuffer | None = None
 
@@ -119,6 +129,9 @@ class OwnStore:
         store.blobs.quota_bytes = self._config.disk_quota_bytes
         self.log_buffer = store.log_buffer
         note_store(folder, identity)
+        self._parity = _ParityWriter(
+            store, folder / STORE / "live", self._loop, self._compactor
+        )
         return store
 
     def outlived(self, identity: Identity, generation: int) -> None:
@@ -144,6 +157,9 @@ class OwnStore:
 
     def close(self, *, flush: bool) -> None:
         """Close the store: durably if `flush` is set, otherwise as a crash would."""
+        parity, self._parity = self._parity, None
+        if parity is not None:
+            parity.stop()
         syncer, self._syncer = self._syncer, None
         compactor, self._compactor = self._compactor, None
         filer, self._filer = self._filer, None
@@ -163,3 +179,52 @@ class OwnStore:
                 self._former = store.crash(chance, sync=sync, fatal=self._fatal)
         else:
             store.close(flush=flush)
+            if flush and parity is not None:
+                parity.finish()
+
+
+class _ParityWriter:
+    """Keeps the parity of a store's tables up to date (`anel.storage.rocks_files.parity`)."""
+
+    def __init__(
+        self, store: RocksStore, live: Path, loop: asyncio.AbstractEventLoop, thread: SyncThread
+    ) -> None:
+        self._store, self._live, self._loop, self._thread = store, live, loop, thread
+        self._complete_at_ns = (
+            0  # The folder's time of modification when no table lacked parity.
+        )
+        self._has_room, self._has_warned, self._is_stopped = True, False, False
+        self._wait(None)
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._timer.cancel()
+
+    def finish(self) -> None:
+        """Cover the last tables of the closed store."""
+        self._update(math.inf, _PARITY_STOP_S)
+
+    def _wait(self, error: BaseException | None) -> None:
+        if error is not None:
+            raise error
+        if not self._is_stopped:
+            self._timer = self._loop.call_later(_PARITY_PERIOD_S, self._begin)
+
+    def _begin(self) -> None:
+        self._has_room = self._store.has_room(STRIPE_BYTES)
+        self._thread.run(partial(self._update, time.time() - _PARITY_PERIOD_S), self._wait)
+
+    def _update(self, written_before_s: float, work_s: float = _PARITY_WORK_S) -> None:
+        until_s = time.monotonic() + work_s
+        try:
+            changed_ns = (self._live / "db").stat().st_mtime_ns
+            if changed_ns != self._complete_at_ns and update_parity(
+                self._live,
+                written_before_s,
+                lambda: self._has_room and time.monotonic() < until_s,
+            ):
+                self._complete_at_ns, self._has_warned = changed_ns, False
+        except OSError as error:
+            if not self._has_warned:
+                log.warning("could not write the parity of the store's tables: %s", error)
+            self._has_warned = True

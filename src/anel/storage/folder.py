@@ -7,6 +7,7 @@
     CREATING        exists while a store is being created; says why the previous one was lost
     live/db/        RocksDB
     live/parts/     the large parts of objects, files and logs (anel.storage.parts.folder)
+    live/parity/    lets a salvage repair a table (anel.storage.rocks_files.parity)
     live/synced     how far the last fsync reached (anel.storage.ledger)
     live/logs/      while RocksDB opens: its commit logs as they were found
     live/DAMAGED    exists after a process found damage, and describes it
@@ -130,19 +131,15 @@ class StoreFolder:
         """Rename the live folder and return its new path, or None if it does not exist."""
         if not self.live.exists():
             return None
-        aside = self.root / f"damaged-{max(self._numbers_aside(), default=0) + 1}"
+        aside = self.root / f"damaged-{max(stores_aside(self.root), default=0) + 1}"
         self.live.rename(aside)
         sync_folder(self.root)
         return aside
 
     def stores(self) -> list[Path]:
         """List the live store, if there is a finished one, and the former ones from the last."""
-        aside = [self.root / f"damaged-{number}" for number in reversed(self._numbers_aside())]
+        aside = list(reversed(stores_aside(self.root).values()))
         return [self.live, *aside] if self.live.exists() and not self.is_creating() else aside
-
-    def _numbers_aside(self) -> list[int]:
-        numbers = (path.name.partition("-")[2] for path in sorted(self.root.glob("damaged-*")))
-        return sorted(int(number) for number in numbers if number.isdecimal())
 
     def replace_with(self, live: Path) -> Path | None:
         """Make a closed store the live one; return where the present one was set aside.
@@ -186,6 +183,12 @@ class StoreFolder:
         write_durably(self._format, f"{_FORMAT_TEXT}{_FIRST_FORMAT}\n")
         self._creating.unlink()
         sync_folder(self.root)
+
+
+def stores_aside(root: Path) -> dict[int, Path]:
+    """Return the stores that were set aside in a store's folder, in the order of their numbers."""
+    found = ((path.name.partition("-")[2], path) for path in sorted(root.glob("damaged-*")))
+    return dict(sorted((int(number), path) for number, path in found if number.isdecimal()))
 
 
 def note_in(store: Path) -> str:

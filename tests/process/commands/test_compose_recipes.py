@@ -62,8 +62,9 @@ class Project(Node):
         return sum(value is None for value in found.values())
 
     def damage(self):
-        """Flip a bit in a table, and have the node meet it."""
+        """Flip a bit in a table without parity, and have the node meet it."""
         self.shell("docker compose stop")
+        shutil.rmtree(self.folder / "volume/node/store/live/parity")
         mark = VALUES["key:5"][50:82]
         for table in self.folder.glob("volume/node/store/live/db/*.sst"):
             table.write_bytes(table.read_bytes().replace(mark, bytes([mark[0] ^ 1]) + mark[1:]))

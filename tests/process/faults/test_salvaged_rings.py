@@ -1,6 +1,7 @@
 """Under test: rings of real processes come back from damage, as docs/howto/recover-from-damage.md says."""
 
 import json
+import shutil
 from contextlib import suppress
 from functools import partial
 from random import Random
@@ -42,6 +43,7 @@ def flip_in_newest_rows(data, node, share):
     assert len(content) > 40_000
     content[int(len(content) * share)] ^= 1
     table.write_bytes(content)
+    shutil.rmtree(table.parent.with_name("parity"))  # So that only other copies can help.
 
 
 @pytest.mark.parametrize("nodes", by_length([3], [3, 5]))

@@ -1,8 +1,9 @@
 """Opens the stores of a node that a salvage reads."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
+from anel.backup.targets.progress import Step
 from anel.errors import CorruptData
 from anel.node import passed_node
 from anel.repair import purging, serial_purging
@@ -12,6 +13,7 @@ from anel.storage.damaged.family import DamagedFamily
 from anel.storage.damaged.views import RECORDS, STATES, Views
 from anel.storage.folder import LOST, StoreFolder, aside_in, note_in
 from anel.storage.key_spaces import META, RECOVERING
+from anel.storage.rocks_files.parity import rebuilt
 
 # The notes of `Store.distrust` in all releases. Such a store is sound, but outdated.
 _OUTDATED = ("old copy", LOST)
@@ -26,6 +28,7 @@ class DamagedStore:
 
     def __init__(self, folder: Path, scratch: Path, sizes: Mapping[str, int] | None) -> None:
         self.folder = folder
+        self._rebuilt = list(_rebuild_tables(folder, scratch))
         self.views = Views(folder, scratch, sizes)
         self.records = DamagedFamily(self.views, RECORDS)
         self.states = DamagedFamily(self.views, STATES)
@@ -42,7 +45,7 @@ class DamagedStore:
     @property
     def findings(self) -> list[str]:
         """Describes the damage that has been met so far."""
-        return list(filter(None, (*self.views.findings, self.behind)))
+        return list(filter(None, (*self._rebuilt, *self.views.findings, self.behind)))
 
     @property
     def is_recovering(self) -> bool:
@@ -58,6 +61,18 @@ class DamagedStore:
     def view(self) -> RingView | None:
         stored = self.state(META + RING_META)
         return None if stored is None else decode(stored)
+
+
+def _rebuild_tables(folder: Path, scratch: Path) -> Iterator[str]:
+    """Write the damaged tables that their parity repairs into `scratch`, and describe them."""
+    tables = {table: table.stat().st_size for table in sorted(folder.glob("db/*.sst"))}
+    step, done_bytes, total_bytes = Step(f"verifying {folder}"), 0, sum(tables.values())
+    for table, size_bytes in tables.items():
+        if (data := rebuilt(table)) is not None:
+            (scratch / table.name).write_bytes(data)
+            yield f"damage in {table.name}, which its parity corrects"
+        done_bytes += size_bytes
+        step.report(done_bytes, total_bytes)
 
 
 def chosen_stores(

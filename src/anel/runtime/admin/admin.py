@@ -88,7 +88,7 @@ from anel.security.audit import Actor
 from anel.security.changes import assign_owner
 from anel.security.guests import open_port_warnings
 from anel.security.permissions import keyspace_path
-from anel.storage.folder import HOW_TO, aside_in
+from anel.storage.folder import HOW_TO, aside_in, stores_aside
 
 log = logging.getLogger("anel.server")
 
@@ -639,7 +639,7 @@ def _aftermath(node: Node, data: Path) -> Iterator[str]:
     yield from losses
     if losses:
         yield f"prunes keep the last backup from before that loss, until you delete {data / LOSSES}"
-    if stores := sorted(map(str, (data / STORE).glob("damaged-*"))):
+    if stores := list(map(str, stores_aside(data / STORE).values())):
         yield f"node {short(node.settings.node)} has set aside {', '.join(stores)}"
     if losses or stores:
         yield f"before you delete anything, read about `anel salvage` in {HOW_TO}"

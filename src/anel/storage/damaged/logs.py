@@ -6,12 +6,12 @@ silently, and so could apply a write without an earlier deletion.
 Source: RocksDB 9.8 (db/log_format.h, db/write_batch.cc).
 """
 
-import errno
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from anel.storage.rocks_files.log_format import BLOCK_BYTES, HEADER, LAST, WHOLE, record_end
+from anel.storage.rocks_files.parity import read_blocks
 
 _FIRST = 2
 _SECTOR_BYTES = 512
@@ -41,7 +41,7 @@ class VerifiedLog(NamedTuple):
 
 def verified_log(path: Path) -> VerifiedLog:
     """Read a file in the log format, and correct the records in which a single bit has flipped."""
-    data, at, corrected_bits = _read(path), 0, 0
+    data, at, corrected_bits = b"".join(read_blocks(path, BLOCK_BYTES)), 0, 0
     while at < len(data):
         if end := record_end(data, at, checked=True):
             at = end
@@ -50,21 +50,6 @@ def verified_log(path: Path) -> VerifiedLog:
         else:
             break
     return VerifiedLog(data, at, corrected_bits)
-
-
-def _read(path: Path) -> bytes:
-    """Read a file, with zeros for the blocks that the disk cannot read."""
-    blocks, size = [], path.stat().st_size
-    with path.open("rb", buffering=0) as file:
-        for at in range(0, size, BLOCK_BYTES):
-            try:
-                file.seek(at)
-                blocks.append(file.read(BLOCK_BYTES))
-            except OSError as error:
-                if error.errno != errno.EIO:
-                    raise
-                blocks.append(bytes(min(BLOCK_BYTES, size - at)))
-    return b"".join(blocks)
 
 
 def _corrected(data: bytes, at: int) -> bytes | None:

@@ -45,6 +45,7 @@ class Views:
 
     Args:
         folder: A store's `live` or `damaged-N`, or a node's copy in a backup.
+        scratch: The tables that it has already take the place of the folder's.
         sizes: For a backup's copy, which has no ledger, the size that each file should have.
 
     Attributes:
@@ -64,9 +65,11 @@ class Views:
         self.behind = ""
         write_options(scratch, TO_LAST_WHOLE, opens_lazily=True)
         for path in sorted(self._database.glob("*")):
-            if is_table(path.name) and IS_WINDOWS:  # Symbolic links need a privilege there.
+            if not is_table(path.name) or (scratch / path.name).exists():
+                continue
+            if IS_WINDOWS:  # Symbolic links need a privilege there.
                 link(path, scratch / path.name)
-            elif is_table(path.name):
+            else:
                 (scratch / path.name).symlink_to(path.absolute())
         self._manifest = self._verified_manifest()
         self._logs = self._verified_logs(self._database)
