@@ -6,6 +6,7 @@ import pytest
 
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.reading.copies import Copies, NodeCopy
+from anel.backup.salvaging import stores
 from anel.cli.backup.salvage import SalvageOptions, run
 from anel.data.schema.schema import OWNERS
 from anel.doors.aws import salvaged as aws
@@ -83,6 +84,16 @@ def test_the_sweep_catches_a_planted_bug(sweep, monkeypatch, owner, method, bug)
 
     monkeypatch.setattr(owner, method, bug)
     assert any(map(is_caught, range(TABLE, 500, len(TARGETS))))
+
+
+def test_the_sweep_catches_a_loss_beside_a_bad_block(sweep, monkeypatch):
+    monkeypatch.setattr(stores, "rebuilt", lambda _: None)
+    monkeypatch.setattr(Remains, "is_hit", lambda *_: True)
+    monkeypatch.setattr(resp, "_keep", lambda *_: False)
+    trials = (
+        sweep.play(seed) for seed in range(500) if TARGETS[seed % len(TARGETS)] == "block"
+    )
+    assert any(trial.collateral and not (trial.silent or trial.is_right) for trial in trials)
 
 
 @pytest.mark.parametrize("name", list(RELEASES)[::-1])

@@ -3,8 +3,9 @@
 import json
 import time
 from collections.abc import Iterable
+from datetime import datetime
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -13,7 +14,7 @@ from anel.backup.runs import Run
 from anel.backup.unfinished import unfinished_in
 from anel.data.schema.schema import Schema
 from anel.env import NodeId
-from anel.errors import CommandFailed
+from anel.errors import AnelError, CommandFailed
 from anel.ring.ring_view import RingView
 from anel.storage.checkpoint import sizes
 from anel.storage.folder import write_durably
@@ -83,45 +84,56 @@ def is_instant(manifests: list[dict[str, Any]]) -> bool:
     return all(each.get("instant") == first["instant"] for each in manifests)
 
 
-def manifests_below(folder: Path) -> list[Path]:
-    if not (found := _manifests_in(folder, 0, 1) or _collected_in(folder)):
+def read_manifests(folder: Path) -> tuple[dict[Path, dict[str, Any]], dict[Path, AnelError]]:
+    """Return the sound manifests below a folder, and the faults of the others, by copy."""
+    sound: dict[Path, dict[str, Any]] = {}
+    damaged: dict[Path, AnelError] = {}
+    near = _manifests_in(folder, 0, 1)
+    for path in near or _manifests_in(folder, 2, 3):
+        try:
+            sound[path.parent] = _read_manifest(path)
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            damaged[path.parent] = CommandFailed(f"{path} is damaged or unreadable: {error}")
+    if not (sound or damaged):
         raise CommandFailed(f"there is no backup in {folder}: no {MANIFEST} in it")
-    return found
+    if not near:
+        _check_collected(folder, sound)
+    return sound, damaged
 
 
 def _manifests_in(folder: Path, *depths: int) -> list[Path]:
     return sorted(path for depth in depths for path in folder.glob("*/" * depth + MANIFEST))
 
 
-def _collected_in(folder: Path) -> list[Path]:
-    """Find the copies in TIME/NODE or MACHINE/TIME/NODE; a store must not have two."""
+def _check_collected(folder: Path, manifests: dict[Path, dict[str, Any]]) -> None:
+    """Check the copies in TIME/NODE or MACHINE/TIME/NODE; a store must not have two."""
     by_node: dict[str, Path] = {}
-    for path in _manifests_in(folder, 2, 3):
-        manifest = read_manifest(path)
+    for copy, manifest in manifests.items():
         node = manifest["node_id"] + manifest.get("salvaged_from", "")
-        if by_node.setdefault(node, path) != path:
+        if by_node.setdefault(node, copy) != copy:
             raise CommandFailed(
-                f"{folder} holds several backups of node {node[:8]}, {by_node[node].parent} and "
-                f"{path.parent}; name a folder with one backup of each node"
+                f"{folder} holds several backups of node {node[:8]}, {by_node[node]} and "
+                f"{copy}; name a folder with one backup of each node"
             )
-    if len({read_manifest(path).get("ring_id") for path in by_node.values()}) > 1:
+    if len({manifest.get("ring_id") for manifest in manifests.values()}) > 1:
         raise CommandFailed(f"{folder} holds backups of several rings; name the folder of one")
-    return list(by_node.values())
 
 
-def read_manifest(path: Path) -> dict[str, Any]:
-    """Raise CommandFailed if a manifest is unreadable, or of an unknown format."""
-    try:
-        manifest = json.loads(path.read_bytes())
-        if manifest["format"] not in (FORMAT, WITH_CHANGES, WITH_PARTS, SALVAGED):
-            raise CommandFailed(
-                f"{path} has a format unknown to this release; use the release that created "
-                f"the backup, {manifest.get('release', 'unknown')}"
-            )
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        raise _incomplete(path.parent, error) from error
-    if missing := [it for it in ("node_id", "cluster_name", "files") if it not in manifest]:
-        raise _incomplete(path.parent, KeyError(*missing))
+class _Required(msgspec.Struct):
+    node_id: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{32}$")]
+    cluster_name: str
+    taken_at: datetime
+    files: dict[str, int]
+
+
+def _read_manifest(path: Path) -> dict[str, Any]:
+    manifest = json.loads(path.read_bytes())
+    if manifest["format"] not in (FORMAT, WITH_CHANGES, WITH_PARTS, SALVAGED):
+        raise CommandFailed(
+            f"{path} has a format unknown to this release; use the release that created "
+            f"the backup, {manifest.get('release', 'unknown')}"
+        )
+    msgspec.convert(manifest, _Required)
     return dict(manifest)
 
 

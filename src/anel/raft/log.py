@@ -22,7 +22,8 @@ sections 5.3 and 7; CORRECTNESS 1 and 5.
 """
 
 from collections import Counter, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import count, groupby
 from struct import Struct
 
 import msgspec
@@ -43,6 +44,7 @@ from anel.raft.write_batch import WriteBatch
 from anel.storage.store import Record
 
 GROUP = b"group"
+GROUP_ID_SIZE = 8
 _TERM = Struct(">Q16s")
 _STATE = Struct(">QQQQ")
 _FORGOTTEN = Struct(">QQ?")
@@ -105,7 +107,7 @@ class GroupLog:
             self.term, vote = _TERM.unpack(stored)
             self.vote = NodeId(vote)
         stored = batch.state(self._name + b"s")
-        self.applied, self.compacted, self.compacted_term, self.compacted_stamp = state_in(
+        self.applied, self.compacted, self.compacted_term, self.compacted_stamp = _state_in(
             stored
         )
         self.last, self.last_term, self.last_stamp = (
@@ -114,12 +116,7 @@ class GroupLog:
             self.compacted_stamp,
         )
         self.results = ResultCache(self.compacted_stamp)
-        stored = batch.state(self._name + b"o")
-        self.ownership = (
-            RangeOwnership()
-            if stored is None
-            else msgspec.msgpack.decode(stored, type=RangeOwnership)
-        )
+        self.ownership = _ownership_in(batch.state(self._name + b"o"))
         stored = batch.state(self._name + b"f") or bytes(_FORGOTTEN.size)
         term, index, self.needs_snapshot = _FORGOTTEN.unpack(stored)
         self.forgotten: tuple[int, int] = term, index
@@ -502,6 +499,59 @@ def _is_long(items: Sequence[Item]) -> bool:
     return False
 
 
-def state_in(stored: bytes | None) -> tuple[int, int, int, int]:
+def _state_in(stored: bytes | None) -> tuple[int, int, int, int]:
     """Decode key "s": the applied index, and the index, term and stamp of the compacted entry."""
     return (0, 0, 0, 0) if stored is None else _STATE.unpack(stored)
+
+
+def _ownership_in(stored: bytes | None) -> RangeOwnership:
+    return (
+        RangeOwnership()
+        if stored is None
+        else msgspec.msgpack.decode(stored, type=RangeOwnership)
+    )
+
+
+class StoredLog:
+    """A member's log in a store that no node runs on, as backups and salvages read it.
+
+    Attributes:
+        entries: By index, including the applied ones. For the others, see `GroupLog`.
+    """
+
+    def __init__(self, group: bytes, metas: Iterable[Record]) -> None:
+        self.group, self._name = group, GROUP + group
+        states = {name.removeprefix(self._name): value for name, value in metas}
+        self.term = _TERM.unpack(states.get(b"t", bytes(_TERM.size)))[0]
+        self.applied, self.compacted, self.compacted_term, self.compacted_stamp = _state_in(
+            states.get(b"s")
+        )
+        self.ownership = _ownership_in(states.get(b"o"))
+        self.entries: dict[int, bytes] = {
+            _U64.unpack(name[1:])[0]: value
+            for name, value in states.items()
+            if name[:1] == b"e"
+        }
+
+    @classmethod
+    def all_in(cls, metas: Iterable[Record]) -> Iterator["StoredLog"]:
+        """Yield the logs in the sorted states whose names begin with `GROUP`."""
+        for group, own in groupby(metas, lambda meta: meta[0][len(GROUP) :][:GROUP_ID_SIZE]):
+            yield cls(group, own)
+
+    def needed_names(self, first: int) -> Iterator[bytes]:
+        """Yield the names of its states, and of the entries from `first` to one past the last."""
+        yield from (self._name + key for key in (b"t", b"s", b"o"))
+        for index in count(first):
+            yield self._entry_name(index)
+            if index > self.applied and index not in self.entries:
+                return
+
+    def emptied(self, applied: int, stamp: int) -> list[tuple[bytes, bytes | None]]:
+        """Return the changes that delete all entries, as if the last applied one had this stamp."""
+        state = (applied, applied, self.term, stamp) if applied else _state_in(None)
+        deletions = ((self._entry_name(index), None) for index in self.entries)
+        return [*deletions, (self._name + b"s", _STATE.pack(*state))]
+
+    def _entry_name(self, index: int) -> bytes:
+        return self._name + b"e" + _U64.pack(index)

@@ -3,6 +3,8 @@
     python -m tests.promises.damage.sweep FOLDER FIRST_SEED END_SEED [STEP] [--serve]
 
 FOLDER keeps the aged node between runs. With --serve, a node starts on each result, or restores it.
+
+A third of the damaged tables also lack their parity, like those of release 0.7.
 """
 
 import argparse
@@ -12,7 +14,7 @@ import os
 import re
 import shutil
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -20,6 +22,7 @@ from functools import cached_property
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 import msgspec
 
@@ -29,15 +32,17 @@ from anel.backup.reading.judging import mend
 from anel.backup.salvaging.stores import DamagedStore
 from anel.cli.backup.salvage import SalvageOptions, run
 from anel.data.clustering import decode_bytes
-from anel.data.mutation import STATIC, suffix_in
+from anel.data.mutation import PARTITION_DELETION, STATIC, prefix_of_key, suffix_in
 from anel.errors import AnelError
+from anel.storage.damaged.key_ranges import KeyRanges
 from anel.storage.damaged.logs import read_varint
 from anel.storage.damaged.views import RECORDS
 from anel.storage.parts.stubs import file_of, is_stub
+from anel.storage.rocks_files.parity import PARITY
 from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import after
 from tests.promises.damage import aged_node
-from tests.promises.damage.things import things_in, things_of
+from tests.promises.damage.things import Thing, things_in, things_of
 from tests.promises.ring import FUNCTIONS, Ring
 from tests.promises.sample import modules, samples
 from tests.unit.storage.rows import open_store
@@ -60,6 +65,7 @@ class Trial:
     Attributes:
         silent: The things that differ although the report does not cover them.
         collateral: The things that a bad block or part has cost without holding a row of theirs.
+        undecidable: Those of them about which a table without parity leaves no evidence.
         needless: The lines that name the loss of something that is as it was.
     """
 
@@ -67,18 +73,42 @@ class Trial:
     target: str
     harm: str
     file: str
+    lacks_parity: bool = False
     outcome: str = ""
     refusal: str = ""
     lines: list[str] = field(default_factory=list)
     changed: list[tuple] = field(default_factory=list)
     silent: list[tuple] = field(default_factory=list)
     collateral: list[tuple] = field(default_factory=list)
+    undecidable: list[tuple] = field(default_factory=list)
     needless: list[str] = field(default_factory=list)
 
     @property
     def is_right(self) -> bool:
         must_install = self.target in ("block", "part", "blob")
+        if must_install and self.collateral != self.undecidable:
+            return False
         return not self.silent and (self.outcome in ("whole", "partial") or not must_install)
+
+
+class _BadPlace(NamedTuple):
+    """A part, or the blocks that stay unreadable, as a comparison with the sound store shows them.
+
+    Attributes:
+        keys: Those whose newest values were there.
+        false_positives: The keys of older tables that the damaged table's filter takes for its own.
+        ranges: The keys that the table's index assigns to those blocks.
+    """
+
+    keys: list[bytes]
+    false_positives: list[bytes]
+    ranges: KeyRanges
+
+    def hides(self, thing: Thing) -> bool:
+        """Return whether the table would look the same if the thing had lost a row in it."""
+        return any(key.startswith(thing.rows) for key in self.false_positives) or any(
+            self.ranges.meets(each, after(each)) for each in thing.unlisted
+        )
 
 
 class Sweep:
@@ -103,14 +133,21 @@ class Sweep:
         draw, target = Random(seed), TARGETS[seed % len(TARGETS)]
         file, harm = _damage(data / LIVE, target, draw)
         trial = Trial(seed, target, harm, file.name)
-        bad_keys = self._bad_keys(file, data / LIVE) if target in ("block", "part") else None
+        if file.suffix == ".sst" and draw.random() < 1 / 3:
+            shutil.rmtree(data / LIVE / PARITY)
+            trial.lacks_parity = True
+        place = self._bad_place(file, data / LIVE) if target in ("block", "part") else None
         if draw.random() < 0.5:  # The node meets the damage first.
             with suppress(AnelError):
                 open_store((data / LIVE).parent).close()
         to = self._work / "backup" if serves and seed % 3 == 2 else None
         if database := self._salvage(SalvageOptions(str(data), to, accept_older=True), trial):
             found = things_in(database)
-            self._compare(found, bad_keys, trial)
+            self._compare(found, place and place.keys, trial)
+            if trial.lacks_parity:
+                trial.undecidable = [
+                    it for it in trial.collateral if place.hides(self._things[it])
+                ]
             if serves:
                 self._serve(data, found, trial)
         return trial
@@ -158,25 +195,25 @@ class Sweep:
         trial.outcome += ", by a restore" * (options.to != first.to)
         return (options.to / "node0" if options.to else Path(options.data, LIVE)) / "db"
 
-    def _bad_keys(self, file: Path, live: Path) -> list[bytes]:
-        """Return the keys whose newest values were in the damaged place."""
+    def _bad_place(self, file: Path, live: Path) -> _BadPlace:
         with (
             TemporaryDirectory() as one,
             TemporaryDirectory() as other,
             closing(DamagedStore(self._aged / LIVE, Path(one), None)) as sound,
             closing(DamagedStore(live, Path(other), None)) as damaged,
         ):
-            number, records = int(file.stem), sound.records.scan()
+            number, records = int(file.stem), dict(sound.records.scan())
+            place = _BadPlace([], [], damaged.records.holes)
             if file.suffix == ".part":
-                return [
-                    key for key, it in records if is_stub(it) and file_of(it).number == number
-                ]
-            return [
-                key
-                for key, value in records
-                if damaged.records.is_lost(key)
-                and sound.views.family(RECORDS, (number,)).get(key) != value
-            ]
+                stubs = (key for key in records if is_stub(records[key]))
+                place.keys.extend(it for it in stubs if file_of(records[it]).number == number)
+                return place
+            deque(damaged.records.scan(), maxlen=0)
+            deletions = {prefix_of_key(key) + PARTITION_DELETION for key in records}
+            for key in filter(damaged.records.is_doubtful, {*records, *deletions}):
+                was_there = sound.views.family(RECORDS, (number,)).get(key) != records.get(key)
+                (place.keys if was_there else place.false_positives).append(key)
+            return place
 
     def _compare(self, found, bad_keys, trial: Trial) -> None:
         lost = [line.removeprefix("lost: ") for line in trial.lines if line.startswith("lost")]
@@ -321,7 +358,8 @@ def main() -> int:
         print(
             json.dumps(vars(trial) | {"changed": len(trial.changed)}, default=repr), flush=True
         )
-        totals[f"{trial.target}: {trial.outcome}"] += 1
+        totals[f"{trial.target}{' without parity' * trial.lacks_parity}: {trial.outcome}"] += 1
+        totals.update(undecidable=len(trial.undecidable))
         totals.update(wrong=int(not trial.is_right), lines=len(trial.lines))
         totals.update(needless=len(trial.needless), collateral=len(trial.collateral))
     print(json.dumps(totals, sort_keys=True))

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.data.clustering import decode_bytes
-from anel.data.mutation import ROW, STATIC
+from anel.data.mutation import RANGE_DELETION, ROW, STATIC
 from anel.data.schema.schema import OWNERS
 from anel.data.schema.table_shape import shape_of
 from anel.doors.aws.documents import document_in, document_suffix
@@ -51,6 +51,8 @@ class Thing(NamedTuple):
         names: A line that has any of these words names it.
         counted: The words of the line that counts it, if its name is lost too.
         number: Its offset or sequence number, which a line with numbers must include.
+        unlisted: The beginnings of those keys that nothing else counts or names, so that no filter
+            can be asked for them.
     """
 
     content: object
@@ -58,6 +60,7 @@ class Thing(NamedTuple):
     names: tuple[str, ...]
     counted: str = ""
     number: int | None = None
+    unlisted: tuple[bytes, ...] = ()
 
     def is_named_in(self, line: str) -> bool:
         if not any(
@@ -131,13 +134,14 @@ class _Contents:
             return f"({', '.join(literals)}) {place}"
 
         values = shape.partition_values(key)
+        ranges = (prefix + RANGE_DELETION,) if shape.clustering else ()
         for suffix, raw in rows.items():
             if cells_of(raw, 0).keys() - {b"\0record", b"\0due"} or suffix != STATIC:
                 names = (
                     f"partition {text(values)}",
                     text(values + shape.clustering_values(suffix, 1)),
                 )
-                yield suffix, Thing(raw, (prefix + suffix,), names, place)
+                yield suffix, Thing(raw, (prefix + suffix,), names, place, unlisted=ranges)
 
     def _redis_data(self, table, prefix, key, rows):
         for head, own in groupby(rows.items(), lambda row: head_key(prefix[16:] + row[0])):
@@ -308,7 +312,12 @@ class _Contents:
     def _anel_kafka_groups(self, _, prefix, key, rows):
         group = f"of consumer group '{key.decode()}'"
         members = {suffix: raw for suffix, raw in rows.items() if suffix[1:2] not in b"op"}
-        yield "members", Thing(members, (prefix,), (f"members {group}",), "consumer groups")
+        yield (
+            "members",
+            Thing(
+                members, (prefix,), (f"members {group}",), "consumer groups", unlisted=(prefix,)
+            ),
+        )
         for suffix in rows.keys() - members.keys():
             yield (
                 suffix,

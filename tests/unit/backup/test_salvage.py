@@ -1,5 +1,6 @@
 """`anel salvage` on real stores: which of them it reads, what it says, and what it refuses."""
 
+import math
 import shutil
 from contextlib import closing
 from itertools import count
@@ -11,6 +12,7 @@ import pytest
 
 from anel.backup.losses import note_loss
 from anel.backup.reading.backup_set import BackupSet
+from anel.backup.salvaging import copying
 from anel.backup.salvaging.salvage import REPORT
 from anel.backup.twin import twin_nodes
 from anel.cli.backup.backup import backup
@@ -33,10 +35,11 @@ from anel.errors import CommandFailed, CorruptData
 from anel.files.rows import cells_of
 from anel.programs.transactions import steps
 from anel.programs.transactions.locks import Attempt, Lock, lock_in, locked
-from anel.repair import purging
+from anel.repair import batch_log, hint_store, purging
 from anel.ring.ring_view import encode as encode_view
 from anel.runtime.identity import inherit
 from anel.storage import folder as store_folder
+from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
 from tests.kit.nodes import node_id, view_of
 from tests.unit.backup.test_backup_set import (
     KEY,
@@ -159,6 +162,78 @@ def test_a_bad_block_costs_its_rows_which_are_counted_and_the_original_stays(nod
     assert files_in(node.live.with_name("damaged-1")) == original
 
 
+@pytest.mark.parametrize(
+    ("places", "in_parity", "is_whole"),
+    [
+        ([0, STRIPE_BYTES - 1], [], True),
+        ([-1], [], True),
+        ([], [-1], True),
+        ([0, STRIPE_BYTES], [], False),
+        ([0], [9], False),
+    ],
+)
+def test_sound_parity_rebuilds_one_stripe_of_a_table(node, places, in_parity, is_whole):
+    update_parity(node.live, math.inf, lambda: True)
+    table = max(node.live.glob("db/*.sst"), key=lambda it: it.stat().st_size)
+    for at in places:
+        flip(table, at, 0xFF)
+    for at in in_parity:
+        flip(node.live / "parity" / table.stem, at)
+    original = files_in(node.live)
+    answer = node.salvage()
+    assert (answer["is_whole"], answer["is_installed"]) == (is_whole, bool(places))
+    assert files_in(Path(answer.get("set_aside", node.live))) == original
+    assert node.rows() == ROWS if is_whole else node.rows().items() < ROWS.items()
+
+
+def test_rows_beyond_those_that_are_named_stay_lost_and_are_counted(node, monkeypatch):
+    monkeypatch.setattr(copying, "_NAMED_ROWS_MAX", 2)
+    node.write(*(put(PLAIN, b"k%d" % at, fresh(at), 20) for at in range(9)))
+    node.flip(fresh(1))
+    assert lines(node.salvage())[2:] == [
+        "lost: more rows of shop.plain than this list names",
+        "lost: rows of table shop.plain, named or not: at most 9",
+    ]
+    assert node.rows() == dict(list(ROWS.items())[9:])
+
+
+def test_an_entry_brings_back_no_part_of_a_lost_row_that_was_not_named(ring, monkeypatch):
+    monkeypatch.setattr(copying, "_NAMED_ROWS_MAX", 0)
+    for each in ring:
+        each.write(put(SERIAL, b"k", b"first", 1), metas=[MEMBERS, entry(1, 1, b"a part")])
+        each.write(put(SERIAL, b"k", fresh(0), 2))
+        each.flip(fresh(0))
+    rows, report = together(ring, SERIAL)
+    assert not rows
+    assert "lost: row (0x6b) of table shop.serial" in report
+
+
+@pytest.mark.parametrize(("log", "words"), [(hint_store, "only hints"), (batch_log, "batches")])
+def test_lost_hints_and_logged_batches_are_reported(ring, log, words):
+    ring[0].write(metas=[(log.PREFIX + bytes(24), fresh(0))])
+    ring[0].flip(fresh(0))
+    rows, (line,) = together(ring)
+    assert rows == ROWS
+    assert words in line
+
+
+@pytest.mark.parametrize("field", [b"{", b'"node_id": "', b'"taken_at": "'])
+def test_a_copy_with_a_bad_manifest_is_passed_over_or_salvaged(ring, tmp_path, field):
+    (tmp_path / "alone").mkdir()
+    alone = Node(tmp_path / "alone")
+    for nodes, to in ((ring, tmp_path / "three"), ([alone], tmp_path / "one")):
+        for each in nodes:
+            backup(str(each.home), None, str(to), as_json=True)
+        manifest = to / "home0/manifest.json"
+        manifest.write_bytes(manifest.read_bytes().replace(field, field + b"?"))
+    assert read(tmp_path / "three") == (ROWS, [])
+    assert alone.salvage(source=tmp_path / "three", to=tmp_path / "two")["is_whole"]
+    with pytest.raises(CommandFailed, match=r"manifest\.json is damaged.*anel salvage --from"):
+        read(tmp_path / "one")
+    alone.salvage(source=tmp_path / "one", to=tmp_path / "saved", accept_older=True)
+    assert read(tmp_path / "saved")[0] == ROWS
+
+
 def test_a_sound_store_is_left_alone_and_a_running_one_is_refused(node):
     before = files_in(node.home)
     assert salvage(SalvageOptions(str(node.home)), as_json=False) == 0
@@ -252,7 +327,10 @@ def test_a_built_in_table_without_a_check_is_refused(node):
 def test_a_store_from_before_an_accepted_loss_is_older_and_the_present_one_is_kept(node):
     node.set_aside(is_refilled=True)
     node.write(put(PLAIN, b"since", b"v", 20))
-    assert node.salvage()["not_read"] == [str(node.live.with_name("damaged-1"))]
+    answer = node.salvage()  # As after release 0.7, there is no losses.txt.
+    assert answer["not_read"] == [str(node.live.with_name("damaged-1"))]
+    assert not answer["is_whole"]
+    assert "add --store damaged-1 --accept-older" in lines(answer)[0]
     with pytest.raises(CommandFailed, match="--accept-older"):
         node.salvage(store="damaged-1")
     present = files_in(node.live)

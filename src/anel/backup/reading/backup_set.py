@@ -11,8 +11,7 @@ from anel.backup.manifest import (
     SALVAGED,
     check_files,
     is_instant,
-    manifests_below,
-    read_manifest,
+    read_manifests,
     stored_bytes,
 )
 from anel.backup.reading.copies import SALVAGE_ADVICE, Copies, NodeCopy
@@ -45,28 +44,30 @@ class BackupSet(Copies):
 
     def __init__(self, folder: Path, fetch: Fetch | None = None) -> None:
         self._stores: list[StoreCopy] = []
-        paths = {path: read_manifest(path) for path in manifests_below(folder)}
-        found, copies, damaged = [], [], {}
+        paths, damaged = read_manifests(folder)
+        found, copies = [], []
         for path, manifest in paths.items():
             node = NodeId(bytes.fromhex(manifest["node_id"]))
             try:
-                copies.append(NodeCopy.of(node, self._open(path.parent, manifest, fetch)))
+                copies.append(NodeCopy.of(node, self._open(path, manifest, fetch)))
                 found.append(path)
             except (CommandFailed, CorruptData) as error:
                 if fetch or manifest["format"] == SALVAGED:
                     raise
-                damaged[node] = error
+                damaged[path] = error
         manifests, nodes = [paths[path] for path in found], [copy.node for copy in copies]
         if copies:
             super().__init__(copies, is_instant=is_instant(list(paths.values())))
-        for node, damage in damaged.items():
+        for path, damage in damaged.items():
+            if copies and self.is_salvaged:  # Another store of its node may count in its place.
+                raise CommandFailed(f"{damage.text}; salvage that machine again") from damage
             if not copies or any(map(self.gap, self.tables())):
                 raise type(damage)(f"{damage.text}; {SALVAGE_ADVICE}") from damage
-            self.passed_over[node] = damage.text
+            self.passed_over[path] = damage.text
         self.taken_at: str = min(manifest["taken_at"] for manifest in manifests)
         self.name: str = manifests[0].get("instant", {}).get("id", "")
         self.manifests = dict(zip(nodes, manifests, strict=True))
-        self.folders = {node: path.parent for node, path in zip(nodes, found, strict=True)}
+        self.folders = dict(zip(nodes, found, strict=True))
         self.member_count = len(self.view.members) - len(self.view.out)
         node_bytes = sum(map(stored_bytes, manifests)) // len(manifests)
         self.stored_bytes: int = node_bytes * self.member_count

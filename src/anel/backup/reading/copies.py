@@ -21,6 +21,7 @@ Source: CORRECTNESS 1, 8, 12, 16, 28 and 33.
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from itertools import chain
+from pathlib import Path
 from typing import NamedTuple
 
 from anel.backup.reading.damage import Damage, damage_of
@@ -122,7 +123,7 @@ class Copies:
         is_instant: Whether all copies are of one instant, so that no transaction is torn.
         is_salvaged: Whether some copy has a `Damage`, so that `judging.mend` must be called.
         accepted_images: The old images that are used.
-        passed_over: The damage that was met in the copies of some nodes, and that others cover.
+        passed_over: The damage that was met in some copies, by node or folder; others cover it.
         patches: What `judging.mend` changes in the records.
     """
 
@@ -139,7 +140,7 @@ class Copies:
         for table in self.claimed:
             self.schema = without(self.schema, table)
         self.is_salvaged = any(copy.damage for copy in copies)
-        self.passed_over: dict[NodeId, str] = {}
+        self.passed_over: dict[NodeId | Path, str] = {}
         self.patches: list[Patch] = []
         self.accepted_images: list[NodeCopy] = []
         self._tables = {table.id: table for table in self.tables()}

@@ -26,6 +26,7 @@ class Damage(msgspec.Struct):
     Attributes:
         holes: The ranges in which it may lack records.
         lost_keys: The keys in the holes that are known.
+        unnamed: The ids of the tables that have too many such keys to list them all.
         leaves: The leaves in the holes whose stored summary was current, by their first keys.
         tombstoned: The ids of the tables that may have had partition or range tombstones.
         behind: Why any row or role may be outdated; empty if there is no such reason.
@@ -44,11 +45,16 @@ class Damage(msgspec.Struct):
     lacks_roles: bool = False
     lacks_scripts: bool = False
     accepts_older: bool = False
+    lacks_hints: bool = False
+    lacks_batches: bool = False
+    unnamed: list[bytes] = []
 
     @property
     def has_gaps(self) -> bool:
         lacks_states = self.lacks_entries or self.lacks_roles or self.lacks_scripts
-        return bool(self.holes or self.behind or lacks_states)
+        return bool(
+            self.holes or self.behind or lacks_states or self.lacks_hints or self.lacks_batches
+        )
 
 
 def damage_of(store: CopiedStore) -> Damage | None:

@@ -16,11 +16,9 @@ import msgspec
 from anel.data.mutation import stamp_of_record, suffix_in
 from anel.doors.kit.backups.rows import CopiedStore
 from anel.raft.groups import RECORD
-from anel.raft.log import GROUP, state_in
+from anel.raft.log import GROUP, StoredLog
 from anel.raft.messages import ENTRY, items_in, step_in
 from anel.raft.ranges.ownership import Group, Open, RangeOwnership
-
-_ID = slice(len(GROUP), len(GROUP) + 8)
 
 
 class LateRow(NamedTuple):
@@ -67,12 +65,9 @@ def late_rows(stores: Sequence[CopiedStore], purged: int = 0) -> list[LateRow]:
         for name, record in store.metas(RECORD):
             group = msgspec.msgpack.decode(record, type=Group)
             majorities[name[len(RECORD) :]] = group.majority
-        kept: dict[bytes, dict[bytes, bytes]] = {}
-        for name, value in store.metas(GROUP):
-            kept.setdefault(name[_ID], {})[name[_ID.stop :]] = value
-        for id_, states in kept.items():
-            if id_ in majorities:
-                logs.setdefault(id_, []).append(_log_of(states))
+        for stored in StoredLog.all_in(store.metas(GROUP)):
+            if stored.group in majorities:
+                logs.setdefault(stored.group, []).append(_log_of(stored))
     owned = [span for own in logs.values() for log in own for span in log.ownership.owned]
     rows = []
     for id_, own in logs.items():
@@ -86,19 +81,11 @@ def late_rows(stores: Sequence[CopiedStore], purged: int = 0) -> list[LateRow]:
     return rows
 
 
-def _log_of(states: dict[bytes, bytes]) -> _Log:
-    applied, cut, cut_term = state_in(states.get(b"s"))[:3]
-    entries = [
-        (int.from_bytes(name[1:], "big"), value)
-        for name, value in states.items()
-        if name[:1] == b"e"
-    ]
-    end = (ENTRY.unpack_from(entries[-1][1])[0], entries[-1][0]) if entries else (cut_term, cut)
-    ownership = RangeOwnership()
-    if b"o" in states:
-        ownership = msgspec.msgpack.decode(states[b"o"], type=RangeOwnership)
-    term_ends = {cut_term: cut} | {ENTRY.unpack_from(it)[0]: index for index, it in entries}
-    return _Log(end, [it for index, it in entries if index > applied], ownership, term_ends)
+def _log_of(stored: StoredLog) -> _Log:
+    places = [(stored.compacted_term, stored.compacted)]
+    places += ((ENTRY.unpack_from(entry)[0], index) for index, entry in stored.entries.items())
+    unapplied = [entry for index, entry in stored.entries.items() if index > stored.applied]
+    return _Log(places[-1], unapplied, stored.ownership, dict(places))
 
 
 def _is_last_owner(log: _Log, owned: Sequence[tuple[int, int, int]]) -> bool:

@@ -14,7 +14,8 @@ from operator import xor
 
 from anel.backup.reading.copies import Copies
 from anel.backup.reading.damage import Damage, leaves_in
-from anel.data.mutation import STATIC, TABLE_SIZE, suffix_in
+from anel.backup.reading.transactions import committed_writes
+from anel.data.mutation import STATIC, TABLE_SIZE, prefix_of_key, suffix_in
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Table
 from anel.data.token import TOKEN_BIAS
 from anel.doors.kit.backups.mending import Check, Doubts, Loss, Mender, Outcome
@@ -63,7 +64,10 @@ class _Judge:
         for table in self._tables.values():
             self._weigh(table)
         self._judge_states()
-        keys = sorted({key for _, damage in self._damages for key in damage.lost_keys})
+        self._judge_waiting_writes()
+        unnamed = {table for _, damage in self._damages for table in damage.unnamed}
+        named = (key for _, damage in self._damages for key in damage.lost_keys)
+        keys = sorted({*named, *self._pending_keys(unnamed)})
         doubts.lost_keys = [it for it in keys if it in doubts.lost and not self._is_stored(it)]
         hit = [
             it for it in self._tables.values() if _matters(it) and mender.is_hit(name_of(it))
@@ -83,8 +87,10 @@ class _Judge:
                 for row in mender.lost_rows(name):
                     mender.report(check.name(*row))
         self._backup.patches.append(mender.take_patch())
-        for each in counts:
-            mender.report(each)
+        for table, count in zip(hit, counts, strict=True):
+            if count and table.id in unnamed:
+                mender.report(f"more rows of {name_of(table)} than this list names")
+            mender.report(count)
         return list(mender.losses)
 
     # Where rows are in doubt.
@@ -160,6 +166,30 @@ class _Judge:
             self._older(f"any data of node {short(copy.node)}, because it has missed a purge")
             for table in self._tables:
                 self._doubts.in_doubt.add(table, after(table))
+
+    def _judge_waiting_writes(self) -> None:
+        """Report lost hints and logged batches, for which no majority stands in."""
+        if all(it.is_serial or it.keyspace in OWNERS for it in self._tables.values()):
+            return
+        for node, damage in self._damages:
+            if damage.lacks_hints:
+                self._mender.report(
+                    f"possibly CQL writes at ANY that were only hints on node {short(node)}"
+                )
+            if damage.lacks_batches:
+                self._mender.report(
+                    f"possibly the rest of CQL batches that node {short(node)} had logged, and "
+                    "that were never acknowledged"
+                )
+
+    def _pending_keys(self, tables: set[bytes]) -> Iterator[bytes]:
+        """Yield the keys in some tables that entries of logs and committed transactions change."""
+        backup = self._backup
+        for table in (each for each in self._tables.values() if each.id in tables):
+            yield from dict(backup.chosen(table))
+        for key, raw in backup.static_rows() if tables else ():
+            if key[:TABLE_SIZE] in tables:
+                yield from dict(committed_writes(prefix_of_key(key), raw, backup.row_at))
 
     # What that means for users.
 

@@ -1,8 +1,9 @@
 """Copies all that is certain in a damaged store, and records what the copy lacks."""
 
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
-from itertools import count, groupby
+from itertools import chain, count, groupby
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,7 @@ from anel.backup.targets.progress import Step
 from anel.backup.unfinished import runs_of
 from anel.data import row
 from anel.data.log_entry import LOG_TABLE_ID
-from anel.data.mutation import PARTITION_DELETION, STATIC, prefix_of_key
+from anel.data.mutation import PARTITION_DELETION, STATIC, TABLE_SIZE, prefix_of_key
 from anel.data.redis_rows import SCRIPTS_META
 from anel.data.schema.schema import Table
 from anel.data.schema.schema import decode as decode_schema
@@ -33,7 +34,9 @@ from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
 from anel.paxos.state_store import STATE as PAXOS_META
 from anel.raft.groups import RECORD
-from anel.raft.log import GROUP, state_in
+from anel.raft.log import GROUP, GROUP_ID_SIZE, StoredLog
+from anel.repair.batch_log import PREFIX as BATCHES
+from anel.repair.hint_store import PREFIX as HINTS
 from anel.ring.ring import META as RING_META
 from anel.ring.ring_view import decode as decode_view
 from anel.storage.checkpoint import sizes
@@ -47,7 +50,8 @@ from anel.storage.store import Record
 from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import DIRTY_STATE, HAS_TOMBSTONES, LEAF_STATE, TABLE_STATE, after
 
-GROUP_ID_SIZE = 8
+# Of each table. That is more than an sstable holds, but the loss of one can put all rows in doubt.
+_NAMED_ROWS_MAX = 100_000
 
 
 def copy_store(
@@ -89,10 +93,7 @@ class _Copier:
         stubs = self._copy_records()
         for id_ in (*(table.id for table in tables), LOG_TABLE_ID):
             self._narrowing.narrow(id_)
-        for key in store.records.doubtful:
-            if key not in self._narrowing.current:
-                self._new.records.delete(key)
-                damage.lost_keys += [key] * (key in self._narrowing.holes)
+        self._remove_doubtful()
         self._link_parts(stubs, parts)
         self._merge_changes()
         for table in filter(self._had_tombstones, tables):
@@ -102,6 +103,9 @@ class _Copier:
         if store.views.behind:
             damage.undone_keys += sorted(set(store.views.undone_keys()))
         damage.lacks_scripts = self._has_hole(META + SCRIPTS_META)
+        is_cut = bool(store.views.behind)
+        damage.lacks_hints = len(view.everyone) > 1 and (is_cut or self._has_hole(META + HINTS))
+        damage.lacks_batches = is_cut or self._has_hole(META + BATCHES)
         if store.states.is_lost(META + ROLES_META):
             damage.lacks_roles = True
             self._new.states.delete(META + LOG_META)  # So that another copy's roles are newer.
@@ -116,9 +120,9 @@ class _Copier:
             kind = name[:1]
             if kind in (DIRTY_STATE, LEAF_STATE):
                 self._summaries[name] = value
-            elif name in states.doubtful and name[1:] in (SCHEMA_META, RING_META):
+            elif states.is_doubtful(name) and name[1:] in (SCHEMA_META, RING_META):
                 self._earlier[name[1:]] = value
-            elif name in states.doubtful or name.startswith(META + INDEX_META):
+            elif states.is_doubtful(name) or name.startswith(META + INDEX_META):
                 continue
             elif kind == CHANGE_STATE:
                 self._changes.append((name[1:-NUMBER_SIZE], value))
@@ -154,6 +158,20 @@ class _Copier:
             done_bytes += len(key) + len(value)
             step.report(done_bytes, max(done_bytes, total_bytes))
         return stubs
+
+    def _remove_doubtful(self) -> None:
+        """Remove the values that may be outdated, and note the keys of the first ones."""
+        records, counts = self._store.records, Counter[bytes]()
+        copied = (key for hole in records.holes for key, _ in self._new.records_between(*hole))
+        for key in chain(records.unreadable, copied):
+            if key in self._narrowing.current or not records.is_lost(key):
+                continue
+            self._new.records.delete(key)
+            if key in self._narrowing.holes:
+                counts[key[:TABLE_SIZE]] += 1
+                if counts[key[:TABLE_SIZE]] <= _NAMED_ROWS_MAX:
+                    self._damage.lost_keys.append(key)
+        self._damage.unnamed = [table for table in counts if counts[table] > _NAMED_ROWS_MAX]
 
     def _link_parts(self, stubs: list[Record], target: Path) -> None:
         source, totals, sound = self._store.folder / PARTS, Totals(), set()
@@ -221,21 +239,16 @@ class _Copier:
             return False  # A group may have left no trace.
         ids = {
             name[len(prefix) :][:GROUP_ID_SIZE]: None
-            for prefix in (META + RECORD, META + GROUP)
-            for name, _ in self._new.states_under(prefix)
+            for prefix in (RECORD, GROUP)
+            for name, _ in self._new.metas(prefix)
         }
-        needed = (name for id_ in ids for name in self._states_of(id_, is_lone=is_lone))
-        return not any(map(self._store.states.is_lost, needed))
-
-    def _states_of(self, group: bytes, *, is_lone: bool) -> Iterator[bytes]:
-        prefix = META + GROUP + group
-        yield from (META + RECORD + group, prefix + b"t", prefix + b"s", prefix + b"o")
-        applied = state_in(self._store.state(prefix + b"s"))[0]
-        # The logs of a ring are compared by their last entries, which may be applied ones.
-        for index in count(applied + is_lone):
-            yield (name := prefix + b"e" + index.to_bytes(8, "big"))
-            if index > applied and self._store.state(name) is None:
-                return
+        for id_ in ids:
+            log = StoredLog(id_, self._new.metas(GROUP + id_))
+            # The logs of a ring are compared by their last entries, which may be applied ones.
+            names = RECORD + id_, *log.needed_names(log.applied + is_lone)
+            if any(self._store.states.is_lost(META + name) for name in names):
+                return False
+        return True
 
 
 def manifest_for(copy: Path, cluster_name: str, node: NodeId) -> dict[str, Any]:

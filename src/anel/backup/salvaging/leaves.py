@@ -76,7 +76,7 @@ class Narrowing:
         certain, older = defaultdict[int, int](int), defaultdict[int, int](int)
         counts = Counter[int]()
         for key, value in self._copied(*keys):
-            is_doubtful = key in store.records.doubtful
+            is_doubtful = store.records.is_doubtful(key)
             (older if is_doubtful else certain)[leaf_of(key)] ^= record_hash(key, value)
             counts[leaf_of(key)] += not is_doubtful
         for group in range(first, first + CHUNK_LEAVES, GROUP_LEAVES):

@@ -4,13 +4,13 @@ Such a copy can also become the node's store, because no other node counts on it
 """
 
 from collections.abc import Iterator
+from itertools import count, takewhile
 from pathlib import Path
 from typing import NamedTuple
 
 from anel.backup.reading.copies import Copies
 from anel.backup.reading.damage import META as DAMAGE_META
 from anel.backup.reading.transactions import committed_writes
-from anel.backup.salvaging.copying import GROUP_ID_SIZE
 from anel.backup.salvaging.new_database import NewDatabase
 from anel.backup.salvaging.stores import DamagedStore
 from anel.data import row
@@ -22,13 +22,13 @@ from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
 from anel.programs.transactions.locks import lock_in, unlocked
 from anel.raft.groups import INCARNATION
-from anel.raft.log import GROUP, state_in
+from anel.raft.log import GROUP, StoredLog
 from anel.raft.messages import ENTRY, step_in
 from anel.raft.ranges.keyspaces import META as KEYSPACES_META
 from anel.ring.ring import META as RING_META
 from anel.storage.damaged.key_ranges import KeyRanges
 from anel.storage.key_spaces import META
-from anel.storage.store import Record
+from anel.storage.store import Changes, Record
 from anel.storage.summary import after
 
 # The named states without which a node must not start, besides those of its Raft groups.
@@ -54,7 +54,7 @@ def obstacle(store: DamagedStore, backup: Copies) -> str:
             return f"the node has lost its {noun}"
     if copy.damage.lacks_entries:
         return "the node has lost its Raft state"
-    if None in _compacted_logs(backup, 0).values():
+    if any(step_in(entry) is not None for log in _logs(backup) for entry in _unapplied(log)):
         return "a Raft group of the node was in the middle of a handover"
     return "the store was being refilled" if store.is_recovering else ""
 
@@ -68,14 +68,15 @@ class Settlement(NamedTuple):
 
     pending: list[Record]
     patches: list[Patch]
-    log_states: dict[bytes, bytes | None]
+    log_states: Changes
 
     @classmethod
     def of(cls, backup: Copies, now_ms: int) -> "Settlement":
         pending = [record for table in backup.tables() for record in backup.chosen(table)]
         pending += _unlocking(backup)
         patches = [*backup.patches, _ring_log(backup)]
-        return cls(pending, patches, _compacted_logs(backup, now_ms))
+        states = [each for log in _logs(backup) for each in _emptied(log, now_ms * 1000)]
+        return cls(pending, patches, states)
 
     def write(self, copy: Path) -> None:
         with NewDatabase(copy) as new:
@@ -87,35 +88,26 @@ class Settlement(NamedTuple):
                     new.remove(*keys)
                 for record in patch.written:
                     new.put(*record)
-            for group, state in self.log_states.items():
-                new.drop_states(META + group + b"e")
-                if state is not None:
-                    new.states.put(META + group + b"s", state)
-            new.states.delete(META + DAMAGE_META)
+            for name, state in (*self.log_states, (DAMAGE_META, None)):
+                if state is None:
+                    new.states.delete(META + name)
+                else:
+                    new.states.put(META + name, state)
 
 
-def _compacted_logs(backup: Copies, now_ms: int) -> dict[bytes, bytes | None]:
-    logs: dict[bytes, dict[bytes, bytes]] = {}
-    at = len(GROUP) + GROUP_ID_SIZE
-    for name, value in backup.copies[0].store.metas(GROUP):
-        logs.setdefault(name[:at], {})[name[at:]] = value
-    return {group: _compacted(states, now_ms * 1000) for group, states in logs.items()}
+def _logs(backup: Copies) -> Iterator[StoredLog]:
+    return StoredLog.all_in(backup.copies[0].store.metas(GROUP))
 
 
-def _compacted(states: dict[bytes, bytes], stamp: int) -> bytes | None:
-    """Return a log's state "s" (`anel.raft.log`) once all its entries are applied and deleted.
+def _unapplied(log: StoredLog) -> list[bytes]:
+    indexes = takewhile(log.entries.__contains__, count(log.applied + 1))
+    return [log.entries[index] for index in indexes]
 
-    Applied entries may be lost, so it gets the current term and a stamp above theirs. The result
-    is None if an entry that changes the group's ranges has yet to be applied.
-    """
-    applied, _, _, last_stamp = state_in(states.get(b"s"))
-    while entry := states.get(b"e" + (applied + 1).to_bytes(8, "big")):
-        if step_in(entry) is not None:
-            return None
-        applied, last_stamp = applied + 1, ENTRY.unpack_from(entry)[1]
-    term = int.from_bytes(states.get(b"t", b"")[:8], "big")
-    state = (applied, applied, term, max(stamp, last_stamp)) if applied else state_in(None)
-    return b"".join(number.to_bytes(8, "big") for number in state)
+
+def _emptied(log: StoredLog, stamp: int) -> Changes:
+    """Count a log's entries as applied. Some may be lost, so it gets a stamp above theirs."""
+    stamps = [ENTRY.unpack_from(entry)[1] for entry in _unapplied(log)]
+    return log.emptied(log.applied + len(stamps), max(stamp, log.compacted_stamp, *stamps))
 
 
 def _unlocking(backup: Copies) -> Iterator[Record]:

@@ -9,6 +9,7 @@ from rocksdict import Rdict, WriteOptions
 
 from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE
 from anel.limits import CACHE_BYTES
+from anel.storage.key_spaces import META
 from anel.storage.opening import release
 from anel.storage.parts.states import TOTALS_STATE, Totals
 from anel.storage.parts.stubs import file_of, is_stub
@@ -68,8 +69,9 @@ class NewDatabase:
     def records_between(self, start: bytes, end: bytes) -> Iterator[Record]:
         return _between(self.records, start, end)
 
-    def states_under(self, prefix: bytes) -> Iterator[Record]:
-        return _between(self.states, prefix, after(prefix))
+    def metas(self, prefix: bytes) -> Iterator[Record]:
+        for name, value in _between(self.states, META + prefix, after(META + prefix)):
+            yield name.removeprefix(META), value
 
     def drop_states(self, prefix: bytes) -> None:
         self.states.delete_range(prefix, after(prefix))

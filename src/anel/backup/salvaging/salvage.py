@@ -86,15 +86,39 @@ class Salvage(ExitStack):
         super().__init__()
         self._target, self._stand_in, self._accepts_older = target, stand_in, accepts_older
         self._stores: dict[Origin, list[DamagedStore]] = {}
+        self._opened: list[Path] = []
+        self._given_up: list[Path] = []
         self._settlement: lone.Settlement | None = None
         self.copies: list[Copied] = []
         self.left_out: dict[str, str] = {}
 
     def add_node(self, origin: Origin, folder: StoreFolder, wanted: str | None) -> None:
         self._add(origin, lambda: chosen_stores(folder, wanted, self._open))
+        if (
+            (stores := self._stores[origin])
+            and not wanted
+            and _follows_a_loss(stores[0], origin.node)
+        ):
+            self._given_up += (it for it in folder.stores() if it not in self._opened)
 
     def add_copy(self, origin: Origin, copy: Path, sizes: Mapping[str, int]) -> None:
         self._add(origin, lambda: [self._open(copy, sizes)])
+
+    def add_unlisted_copy(self, copy: Path) -> None:
+        """Add a backup's copy that has lost its manifest, which says whose copy it is."""
+        try:
+            store = self._open(copy, {})
+        except CorruptData as error:
+            self.left_out[str(copy)] = error.text
+            return
+        if store.view is None or len(store.view.everyone) > 1:
+            self.left_out[str(copy)] = f"its {MANIFEST} is damaged"
+            return
+        store.behind = store.views.behind = (
+            f"its {MANIFEST} is damaged, so the end of its commit log cannot be verified"
+        )
+        node = store.view.everyone[0].node
+        self._stores[Origin(f"node-{short(node)}", node, "unknown")] = [store]
 
     def _add(self, origin: Origin, open_stores: Callable[[], list[DamagedStore]]) -> None:
         self._stores[origin] = []
@@ -104,6 +128,7 @@ class Salvage(ExitStack):
             self.left_out[origin.name] = error.text
 
     def _open(self, folder: Path, sizes: Mapping[str, int] | None = None) -> DamagedStore:
+        self._opened.append(folder)
         scratch = self.enter_context(TemporaryDirectory(dir=self._target))
         return self.enter_context(closing(DamagedStore(folder, Path(scratch), sizes)))
 
@@ -164,6 +189,14 @@ class Salvage(ExitStack):
                 verdict.losses = mend(backup, now_ms)
             earlier = dict.fromkeys(loss for origin in self._stores for loss in origin.losses)
             verdict.losses += (
+                Loss(
+                    Outcome.LOST,
+                    f"any data that only {it} has, because its loss was accepted; to go back to "
+                    f"that store, add --store {it.name} --accept-older",
+                )
+                for it in self._given_up
+            )
+            verdict.losses += (
                 Loss(Outcome.LOST, f"earlier data, because {it}") for it in earlier
             )
             if not self.has_peers and len(backup.view.everyone) == 1:
@@ -202,3 +235,13 @@ class Salvage(ExitStack):
         live = root / folder.live.name
         write_durably(live / REPORT, (self._target / REPORT).read_text())
         return folder.replace_with(live)
+
+
+def _follows_a_loss(store: DamagedStore, node: NodeId) -> bool:
+    """Return whether a store may have replaced its node's earlier ones without getting their data.
+
+    Release 0.7 leaves no losses.txt when a loss is accepted.
+    """
+    if (view := store.view) is None or (store.folder / REPORT).exists():
+        return False
+    return len(view.everyone) == 1 or node in dict(view.accepted_losses)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from anel.backup.losses import losses_in, losses_of, note_loss
-from anel.backup.manifest import is_instant, manifests_below, read_manifest
+from anel.backup.manifest import is_instant, read_manifests
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.salvaging.salvage import REPORT, Origin, Salvage, Verdict
 from anel.backup.targets.fetching import local_backup
@@ -69,8 +69,8 @@ def run(options: SalvageOptions) -> dict[str, Any]:
         job = stack.enter_context(Salvage(target, stand_in, accepts_older=options.accept_older))
         for origin, folder in nodes.items():
             job.add_node(origin, folder, options.store)
-        for copy in _copies_in(options.source) if options.source else ():
-            job.add_copy(*copy)
+        if options.source:
+            _add_copies(job, options.source)
         if job.has_peers and options.to is None:
             raise CommandFailed(
                 f"a salvaged store must not rejoin other nodes. If they cannot refill it, {_RESTORE}"
@@ -124,18 +124,16 @@ def _locked_stores(
         raise CommandFailed(f"no node in {data.path} has a store {wanted or 'to salvage'}")
 
 
-def _copies_in(backup: Path) -> Iterator[tuple[Origin, Path, dict[str, int]]]:
-    manifests = {path: read_manifest(path) for path in manifests_below(backup)}
-    losses, may_be_torn = (
-        tuple(losses_of(manifests.values())),
-        not is_instant([*manifests.values()]),
-    )
-    for path, manifest in manifests.items():
-        node = NodeId(bytes.fromhex(manifest["node_id"]))
-        origin = Origin(
-            f"node-{short(node)}", node, manifest["cluster_name"], losses, may_be_torn
-        )
-        yield origin, path.parent, manifest["files"]
+def _add_copies(job: Salvage, backup: Path) -> None:
+    manifests, damaged = read_manifests(backup)
+    losses = tuple(losses_of(manifests.values()))
+    for copy, manifest in manifests.items():
+        node, name = NodeId(bytes.fromhex(manifest["node_id"])), manifest["cluster_name"]
+        may_be_torn = not is_instant([*manifests.values()])
+        origin = Origin(f"node-{short(node)}", node, name, losses, may_be_torn)
+        job.add_copy(origin, copy, manifest["files"])
+    for copy in damaged:
+        job.add_unlisted_copy(copy)
 
 
 @contextmanager

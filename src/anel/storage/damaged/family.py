@@ -32,14 +32,14 @@ class DamagedFamily:
 
     Attributes:
         holes: The ranges in which keys may be lost.
-        doubtful: The known keys whose newest value cannot be read.
+        unreadable: The keys whose values were in a damaged blob file.
     """
 
     def __init__(self, views: Views, family: int) -> None:
         self._views, self._family = views, family
         self._unnamed: dict[tuple[str, tuple[int, ...]], TableFile | None] = {}
         self.holes = KeyRanges()
-        self.doubtful: dict[bytes, None] = {}
+        self.unreadable: list[bytes] = []
 
     def get(self, key: bytes, without: tuple[int, ...] = ()) -> bytes | None:
         """Return a key's newest value, or None if it certainly has none.
@@ -63,10 +63,14 @@ class DamagedFamily:
             return True
         return False
 
+    def is_doubtful(self, key: bytes) -> bool:
+        """Return whether a key that the scan has reached `is_lost`; outside holes it reads nothing."""
+        return key in self.holes and self.is_lost(key)
+
     def scan(
         self, start: bytes = b"", end: bytes = _END, without: tuple[int, ...] = ()
     ) -> Iterator[Record]:
-        """Yield the records in order. The value of a key in `doubtful` may be outdated.
+        """Yield the records in order. The value of a key that `is_doubtful` may be outdated.
 
         Raises:
             CorruptData: The damage is of an unknown kind.
@@ -104,7 +108,8 @@ class DamagedFamily:
         try:
             return self.get(key)
         except CorruptData:
-            self.doubtful[key] = None
+            if older is None:
+                self.unreadable.append(key)
             self.holes.add(*only(key))
             return older
 
