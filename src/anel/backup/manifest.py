@@ -1,9 +1,8 @@
 """Writes, finds and reads manifest.json, which describes one node's copy in a backup."""
 
 import json
-import time
 from collections.abc import Iterable
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -34,6 +33,7 @@ def manifest_of(
     node: NodeId,
     view: RingView,
     schema: Schema,
+    now_s: float,
     *,
     has_changes: bool,
     is_recovering: bool,
@@ -43,7 +43,7 @@ def manifest_of(
     return {
         "format": WITH_CHANGES if has_changes else FORMAT,
         "release": __version__,
-        "taken_at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+        "taken_at": f"{datetime.fromtimestamp(int(now_s), UTC):%Y-%m-%dT%H:%M:%SZ}",
         "cluster_name": cluster_name,
         "node_id": node.hex(),
         "ring_id": view.ring_id.hex(),
@@ -102,7 +102,7 @@ def read_manifests(folder: Path) -> tuple[dict[Path, dict[str, Any]], dict[Path,
 
 
 def _manifests_in(folder: Path, *depths: int) -> list[Path]:
-    return sorted(path for depth in depths for path in folder.glob("*/" * depth + MANIFEST))
+    return [path for depth in depths for path in sorted(folder.glob("*/" * depth + MANIFEST))]
 
 
 def _check_collected(folder: Path, manifests: dict[Path, dict[str, Any]]) -> None:

@@ -148,6 +148,7 @@ class DiskCheckpoints:
             node.settings.node,
             node.ring.view,
             node.schema.schema,
+            time.time(),
             has_changes=bool(store.large.waiting),
             is_recovering=store.recovering,
             runs=runs_in(store, node.schema.schema),

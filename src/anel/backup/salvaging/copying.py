@@ -251,7 +251,7 @@ class _Copier:
         return True
 
 
-def manifest_for(copy: Path, cluster_name: str, node: NodeId) -> dict[str, Any]:
+def manifest_for(copy: Path, cluster_name: str, node: NodeId, now_s: float) -> dict[str, Any]:
     """Return the manifest of a copy that is closed, without its files."""
     with closing(StoreCopy(copy / "db")) as store:
         schema = opened_schema(store)
@@ -260,6 +260,7 @@ def manifest_for(copy: Path, cluster_name: str, node: NodeId) -> dict[str, Any]:
             node,
             opened_view(store),
             schema,
+            now_s,
             has_changes=False,
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),

@@ -204,7 +204,7 @@ class Salvage(ExitStack):
                 self._settlement = lone.Settlement.of(backup, now_ms)
         return verdict
 
-    def complete(self, verdict: Verdict) -> None:
+    def complete(self, verdict: Verdict, now_s: float) -> None:
         """Write the report and the manifests, which make the result a backup."""
         if verdict.is_final or verdict.losses:
             lines = [printable(": ".join(loss)) for loss in verdict.losses] or [
@@ -215,7 +215,7 @@ class Salvage(ExitStack):
             if self._settlement is not None:
                 self._settlement.write(folder)
             manifest = with_files(
-                manifest_for(folder, origin.cluster_name, origin.node), folder
+                manifest_for(folder, origin.cluster_name, origin.node, now_s), folder
             )
             if self._settlement is None:
                 manifest["format"] = SALVAGED

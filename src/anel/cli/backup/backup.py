@@ -368,6 +368,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             node,
             opened_view(store),
             schema,
+            time.time(),
             has_changes=store.has_changes,
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
-from anel.backup.manifest import WITH_CHANGES
-from anel.backup.reading.backup_set import BackupSet, is_instant
+from anel.backup.manifest import WITH_CHANGES, is_instant
+from anel.backup.reading.backup_set import BackupSet
 from anel.backup.targets.fetching import LocalBackup
 from anel.backup.twin import TwinNode, twin_nodes
 from anel.cli.backup.backup import copy_nodes

@@ -80,7 +80,7 @@ def run(options: SalvageOptions) -> dict[str, Any]:
             time.time_ns() // 1_000_000, is_whole_ring=not nodes or data.read() is not None
         )
         _refuse(verdict, options)
-        job.complete(verdict)
+        job.complete(verdict, time.time())
         answer = _answer(job, verdict, list(nodes.values()))
         if options.to is not None:
             return answer | {"backup": str(target), "report": str(target / REPORT)}

@@ -86,7 +86,7 @@ class SomeKeys:
         return iter(())  # Only plain tables have hints.
 
     def _candidates(self, table: Table, start: bytes, end: bytes) -> Iterable[Record]:
-        database, spans = self._database, []
+        database, spans = self._database, list[tuple[bytes, bytes]]()
         if not self._matchers:
             for name in sorted(self._names):
                 prefix = partition_prefix(database.tag_of(name))
