@@ -16,7 +16,7 @@ Source: CORRECTNESS 19; decision 0071.
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from functools import partial
 from itertools import starmap
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from anel.data.mutation import TABLE_SIZE, prefix_of_key
 from anel.derived.limited import Limited
@@ -87,6 +87,12 @@ class GroupEvaluation(Evaluation):
     ) -> None:
         super().__init__(member.host, own_since, now_ms, pause)
         self._member = member
+
+    @property
+    def opened(self) -> Mapping[bytes, AppliedRows]:
+        """The rows that the latest cross-partition program has read, by partition."""
+        assert self.partitions is not None
+        return cast("dict[bytes, AppliedRows]", self.partitions.opened)
 
     def fork(self) -> "GroupEvaluation":
         """Return an evaluation at the present time, with a copy of this one's changes."""

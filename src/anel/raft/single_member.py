@@ -6,21 +6,29 @@
 
 There is no follower to replicate to, and a local client never retries, so neither a log entry nor
 a cached result is needed. Snapshots and handovers copy the rows, so they include these writes.
+A Redis program may use several partitions, since the one write is atomic. A program that changes
+nothing is answered like a read: as soon as the rows that it saw are on disk.
+
 Anything unusual, such as a truncation, a script, a long program or a slow disk, falls back to the log.
 
 Source: CORRECTNESS 5 and 16.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
 from anel.coordinator.tracing import Tracer
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import OutcomeUnknown, ReadTimeout
 from anel.programs.port import ProgramRequest
-from anel.programs.program import LEADER_ONLY
-from anel.raft.evaluation import Evaluation
+from anel.programs.program import LEADER_ONLY, Language, Program
+from anel.raft.cross_partition import GroupEvaluation
+from anel.raft.evaluation import AppliedRows, Evaluation, OneRow
 from anel.raft.member import GroupHost, Member
+from anel.raft.messages import ClientRequest
+from anel.storage.store import Record
+
+_ACROSS_TAGS = Language.RESP_ACROSS_TAGS
 
 
 class SingleMemberPath:
@@ -49,7 +57,7 @@ class SingleMemberPath:
         if (
             member is None
             or not self._can_bypass_log(member, program.prefix)
-            or program.language in LEADER_ONLY
+            or (program.language in LEADER_ONLY and not _is_redis_write(program))
             or self._host.plain.applies_to(program)
         ):
             return False
@@ -95,6 +103,7 @@ class SingleMemberPath:
         queue, self._queue = self._queue, []
         first = clock.several(len(queue))
         answers: list[tuple[ProgramRequest, bytes]] = []
+        unchanged: list[tuple[ProgramRequest, bytes, Iterable[AppliedRows | OneRow]]] = []
         fallbacks: list[ProgramRequest] = []
         for stamp, request in enumerate(queue, first):
             program = request.program
@@ -110,18 +119,46 @@ class SingleMemberPath:
                 fallbacks.append(request)
                 continue
             try:
-                outcome, rows = Evaluation(host, member.lead.own_since).run(program, stamp)
+                answer, changes, read = self._evaluate(member, program, stamp)
             except Exception:  # noqa: BLE001 - The leader will hit the same error and report it.
                 fallbacks.append(request)
+                continue
+            for prefix, records in changes.items():
+                host.batch.merge(prefix, records, read[prefix].as_stored)
+            if changes:
+                answers.append((request, answer))
             else:
-                host.batch.merge(program.prefix, outcome.records, rows.as_stored)
-                answers.append((request, outcome.answer))
-        if answers:
-            host.batch.flush()  # Other requests may be answered before the end of the tick.
-            host.counters.logged += len(answers)
-            self._answer_later(answers)
+                unchanged.append((request, answer, read.values()))
+        # From here on requests may be answered, and the store knows which rows are not on disk.
+        host.batch.flush()
+        host.counters.logged += len(answers) + len(unchanged)
         for request in fallbacks:
             self._fall_back(request)
+        for request, answer, seen in unchanged:
+            if self._are_durable(seen):
+                request.done(answer)
+            else:
+                answers.append((request, answer))
+        if answers:
+            self._answer_later(answers)
+
+    def _evaluate(
+        self, member: Member, program: Program, stamp: int
+    ) -> tuple[bytes, Mapping[bytes, Sequence[Record]], Mapping[bytes, AppliedRows | OneRow]]:
+        """Return a write's answer, and by partition its changes and the rows that it read."""
+        assert member.lead is not None
+        if program.language is _ACROSS_TAGS:
+            evaluation = GroupEvaluation(member, member.lead.own_since)
+            changes = evaluation.run_across(ClientRequest((stamp, 0), 0, False, program), stamp)
+            return *changes, evaluation.opened
+        outcome, rows = Evaluation(self._host, member.lead.own_since).run(program, stamp)
+        records = {program.prefix: outcome.records} if outcome.records else {}
+        return outcome.answer, records, {program.prefix: rows}
+
+    def _are_durable(self, seen: Iterable[AppliedRows | OneRow]) -> bool:
+        batch = self._host.batch  # The store knows nothing of rows that still wait there.
+        is_stored = not (batch.is_held_up or batch.is_broken)
+        return is_stored and all(rows.are_durable for rows in seen)
 
     def _answer_later(self, answers: list[tuple[ProgramRequest, bytes]]) -> None:
         self._number += 1
@@ -148,3 +185,8 @@ class SingleMemberPath:
             for request in late:
                 kind = OutcomeUnknown if request.program.writes else ReadTimeout
                 request.done(kind(request.level, 1, 0))
+
+
+def _is_redis_write(program: Program) -> bool:
+    """Unlike a bundle, such a program takes and releases no locks, whose waiters the leader has."""
+    return program.language is _ACROSS_TAGS and program.writes

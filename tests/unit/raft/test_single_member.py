@@ -1,12 +1,17 @@
 """Under test: anel.raft.single_member: programs of the only copy change rows, and no log."""
 
+from random import Random
+
 import pytest
 
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.protocol.reply import bulks
 from anel.errors import Overloaded
+from anel.raft import single_member
 from anel.raft.member import Member
+from anel.raft.single_member import SingleMemberPath
+from anel.raft.write_batch import WriteBatch
 from anel.simulation.checkers.sequential import UNKNOWN, Action, Add, Get
 from anel.simulation.ring import SimulatedRing, table_of
 from anel.simulation.workloads.conditional_clients import (
@@ -62,6 +67,23 @@ class OneNode:
         self.world.run(100)
         return bytes(replies).split()
 
+    def lose_power(self, seed: int) -> None:
+        """Start again on what was synced, and on a random part of the later writes."""
+        self.machine.random, self.machine.sync_ms = Random(seed), 1
+        self.ring.crash(0)
+        self.ring.start(0)
+        assert self.world.run(5_000, lambda: self.machine.serves and bool(self.member.lead))
+
+
+def refuse(*_: object) -> None:
+    raise Overloaded("the disk cannot keep up")
+
+
+@pytest.fixture
+def logged(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Send writes on several tags through the log, which they take behind a script."""
+    monkeypatch.setattr(single_member, "_is_redis_write", lambda _: False)
+
 
 def test_programs_of_one_tick_see_each_other_and_no_entry_is_logged() -> None:
     one = OneNode()
@@ -97,9 +119,6 @@ def test_a_disk_that_stands_still_leaves_nobody_without_an_answer() -> None:
 def test_a_read_waits_for_rows_that_the_disk_does_not_take(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def refuse(*_: object) -> None:
-        raise Overloaded("the disk cannot keep up")
-
     one = OneNode()
     monkeypatch.setattr(one.machine.store, "write_rows", refuse)
     count = one.ask(Add(1))
@@ -131,6 +150,7 @@ def test_a_program_on_a_table_that_is_being_truncated_waits_for_that() -> None:
 
 
 @pytest.mark.parametrize("syncs", [True, False])
+@pytest.mark.usefixtures("logged")
 def test_a_pipelined_get_sees_the_logged_write_before_it(syncs: bool) -> None:
     one = OneNode()
     if not syncs:
@@ -138,6 +158,7 @@ def test_a_pipelined_get_sees_the_logged_write_before_it(syncs: bool) -> None:
     assert one.run(b"SET a 1", b"MSET a 2 b 2", b"GET a") == [b"+OK", b"+OK", b"$1", b"2"]
 
 
+@pytest.mark.usefixtures("logged")
 def test_a_pipelined_set_outlasts_the_logged_write_before_it() -> None:
     one = OneNode()
     one.skip_fsyncs()
@@ -145,6 +166,7 @@ def test_a_pipelined_set_outlasts_the_logged_write_before_it() -> None:
     assert one.run(b"GET a") == [b"$1", b"2"]
 
 
+@pytest.mark.usefixtures("logged")
 def test_a_client_that_has_overwritten_part_of_an_entry_sees_the_rest() -> None:
     one = OneNode()
     one.skip_fsyncs()
@@ -156,6 +178,7 @@ def test_a_client_that_has_overwritten_part_of_an_entry_sees_the_rest() -> None:
     assert not one.member.host.unapplied
 
 
+@pytest.mark.usefixtures("logged")
 def test_a_get_waits_for_a_logged_renewal_of_a_key_that_has_expired_meanwhile() -> None:
     one = OneNode()
     one.run(b"SET lease mine PX 150")
@@ -165,3 +188,104 @@ def test_a_get_waits_for_a_logged_renewal_of_a_key_that_has_expired_meanwhile() 
     replies = one.send(b"GET lease")
     one.world.run(1_000)
     assert replies.split() == [b"$4", b"mine"]
+
+
+# What Celery sends when a worker takes a task, and when it has done it.
+TAKE = (b"MULTI", b"ZADD index 1 task", b"HSET unacked task body", b"EXEC")
+FINISH = (b"MULTI", b"ZREM index task", b"HDEL unacked task", b"EXEC")
+
+
+def test_a_transaction_on_several_tags_takes_no_entry() -> None:
+    one = OneNode()
+    last = one.member.log.last
+    assert one.run(*TAKE)[-2:] == one.run(*FINISH)[-2:] == [b":1", b":1"]
+    assert one.member.log.last == last
+
+
+def test_writes_that_change_nothing_do_not_wait_for_the_disk() -> None:
+    one = OneNode()
+    one.run(b"SET lock mine")
+    one.machine.sync_ms = 60_000
+    assert one.run(b"INCR unrelated") == []
+    assert one.run(b"RPOP queue", b"SETNX lock yours", b"DEL a b") == [b"$-1", b":0", b":0"]
+
+
+def test_transactions_and_commands_of_one_tick_see_each_other() -> None:
+    one = OneNode()
+    both = (b"MULTI", b"INCR a", b"INCR b", b"EXEC")
+    for commands in (both, (b"INCR b",), both, (b"MSETNX c 1 b 0",)):
+        one.send(*commands)
+    one.world.run(100)
+    assert one.run(b"MGET a b c") == b"*3 $1 2 $1 3 $-1".split()
+
+
+def check_power_loss(
+    *, witness: bytes = b"", gap_ms: int = 0, is_held_up: bool = False
+) -> None:
+    """A transaction is whole or absent, and it is whole once it or a witness of it was answered."""
+    for seed in range(6):
+        one = OneNode()
+        one.machine.sync_ms = 60_000
+        with pytest.MonkeyPatch.context() as patch:
+            if is_held_up:
+                patch.setattr(one.machine.store, "write_rows", refuse)
+            written = one.send(b"MSETNX a 1 b 1")
+            if gap_ms:
+                one.world.run(gap_ms)
+            refused = one.send(witness) if witness else b""
+            one.world.run(50)
+        one.lose_power(seed)
+        allowed = [[b":2"]] if written or refused else [[b":2"], [b":0"]]
+        assert one.run(b"EXISTS a b") in allowed, "lost or torn"
+
+
+def answers_before_the_fsync(patch: pytest.MonkeyPatch) -> None:
+    def answer(_, answers):
+        for request, result in answers:
+            request.done(result)
+
+    patch.setattr(SingleMemberPath, "_answer_later", answer)
+
+
+def each_partition_is_a_write(patch: pytest.MonkeyPatch) -> None:
+    merge = WriteBatch.merge
+    patch.setattr(
+        WriteBatch, "merge", lambda batch, *rest: merge(batch, *rest) or batch.flush()
+    )
+
+
+def unchanged_answers_at_once(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(SingleMemberPath, "_are_durable", lambda *_: True)
+
+
+def only_the_first_partition_counts(patch: pytest.MonkeyPatch) -> None:
+    real = SingleMemberPath._are_durable
+    patch.setattr(SingleMemberPath, "_are_durable", lambda path, seen: real(path, [*seen][:1]))
+
+
+def only_the_store_is_asked(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(
+        SingleMemberPath, "_are_durable", lambda _, seen: all(it.are_durable for it in seen)
+    )
+
+
+def the_store_is_asked_before_the_write(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(WriteBatch, "flush", lambda _: None)
+
+
+@pytest.mark.parametrize(
+    ("plant", "schedule"),
+    [
+        (answers_before_the_fsync, {}),
+        (each_partition_is_a_write, {}),
+        (unchanged_answers_at_once, {"witness": b"SETNX b 2", "gap_ms": 5}),
+        (only_the_first_partition_counts, {"witness": b"MSETNX c 2 b 2", "gap_ms": 5}),
+        (only_the_store_is_asked, {"witness": b"MSETNX c 2 b 2", "is_held_up": True}),
+        (the_store_is_asked_before_the_write, {"witness": b"MSETNX c 2 b 2"}),
+    ],
+)
+def test_a_power_loss_belies_no_answer_unless_a_bug_is_planted(monkeypatch, plant, schedule):
+    check_power_loss(**schedule)
+    plant(monkeypatch)
+    with pytest.raises(AssertionError, match="lost or torn"):
+        check_power_loss(**schedule)
