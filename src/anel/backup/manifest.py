@@ -23,7 +23,7 @@ from anel.storage.store_copy import is_deferred
 FORMAT = 1  # The format of manifest.json and of the checkpoint's folder.
 # The format if large rows have pending changes, which earlier releases would miss.
 WITH_CHANGES = 2
-WITH_PARTS = 3  # It has part files, and may have such changes too.
+WITH_PARTS = 3  # It may have part files and packed hashes too.
 SALVAGED = 4  # It may have holes too (`anel.backup.reading.damage`).
 MANIFEST = "manifest.json"
 
@@ -36,12 +36,13 @@ def manifest_of(
     now_s: float,
     *,
     has_changes: bool,
+    has_new_forms: bool,
     is_recovering: bool,
     runs: Iterable[Run],
 ) -> dict[str, Any]:
     """Return the manifest of a checkpoint taken now, without its files and instant."""
     return {
-        "format": WITH_CHANGES if has_changes else FORMAT,
+        "format": WITH_PARTS if has_new_forms else WITH_CHANGES if has_changes else FORMAT,
         "release": __version__,
         "taken_at": f"{datetime.fromtimestamp(int(now_s), UTC):%Y-%m-%dT%H:%M:%SZ}",
         "cluster_name": cluster_name,

@@ -301,6 +301,7 @@ class NodeParts:
             ),
         )
         self.groups.has_bundles = settings.bundles
+        self.groups.allows_new_forms = self.history.allows_new_forms
         self._raft_engine = RaftEngine(services, self.groups)
         self.single_copy = single_copy = SingleCopy(
             services, self._is_settled, self.groups.unapplied, self.groups.local_reads.read_row

@@ -9,7 +9,8 @@ A ring that release 0.1 or 0.2 has served also keeps some of that release's defa
 gossip that, so nodes that join later keep them too.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 
 import msgspec
 
@@ -28,6 +29,13 @@ class _History(msgspec.Struct, frozen=True, array_like=True):
     is_upgraded: bool
 
 
+def may_hold_new_forms(get_meta: Callable[[bytes], bytes | None]) -> bool:
+    """Return whether a store, or its copy, may have rows that release 0.7 would misread."""
+    stored = get_meta(_NAME)
+    level = msgspec.msgpack.decode(stored, type=_History).level if stored else 0
+    return level >= Feature.RELEASE_0_8
+
+
 class RingHistory:
     """Remembers the ring's feature level, and whether an earlier release has served the ring."""
 
@@ -36,7 +44,9 @@ class RingHistory:
     ) -> None:
         self._own_level = own_level
         self._store = store
-        store.parts.is_allowed = lambda: self.all_support(Feature.RELEASE_0_8)
+        store.parts.is_allowed = self.allows_new_forms = partial(
+            self.all_support, Feature.RELEASE_0_8
+        )
         self._membership = membership
         self._ring = ring
         self._history = _History(0, is_upgraded=False)
@@ -130,6 +140,8 @@ class RingHistory:
         if (level, is_upgraded) != (history.level, history.is_upgraded):
             self._keep(_History(level, is_upgraded))
         self._updated_epoch = self._ring.epoch
+        if level >= Feature.RELEASE_0_8:  # Any leader may now send rows that 0.7 would misread.
+            self._store.parts.raise_format()
 
     def _keep(self, history: _History) -> None:
         self._history = history

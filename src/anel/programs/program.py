@@ -52,7 +52,7 @@ class Language(IntEnum):
 CROSS_PARTITION = frozenset((Language.BUNDLE, Language.RESP_ACROSS_TAGS))
 """The languages whose evaluators get a whole group's rows (`anel.programs.partitions`)."""
 LEADER_ONLY = CROSS_PARTITION | {Language.NOTHING}
-"""The languages that take none of the engine's fast paths."""
+"""The languages that take no fast path for reads."""
 RESTAMPING = frozenset((Language.RESP, Language.RESP_ACROSS_TAGS))
 """The languages whose evaluators call `Moment.restamp`, so that writes may pass their long ones."""
 
@@ -155,6 +155,7 @@ class Moment(NamedTuple):
         restamp: Set for a long program that other writes pass. The evaluator calls it with
             `timestamp` just before it builds its records, and stamps them with the result.
         over_limit: The text of the refusal, if `is_full` stands for a size limit and not for disks.
+        allows_new_forms: Every member can read the stored forms that this release adds.
     """
 
     timestamp: int
@@ -164,6 +165,7 @@ class Moment(NamedTuple):
     relied_on: list[int] | None = None
     restamp: Callable[[int], int] | None = None
     over_limit: str = ""
+    allows_new_forms: bool = False
 
     def has_passed(self, expire_at_ms: int) -> bool:
         """Return whether an expiry time has passed on every node's clock (CORRECTNESS 18).

@@ -11,6 +11,7 @@ parts write a deletion in its place: the purge spares the elements of a head tha
 Source: CORRECTNESS 8, 14 and 15.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from functools import partial
@@ -20,6 +21,7 @@ import msgspec
 
 from anel.data import row
 from anel.data.element_lives import head_suffix, with_life
+from anel.data.packed_hashes import unpacked_rows
 from anel.data.redis_rows import KEY_EXPIRY, head_with_life, is_plain_string, life_of
 from anel.errors import CorruptData
 from anel.programs.program import Moment, Outcome
@@ -101,7 +103,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         count = 1 + len(elements)
         stored = rows[suffix]
         if stored and (present := KEY_EXPIRY.resolved(row.decode(stored), now_ms)):
-            if is_same(row.encode(present), head, elements, partial(map, partial(_read, rows))):
+            read = partial(map, partial(_read, rows))
+            if is_same(suffix, row.encode(present), head, elements, read):
                 answer.same += count
             else:
                 answer.kept += count
@@ -128,17 +131,22 @@ def _by_key(rows: Sequence[Record]) -> Iterator[Sequence[Record]]:
 
 
 def is_same(
+    suffix: bytes,
     present: bytes,
     head: bytes,
     elements: Sequence[Record],
     read: Callable[[Iterable[bytes]], Iterable[bytes]],
 ) -> bool:
-    """Return whether an existing key has this head and these elements, apart from their life.
+    """Return whether an existing key has this head and these elements, apart from life and form.
 
     Args:
         read: Yields the ring's rows with some suffixes.
     """
-    life = life_of(present)
+    (_, present), *own_fields = unpacked_rows(suffix, present)
+    (_, head), *fields = unpacked_rows(suffix, head)
+    elements, life = fields or elements, life_of(present)
+    if own_fields:
+        read = partial(map, defaultdict(bytes, own_fields).__getitem__)
     if content(present) != content(head_with_life(head, life) if life else head):
         return False
     found = zip(read(with_life(at, life) for at, _ in elements), elements, strict=True)

@@ -36,6 +36,7 @@ from anel.env import NodeId
 from anel.errors import AnelError, DiskFailed
 from anel.node.checkpoints import Instant
 from anel.node.node import Node
+from anel.node.ring_history import may_hold_new_forms
 from anel.storage.checkpoint import Checkpoint
 from anel.storage.parts.copies import PARTS, damage_text, link_listed
 from anel.storage.parts.folder import hold
@@ -150,6 +151,7 @@ class DiskCheckpoints:
             node.schema.schema,
             time.time(),
             has_changes=bool(store.large.waiting),
+            has_new_forms=may_hold_new_forms(store.get_meta),
             is_recovering=store.recovering,
             runs=runs_in(store, node.schema.schema),
         ) | losses_for_manifest(

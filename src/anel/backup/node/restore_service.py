@@ -157,7 +157,13 @@ class Restoring:
             name_of(table): TableFacts(life_of(table), table.is_serial, table.claim)
             for table in tables
         }
-        return Begun(view.ring_id.hex(), facts, view.is_database_0_single, runs_0_7=True)
+        return Begun(
+            view.ring_id.hex(),
+            facts,
+            view.is_database_0_single,
+            runs_0_7=True,
+            runs_0_8=self._node.history.allows_new_forms(),
+        )
 
     def _find(self, name: str) -> Table | None:
         keyspace, _, table = name.partition(".")

@@ -24,6 +24,7 @@ class Link(ABC):
     """A connection to a ring. A subclass supplies the transport and the clock."""
 
     batch_bytes = RESTORE_BATCH_BYTES  # Of the rows in one request.
+    runs_0_8 = False  # Whether all nodes do, as the reply to `begin` has said.
     _ahead_ms = 0  # Of the ring's clock.
 
     @abstractmethod
@@ -47,7 +48,9 @@ class Link(ABC):
     ) -> dict[str, Any]:
         """Create the parts of a schema that the ring lacks, if its other tables are empty."""
         claims = {"claim": claim} if claim else {}  # Release 0.5 lacks the field.
-        return self._ask("begin", schema=encode(schema), may_hold=list(may_hold), **claims)
+        begun = self._ask("begin", schema=encode(schema), may_hold=list(may_hold), **claims)
+        self.runs_0_8 = bool(begun.get("runs_0_8"))
+        return begun
 
     def change_claims(
         self, step: str, lives: Mapping[str, str], claim: str = ""

@@ -14,6 +14,7 @@ from anel.backup.restoring.writer import OUTCOMES, Writer
 from anel.data import row
 from anel.data.dynamodb_rows import is_dynamodb_table, read_item
 from anel.data.mutation import ROW
+from anel.data.packed_hashes import unpacked_rows
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape, shape_of
@@ -222,6 +223,17 @@ class SerialCopy(TableCopy):
 class KeyCopy(TableCopy):
     """Copies Redis keys: as many whole ones as fit into a request, and large ones in parts."""
 
+    def _records(self, start: bytes) -> Iterable[Record]:
+        stored = super()._records(start)
+        if self._link.runs_0_8:
+            return stored
+        return chain.from_iterable(  # Release 0.7 cannot read packed hashes.
+            unpacked_rows(key, raw)
+            if key.startswith(ROW, len(partition_of(key)))
+            else [(key, raw)]
+            for key, raw in stored
+        )
+
     def _copy(self, records: Iterable[Record], start: bytes) -> None:
         bytes_max = self._link.batch_bytes
         live = living(self._table, records, self._link.now_ms())
@@ -269,7 +281,7 @@ class KeyCopy(TableCopy):
             def read(suffixes: Iterable[bytes], prefix: bytes = prefix) -> Iterator[bytes]:
                 return self._get(prefix + each for each in suffixes)
 
-            if not is_same(present, head, by_suffix, read):
+            if not is_same(key[len(prefix) :], present, head, by_suffix, read):
                 yield key
 
     def _copy_large_key(self, part: list[Record], later: Iterator[list[Record]]) -> None:

@@ -32,6 +32,7 @@ from anel.limits import SMALL_WRITE_BYTES_MAX
 from anel.metadata.log_store import META as LOG_META
 from anel.metadata.roles import META as ROLES_META
 from anel.metadata.schema import META as SCHEMA_META
+from anel.node.ring_history import may_hold_new_forms
 from anel.paxos.state_store import STATE as PAXOS_META
 from anel.raft.groups import RECORD
 from anel.raft.log import GROUP, GROUP_ID_SIZE, StoredLog
@@ -262,6 +263,7 @@ def manifest_for(copy: Path, cluster_name: str, node: NodeId, now_s: float) -> d
             schema,
             now_s,
             has_changes=False,
+            has_new_forms=may_hold_new_forms(store.get_meta),
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),
         )

@@ -48,6 +48,7 @@ from anel.env import NodeId
 from anel.errors import AnelError, DiskFailed
 from anel.limits import BACKUP_TAKE_S
 from anel.node.checkpoints import Instant
+from anel.node.ring_history import may_hold_new_forms
 from anel.printable import printable
 from anel.repair.purging import META as PURGE_META
 from anel.repair.purging import Kept, Phase, unpack_kept
@@ -370,6 +371,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             schema,
             time.time(),
             has_changes=store.has_changes,
+            has_new_forms=may_hold_new_forms(store.get_meta),
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),
         ) | losses_for_manifest(source, node, lacks_parts=store.has_lost_parts)

@@ -11,6 +11,7 @@ from anel.data.schema.table_shape import TableShape, shape_of
 from anel.doors.cql.backend import CqlBackend, RowSource
 from anel.doors.cql.dynamodb_data import without_bookkeeping
 from anel.doors.cql.functions.context import Context
+from anel.doors.cql.hash_rows import HashRows
 from anel.doors.cql.prepared import StatementCache
 from anel.doors.cql.redis_data import is_redis_data, shown
 from anel.doors.cql.row_view import RowView
@@ -88,7 +89,7 @@ class Catalog:
         self.traces = Traces(backend.now, self.context, own.address, backend.share_trace)
         self.clients: dict[Client, None] = {}
         self._serial_rows = serial = SerialRows(backend, backend.programs)
-        self._redis_rows = RowView(serial, lambda raw: shown(raw, backend.now_ms()))
+        self._redis_rows = RowView(HashRows(serial), lambda raw: shown(raw, backend.now_ms()))
         self._dynamodb_rows = RowView(serial, without_bookkeeping)
         self._shapes: dict[bytes, TableShape] = {}
         self.warnings: dict[str, None] = {}

@@ -17,6 +17,7 @@ from collections.abc import Iterable
 from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
+from anel.data.packed_hashes import split_head
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, tag_of
 from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
@@ -31,11 +32,12 @@ TTL_KEPT_MAX = (1 << 32) - 1  # A TTL has four bytes, but EXPIREAT may name any 
 
 
 def shown(raw: bytes, now_ms: int) -> bytes:
-    """Return a row as CQL sees it, with the key's expiry applied to its cells.
+    """Return a row as CQL sees it, without packed fields, and with the key's expiry in its cells.
 
     Raises:
         CorruptData: The bytes are not a row.
     """
+    raw, _ = split_head(raw)
     if EXPIRY not in raw:
         # The common case. Both cell names start with it; false matches are harmless.
         return raw

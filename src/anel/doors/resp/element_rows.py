@@ -10,7 +10,7 @@ They follow the key's head row (`layout`) in the same partition::
     list          p position          an element
     set           m member            empty, and \0place: its place
                   p place             the member there
-    hash          the same            value of `m`: the field's value
+    hash          the same            value of `m`: the field's value; but see `anel.data.packed_hashes`
     sorted set    the same            value of `m`: the score, as text
                   s score member      the score again, in order
                   r number            a node of the index of ranks (`programs.types.rank_index`)

@@ -71,6 +71,8 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
     if head is None or head.type == KeyType.STRING:
         return True
     state, extras = State.unpack(head.value), _EXTRAS.get(head.type, ())
+    if head.type == KeyType.HASH and state.rest:  # Its fields are packed into the head.
+        return True
     start = life_start(decode_bytes(suffix, 1)[0], state.life)
     kinds = Counter(
         each[len(start) :][:1] for each, _ in partition.rows(rows) if each != suffix

@@ -153,12 +153,14 @@ class PartFiles:
         kept = _INODES_KEPT + self.count // _FILES_PER_KEPT_INODE
         if inodes is not None and inodes - self.queue.queued_files <= kept:
             return False
-        if not self._store.has_room(size_bytes):
-            return False
+        return self._store.has_room(size_bytes) and self.raise_format()
+
+    def raise_format(self) -> bool:
+        """Make release 0.7 refuse the store; return False if the disk does not take that."""
         try:
             self.disk.allow()
         except OSError as error:
-            _log.warning("could not raise the store's format for part files: %s", error)
+            _log.warning("could not raise the store's format: %s", error)
             return False
         return True
 

@@ -153,7 +153,8 @@ class Begun(msgspec.Struct):
     """The reply to `begin`: the ring's id, its tables by full name, and database 0's mode.
 
     The commands of earlier releases use swaps only if they read `has_claims`, and claim tables only
-    if they read `claims_tables`. `runs_0_7` says that all nodes run release 0.7 or a later one.
+    if they read `claims_tables`. `runs_0_7` says that all nodes run release 0.7 or a later one,
+    and `runs_0_8` likewise.
     """
 
     ring_id: str
@@ -162,6 +163,7 @@ class Begun(msgspec.Struct):
     has_claims: bool = True
     claims_tables: bool = True
     runs_0_7: bool = False
+    runs_0_8: bool = False
 
 
 class Outcome(msgspec.Struct):

@@ -208,7 +208,7 @@ class FetchedRows(Rows):
 
     Attributes:
         is_full: Whether a partition of the transaction has no room for new data.
-        over_limit: As in `Moment`.
+        over_limit, allows_new_forms: As in `Moment`.
         lacks_listing: Whether the last run needed the list of all keys before it was fetched;
             see `add_listing`.
     """
@@ -222,6 +222,7 @@ class FetchedRows(Rows):
         "_now_ms",
         "_timestamp",
         "_unfinished",
+        "allows_new_forms",
         "is_full",
         "lacks_listing",
         "over_limit",
@@ -236,14 +237,21 @@ class FetchedRows(Rows):
         self._bytes = self._expected = 0
         self._unfinished: list[Range] = []  # The ranges that need more than one page.
         self._listing: dict[bytes, Head] | None = None
-        self.lacks_listing = self.is_full = False
+        self.lacks_listing = self.is_full = self.allows_new_forms = False
         self.over_limit = ""
 
     @property
     def moment(self) -> Moment:
         """The transaction's time. It advances only if it must, so reruns behave alike."""
         is_full = self.is_full or bool(self.over_limit)
-        return Moment(self._timestamp, self._now_ms, 0, is_full, over_limit=self.over_limit)
+        return Moment(
+            self._timestamp,
+            self._now_ms,
+            0,
+            is_full,
+            over_limit=self.over_limit,
+            allows_new_forms=self.allows_new_forms,
+        )
 
     @property
     def is_complete(self) -> bool:

@@ -216,6 +216,10 @@ class KeyView:
         """The life (creation timestamp) of a key that this program creates."""
         return self._moment.timestamp
 
+    @property
+    def allows_new_forms(self) -> bool:
+        return self._moment.allows_new_forms
+
     def elements(self, key: bytes, life: int) -> Elements:
         """Return the elements of one life of a key.
 
@@ -322,8 +326,10 @@ class KeyView:
             return
         self.touches.append(Touch(key, True, True, expire_at_ms))
         if known.change is _Change.NONE:
-            ends_by_itself = has_expiring_cells(known.raw)
-            known.change = _Change.ALL if ends_by_itself else _Change.EXPIRY
+            # A hash's head is small. A cell beside it would keep the row off the fast paths of
+            # decoding and merging, which adds a seventh to the lines of a job of RQ.
+            is_whole = known.head.type == KeyType.HASH or has_expiring_cells(known.raw)
+            known.change = _Change.ALL if is_whole else _Change.EXPIRY
 
     def delete(self, key: bytes) -> bool:
         """Delete a key, and return whether it existed."""

@@ -14,7 +14,7 @@ from struct import Struct
 from anel.doors.resp.element_rows import MEMBER
 from anel.doors.resp.layout import LEASES, KeyType
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.hashes import RowHash
 from anel.doors.resp.programs.types.lists import LEFT, RIGHT, List
 from anel.doors.resp.protocol.reply import OK, bulks
 
@@ -41,7 +41,7 @@ def leased_pop(view: KeyView, words: list[bytes]) -> bytes:
     found = next(filter(None, (List.find(view, key) for key in keys)), None)
     if found is None and not previous:
         return view.null_array
-    leases = Hash.open(view, LEASES)
+    leases = RowHash.open(view, LEASES)
     if previous:
         leases.remove(previous)
     reply = view.null_array
@@ -63,7 +63,7 @@ def requeue(view: KeyView, words: list[bytes]) -> bytes:
 
     The reply is the keyspace event and the list's key, or empty if nothing was pushed.
     """
-    leases = Hash.open(view, LEASES)
+    leases = RowHash.open(view, LEASES)
     lease = leases.remove(words[1])
     if lease is None:
         return bulks(())
@@ -85,7 +85,7 @@ def sweep(view: KeyView, words: list[bytes]) -> bytes:
 
     A lease counts as abandoned if the previous sweep saw it too. The others are marked as seen.
     """
-    leases = Hash.open(view, LEASES)
+    leases = RowHash.open(view, LEASES)
     found = list(islice(leases.elements.scan(MEMBER), _SWEPT_MAX))
     for name, lease in found:
         leases.put(name, bytes((lease.value[0] | _SEEN,)) + lease.value[1:])

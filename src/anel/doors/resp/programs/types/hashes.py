@@ -3,6 +3,11 @@
 Source: redis-server 7.0.15's answers.
 """
 
+from collections.abc import Iterator
+from itertools import islice
+
+from anel.data.packed_hashes import pack_fields, unpack_fields
+from anel.doors.resp.element_rows import Element, State
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs import members
 from anel.doors.resp.programs.key_view import KeyView
@@ -18,12 +23,91 @@ _VALUE_NOT_A_FLOAT = error("ERR value is not a valid float")
 _NOT_FINITE = error("ERR value is NaN or Infinity")
 _SUM_NOT_FINITE = error("ERR increment would produce NaN or Infinity")
 _OVERFLOW = error("ERR increment or decrement would overflow")
+# A job of RQ has 16 fields in about 600 bytes. Each change of a packed hash rewrites all of it.
+_PACKED_FIELDS_MAX = 32
+_PACKED_BYTES_MAX = 1_024
 
 
-class Hash(members.Members):
-    """A hash: its members are fields."""
+class RowHash(members.Members):
+    """A hash that is never packed: its members are fields."""
 
     TYPE = KeyType.HASH
+
+
+class Hash(RowHash):
+    """A hash that begins packed (`anel.data.packed_hashes`), and gets rows when it outgrows that.
+
+    Fields have the same places in both forms, so a cursor of HSCAN outlasts the change.
+    """
+
+    def __init__(
+        self, view: KeyView, key: bytes, state: State, expire_at_ms: int | None
+    ) -> None:
+        super().__init__(view, key, state, expire_at_ms)
+        self._packed = unpack_fields(state.rest) if state.rest else None
+        if not state.length and view.allows_new_forms:
+            self._packed = {}
+
+    def get(self, member: bytes) -> bytes | None:
+        if self._packed is None:
+            return super().get(member)
+        self._view.step()
+        return self._packed.get(member)
+
+    def put(self, member: bytes, value: bytes = b"") -> bool:
+        if self._packed is None:
+            return super().put(member, value)
+        is_new = member not in self._packed
+        self.append(member, value)
+        return is_new
+
+    def append(self, member: bytes, value: bytes) -> None:
+        if self._packed is None:
+            super().append(member, value)
+            return
+        self._view.step()
+        self._packed[member] = value
+        self.length = len(self._packed)
+        if self.length > _PACKED_FIELDS_MAX or len(member) + len(value) > _PACKED_BYTES_MAX:
+            self._unpack(self._packed)
+
+    def remove(self, member: bytes) -> Element | None:
+        if self._packed is None:
+            return super().remove(member)
+        if (value := self.get(member)) is None:
+            return None
+        last = self._packed.popitem()
+        self._packed = dict(last if it[0] == member else it for it in self._packed.items())
+        self.length -= 1
+        return Element(value)
+
+    def at(self, place: int) -> bytes:
+        return (
+            super().at(place) if self._packed is None else next(self.members(place, place + 1))
+        )
+
+    def members(self, first: int = 0, last: int | None = None) -> Iterator[bytes]:
+        if self._packed is None:
+            return super().members(first, last)
+        self._view.step((self.length if last is None else last) - first)
+        return islice(self._packed, first, last)
+
+    def items(self) -> Iterator[tuple[bytes, bytes]]:
+        if self._packed is None:
+            return super().items()
+        return zip(self.members(), self._packed.values(), strict=True)
+
+    def save(self) -> None:
+        if self._packed is not None:
+            self.rest = pack_fields(self._packed)
+            if len(self.rest) > _PACKED_BYTES_MAX:
+                self._unpack(self._packed)
+        super().save()
+
+    def _unpack(self, fields: dict[bytes, bytes]) -> None:
+        self._packed, self.length, self.rest = None, 0, b""
+        for field, value in fields.items():
+            self.append(field, value)
 
 
 def hset(view: KeyView, words: list[bytes]) -> bytes:

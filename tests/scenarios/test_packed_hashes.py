@@ -1,0 +1,192 @@
+"""A small hash is one row, and Redis, CQL and restores treat it like a hash with a row per field."""
+
+from random import Random
+
+import pytest
+
+from anel.backup.reading.copies import Copies, NodeCopy
+from anel.data import row
+from anel.data.consistency import ConsistencyLevel
+from anel.data.packed_hashes import split_head
+from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.doors.cql.serial_rows import SerialRows
+from anel.doors.resp.programs.types import hashes
+from anel.node.own_states import PREVIOUS_LEVEL
+from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
+from anel.storage.summary import after
+from tests.kit.redis_doors import Doors
+from tests.simulation.storms.backup_storm import MemoryCopy
+from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
+
+SELECT = "SELECT key, element, type, value FROM redis.data"
+OF_TAG = f"{SELECT} WHERE tag = 0x74"
+MANY = [f"f{number // 2}" for number in range(80)]  # Fields and values, too many to be packed.
+
+
+class Ring(Doors):
+    def __init__(self, *, is_mixed=False):
+        super().__init__()
+        self._cql = CqlClients(self.ring, ConsistencyLevel.QUORUM)
+        if is_mixed:
+            self.restart_at(PREVIOUS_LEVEL)
+
+    def restart_at(self, level):
+        self.ring.own_settings = lambda _: {"feature_level": level}
+        self.ring.crash(self.indexes[2])
+        self.start(2)
+        self.world.run(3_000)
+
+    def stored(self):
+        self.world.run(200)
+        page = self.node(0).store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30)
+        return [raw for _, raw in page.records if not row.is_deleted(raw)]
+
+    def packed(self):
+        return [fields for raw in self.stored() if (fields := split_head(raw)[1])]
+
+    def select(self, text, page_size=0):
+        rows, state, pages = [], None, []
+        while True:
+            paging = {"page_size": page_size, "paging_state": state}
+            self._cql.run(self.ring.machines[0], text, pages.append, **paging)
+            assert self.world.run(5_000, lambda: bool(pages))
+            rows += decode_rows(page := pages.pop())
+            if not (state := page.paging_state):
+                return rows
+
+    def fill(self):
+        for command in (
+            "HSET {t}a z 1 y 2 gone 3 x 4 \0 5",
+            "HDEL {t}a gone",
+            "SET {t}b text",
+            ["HSET", "{t}c", *MANY],
+            "DEL {t}c",  # Its rows stay between the next head and that head's fields.
+            "HSET {t}c again 1 more 2",
+            ["HSET", "{t}d\0", "", ""],
+            "EXPIRE {t}d\0 1000",
+            "HSET other f v",
+        ):
+            self.ask(0, command)
+        return self
+
+    def restore(self, source):
+        machines = source.ring.machines
+        backup = Copies(
+            [NodeCopy.of(it.settings.node, MemoryCopy(it.store)) for it in machines]
+        )
+        link = SimulatedLink(self.ring, Random(1))
+        return restore(backup, plan_for("backup", link.wall_ms())._replace(merge=True), link)
+
+
+def without_lives(rows):
+    return [
+        it | {"element": it["element"][8:], "value": it["value"][8 * (it["type"] == b"\4") :]}
+        for it in rows
+    ]
+
+
+@pytest.mark.parametrize(
+    "growth", [MANY, ["large", "x" * 2_000], ["c", "x" * 600, "d", "x" * 600]]
+)
+def test_a_hash_is_one_row_until_it_outgrows_that_and_a_cursor_goes_on(growth):
+    ring = Ring()
+    ring.ask(0, "HSET h b 1 a 2", "EXPIRE h 100")
+    assert len(ring.stored()) == 1
+    cursor, found = ring.ask(0, "HSCAN h 0 COUNT 1")
+    ring.ask(0, ["HSET", "h", *growth])
+    assert len(ring.stored()) == 1 + 4 + len(growth)
+    assert (found, ring.ask(0, f"HSCAN h {cursor}")) == (["a", "2"], ["0", ["b", "1"]])
+    assert ring.ask(0, "HGETALL h") == ["b", "1", "a", "2", *growth]
+    assert int(ring.ask(0, "TTL h")) > 0
+
+
+def test_hashes_are_packed_once_all_nodes_can_read_them_and_old_ones_keep_their_rows():
+    ring = Ring(is_mixed=True)
+    ring.ask(0, "HSET old a 1", "MULTI", "HSET locked a 1", "RENAME locked moved", "EXEC")
+    assert ring.packed() == []
+    ring.restart_at(None)
+    ring.ask(0, "HSET old b 2", "MULTI", "HSET locked c 3", "RENAME locked new", "EXEC")
+    assert ring.packed() == [{b"c": b"3"}]
+    assert ring.ask(0, "HGETALL old") == ["a", "1", "b", "2"]
+
+
+def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch):
+    monkeypatch.setattr(hashes, "_PACKED_FIELDS_MAX", 5)
+    packing, plain, random = Ring(), Ring(is_mixed=True), Random(1)
+    forms = (
+        *(
+            "HSET K F 1 F 2",
+            "HSET K F 3",
+            "HDEL K F F",
+            "HINCRBY K F 1",
+            "HSETNX K F 4",
+            "DEL K",
+        ),
+        *(
+            "HGETALL K",
+            "HSCAN K 3 COUNT 2",
+            "HMGET K F F",
+            "COPY K K REPLACE",
+            "HRANDFIELD K 9",
+        ),
+    )
+    choices = {"K": ("{t}a", "{t}b", "c"), "F": "abcdefg"}
+    for _ in range(100):
+        commands = [
+            [random.choice(choices.get(word, [word])) for word in form.split()]
+            for form in random.choices(forms, k=4)
+        ]
+        replies = [ring.ask(0, "MULTI", *commands, "EXEC") for ring in (packing, plain)]
+        assert repr(replies[0]) == repr(replies[1]), commands
+
+
+def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages():
+    ring, plain = Ring().fill(), Ring(is_mixed=True).fill()
+    assert (len(ring.packed()), plain.packed()) == (4, [])
+    for text in (
+        SELECT,
+        OF_TAG,
+        f"{OF_TAG} ORDER BY key DESC",
+        f"{SELECT} PER PARTITION LIMIT 2",
+    ):
+        expected = without_lives(plain.select(text))
+        for page_size in (0, 1, 7):
+            assert without_lives(ring.select(text, page_size)) == expected, (text, page_size)
+    of_key = f"{OF_TAG} AND key = 0x{b'{t}a'.hex()}"
+    rows = ring.select(of_key)
+    assert len(rows) == 9
+    for at, each in enumerate(rows):
+        element = f"0x{each['element'].hex()}"
+        assert ring.select(f"{of_key} AND element = {element}") == [each]
+        assert ring.select(f"{of_key} AND element = {element}07") == []
+        assert ring.select(f"{of_key} AND element > {element}") == rows[at + 1 :]
+        assert ring.select(f"{of_key} AND element < {element}") == rows[:at]
+        backward = ring.select(f"{of_key} AND element >= {element} ORDER BY key DESC")
+        assert backward[::-1] == rows[at:]
+
+
+def test_cql_finds_each_field_once_if_the_hash_gets_rows_during_the_read(monkeypatch):
+    ring, read_page = Ring(), SerialRows.read_page
+    ring.ask(0, "HSET t a 1")
+
+    def late(*given, **named):
+        ring.begin(0, ["HSET", "t", *MANY], settle_ms=0)
+        ring.ring.machines[0].env.set_timer(100, lambda: read_page(*given, **named))
+
+    monkeypatch.setattr(SerialRows, "read_page", late)
+    assert len(ring.select(f"{OF_TAG} AND key = 0x74 AND element > 0x")) == 2 + len(MANY)
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+def test_a_restore_writes_the_form_that_all_nodes_can_read(is_mixed):
+    source, ring = Ring().fill(), Ring(is_mixed=is_mixed)
+    source.world.run(200)
+    assert min(ring.restore(source).tables["redis.data"].values()) >= 0
+    assert ring.packed() == ([] if is_mixed else source.packed())
+    for key in ("{t}a", "{t}c", "{t}d\0", "other"):
+        assert ring.ask(1, f"HGETALL {key}") == source.ask(1, f"HGETALL {key}") != []
+    assert int(ring.ask(1, "TTL {t}d\0")) > 0
+    ring.restart_at(None)
+    ring.ask(1, "HSET other f changed")
+    for report in (ring.restore(source), source.restore(ring)):
+        assert [it["names"] for it in report.left_out] == [["Redis key other in database 0"]]
