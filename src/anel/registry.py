@@ -166,6 +166,9 @@ NAMED_REDIS_KEY = "anel.doors.resp.restored:named_key"
 SOME_REDIS_KEYS = "anel.doors.resp.restored:SomeKeys"
 RENAMED_DYNAMODB_OPTIONS = "anel.doors.aws.dynamodb.table:renamed_options"
 
+# The HTTP port's /object, by which the console downloads and uploads.
+OBJECT_TRANSFER = "anel.doors.aws.s3.console:transfer"
+
 # For learning: imported when a setting, a keyspace or a person asks for it.
 CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
 FINGER_TABLES = "anel.lab.chord.rules:tables"  # For `anel ring`, on a ring with few bits.

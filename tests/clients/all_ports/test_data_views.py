@@ -272,6 +272,9 @@ def test_an_object_shows_its_history_and_a_folder_its_deleted_objects(ring, http
     rows = http.get("/data", path=folder["path"])["rows"]
     assert [it["cells"][0] for it in rows] == ["a", "a", "ab", "ab"]
     assert (rows[2]["cells"][2], rows[2]["path"]) == ("delete marker", None)
+    for path in (folder["path"], rows[3]["path"]):
+        for crumb in http.get("/data", path=path)["crumbs"]:
+            assert http.get("/data", path=crumb["path"])["title"] == crumb["label"] != "."
 
 
 def test_buckets_show_what_is_public(ring, http) -> None:

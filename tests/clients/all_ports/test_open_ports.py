@@ -4,6 +4,7 @@ A superuser has the guests' name, so that any look-up by name would give them fu
 """
 
 import json
+from base64 import b64encode
 from contextlib import contextmanager
 from hashlib import sha1
 
@@ -275,7 +276,7 @@ def test_the_events_of_a_bucket_cannot_be_sent_to_an_open_port(node):
 )
 def test_a_cql_guest_reaches_only_the_keyspaces_of_cql(other, statement):
     assert other.cql.execute("SELECT id FROM shop.orders").one().id == SECRET
-    with pytest.raises((Unauthorized, InvalidRequest), match="code=2100|can only read"):
+    with pytest.raises((Unauthorized, InvalidRequest), match=r"code=2100|can only read"):
         other.cql.execute(statement)
 
 
@@ -346,6 +347,32 @@ def test_only_verified_signatures_and_health_checks_work_under_any_name(node, ot
         ):
             url = f"http://files.example.test:{each.ports[door]}{path}"
             assert send("GET", url).status == status
+
+
+def test_the_console_moves_objects_only_with_the_roles_rights_and_never_as_pages(node):
+    node.cql.execute(f"CREATE ROLE reader WITH LOGIN = true AND PASSWORD = '{PASSWORD}'")
+
+    def ask(role, method, path="object?bucket=private&key=a.html", **headers):
+        headers["Authorization"] = f"Basic {b64encode(f'{role}:{PASSWORD}'.encode()).decode()}"
+        headers["Content-Type"] = "text/html"
+        body = b"<p>" if method == "PUT" else None
+        return send(method, f"{node.clients.url('http')}/{path}", body, headers)
+
+    for role, status in ((USER, 200), ("reader", 403), ("nobody", 401)):
+        assert [ask(role, method).status for method in ("PUT", "GET", "HEAD")] == [status] * 3
+    for method in ("PUT", "GET"):
+        assert ask(USER, method, Origin="http://other.example").status == 403
+    assert ask(USER, "PUT", **{"If-None-Match": "*"}).status == 412
+    assert ask(USER, "PUT", **{"x-amz-content-sha256": "0" * 64}).status == 400
+    for query, status in (("", 400), ("bucket=a/b&key=a", 404), ("bucket=private&key=b", 404)):
+        assert ask(USER, "GET", f"object?{query}").status == status
+    node.cql.execute("GRANT SELECT ON KEYSPACE anel_s3 TO reader")
+    assert ask("reader", "PUT").status == 403
+    assert not json.loads(ask("reader", "GET", "data?path=s3&path=private").body)["upload"]
+    status, headers, body = ask("reader", "GET", Range="bytes=1-")
+    assert (status, body, headers["Content-Type"]) == (206, b"p>", "application/octet-stream")
+    assert headers["Content-Disposition"] == "attachment; filename*=UTF-8''a.html"
+    assert headers["Content-Security-Policy"].startswith("sandbox;")
 
 
 def test_minios_client_is_told_what_to_use(node):

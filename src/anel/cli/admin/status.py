@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import deepcopy
 from operator import itemgetter
 from typing import Any
@@ -32,6 +33,7 @@ from anel.cli.screen import (
     table_text,
 )
 from anel.doors.kit.backups.backup_orders import BackupReport, backup_text
+from anel.errors import AnelError
 from anel.printable import duration_text, printable
 from anel.supervisors.data_folder import DataFolder
 
@@ -41,11 +43,17 @@ DOWN = ("stopped", "paused")  # States that `anel up` knows before the other nod
 UNANSWERING = ("silent", "suspect", "dead")
 UNKNOWN = -1
 LEAD_SHOWN_S = 2  # A restart or a small skew makes timestamps lead the clock by less.
+_COPIES_NEEDED = {"TWO": 2, "THREE": 3}
+_LIMITS_SHOWN = 3
+_COLUMNS_OF_RINGS = ("in sync", "share", "hints kept")
 
 
 def status(contact: Contact, folder: DataFolder, *, as_json: bool) -> int:
     """Print the ring's status; return exit code 0 only if every node is up and healthy."""
     report = gather(contact, folder)
+    if len(report["nodes"]) == 1:
+        with suppress(AnelError):  # A node that is not ready has none, and its status says why.
+            report["limits"] = contact.get("/limits")
     emit(report, as_json=as_json, text=lambda: status_text(report))
     well = all(node["state"] == UP and not node["damage"] for node in report["nodes"])
     return EXIT_WELL if well and not report["problems"] else EXIT_FAILED
@@ -309,6 +317,7 @@ def status_text(report: dict[str, Any], more: Sequence[tuple[str, str]] = ()) ->
         column
         for column in range(len(titles))
         if 1 < column < len(head) or any(row[column] != "-" for row in rows)
+        if len(nodes) > 1 or titles[column] not in _COLUMNS_OF_RINGS
     ]
     table = table_text(
         [titles[column] for column in shown],
@@ -318,7 +327,36 @@ def status_text(report: dict[str, Any], more: Sequence[tuple[str, str]] = ()) ->
     return f"{title}\n\n{table}\n\n{facts_text([*more, *facts_of(report, nodes)])}"
 
 
-def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[str, str]]:
+def _lone_facts(report: dict[str, Any], node: dict[str, Any]) -> list[tuple[str, str]]:
+    """Describe what data without a second copy depends on, and only the levels that fail."""
+    backup = "none to a target yet: run `anel backup --target TARGET`, or set `backup.target`"
+    limits = [
+        f"{each['kind']} {each['name']} has {bytes_text(each['used_bytes'])} of "
+        f"{bytes_text(each['limit_bytes'])}{', and is near its limit' * each['is_near']}"
+        for each in report.get("limits", ())
+    ]
+    if others := limits[_LIMITS_SHOWN:]:
+        limits[_LIMITS_SHOWN:] = [f"`anel limit` lists {len(others)} more"]
+    hindered = list(filter(_is_hindered, report["keyspaces"]))
+    pairs = [
+        ("copies", "one: if this node's disk is lost, only a backup brings the data back"),
+        ("backup", _backup(report["backup"]) if report.get("backup") else backup),
+        ("disk space", _space([node])),
+        ("size limits", "\n".join(limits)),
+        ("works now", _works(hindered) if hindered else ""),
+        ("replication", "\n".join(report["behind"])),
+    ]
+    return [(name, text) for name, text in pairs if text]
+
+
+def _is_hindered(keyspace: dict[str, Any]) -> bool:
+    return bool(keyspace.get("full_share")) or any(
+        part < 1 and keyspace["replication"] >= _COPIES_NEEDED.get(level, 0)
+        for level, part in keyspace["levels"].items()
+    )
+
+
+def _replication_facts(report: dict[str, Any]) -> list[tuple[str, str]]:
     behind = report["behind"]
     if not behind and report["debt"]["writes"]:
         behind = ["some writes lag: see debt"]
@@ -328,7 +366,12 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         behind = [
             ("no pending writes on this node; `anel --user NAME status` also checks the others")
         ]
-    pairs = [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
+    return [("works now", _works(report["keyspaces"])), ("replication", "\n".join(behind))]
+
+
+def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[str, str]]:
+    is_alone = len(nodes) == 1
+    pairs = _lone_facts(report, nodes[0]) if is_alone else _replication_facts(report)
     if report.get("overloads"):
         pairs.insert(0, ("load", "\n".join(report["overloads"])))
     told = (*report.get("problems", ()), *report.get("overloads", ()))
@@ -343,7 +386,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("purge", purge))
     if report.get("warnings"):
         pairs.append(("warning", "\n".join(report["warnings"])))
-    if report.get("survives"):
+    if report.get("survives") and not is_alone:
         pairs.append(("survives", "\n".join(map(printable, report["survives"]))))
     if len({node.get("datacenter") for node in nodes}) > 1:
         pairs.append(("datacenters", datacenters_text(report, nodes)))
@@ -351,7 +394,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         pairs.append(("leaders", leaders_text(report, nodes)))
     if report.get("clock_lead_seconds", 0) > LEAD_SHOWN_S:
         pairs.append(("clock", lead_text(report["clock_lead_seconds"])))
-    if space := _space(nodes):
+    if not is_alone and (space := _space(nodes)):
         pairs.append(("disk space", space))
     if scrub := _scrub(nodes):
         pairs.append(("scrub", scrub))
@@ -366,7 +409,7 @@ def facts_of(report: dict[str, Any], nodes: list[dict[str, Any]]) -> list[tuple[
         counts = sorted(Counter(report["functions"].values()).items())
         summary = ", ".join(f"{count} {state}" for state, count in counts)
         pairs.append(("functions", f"{summary}; see `anel functions`"))
-    if report.get("backup"):
+    if report.get("backup") and not is_alone:
         pairs.append(("backup", _backup(report["backup"])))
     pairs += (("restore", _restore(each)) for each in report.get("restores", ()))
     if report.get("log"):

@@ -11,7 +11,7 @@ from anel.doors.http.entrance import LOGIN, LOGOUT, Entrance
 from anel.doors.http.failure import failure
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import SCRAPE
-from anel.doors.http.inspection.routes import ROUTES, Inspection
+from anel.doors.http.inspection.routes import OBJECT, ROUTES, Inspection
 from anel.doors.http.machine import Machine
 from anel.doors.http.rights import refusal_of, table_of
 from anel.doors.kit.http import REASONS, Request, Respond, Response
@@ -173,4 +173,4 @@ class StatusDoor(HttpDoor):
 
     def streams(self, method: str, path: str, headers: Mapping[str, str]) -> bool:
         """Return whether a request is handled while its body arrives, as file uploads are."""
-        return method == "PUT" and path.startswith(files.ROOT)
+        return method == "PUT" and (path == OBJECT or path.startswith(files.ROOT))

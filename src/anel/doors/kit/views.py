@@ -118,6 +118,10 @@ class Sheet(msgspec.Struct):
         total: How many rows all pages have, if that is known.
         documents: Values that are shown in full, above the rows.
         links: Other pages about the same thing; their paths are relative to the view.
+        crumbs: The pages down to this one. A view gives them if they are not simply its path.
+        download: The URL of the item's bytes.
+        upload: The URL to which a file can be put, once its name is appended.
+        is_partial: The next page replaces this one, and should be asked for at once.
     """
 
     columns: list[str] = []
@@ -133,6 +137,9 @@ class Sheet(msgspec.Struct):
     total: int | None = None
     documents: list[Document] = []
     links: list[Crumb] = []
+    download: str = ""
+    upload: str = ""
+    is_partial: bool = False
 
 
 def cell(value: bytes | str, size_max: int = VIEW_CELL_CHARS_MAX) -> str:
@@ -190,6 +197,10 @@ def time_text(time_ms: int) -> str:
         return f"{_EPOCH + timedelta(milliseconds=time_ms):%Y-%m-%d %H:%M:%S} UTC"
     except OverflowError:  # Clients choose some times.
         return f"{time_ms} ms"
+
+
+def crumbs_of(path: Sequence[str]) -> list[Crumb]:
+    return [Crumb(name, list(path[:end])) for end, name in enumerate(path, 1)]
 
 
 def link_to(*path: str) -> list[str] | None:

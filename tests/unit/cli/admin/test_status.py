@@ -45,7 +45,7 @@ def report(*nodes: Json, behind: tuple[str, ...] = ()) -> Json:
 
 
 def contact_of(answer: Json) -> FixedContact:
-    return FixedContact({"/status": answer})
+    return FixedContact({"/status": answer, "/limits": []})
 
 
 @pytest.fixture
@@ -206,8 +206,23 @@ def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
 )
 def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str) -> None:
     debt = {"writes": writes, "bytes": 9, "heal_seconds": 1.0, "waits_for": []}
-    told = report(node("a")) | {"change": None, "chord": None, "debt": debt, "asked_all": True}
+    told = report(node("a"), node("b"))
+    told |= {"change": None, "chord": None, "debt": debt, "asked_all": True}
     assert dict(status.facts_of(told, told["nodes"]))["replication"] == said
+
+
+@pytest.mark.parametrize(
+    ("keyspace", "is_shown"),
+    [({}, False), ({"replication": 3}, True), ({"full_share": 1}, True)],
+)
+def test_one_node_names_its_levels_only_if_requests_fail(
+    keyspace: Json, is_shown: bool
+) -> None:
+    told = report(node("a")) | {"change": None, "chord": None, "debt": {"writes": 0}}
+    told["keyspaces"][0] |= {"replication": 1, "levels": {"ONE": 1, "THREE": 0}} | keyspace
+    facts = dict(status.facts_of(told, told["nodes"]))
+    assert list(facts)[:2] == ["copies", "backup"]
+    assert ("works now" in facts, "replication" in facts) == (is_shown, False)
 
 
 def test_a_change_is_told_with_who_lacks_how_much() -> None:

@@ -1,14 +1,26 @@
 """S3's buckets in the console (`anel.doors.kit.views`).
 
 A path is a bucket, then folders, which end in a slash, and then the rest of a key. A further name
-leads to the key's torrent, to its history and on to one version, or to all versions in its folder.
+leads to the key's torrent, to its history and on to one version, or to all versions in its folder
+and their size. Downloads and uploads are S3's own operations, with their permissions and events.
 """
 
+import shlex
 from collections.abc import Sequence
-from functools import partial
-from shlex import quote
+from urllib.parse import quote, urlencode
 
+import msgspec
+
+from anel.data.size_limits import Limitable
 from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.s3.body import Payload, Reader
+from anel.doors.aws.s3.errors import in_own_terms
+from anel.doors.aws.s3.exchange import API
+from anel.doors.aws.s3.reads import EMBEDDING
+from anel.doors.aws.service import Caller
+from anel.doors.kit.http import Request, Response
+from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.objects.records import (
     NULL,
     PRIVATE,
@@ -21,7 +33,9 @@ from anel.doors.kit.objects.records import (
 )
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.objects.torrents import torrent_of
+from anel.doors.kit.ring import limited_of
 from anel.doors.kit.views import (
+    UNKNOWN,
     Browse,
     Crumb,
     Document,
@@ -29,6 +43,7 @@ from anel.doors.kit.views import (
     Sheet,
     bytes_in,
     cell,
+    crumbs_of,
     document,
     link_to,
     name_bytes,
@@ -38,16 +53,98 @@ from anel.doors.kit.views import (
     time_text,
 )
 from anel.env import address_text
+from anel.errors import AnelError, InvalidRequest
 from anel.files.torrent import read_torrent
-from anel.flow import gather
 from anel.limits import VIEW_DOCUMENT_BYTES_MAX, VIEW_ROWS
-from anel.security.permissions import Kind
+from anel.security.permissions import Kind, Permission
+from anel.security.roles import Principal
 
 _NO_BUCKETS = "There are no buckets yet. Create one with `aws s3 mb s3://NAME`."
 _ITSELF = "."  # Stands for the empty rest of a key that ends in a slash.
-_TORRENT, _HISTORY, _ALL_VERSIONS = "torrent", "history", "versions"
-_READS_AT_ONCE = 16
+_TORRENT, _HISTORY, _ALL_VERSIONS, _SIZE = "torrent", "history", "versions", "size"
+_OF_FOLDERS = {_SIZE: "Total size", _ALL_VERSIONS: "All versions"}
 _FOLDERS_MAX = 16  # In a path; more are joined, since a query has few fields.
+_OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject"}
+_REQUEST_HEADERS = (
+    *("content-length", "content-type", "x-amz-content-sha256"),
+    *("if-match", "if-none-match", "if-range", "range"),
+)
+_RESPONSE_HEADERS = ("Accept-Ranges", "Content-Range", "ETag", "Last-Modified")
+# An object may be a page with scripts, which would act with the rights of whoever opened it.
+_INERT = (
+    ("Content-Security-Policy", "sandbox; default-src 'none'"),
+    (EMBEDDING, "same-origin"),
+)
+
+
+class _Count(msgspec.Struct, array_like=True):
+    """The sums of a listing of versions so far, and the version after which it goes on, if any."""
+
+    objects: int = 0
+    old_versions: int = 0
+    size_bytes: int = 0
+    after: str = ""
+    after_id: str = ""
+
+    async def add_page(self, store: ObjectStore, bucket_name: str, prefix: str = "") -> None:
+        after_id = self.after_id if VERSION_ID.fullmatch(self.after_id) else ""
+        listing = await store.list_versions(
+            bucket_name, prefix=prefix, after=self.after, after_id=after_id
+        )
+        for entry in listing.entries:
+            self.size_bytes += entry.size
+            self.after_id = entry.place_id
+            if not entry.is_marker:
+                self.objects += entry.noncurrent_ms is None
+                self.old_versions += entry.noncurrent_ms is not None
+        self.after = listing.next or ""
+
+    def cells(self) -> list[str]:
+        figures = f"{self.objects:,}", f"{self.old_versions:,}", size_text(self.size_bytes)
+        return [f"at least {each}" if self.after else each for each in figures]
+
+
+async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
+    """Answer /object?bucket=NAME&key=KEY; a download is always a file to save, never a page."""
+    bucket_name, key, version_id = (
+        request.query.get(name, [""])[-1] for name in ("bucket", "key", "version")
+    )
+    if not (bucket_name and key):
+        raise InvalidRequest("no object is named; use /object?bucket=NAME&key=KEY")
+    headers = {
+        name: request.headers[name] for name in _REQUEST_HEADERS if name in request.headers
+    }
+    try:
+        parameters = {
+            "Path": request.path,
+            "Bucket": bucket_name,
+            "Key": key,
+            "Query": {"versionId": version_id} if version_id else {},
+            "QueryLists": {},
+            "Headers": headers,
+            "Payload": Payload(Reader(request, door.backend), headers, None),
+            "RequestId": door.objects.parts.draw(16).hex(),
+        }
+        caller = Caller(who, "us-east-1", "", address=request.client)
+        result = await door.services[API].handle(
+            _OPERATIONS[request.method], parameters, caller
+        )
+    except AwsError as error:
+        code, status = in_own_terms(error)
+        body = {"code": code, "message": error.message, "next": ""}
+        return Response(msgspec.json.encode(body), status=status)
+    response: Response = result["Response"]
+    kept = [each for each in response.headers if each[0] in _RESPONSE_HEADERS]
+    name = quote(key.rstrip("/").rpartition("/")[2])
+    return response._replace(
+        content_type="application/octet-stream",
+        headers=(
+            *kept,
+            ("Content-Disposition", f"attachment; filename*=UTF-8''{name}"),
+            *_INERT,
+        ),
+        is_verbatim=False,
+    )
 
 
 async def browse(door: AwsDoor, request: Browse) -> Sheet:
@@ -66,14 +163,23 @@ async def browse(door: AwsDoor, request: Browse) -> Sheet:
         if not rest:
             return await _folder(store, request, await store.get_bucket(path[0]), folders)
         key, further = _key([*folders, "" if rest[0] == _ITSELF else rest[0]]), list(rest[1:])
+        if len(rest) == 2 and rest[0] == _ITSELF and rest[1] in _OF_FOLDERS:
+            sheet = await (_size if rest[1] == _SIZE else _versions)(store, request, folders)
+            sheet.crumbs = [*crumbs_of(path[:depth]), Crumb(_OF_FOLDERS[rest[1]], list(path))]
+            return sheet
         if further in ([], [_TORRENT]):
-            stored = await store.get(path[0], key)
+            try:
+                stored = await store.get(path[0], key)
+            except MarkerError:
+                sheet = await _versions(store, request, folders, key)
+                sheet.facts = [("State", "deleted; its versions remain")]
+                return sheet
             return await (_torrent if further else _object)(store, path, stored)
-        if further in ([_HISTORY], [_ALL_VERSIONS]):
-            only = key if further == [_HISTORY] else None
-            return await _versions(store, request, folders, only)
+        if further == [_HISTORY]:
+            return await _versions(store, request, folders, key)
         if len(further) == 2 and further[0] == _HISTORY and VERSION_ID.fullmatch(further[1]):
-            return await _object(store, [], await store.get(path[0], key, further[1]))
+            stored = await store.get(path[0], key, further[1])
+            return await _object(store, path, stored, is_named=True)
         raise request.not_found()
     except MarkerError:
         raise request.not_found() from None
@@ -93,22 +199,47 @@ async def _buckets(store: ObjectStore, request: Browse) -> Sheet:
     ]
     page, cursor = page_of(shown, request.cursor)
 
-    async def row(listed: Bucket) -> Row:
-        try:
-            public = _public_text(await store.get_bucket(listed.name))
-        except ObjectError:  # It was deleted meanwhile.
-            public = ""
-        return Row([listed.name, time_text(listed.created_ms), public], [listed.name])
+    async def details(listed: Bucket) -> tuple[str, str, str]:
+        count = _Count()
+        await count.add_page(store, listed.name)
+        objects, _, size = count.cells()
+        table = store.backend.table(*Limitable.BUCKET.table)
+        if table and (limited := limited_of(store.backend, table.id, listed.name)):
+            size = f"{size_text(limited.used_bytes)} of {size_text(limited.limit.size_bytes)}"
+        return objects, size, _public_text(await store.get_bucket(listed.name))
 
+    rows = []
+    for listed, found in zip(page, await for_each(request.ring, page, details), strict=True):
+        objects, size, public = (UNKNOWN,) * 3 if isinstance(found, AnelError) else found
+        created = time_text(listed.created_ms)
+        rows.append(Row([listed.name, objects, size, created, public], [listed.name]))
     return Sheet(
-        ["Bucket", "Created", "Public"],
-        await gather(
-            store.backend, [partial(row, each) for each in page], at_most=_READS_AT_ONCE
-        ),
+        ["Bucket", "Objects", "Size", "Created", "Public"],
+        rows,
         filter="Name prefix",
         cursor=cursor,
         note="" if buckets else _NO_BUCKETS,
     )
+
+
+async def _size(store: ObjectStore, request: Browse, folders: Sequence[str]) -> Sheet:
+    """Count one more page of a folder's versions; the cursor carries the sums."""
+    try:
+        count = msgspec.json.decode(request.cursor or "[]", type=_Count)
+    except msgspec.DecodeError:
+        raise InvalidRequest("invalid cursor; use the one from the previous page") from None
+    await count.add_page(store, request.path[0], _key(folders))
+    return Sheet(
+        ["Objects", "Older versions", "Size"],
+        [Row([*count.cells()])],
+        cursor=msgspec.json.encode(count).decode() if count.after else "",
+        note="Counting…" if count.after else "The size includes subfolders and older versions.",
+        is_partial=bool(count.after),
+    )
+
+
+def _url(**fields: str) -> str:
+    return f"/object?{urlencode(fields)}"
 
 
 def _public_text(bucket: Bucket) -> str:
@@ -137,14 +268,16 @@ async def _folder(
     facts += [("Versioning", bucket.versioning.lower())] * bool(bucket.versioning)
     facts += (("Public", cell(each)) for each in public.described())
     facts += (("Events", f"{', '.join(n.events)} to {n.target}") for n in bucket.notifications)
+    pages = list(_OF_FOLDERS) if bucket.versioning else [_SIZE]
+    may_write = request.principal.may(Permission.MODIFY, Kind.S3_BUCKET.path(bucket.name))
     return Sheet(
         ["Name", "Size", "Modified", "Public"],
         rows,
         [] if folders else facts,
         filter="Name prefix",
         cursor=(listing.next or "").encode().hex(),
-        links=[Crumb("All versions", [*request.path, _ITSELF, _ALL_VERSIONS])]
-        * bool(bucket.versioning),
+        links=[Crumb(_OF_FOLDERS[each], [*request.path, _ITSELF, each]) for each in pages],
+        upload=_url(bucket=bucket.name, key=folder) if may_write else "",
     )
 
 
@@ -156,7 +289,7 @@ def _path_of(folders: Sequence[str], key: str) -> list[str]:
 
 
 async def _versions(
-    store: ObjectStore, request: Browse, folders: Sequence[str], only: str | None
+    store: ObjectStore, request: Browse, folders: Sequence[str], only: str | None = None
 ) -> Sheet:
     """List the versions of one key, or those in a folder, even of its deleted objects."""
     bucket_name = request.path[0]
@@ -198,8 +331,10 @@ async def _versions(
     )
 
 
-async def _object(store: ObjectStore, path: Sequence[str], stored: Object) -> Sheet:
-    """Show a version; `path` is empty unless it is that of the current one."""
+async def _object(
+    store: ObjectStore, path: Sequence[str], stored: Object, *, is_named: bool = False
+) -> Sheet:
+    """Show the current version, or with `is_named` the one whose id ends the path."""
     facts = [("Size", f"{stored.size:,} bytes"), ("Modified", time_text(stored.modified_ms))]
     facts.append(("ETag", stored.etag))
     links = [Crumb("Its torrent", [*path, _TORRENT])] if stored.size else []
@@ -223,15 +358,14 @@ async def _object(store: ObjectStore, path: Sequence[str], stored: Object) -> Sh
         facts,
         note="" if is_text else "The content is binary, and is not shown.",
         documents=[document("Content", head)] if head and is_text else [],
-        links=links if path else [],
+        links=[] if is_named else links,
+        download=_url(bucket=path[0], key=stored.key, version=stored.version_id),
     )
 
 
 async def _torrent(store: ObjectStore, path: Sequence[str], stored: Object) -> Sheet:
     torrent = read_torrent(await torrent_of(store, path[0], stored.key, is_secure=False))
-    command = (
-        f"aws s3api get-object-torrent --bucket {path[0]} --key {quote(stored.key)} out.torrent"
-    )
+    command = f"aws s3api get-object-torrent --bucket {path[0]} --key {shlex.quote(stored.key)} out.torrent"
     return Sheet(
         ["Tracker"],
         [Row([address_text(each.address)]) for each in store.backend.places("http")],

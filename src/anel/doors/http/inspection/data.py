@@ -1,15 +1,16 @@
 """/data and /query: finds the view or the language that a door has registered, and runs it."""
 
 from functools import partial
+from typing import Any
 
 import msgspec
 
 from anel.doors.http.backend import InspectedHost
-from anel.doors.kit.http import Request
+from anel.doors.kit.http import Request, Response
 from anel.doors.kit.ring import Ring, call
-from anel.doors.kit.views import Browse, Crumb, Query, Row, Sheet
+from anel.doors.kit.views import Browse, Crumb, Query, Row, Sheet, crumbs_of
 from anel.errors import InvalidRequest, UnknownTable
-from anel.registry import DOORS, load
+from anel.registry import DOORS, OBJECT_TRANSFER, load
 from anel.security.roles import Principal
 
 
@@ -50,14 +51,15 @@ class Data:
             raise UnknownTable(f"there is no view {name[:40]!r}; use {', '.join(self._views)}")
         door, view = self._views[name]
         filter_, cursor = (request.query.get(each, [""])[-1] for each in ("filter", "cursor"))
-        sheet = await self._run(
+        sheet: Sheet = await self._run(
             door.name, view.browse, Browse(self._ring, who, rest, filter_, cursor)
         )
         for row in sheet.rows:
             row.path = row.path and [name, *row.path]
-        for link in sheet.links:
+        below = sheet.crumbs or crumbs_of(rest)
+        for link in (*sheet.links, *below):
             link.path = [name, *link.path]
-        crumbs += (Crumb(label, path[:end]) for end, label in enumerate([view.label, *rest], 1))
+        crumbs += (Crumb(view.label, [name]), *below)
         sheet.title, sheet.path, sheet.crumbs = crumbs[-1].label, path, crumbs
         return sheet
 
@@ -79,9 +81,15 @@ class Data:
         door, language = self._languages[body.language]
         allows_writes = self._host.config.console.allow_writes
         query = Query(who, body.text, body.cursor, allows_writes, request.client)
-        return await self._run(door.name, language.run, query)
-
-    async def _run(self, door: str, place: str, request: Browse | Query) -> Sheet:
-        shared = await call(partial(self._host.reach_door, door, place.partition(":")[0]))
-        sheet: Sheet = await load(place)(shared, request)
+        sheet: Sheet = await self._run(door.name, language.run, query)
         return sheet
+
+    async def transfer(self, who: Principal, request: Request) -> Response:
+        if "aws" not in self._host.addresses:
+            raise UnknownTable("this node serves no objects; set listen.aws")
+        response: Response = await self._run("aws", OBJECT_TRANSFER, who, request)
+        return response
+
+    async def _run(self, door: str, place: str, *arguments: object) -> Any:
+        shared = await call(partial(self._host.reach_door, door, place.partition(":")[0]))
+        return await load(place)(shared, *arguments)

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from anel.doors.http.inspection.data import Data
     from anel.doors.http.inspection.top import Top
 
+OBJECT = "/object"
 ROUTES = {
     "/stats": "request rates and latencies of the ring",
     "/requests": "sampled and slow requests, with their steps",
@@ -36,6 +37,7 @@ ROUTES = {
     "/limits": "the size limits of Redis databases and buckets; a POST sets one",
     "/why": "each replica's copy of a key, and which write wins",
     "/data": "one page of a view of the data",
+    OBJECT: "download an object of S3; a PUT uploads one",
     "/query": "run a CQL statement, a Redis command or PartiQL",
 }
 
@@ -57,6 +59,8 @@ class Inspection:
             ("POST", "/limits"): self._change_limit,
             ("GET", "/why"): self._why,
             ("GET", "/data"): lambda who, request: self._data.browse(who, request),
+            ("GET", OBJECT): self._transfer,
+            ("PUT", OBJECT): self._transfer,
             ("GET", "/query"): lambda *_: self._data.languages(),
             ("POST", "/query"): self._query,
         }
@@ -170,6 +174,12 @@ class Inspection:
         from anel.doors.http.inspection.data import Data  # Most nodes never need it.
 
         return Data(self._host)
+
+    async def _transfer(self, who: Principal, request: Request) -> object:
+        # Downloads too, since a foreign page may read only what a bucket's CORS rules allow.
+        if refusal := refusal_of_origin(request.headers):
+            return failure(InvalidRequest(refusal), 403)
+        return await self._data.transfer(who, request)
 
     async def _query(self, who: Principal, request: Request) -> object:
         return _refusal_of_post(request) or await self._data.query(who, request)

@@ -53,6 +53,10 @@ export function nodeById(id) {
   return cluster.nodes.find((node) => node.id === id) ?? describe({ id, state: "unknown" });
 }
 
+export function isAlone() {
+  return cluster.nodes.length === 1;
+}
+
 export function ownNode() {
   return nodeById(cluster.status.node);
 }

@@ -1,17 +1,26 @@
 // The page "Data". It knows no protocol: each door describes its own pages through /data.
 
-import { pageLink } from "./api.js";
+import { get, pageLink } from "./api.js";
 import { documentView } from "./documents.js";
 import { h } from "./dom.js";
 import { capitalized } from "./format.js";
 import { rowsTable } from "./rows.js";
+import { uploader } from "./upload.js";
 import { empty, errorBanner, facts, heading, onSubmit } from "./widgets.js";
+
+const PARTIAL_PAUSE_MS = 100; // Leaves the node to its clients between two steps of a count.
 
 export function open(page) {
   const path = page.parameters.getAll("path");
   const [filter, cursor] = ["filter", "cursor"].map((name) => page.parameters.get(name));
   const answer = page.load("/data", { path, filter, cursor });
+  const reload = async (from = cursor) => {
+    const result = await get("/data", { path, filter, cursor: from }, { isSlow: true });
+    Object.assign(answer, { error: "" }, result);
+  };
+  page.repeat(async () => Boolean(answer.data?.is_partial && !answer.error) && reload(answer.data.cursor), PARTIAL_PAUSE_MS);
   let documents = null;
+  let uploads = null;
 
   return () => {
     const { data } = answer;
@@ -26,12 +35,13 @@ export function open(page) {
         tiles(data),
       ];
     documents ??= data.documents.map(documentView);
+    uploads ??= data.upload ? uploader(page, data.upload, reload) : null;
     const link = (text, parameters) =>
       h("a.button", { href: pageLink("data", { path, filter, ...parameters }) }, text);
     const list = rowsTable(
       data,
       cursor && link("First page"),
-      data.cursor && link("Next page", { cursor: data.cursor }),
+      data.cursor && !data.is_partial && link("Next page", { cursor: data.cursor }),
     );
     return [
       heading(
@@ -39,7 +49,11 @@ export function open(page) {
         breadcrumbs(data.crumbs),
         data.links.length > 0 && tabs(data),
         data.query && h("a.button", { href: pageLink("query", data.query) }, "Open as a query"),
+        data.download && h("a.button", { href: data.download, download: true }, "Download"),
+        uploads?.button(),
       ),
+      errorBanner(answer.error),
+      uploads?.progress(),
       h(
         "section.card.tall",
         data.facts.length > 0 && facts(data.facts),
@@ -78,6 +92,9 @@ function breadcrumbs(crumbs) {
 }
 
 function tabs({ links, path: here }) {
+  if (!links.some(({ path }) => `${path}` === `${here}`)) {
+    return h("div.buttons", links.map(({ label, path }) => h("a.button", { href: pageLink("data", { path }) }, label)));
+  }
   const tab = ({ label, path }) =>
     h("a", { href: pageLink("data", { path }), "aria-current": `${path}` === `${here}` ? "page" : null }, label);
   return h("nav.choice", { "aria-label": "Views" }, links.map(tab));

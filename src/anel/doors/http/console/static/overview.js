@@ -3,7 +3,7 @@
 import { pageLink } from "./api.js";
 import { backlogView } from "./backlog.js";
 import { chart, legendEntry } from "./chart.js";
-import { cluster, machineOf, nodeById, ownNode } from "./cluster.js";
+import { cluster, isAlone, machineOf, nodeById, ownNode } from "./cluster.js";
 import { h } from "./dom.js";
 import { bytes, capitalized, clock, duration, listed, milliseconds, number, percent } from "./format.js";
 import { limitsView } from "./limits.js";
@@ -37,18 +37,57 @@ export function open(page) {
   return () => [
     heading(
       "Overview",
-      `The whole ring, as ${ownNode().name} sees it.`,
+      isAlone() ? "This node runs alone." : `The whole ring, as ${ownNode().name} sees it.`,
       choice("Period", WINDOWS, period, (value) => page.go({ window: value })),
     ),
     functionsBanner(),
     backupBanner(),
+    warningsBanner(),
     movementCard(),
-    h("div.columns", ringCard(), traffic()),
-    backlog(),
-    limits(),
-    nodesCard(stats.data),
-    h("div.columns", replicationCard(lastBackup()), levelsCard()),
+    isAlone()
+      ? [loneNodeCards(), limits(), levelsCard(), traffic(), backlog(), nodesCard(stats.data)]
+      : [
+          h("div.columns", ringCard(), traffic()),
+          backlog(),
+          limits(),
+          nodesCard(stats.data),
+          h("div.columns", replicationCard(lastBackup()), levelsCard()),
+        ],
   ];
+}
+
+// Without a second copy, the data depends on the backup and the disk.
+function loneNodeCards() {
+  const { backup } = cluster.status;
+  const node = ownNode();
+  const tile = (title, figure, tone, ...notes) =>
+    card(title, h("p.figure", { class: tone }, figure), h("p.note", withCode(notes.filter(Boolean).join(" "))));
+  const hasBackup = backup?.age_seconds != null;
+  return h(
+    "div.figures",
+    tile("Copies", "One copy", "", "If this node's disk is lost, only a backup brings the data back."),
+    tile(
+      "Last backup",
+      hasBackup ? `${duration(backup.age_seconds)} ago` : "None recorded",
+      backup?.is_overdue ? "bad" : !hasBackup && "warn",
+      backup ? `The target is ${backup.target}.` : "Take one with `anel backup --target`; local ones are not recorded.",
+      backup?.interval_seconds ? `One is due every ${duration(backup.interval_seconds)}.` : "Set `backup.target` for a schedule.",
+      backup?.is_running && "One is running.",
+    ),
+    tile(
+      "Disk",
+      node.free_bytes < 0 ? "Not measured" : `${bytes(node.free_bytes)} free`,
+      cluster.status.keyspaces.some((each) => each.full_share) && "bad",
+      node.disk_bytes >= 0 && `The data takes ${bytes(node.disk_bytes)}.`,
+      node.reclaimable_bytes > 0 && `About ${bytes(node.reclaimable_bytes)} can be reclaimed.`,
+      node.full_in_seconds > 0 && `At this pace the disk is full in ${duration(node.full_in_seconds)}.`,
+    ),
+  );
+}
+
+function warningsBanner() {
+  const lines = cluster.status.warnings.map((text) => h("p", withCode(`${capitalized(text)}.`)));
+  return lines.length ? h("div.banner.warn.warnings", lines) : h("div", { hidden: true }); // Keeps the place.
 }
 
 function ringCard() {
@@ -114,7 +153,7 @@ function trafficView(page, stats) {
     return card(
       ["Traffic", h("span.note", total(busiest) ? moment : "No client has sent a request in this period.")],
       h(
-        "div.charts",
+        "div.charts.pairs",
         plot("Operations", "per second", byProtocol("rate")),
         plot(`${chosen.label} latency`, "ms", latencies),
         plot("Errors", "per second", byProtocol("error_rate")),
@@ -147,7 +186,7 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     Object.entries(node.doors).map(([door, address]) => `${label(door)}\u00a0${address.split(":").at(-1)}`);
   const name = (node) => [
     nodeLabel(node),
-    node.is_self && h("span.note", " (this\u00a0one)"),
+    node.is_self && !isAlone() && h("span.note", " (this\u00a0one)"),
     node.damage && h("p.bad", node.damage),
     node.disk && h("p.warn", `Its disk is ${node.disk}.`),
     node.returns_in_seconds > 0 && h("p.note", `It takes its share again in ${duration(node.returns_in_seconds)}.`),
@@ -164,14 +203,14 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     { title: "State", cell: stateBadge },
     { title: "Host", class: "wraps", cell: host },
     { title: "Client ports", class: "wraps address", cell: (node) => ports(node).join(", ") },
-    { title: "Share", class: "number", cell: (node) => percent(node.share) },
+    { title: "Share", needsPeers: true, class: "number", cell: (node) => percent(node.share) },
     { title: "Rows", class: "number", cell: (node) => number(node.rows) },
     { title: "Disk", class: "number", cell: (node) => bytes(node.disk_bytes) },
     { title: "Free", class: "number", cell: (node) => bytes(node.free_bytes) },
     { title: "Memory", class: "number", cell: (node) => bytes(memory[node.id]) },
-    { title: "Hints", class: "number", cell: (node) => number(node.hints) },
-    { title: "In sync", cell: (node) => (node.state === "dead" ? "–" : node.in_sync ? "yes" : "not yet") },
-  ];
+    { title: "Hints", needsPeers: true, class: "number", cell: (node) => number(node.hints) },
+    { title: "In sync", needsPeers: true, cell: (node) => (node.state === "dead" ? "–" : node.in_sync ? "yes" : "not yet") },
+  ].filter((column) => !(column.needsPeers && isAlone()));
   const isUp = (node) => node.state === "up";
   const machines = Map.groupBy(cluster.nodes, machineOf);
   const troubledFirst = [...machines.values()].sort((one, other) => one.every(isUp) - other.every(isUp));
@@ -181,7 +220,7 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     const count = `${own.filter(isUp).length} of ${own.length} ${own.length > 1 ? "processes" : "process"} up`;
     return [h("b", node.machine || node.host || node.address), " ", h("span", { class: !own.every(isUp) && "bad" }, count)];
   };
-  return card("Nodes", table("Nodes", columns, troubledFirst.flat(), { stacks: true, headerBefore }));
+  return card(isAlone() ? "Node" : "Nodes", table("Nodes", columns, troubledFirst.flat(), { stacks: true, headerBefore }));
 }
 
 function lastBackup() {

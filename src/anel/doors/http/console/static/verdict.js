@@ -1,6 +1,6 @@
 // The verdict on the ring's health, at the top of every page. The node judges; this only shows it.
 
-import { cluster } from "./cluster.js";
+import { cluster, isAlone } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, duration, plural } from "./format.js";
 import { stateBadge, withCode } from "./widgets.js";
@@ -34,7 +34,7 @@ export function verdictBanner() {
   return h(
     "div.banner.verdict",
     { class: LOOKS[health.state].tone },
-    h("p", h("b", `The ring is ${health.state}`), since),
+    h("p", h("b", `The ${isAlone() ? "node" : "ring"} is ${health.state}`), since),
     h(
       "dl",
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),

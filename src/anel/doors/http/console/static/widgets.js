@@ -1,8 +1,10 @@
 // The small parts that several pages share.
 
-import { cluster } from "./cluster.js";
+import { cluster, isAlone } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, percent, plural } from "./format.js";
+
+const COPIES_NEEDED = { TWO: 2, THREE: 3 };
 
 export function heading(title, subtitle, ...controls) {
   return h("header.heading", h("div", h("h1", title), h("p", subtitle)), controls);
@@ -93,23 +95,32 @@ export function replicationCard(...more) {
     "Replication",
     lines.length
       ? h("ul.lines.bounded", { tabindex: 0, "aria-label": "What replicas lack" }, items)
-      : h("p.good", "✓ All writes are fully replicated."),
+      : isAlone()
+        ? h("p", "This node has the only copy.")
+        : h("p.good", "✓ All writes are fully replicated."),
     (healing.forecast?.notes ?? []).map((line) => h("p.note", withCode(`${capitalized(line)}.`))),
     nextStep && health.state === "well" && h("p.note", "Next: ", withCode(nextStep)),
     more,
   );
 }
 
-/** Returns the consistency levels that work now. Keyspaces that fare alike share a row. */
+/** Returns the consistency levels that work now. Keyspaces that fare alike share a row. A lone node shows only trouble. */
 export function levelsCard() {
   const { keyspaces } = cluster.status;
+  const applies = (keyspace, level) => keyspace.replication >= (COPIES_NEEDED[level] ?? 0);
+  const works = (keyspace) =>
+    !keyspace.full_share && Object.entries(keyspace.levels).every(([level, part]) => part >= 1 || !applies(keyspace, level));
+  if (isAlone() && keyspaces.every(works)) return null;
   const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share]));
   const columns = [
     { title: "Keyspaces", class: "wraps", cell: (group) => group.map((each) => each.name).join(", ") },
     { title: "Copies", cell: ([keyspace]) => keyspace.replication },
     ...Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
       title: level,
-      cell: ([keyspace]) => availability(keyspace.levels[level], keyspace.full_share),
+      cell: ([keyspace]) =>
+        applies(keyspace, level)
+          ? availability(keyspace.levels[level], keyspace.full_share)
+          : h("span.note", "too few copies"),
     })),
   ];
   return card(
