@@ -30,6 +30,7 @@ from tests.kit.kafka import Wire, checked, first_partition, on_partition
 from tests.kit.kafka_groups import Consumer, Member
 from tests.process.commands.test_standalone import FIRST, Node
 from tests.process.kit.node_process import free_ports
+from tests.process.kit.waiting import wait_until
 
 SECRET = "the-secret"
 PASSWORD = FIRST["ANEL_PASSWORD"]
@@ -47,6 +48,7 @@ def opened(folder, doors, **variables):
         (folder / "roles.toml").write_text("[role.anonymous]\nsuperuser = true\n")
         variables |= {"ANEL_INSECURE_OPEN_PORTS": doors, "ANEL_DECLARE_FILE": "roles.toml"}
         with node.running(FIRST | variables):
+            wait_until(lambda: send("GET", f"{node.clients.url('http')}/readyz").status == 200)
             with node.clients.aws("s3") as s3, node.clients.aws("dynamodb") as db:
                 s3.create_bucket(Bucket="private")
                 s3.put_object(Bucket="private", Key=SECRET, Body=SECRET)
