@@ -130,6 +130,36 @@ def test_only_logs_with_news_are_read_until_the_others_are_due(
     wait_until(lambda: session.fetch(min_bytes=1, max_wait_ms=10) == {(topic, 2): [b"c"]})
 
 
+def test_without_a_session_idle_partitions_are_answered_and_not_read(
+    ring, wire, other_wire, name, topic, monkeypatch
+):
+    logs, read = ring.nodes[2].server.listeners["kafka"].door.shared.logs, []
+    known_end = logs.known_end
+    monkeypatch.setattr(
+        logs, "known_end", lambda key, *rest: read.append(key[-1]) or known_end(key, *rest)
+    )
+    for constant in ("_QUIET_NS_EACH", "_QUIET_NS_MAX"):
+        monkeypatch.setattr(fetch_sessions, constant, 1 << 60)
+
+    def fetch(offsets, **request):
+        read.clear()
+        positions = ((topic, *each) for each in offsets.items())
+        request |= {"session_epoch": -1, "min_bytes": 1, "max_wait_ms": 10}
+        found = Session(other_wire).fetch(*positions, **request)
+        assert [index for _, index in found] == list(offsets)
+        return list(found.values())
+
+    wait_until(lambda: fetch({0: 0, 1: 0, 2: 0}) == [[], [], []] and not read)
+    wire.append(name, b"a", index=1)
+    wait_until(lambda: fetch({2: 0, 0: 0, 1: 0}) == [[], [], [b"a"]] and set(read) == {1})
+    assert fetch({0: 0, 1: 1}) == [[], []]
+    assert fetch({0: 0, 1: 0}) == [[], [b"a"]]  # The consumer has gone back.
+    assert (fetch({0: 0}, isolation_level=1), set(read)) == ([[]], {0})
+    assert Session(other_wire).fetch(session_epoch=1) == Code.FETCH_SESSION_ID_NOT_FOUND
+    wire.delete(name)
+    wait_until(lambda: fetch({0: 0}, isolation_level=1) == [Code.UNKNOWN_TOPIC_ID])
+
+
 def test_a_request_that_does_not_continue_its_session_is_refused(wire, session):
     assert session.fetch(session_epoch=5) == Code.INVALID_FETCH_SESSION_EPOCH
     assert session.fetch(version=12) == Code.FETCH_SESSION_TOPIC_ID_ERROR

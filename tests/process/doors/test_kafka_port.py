@@ -14,6 +14,7 @@ import kafka
 import pytest
 
 from anel.cli.admin import certs
+from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code, KafkaError
 from tests.kit import kafka_groups
@@ -154,6 +155,24 @@ class TestWithPasswordsAndTls:
             answer = receive()
             assert (answer["error_code"], answer["records"]) == (refused, b"")
             assert member.heartbeat() == Code.GROUP_AUTHORIZATION_FAILED
+
+    def test_the_answers_for_idle_partitions_end_with_the_permission(self, up):
+        role(up, "add", "idle", "--password-file", str(up.data.parent / "password"))
+        role(up, "grant", "idle", "SELECT", "--on", "kafka-topic:idle")
+        with (
+            Wire(address(up), ("root", "secret")) as root,
+            Wire(address(up), ("idle", "secret")) as idle,
+        ):
+            partitions = [{"index": index} for index in range(1_000)]
+            topics = [{"name": root.create("idle", 1_000), "partitions": partitions}]
+
+            def codes():
+                (topic,) = idle.ask(FETCH, topics=topics, min_bytes=1, max_wait_ms=1)["topics"]
+                return {each["error_code"] for each in topic["partitions"]}
+
+            wait_until(lambda: codes() == codes() == {Code.NONE})
+            role(up, "revoke", "idle", "SELECT", "--on", "kafka-topic:idle")
+            assert codes() == {Code.TOPIC_AUTHORIZATION_FAILED}
 
     def test_a_group_shows_and_assigns_a_role_only_the_topics_that_it_may_see(self, up):
         role(up, "add", "bo", "--password-file", str(up.data.parent / "password"))

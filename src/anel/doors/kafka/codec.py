@@ -24,7 +24,7 @@ import struct
 from ast import literal_eval
 from collections.abc import Callable, Iterator
 from functools import cached_property
-from itertools import count
+from itertools import count, groupby
 from typing import Any, NamedTuple, TypeAlias
 
 from anel.limits import KAFKA_REQUEST_ITEMS_MAX, KAFKA_REQUEST_NAMES_MAX
@@ -49,6 +49,13 @@ class MalformedError(Exception):
     """The bytes are not a message of the layout, or have too many elements."""
 
 
+class Repeated(Message):
+    """An array's element that is sent many times unchanged, and so keeps its encoding."""
+
+    version = -1
+    encoded = b""
+
+
 class Field(NamedTuple):
     """One line of a layout.
 
@@ -64,6 +71,10 @@ class Field(NamedTuple):
     versions: range
     default: object
     members: list["Field"]
+
+    @property
+    def has_fixed_size(self) -> bool:
+        return self.kind in _NUMBERS and not self.is_array
 
 
 class Layout:
@@ -233,20 +244,31 @@ class _Source:
         self._version = version
         self._is_flexible = is_flexible
         self._numbers = count()
-
-    def compile(self, fields: list[Field]) -> Any:
-        scope: dict[str, Any] = {
+        self._scope: dict[str, Any] = {
             "MalformedError": MalformedError,
+            "Repeated": Repeated,
             "read_varint": read_varint,
             "skip_tags": skip_tags,
             "varint": varint,
             "SHORT": [varint(number) for number in range(0x80)],
         }
-        for kind, code in _NUMBERS.items():
-            number = struct.Struct(">" + code)
-            scope[f"pack_{kind}"], scope[f"unpack_{kind}"] = number.pack, number.unpack_from
-        exec("\n".join(self._function(fields)), scope)
-        return scope["function"]
+
+    def compile(self, fields: list[Field]) -> Any:
+        exec("\n".join(self._function(fields)), self._scope)
+        return self._scope["function"]
+
+    def _runs(self, fields: list[Field]) -> Iterator[list[Field]]:
+        """Yield the version's fields: adjacent numbers together, since one call codes them all."""
+        present = (field for field in fields if self._version in field.versions)
+        for are_numbers, adjacent in groupby(present, lambda field: field.has_fixed_size):
+            run = list(adjacent)
+            yield from [run] if are_numbers else ([field] for field in run)
+
+    def _struct(self, *kinds: str) -> str:
+        """Return the name of a `struct.Struct` for some numbers."""
+        name = "_".join(kinds)
+        self._scope[name] = struct.Struct(">" + "".join(_NUMBERS[kind] for kind in kinds))
+        return name
 
     def _function(self, fields: list[Field]) -> Iterator[str]:
         raise NotImplementedError
@@ -268,15 +290,17 @@ class _ReaderSource(_Source):
 
     def _structure(self, fields: list[Field], target: str) -> Iterator[str]:
         values = {field.name: repr(field.default) for field in fields}
-        for field in fields:
-            if self._version in field.versions:
-                variable = values[field.name] = self._variable()
-                if field.is_array:
-                    yield from self._array(field, variable, is_outermost=target == "message")
-                elif field.members:
-                    yield from self._single(field, variable)
-                else:
-                    yield from self._value(field.kind, field.is_nullable, variable)
+        for run in self._runs(fields):
+            values |= {each.name: self._variable() for each in run}
+            field, variable = run[0], values[run[0].name]
+            if field.has_fixed_size:
+                yield from self._unpack({values[each.name]: each.kind for each in run})
+            elif field.is_array:
+                yield from self._array(field, variable, is_outermost=target == "message")
+            elif field.members:
+                yield from self._single(field, variable)
+            else:
+                yield from self._value(field.kind, field.is_nullable, variable)
         if self._is_flexible:
             yield "at, budget = skip_tags(data, at, budget) if data[at] else (at + 1, budget)"
         entries = ", ".join(f"{name!r}: {value}" for name, value in values.items())
@@ -306,10 +330,14 @@ class _ReaderSource(_Source):
             yield from _indented(self._value(field.kind, False, element))
         yield f"    {target}.append({element})"
 
+    def _unpack(self, kinds_by_target: dict[str, str]) -> Iterator[str]:
+        numbers = self._struct(*kinds_by_target.values())
+        yield f"{', '.join(kinds_by_target)}, = {numbers}.unpack_from(data, at)"
+        yield f"at += {self._scope[numbers].size}"
+
     def _value(self, kind: str, is_nullable: bool, target: str) -> Iterator[str]:
         if kind in _NUMBERS:
-            yield f"{target}, = unpack_{kind}(data, at)"
-            yield f"at += {struct.calcsize('>' + _NUMBERS[kind])}"
+            yield from self._unpack({target: kind})
             return
         yield from self._length("int16" if kind == "string" else "int32", is_nullable)
         decode = ""
@@ -337,10 +365,13 @@ class _WriterSource(_Source):
         yield "    return pieces"
 
     def _structure(self, fields: list[Field], source: str) -> Iterator[str]:
-        for field in fields:
-            if self._version in field.versions:
-                yield f"value = {source}.get({field.name!r}, {field.default!r})"
-                if not field.is_nullable and (field.is_array or field.kind not in _NUMBERS):
+        for run in self._runs(fields):
+            values = ", ".join(f"{source}.get({each.name!r}, {each.default!r})" for each in run)
+            if (field := run[0]).has_fixed_size:
+                yield f"add({self._struct(*(each.kind for each in run))}.pack({values}))"
+            else:
+                yield f"value = {values}"
+                if not field.is_nullable:
                     yield f"if value is None: value = {field.default!r}"
                 if field.is_array:
                     yield from self._array(field)
@@ -352,7 +383,7 @@ class _WriterSource(_Source):
     def _single(self, field: Field) -> Iterator[str]:
         structure = self._variable()
         if field.is_nullable:
-            yield "add(pack_int8(-1 if value is None else 1))"
+            yield f"add({self._struct('int8')}.pack(-1 if value is None else 1))"
         yield f"if ({structure} := value) is not None:"
         yield from _indented(self._structure(field.members, structure))
 
@@ -361,13 +392,23 @@ class _WriterSource(_Source):
         yield from self._length("int32")
         yield f"for {element} in value or ():"
         if field.members:
-            yield from _indented(self._structure(field.members, element))
+            yield from _indented(self._element(field.members, element))
         else:
             yield from _indented(self._value(field.kind))
 
+    def _element(self, fields: list[Field], source: str) -> Iterator[str]:
+        start = self._variable()
+        yield f"if type({source}) is Repeated:"
+        yield f"    if {source}.version == {self._version}: add({source}.encoded); continue"
+        yield f"    {start} = len(pieces)"
+        yield from self._structure(fields, source)
+        yield f"if type({source}) is Repeated:"
+        yield f"    {source}.version = {self._version}"
+        yield f"    {source}.encoded = b''.join(pieces[{start}:])"
+
     def _value(self, kind: str) -> Iterator[str]:
         if kind in _NUMBERS:
-            yield f"add(pack_{kind}(value))"
+            yield f"add({self._struct(kind)}.pack(value))"
             return
         if kind == "string":
             yield "if value is not None: value = value.encode()"
@@ -379,4 +420,4 @@ class _WriterSource(_Source):
             yield "size = 0 if value is None else len(value) + 1"
             yield "add(SHORT[size] if size < 128 else varint(size))"
         else:
-            yield f"add(pack_{classic_kind}(-1 if value is None else len(value)))"
+            yield f"add({self._struct(classic_kind)}.pack(-1 if value is None else len(value)))"

@@ -309,9 +309,12 @@ def _first_error(response: Message) -> tuple[int, str | None]:
     """Return the first error of a response, its topics or their partitions."""
     if code := response.get("error_code"):
         return code, response.get("error_message")
-    for part in response.get("topics") or _listed(response.get("partitions")):
-        if (found := _first_error(part))[0]:
+    for topic in response.get("topics") or ():
+        if (found := _first_error(topic))[0]:
             return found
+    for partition in _listed(response.get("partitions")):
+        if partition.get("error_code"):
+            return _first_error(partition)
     return Code.NONE, None
 
 

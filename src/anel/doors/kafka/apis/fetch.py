@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby
-from operator import attrgetter, itemgetter
+from operator import itemgetter
 
 from anel.doors.kafka.apis.partitions import (
     READ_AGAIN,
@@ -110,7 +110,6 @@ class _Fetch:
         self._call = call
         self._broker = call.broker
         self._session = session
-        self._topics: dict[NameOrId, Topic] = {}
         self.partitions: dict[Subscription, _Partition] = {}
         self._is_committed = request["isolation_level"] == 1
         self._min_bytes = request["min_bytes"]
@@ -130,7 +129,7 @@ class _Fetch:
         if new := [each for each in due if each not in self.partitions]:
             asked = _by_topic([(each.topic, each.wanted) for each in new])
             topics = await named_topics(call, {"topics": asked}, Permission.SELECT)
-            self._topics |= topics
+            session.topics |= topics
             for each in new:
                 self.partitions[each] = _look_up(call, topics, each)
         return due
@@ -140,7 +139,7 @@ class _Fetch:
         due = await self.find_due()
         now_ns = self._broker.backend.now_ns()
         for each in due:
-            each.read_ns = now_ns
+            each.read_ns, each.idle_answer = now_ns, None
         readable = [found for each in due if (found := self.partitions[each]).error is None]
         for at in range(0, len(readable), KAFKA_PARTITIONS_AT_ONCE):
             await self._read(readable[at : at + KAFKA_PARTITIONS_AT_ONCE])
@@ -150,20 +149,25 @@ class _Fetch:
 
     def check_rights_again(self) -> None:
         """Check permissions again, since the role may have changed during the wait."""
-        for name, some in groupby(self.partitions.values(), key=attrgetter("topic")):
+        refusals = {}
+        for name, topic in self._session.topics.items():
             try:
-                if topic := self._topics.get(name):
-                    self._call.require(Permission.SELECT, topic.name)
-                    self._call.require_table(topic)
+                self._call.require(Permission.SELECT, topic.name)
+                self._call.require_table(topic)
             except KafkaError as error:
-                for each in some:
-                    each.error = error
+                refusals[name] = error.with_traceback(None)
+        for each in self._session.subscriptions.values() if refusals else ():
+            if refusal := refusals.get(each.topic):
+                self.partitions[each] = _Partition(
+                    each.topic, each.wanted["index"], 0, 0, error=refusal
+                )
 
     async def _read(self, partitions: list[_Partition]) -> None:
         logs, steps = self._broker.logs, []
         if self._unused_bytes >= KAFKA_FETCH_BYTES_MAX:
             self._room_bytes = 0  # Or every further log would be read in vain too.
-        age_ns = 0 if self._session.id else self._session.quiet_ns  # `due` has waited already.
+        # In a session that is kept, `due` has waited already.
+        age_ns = 0 if self._session.is_kept else self._session.quiet_ns
         share_bytes = min(self._room_bytes // len(partitions), KAFKA_SLICE_BYTES)
         for each in partitions:
             # While there is any room, a log returns its next batch whatever the size.
@@ -246,20 +250,19 @@ async def fetch(call: Call, request: Message) -> Message:
     reading = _Fetch(call, request, session)
     if reading.may_wait:
         await reading.find_due()
-        keys = list(dict.fromkeys(each.key for each in session.subscriptions.values()))
+        keys = [each.key for each in session.subscriptions.values() if each.key]
         wait_ms = request["max_wait_ms"]
         await call.broker.news.watches.wait_for(keys, reading.attempt, wait_ms, call.when_gone)
         reading.check_rights_again()
     else:
         await reading.attempt()
     call.broker.counts["anel_kafka_fetched_bytes_total"] += reading.size_bytes
-    news = []
+    answers = {}
     for subscription, each in reading.partitions.items():
         if each.error or each.records or each.is_full or is_table_key(each.key):
             subscription.read_ns = None
-        if session.note_answer(subscription, answer := reading.answer(each)):
-            news.append((each.topic, answer))
-    return {"new_session_id": session.id, "topics": _by_topic(news)}
+        answers[subscription] = reading.answer(each)
+    return {"new_session_id": session.id, "topics": _by_topic(session.respond(answers))}
 
 
 def _look_up(
