@@ -92,6 +92,9 @@ class Kafka(Strict, frozen=True):
     consumer_heartbeat_interval_ms: Annotated[int, msgspec.Meta(ge=50, le=15_000)] = 5_000
     consumer_session_timeout_ms: Annotated[int, msgspec.Meta(ge=6_000, le=1_800_000)] = 45_000
     check_records: bool = True
+    retention_ms: Annotated[int, msgspec.Meta(ge=-1, le=2**63 - 1)] = 604_800_000
+    retention_bytes: Annotated[int, msgspec.Meta(ge=-1, le=2**63 - 1)] = -1
+    message_max_bytes: Annotated[int, msgspec.Meta(ge=1, lt=2**31)] = 1_048_588
 
 
 class Console(Strict, frozen=True):

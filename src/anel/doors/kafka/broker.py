@@ -70,7 +70,7 @@ class Broker:
         self.ring = Ring(backend)
         self.news = News(backend)
         self.tables = TableTopics(self.ring, self.news)
-        self.topics = Catalog(self.ring, self.news, host.draw, self.tables)
+        self.topics = Catalog(self.ring, self.news, host.draw, self.tables, self.config)
         self.logs = Logs(self.ring, self.news, self.tables)
         self.counts = Counter[str]()
         self.appends = Appends(self.ring, self.news, self.counts)

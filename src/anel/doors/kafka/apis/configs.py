@@ -6,8 +6,6 @@ A topic's settings can be changed. A broker's are read-only, and are those that 
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from msgspec.structs import replace
-
 from anel.doors.kafka.apis.metadata import may_see_topics
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
@@ -149,11 +147,14 @@ async def for_each(
 
 def describe_settings(topic: Topic) -> list[Message]:
     """List every setting of a topic, including those that were never set."""
+    sources = dict.fromkeys(topic.settings, _SET_ON_TOPIC) | dict.fromkeys(
+        topic.inherited, _STATIC
+    )
     return [
         {
             "name": name,
             "value": topic.setting(name),
-            "source": _SET_ON_TOPIC if name in topic.settings else _DEFAULT,
+            "source": sources.get(name, _DEFAULT),
             "kind": setting.kind,
         }
         for name, setting in SETTINGS.items()
@@ -208,6 +209,7 @@ def _broker_settings(call: Call, name: str) -> list[Message]:
     if broker is None:
         raise KafkaError(Code.INVALID_REQUEST, f"there is no broker {name}")
     listener = f"{call.broker.security_protocol}://{address_text((broker.host, broker.port))}"
+    new_topic = call.broker.topics.draft("", 0, {})
     values = {
         "advertised.listeners": (Kind.STRING, listener),
         "auto.create.topics.enable": (Kind.BOOLEAN, str(config.auto_create_topics).lower()),
@@ -219,7 +221,10 @@ def _broker_settings(call: Call, name: str) -> list[Message]:
         "num.partitions": (Kind.INT, config.partitions),
         "producer.id.expiration.ms": (Kind.INT, KAFKA_PRODUCER_EXPIRY_MS),
         "socket.request.max.bytes": (Kind.INT, KAFKA_FRAME_BYTES_MAX),
-        **{own: SETTINGS[of_topic][:2] for own, of_topic in _TOPIC_DEFAULTS.items()},
+        **{
+            own: (SETTINGS[of_topic].kind, new_topic.setting(of_topic))
+            for own, of_topic in _TOPIC_DEFAULTS.items()
+        },
     }
     return [
         {"name": key, "value": str(value), "read_only": True, "source": _STATIC, "kind": kind}
@@ -239,7 +244,7 @@ async def _alter(
             raise KafkaError(Code.INVALID_REQUEST, "a setting's value must not be null")
 
         def change(topic: Topic) -> Topic:
-            return replace(topic, settings=checked_settings(edit(topic, configs)))
+            return topic.with_settings(checked_settings(edit(topic, configs)))
 
         name = _topic_name(resource)
         await call.broker.topics.change(name, change, is_dry_run=request["validate_only"])
@@ -253,7 +258,7 @@ def _replaced(topic: Topic, configs: list[Message]) -> dict[str, str | None]:
 
 
 def _edited(topic: Topic, configs: list[Message]) -> dict[str, str | None]:
-    settings: dict[str, str | None] = dict(topic.settings)
+    settings: dict[str, str | None] = dict(topic.own_settings)
     for each in configs:
         name, operation = each["name"], each["operation"]
         if operation == SET:

@@ -110,7 +110,7 @@ async def _create_topic(call: Call, is_dry_run: bool, asked: Message) -> Message
     if await catalog.find([name], fresh=True):
         raise KafkaError(Code.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
     settings = checked_settings({each["name"]: each["value"] for each in asked["settings"]})
-    topic = Topic(name, bytes(16), _partitions_of(call, asked), settings)
+    topic = catalog.draft(name, _partitions_of(call, asked), settings)
     if not is_dry_run:
         topic = await catalog.create(name, topic.partitions, settings)
     return {

@@ -11,6 +11,7 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
+from anel.config import Kafka
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs.access import log_program
@@ -20,7 +21,7 @@ from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kafka.topics import evaluator
 from anel.doors.kafka.topics.evaluator import Command, Reply
 from anel.doors.kafka.topics.table_topics import TableTopics, is_table_name, read_only
-from anel.doors.kafka.topics.topic import NameOrId, Topic, is_valid_name
+from anel.doors.kafka.topics.topic import SETTINGS, NameOrId, Topic, is_valid_name
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.ring import Ring
@@ -49,10 +50,27 @@ def unknown_topic() -> KafkaError:
     )
 
 
+def _defaults_of(config: Kafka) -> dict[str, str]:
+    values = {
+        "max.message.bytes": config.message_max_bytes,
+        "retention.bytes": config.retention_bytes,
+        "retention.ms": config.retention_ms,
+    }
+    return {
+        name: str(value) for name, value in values.items() if value != SETTINGS[name].default
+    }
+
+
 class Catalog:
     def __init__(
-        self, ring: Ring, news: News, draw: Callable[[int], bytes], tables: TableTopics
+        self,
+        ring: Ring,
+        news: News,
+        draw: Callable[[int], bytes],
+        tables: TableTopics,
+        config: Kafka,
     ) -> None:
+        self.defaults = _defaults_of(config)
         self._tables = tables
         self._ring = ring
         self._news = news
@@ -122,11 +140,19 @@ class Catalog:
         self._changes += 1
         self._cache.pop(self.name_of(topic), None)
 
+    def draft(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
+        """Return the topic that `create` would store, without an id."""
+        topic = Topic(name, bytes(16), partitions)
+        if self._ring.backend.all_nodes_support("RELEASE_0_8"):
+            return replace(topic, defaults=self.defaults).with_settings(settings)
+        # A node of 0.7 drops `Topic.defaults`, so each of its swaps of the topic would fail.
+        return topic.with_settings(self.defaults | settings)
+
     async def create(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
         """Create a topic from a valid name and valid settings."""
         if is_table_name(name):
             raise read_only()
-        topic = Topic(name, self._draw(16), partitions, settings)
+        topic = replace(self.draft(name, partitions, settings), id=self._draw(16))
         if not await self._swap(None, topic):
             raise KafkaError(Code.TOPIC_ALREADY_EXISTS, f"Topic '{name}' already exists.")
         return topic

@@ -103,8 +103,11 @@ class Topic(msgspec.Struct, frozen=True, array_like=True, dict=True):
 
     Attributes:
         id: 16 random bytes. Logs and offsets are keyed by it, so a name can be used again.
-        settings: The settings that were set explicitly.
+        settings: The topic's own settings and the inherited ones; release 0.7 obeys them all.
         version: Increases with every change.
+        defaults: The defaults of the node that created the topic, where they are not Kafka's.
+            They never change, so no other node's settings can shorten the topic's retention.
+        inherited: The names of the settings that come from `defaults`.
     """
 
     name: str
@@ -113,6 +116,19 @@ class Topic(msgspec.Struct, frozen=True, array_like=True, dict=True):
     settings: dict[str, str] = {}
     version: int = 1
     is_deleted: bool = False
+    defaults: dict[str, str] = {}
+    inherited: tuple[str, ...] = ()
+
+    @property
+    def own_settings(self) -> dict[str, str]:
+        return {
+            name: text for name, text in self.settings.items() if name not in self.inherited
+        }
+
+    def with_settings(self, own: dict[str, str]) -> "Topic":
+        """Return the topic with only these settings of its own."""
+        inherited = tuple(name for name in self.defaults if name not in own)
+        return msgspec.structs.replace(self, settings=self.defaults | own, inherited=inherited)
 
     def log_key(self, partition: int) -> bytes:
         return self.id + partition.to_bytes(4, "big")

@@ -1,0 +1,92 @@
+"""A topic keeps the defaults of the node that created it, whatever other nodes' settings say."""
+
+import pytest
+
+from anel.config import Kafka
+from anel.doors.kafka.apis.configs import (
+    ALTER_CONFIGS,
+    BROKER,
+    DELETE,
+    DESCRIBE_CONFIGS,
+    INCREMENTAL_ALTER_CONFIGS,
+    TOPIC,
+)
+from anel.doors.kafka.apis.metadata import METADATA
+from anel.doors.kafka.errors import Code
+from anel.doors.kafka.topics.catalog import _defaults_of
+from anel.limits import MIB
+from tests.kit.kafka import batch, checked
+
+OWN, OF_BROKER, OF_KAFKA = 1, 4, 5
+
+
+@pytest.fixture
+def set_defaults(ring, wire, other_wire, monkeypatch):
+    """Return a function that lets `wire`'s node keep records for ever, and the other for 1 ms."""
+    wire.ask(METADATA), other_wire.ask(METADATA)  # This opens their doors.
+    brokers = [ring.nodes[n].server.listeners["kafka"].door.shared for n in (0, 2)]
+    configs = Kafka(retention_ms=-1, message_max_bytes=3 * MIB), Kafka(retention_ms=1)
+
+    def apply():
+        for broker, config in zip(brokers, configs, strict=True):
+            monkeypatch.setattr(broker.topics, "defaults", _defaults_of(config))
+        return brokers[0]
+
+    return apply
+
+
+def setting(wire, name, key="retention.ms", kind=TOPIC):
+    resource = {"type": kind, "name": name, "keys": [key]}
+    (found,) = wire.ask(DESCRIBE_CONFIGS, resources=[resource])["resources"][0]["configs"]
+    return found["value"], found["source"]
+
+
+def alter(wire, api, name, *configs):
+    resource = {"type": TOPIC, "name": name, "configs": configs}
+    checked(wire.ask(api, resources=[resource])["resources"][0])
+
+
+def test_new_topics_inherit_the_defaults_that_the_broker_shows(wire, other_wire, set_defaults):
+    set_defaults()
+    broker = str(wire.ask(METADATA)["brokers"][0]["id"])
+    assert setting(wire, broker, "log.retention.ms", BROKER) == ("-1", OF_BROKER)
+    assert setting(wire, broker, "message.max.bytes", BROKER) == (str(3 * MIB), OF_BROKER)
+    for name in wire.create(), wire.describe("asked-for", creates=True)["name"]:
+        assert setting(other_wire, name) == ("-1", OF_BROKER)
+        assert other_wire.append(name, bytes(2 * MIB)) == 0
+        assert wire.produce(name, batch(bytes(3 * MIB)))["error_code"] == Code.MESSAGE_TOO_LARGE
+
+
+def test_a_setting_that_is_removed_returns_to_the_topics_default(
+    wire, other_wire, set_defaults
+):
+    set_defaults()
+    name = wire.create(retention_ms=5_000)
+    assert setting(wire, name) == ("5000", OWN)
+    alter(
+        other_wire,
+        INCREMENTAL_ALTER_CONFIGS,
+        name,
+        {"name": "retention.ms", "operation": DELETE},
+    )
+    other_wire.configure(name, segment_ms=1_000)
+    assert setting(other_wire, name) == ("-1", OF_BROKER)
+    other_wire.configure(name, retention_ms=-1)
+    assert setting(other_wire, name) == ("-1", OWN)
+    alter(other_wire, ALTER_CONFIGS, name)
+    assert setting(other_wire, name) == ("-1", OF_BROKER)
+
+
+def test_an_existing_topic_never_takes_new_defaults(other_wire, set_defaults):
+    name = other_wire.create()
+    set_defaults()
+    alter(other_wire, ALTER_CONFIGS, name)
+    assert setting(other_wire, name) == ("604800000", OF_KAFKA)
+    assert _defaults_of(Kafka()) == {}
+
+
+def test_beside_the_last_release_defaults_become_the_topics_own(
+    wire, set_defaults, monkeypatch
+):
+    monkeypatch.setattr(type(set_defaults().backend), "all_nodes_support", lambda *_: False)
+    assert setting(wire, wire.create()) == ("-1", OWN)
