@@ -2,6 +2,7 @@
 
 import re
 from email.utils import formatdate
+from urllib.parse import quote, urlencode
 
 from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.call import Call, number_in
@@ -60,6 +61,9 @@ async def head_object(call: Call) -> Response:
     headers += [*stored.items(), *expiration(found)]
     if found.metadata.tags and not call.is_outsider:
         headers.append(("x-amz-tagging-count", str(len(found.metadata.tags))))
+        # MinIO's extension. Without it, `mc mirror --preserve` drops the tags silently.
+        if call.headers.get("x-amz-tagging-directive") == "ACCESS":
+            headers.append(("x-amz-tagging", urlencode(found.metadata.tags, quote_via=quote)))
     if found.parts and "partNumber" in call.query:
         headers.append(("x-amz-mp-parts-count", str(len(found.parts))))
     span, checksum = _selection(call, found)

@@ -47,7 +47,8 @@ from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_ANSWER_BYTES_MAX
 
 # Redis refuses versions after its own, so DUMP names the oldest that has the encoding.
 _VERSION = 9  # Of Redis 5.
-_VERSION_MAX = 14  # Of Redis 8.8. Later versions have added encodings, and changed none.
+# Redis 8.8 writes 14, and Valkey 9 writes 80. Both have added encodings, and changed none.
+_KNOWN_VERSIONS = (*range(15), 80)
 _STRING, _LIST, _SET, _HASH, _SORTED_SET, _STREAM_7_0, _STREAM_7_2 = 0, 1, 2, 4, 5, 19, 21
 _STREAM_VERSIONS = {_STREAM_7_0: 10, _STREAM_7_2: 11}
 _STREAM_REVISIONS = {15: 1, _STREAM_7_0: 2, _STREAM_7_2: 3, 27: 5}
@@ -115,7 +116,7 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
 def value_of(payload: bytes) -> bytes | None:
     """Return a payload without its footer, or None if its version or checksum is wrong."""
     value, version, checksum = payload[:-10], payload[-10:-8], payload[-8:]
-    is_known = len(version) == 2 and int.from_bytes(version, "little") <= _VERSION_MAX
+    is_known = len(version) == 2 and int.from_bytes(version, "little") in _KNOWN_VERSIONS
     return value if is_known and crc64(value + version) == checksum else None
 
 

@@ -184,3 +184,10 @@ def test_a_mutated_payload_is_refused_or_gives_a_sound_value() -> None:
         plain = dumped(client)
         assert (restore(client, plain), dumped(client)) == (OK, plain), value
     assert 100 < accepted < 1_900
+
+
+def test_valkeys_version_is_known_and_its_neighbours_are_not() -> None:
+    one = b"\x00\xc0\x01"
+    assert signed(one, 80) == one + b"P\x00\xe9R.'OSv\x08"  # From Valkey 9.1.
+    known = [n for n in (14, 15, 79, 80, 81) if dump_and_restore.value_of(signed(one, n))]
+    assert known == [14, 80]
