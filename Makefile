@@ -43,7 +43,7 @@ WAITING := -n 3 $(BY_FILE) --no-loadscope-reorder
 # Followed by names: puts those of the programs that this machine lacks into .venv/bin.
 PROGRAMS := sh tools/install_programs.sh $(VENV)
 
-.PHONY: help run tools demo example test test-all test-slow pythons process steady promises compare clients failover objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs site readmes howtos wheel windows macos ci ci-full clean
+.PHONY: help run tools demo example test test-all test-slow pythons process steady promises compare clients failover moves objects ledger orders retries races shop-up shop shop-test sim hosts image containers kubernetes files soak soak-bugs soak-tests browser pictures check format bench ageing docs site readmes howtos wheel windows macos ci ci-full clean
 
 help:  ## List these targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -97,6 +97,10 @@ clients: $(VENV)/.test  ## Real clients as judges: of Redis and CQL, in Python, 
 
 failover: $(VENV)/.test  ## Clients of four languages while their node is killed, paused or cut off; needs HAProxy, Go, npm and Maven
 	PATH="$$PATH:/usr/sbin" ANEL_LONG=1 $(PYTEST) -s tests/clients/failover
+
+moves: $(VENV)/.test  ## anel copy from Redis, Valkey and MinIO and back, with 200,000 keys and 2 GiB
+	@$(PROGRAMS) redis-server valkey-server minio
+	PATH="$(CURDIR)/$(BIN):$$PATH" ANEL_LONG=1 $(PYTEST) -s tests/clients/copy/test_peers.py
 
 objects: $(VENV)/.test  ## The AWS CLI, rclone, restic, OpenTofu, pandas and others on S3; needs micromamba
 	@$(PROGRAMS) aws rclone restic mc s5cmd tofu

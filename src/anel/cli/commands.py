@@ -23,6 +23,7 @@ from anel.cli.admin import (
     role_commands,
 )
 from anel.cli.backup import backup_commands
+from anel.cli.copy.command import copy
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
 from anel.cli.files import file_commands
 from anel.cli.help_page import Commands, completion
@@ -493,6 +494,7 @@ for _command in (
     *backup_commands.COMMANDS,
     lab_commands.lab,
     init,
+    copy,
     certs_commands.certs,
     file_commands.files,
     file_commands.seed,

@@ -8,7 +8,7 @@ import re
 import shutil
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from urllib.request import urlopen
 
@@ -30,6 +30,7 @@ from tests.clients.kit.howto_reader import (
 from tests.clients.kit.installing import install
 from tests.clients.kit.redis_server import RedisServer
 from tests.clients.redis.test_traefik import answer, service
+from tests.kit import aws
 from tests.kit.targets import KEY
 from tests.process.kit.live_ring import get, started
 from tests.process.kit.up_process import UpProcess, anel
@@ -94,6 +95,7 @@ NOT_RUN = [
         ".* old-node-2|anel remove 0 2$|anel accept-loss 2",
         "it needs a passed node whose peers have all lost their data",
     ),
+    ("move-in-and-out", r"\[sync_reader", "it needs RedisShake, which conda-forge lacks"),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
@@ -338,13 +340,8 @@ def come_from_localstack(reader: Reader) -> None:
 
 @story
 def come_from_redis(reader: Reader) -> None:
-    port = reader.stack.enter_context(RedisServer()).port
-    reader.own_ports.add(port)
-    with Redis(HOST, port) as source:
-        source.rpush("moved", "book")
-    reader.run("import redis", {'"redis.example", 6379': f'"{HOST}", {port}'})
     reader.shell(f"printf 'RPUSH moved lamp\\r\\n' | {reader.take('redis-cli --pipe')}")
-    assert reader.shell("redis-cli LRANGE moved 0 -1") == "book\nlamp\n"
+    assert reader.shell("redis-cli LRANGE moved 0 -1") == "lamp\n"
 
 
 @story
@@ -375,6 +372,26 @@ def grow_a_ring(reader: Reader) -> None:
         reader.shell(order)
         removal.wait(HANG_SECONDS)
     assert removal.returncode == 0
+
+
+@story
+def move_in_and_out(reader: Reader) -> None:
+    reader.up("anel up --nodes 1")
+    reader.variables |= aws.ISOLATED
+    port = reader.stack.enter_context(RedisServer()).port
+    minio = reader.stack.enter_context(testing.cluster(1)).nodes[0]  # A ring stands in for it.
+    reader.own_ports |= {port, minio.address("aws")[1]}
+    with Redis(HOST, port) as old, Redis(HOST, port, db=1) as returned:
+        for start in ("anel copy redis", "anel copy --replace", "anel copy redis"):
+            old.rpush("moved", start)
+            reader.run(start, {"redis.example:6379": f"{HOST}:{port}"})
+        assert returned.llen("moved") == 2
+    with closing(aws.connect(minio.url("aws"), "s3")) as s3:
+        s3.create_bucket(Bucket="photos")
+        s3.put_object(Bucket="photos", Key="lamp", Body=b"lit")
+        for _ in range(2):
+            reader.run("anel copy http", {"http://minio.example:9000": minio.url("aws")})
+        assert s3.get_object(Bucket="returned", Key="lamp")["Body"].read() == b"lit"
 
 
 @story

@@ -1,0 +1,67 @@
+"""One side of a copy: its URL, and the secrets that variables give for it."""
+
+import os
+from urllib.parse import parse_qsl, unquote, urlsplit
+
+from click import UsageError
+
+from anel.cli.failures import CommandFailed
+from anel.printable import first_line
+
+CONNECT_TIMEOUT_S = 10
+REPLY_TIMEOUT_S = 120  # A large write may take a minute on a slow machine.
+_PROTOCOLS = {"redis": "redis", "rediss": "redis", "http": "s3", "https": "s3"}
+_OPTIONS = {"redis": ("ca", "cert", "key"), "s3": ("ca", "cert", "key", "region")}
+
+
+class Endpoint:
+    """A parsed URL. No message repeats the URL as it was given, since it may hold a secret.
+
+    Attributes:
+        side: "source" or "target".
+        url: The scheme, host and port.
+        part: The one database or bucket to copy, or "" for all.
+    """
+
+    def __init__(self, side: str, text: str) -> None:
+        try:
+            url = urlsplit(text)
+            self.protocol, self.host, self.port = _PROTOCOLS[url.scheme], url.hostname, url.port
+            if not self.host or url.fragment or "@" in url.path + url.query:
+                raise ValueError
+        except (KeyError, ValueError):
+            raise UsageError(
+                f"the {side} must be a URL such as redis://HOST:6379 or http://HOST:9000, "
+                "in which special characters are percent-encoded"
+            ) from None
+        self.side = side
+        self.url = f"{url.scheme}://{url.netloc.rpartition('@')[2]}"
+        self.has_tls = url.scheme in ("rediss", "https")
+        self.user, self.password = unquote(url.username or ""), unquote(url.password or "")
+        self.part = url.path.strip("/")
+        if "/" in self.part or (self.protocol == "redis" and self.part.strip("0123456789")):
+            raise UsageError(f"the {side}'s path must be one database's number or one bucket")
+        self.options = dict(parse_qsl(url.query, keep_blank_values=True))
+        known = _OPTIONS[self.protocol]
+        if not self.options.keys() <= set(known):
+            raise UsageError(f"the {side}'s URL takes only the options {', '.join(known)}")
+        if self.options.keys() - {"region"} and not self.has_tls:
+            raise UsageError(f"the {side}'s URL names certificates: use rediss:// or https://")
+        self.ca = self.options.get("ca", os.environ.get("ANEL_TLS_CA")) or None
+
+    def __str__(self) -> str:
+        return f"the {self.side} {self.url}"
+
+    def variable(self, name: str) -> str:
+        return f"ANEL_{self.side.upper()}_{name}"
+
+    def secret(self, name: str) -> str | None:
+        """Return the value of this side's variable, or the first line of its file."""
+        variable = self.variable(name)
+        if not (path := os.environ.get(f"{variable}_FILE")):
+            return os.environ.get(variable) or None
+        try:
+            with open(path, "rb") as file:
+                return first_line(file)
+        except (OSError, ValueError) as error:
+            raise CommandFailed(f"{variable}_FILE cannot be read: {error}") from error

@@ -1,0 +1,305 @@
+"""Copies and compares the databases and functions of two Redis servers.
+
+Values travel as ordinary commands, which have no limit on a key's size and do not depend on the
+servers' dump formats. While a batch of keys is being written, the target's key `UNFINISHED`
+names them. The next run deletes these keys first, so every other key at the target is whole.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from itertools import chain, zip_longest
+
+import msgspec
+from redis import ResponseError
+
+from anel.cli.copy import redis_keys, redis_streams
+from anel.cli.copy.endpoint import Endpoint
+from anel.cli.copy.redis_keys import (
+    Element,
+    Key,
+    Value,
+    batches,
+    describe,
+    lacking,
+    read_values,
+    size_of,
+)
+from anel.cli.copy.redis_server import Command, Server, checked
+from anel.cli.copy.report import EXTRA, MISSING, Report, interruption
+from anel.cli.failures import CommandFailed
+
+UNFINISHED = b"anel-copy:unfinished"
+# How far two clocks may differ, and two readings of an expiry before Redis 7.
+_CLOCK_TOLERANCE_MS = 1000
+_ADDING = {b"list": b"RPUSH", b"set": b"SADD", b"hash": b"HSET", b"zset": b"ZADD"}
+
+
+def run(
+    source: Endpoint, target: Endpoint, report: Report, *, writes: bool, replaces: bool
+) -> None:
+    try:
+        with closing(Server(source)) as reader, closing(Server(target)) as writer:
+            copy = RedisCopy(reader, writer, report, replaces=replaces)
+            copy.check_servers()
+            if writes:
+                copy.copy()
+            copy.compare()
+    except ResponseError as error:
+        raise interruption(str(error)) from error
+
+
+class RedisCopy:
+    def __init__(
+        self, source: Server, target: Server, report: Report, *, replaces: bool
+    ) -> None:
+        self._source, self._target, self._report = source, target, report
+        self._replaces = replaces
+        self._are_7_or_later = source.is_7_or_later and target.is_7_or_later
+        self._is_whole_server = not source.endpoint.part
+        if self._is_whole_server:
+            self._databases = {n: n for n in sorted(source.key_counts | target.key_counts)}
+        else:
+            self._databases = {int(source.endpoint.part): int(target.endpoint.part)}
+
+    def check_servers(self) -> None:
+        """Refuse a copy that cannot be right, and name the things that stay behind."""
+        source, target, report = self._source, self._target, self._report
+        for number, target_number in self._databases.items():
+            if source.run_id and (source.run_id, number) == (target.run_id, target_number):
+                raise CommandFailed("the source and the target are the same server")
+            if not source.select(number):
+                if not self._is_whole_server:
+                    raise CommandFailed(f"{source.endpoint} has no database {number}")
+            elif source.call(b"EXISTS", UNFINISHED):
+                raise CommandFailed(
+                    f"database {number} of {source.endpoint} is the target of an unfinished "
+                    f"copy: finish that copy, or delete the key {_quoted(UNFINISHED)}"
+                )
+        if abs(skew_ms := target.now_ms() - source.now_ms()) > _CLOCK_TOLERANCE_MS:
+            report.note(
+                f"the servers' clocks differ, so keys expire {abs(skew_ms) / 1000:.0f} s "
+                f"{'earlier' if skew_ms > 0 else 'later'} at the target"
+            )
+        for number, count in source.key_counts.items():
+            if count and number not in self._databases:
+                report.note(f"the source's database {number} has keys too, and is left out")
+        (users,) = source.pipeline([(b"ACL", b"USERS")])
+        if isinstance(users, list) and users not in ([], [b"default"]):
+            report.note(f"users are not copied: {', '.join(map(_quoted, users))}")
+
+    def copy(self) -> None:
+        source, target = self._source, self._target
+        for number, target_number in self._databases.items():
+            if source.select(number) and target.select(target_number):
+                self._copy_database(number)
+        present = target.libraries()
+        for name, code in source.libraries().items():
+            if name not in present or (self._replaces and present[name] != code):
+                try:
+                    target.call(b"FUNCTION", b"LOAD", b"REPLACE", code)
+                except ResponseError as error:
+                    self._report.not_copied(f"library {_quoted(name)}", error)
+
+    def _copy_database(self, number: int) -> None:
+        source, target, report = self._source, self._target, self._report
+        report.begin(f"copying database {number}", source.key_counts.get(number, 0))
+        if (unfinished := target.call(b"GET", UNFINISHED)) is not None:
+            try:
+                self._end_batch(msgspec.msgpack.decode(unfinished, type=list[bytes]))
+            except msgspec.DecodeError:
+                raise CommandFailed(
+                    f"the copy needs the key {_quoted(UNFINISHED)} at the target: rename that key"
+                ) from None
+        for names in source.scan():
+            if self._replaces:
+                wanted = [name for name, _ in self._differences(names)]
+            else:
+                wanted = target.absent(names, on_error=False)
+            keys = describe(source, wanted)
+            for key in keys:
+                if key.error is not None:
+                    report.not_copied(_subject(number, key.name), key.error)
+            readable = (key for key in keys if key.error is None)
+            for batch in batches(readable, lambda key: len(key.name) + key.size_bytes):
+                errors = self._write_batch(batch)
+                report.count(copied=len(batch) - len(errors))
+                for key in batch:
+                    if key.name in errors and not self._is_past(key.expire_at_ms):
+                        report.not_copied(_subject(number, key.name), errors[key.name])
+            report.advance(keys=len(names))
+
+    def _write_batch(self, keys: list[Key]) -> dict[bytes, ResponseError]:
+        """Write each key whole or not at all, and return the errors by the keys' names."""
+        source, target = self._source, self._target
+        errors: dict[bytes, ResponseError] = {}
+
+        def named_commands() -> Iterator[tuple[bytes, Command]]:
+            for value in read_values(source, keys):
+                name = value.key.name
+                try:
+                    for command in self._commands(value):
+                        if name in errors:
+                            break
+                        yield name, command
+                except ResponseError as error:
+                    errors[name] = error
+
+        target.call(b"SET", UNFINISHED, msgspec.msgpack.encode([key.name for key in keys]))
+        if source.call(b"EXISTS", UNFINISHED):  # Two nodes of one ring, under running writers.
+            self._end_batch([])
+            raise CommandFailed("the source and the target share their keys")
+        if self._replaces:
+            self._delete([key.name for key in keys])
+        for batch in batches(named_commands(), lambda each: size_of(each[1])):
+            names, commands = zip(*batch, strict=True)
+            for name, reply in zip(names, target.pipeline(commands), strict=True):
+                if isinstance(reply, ResponseError):
+                    errors.setdefault(name, reply)
+            self._report.advance(size_bytes=sum(map(len, chain.from_iterable(commands))))
+        self._end_batch(list(errors))
+        return errors
+
+    def _end_batch(self, incomplete: list[bytes]) -> None:
+        self._delete(incomplete)
+        self._delete([UNFINISHED])
+
+    def _delete(self, names: list[bytes]) -> None:
+        for reply in self._target.pipeline([(b"UNLINK", name) for name in names]):
+            checked(reply)
+
+    def _commands(self, value: Value) -> Iterator[Command]:
+        key, name = value.key, value.key.name
+        if key.type == b"string":
+            for index, (piece,) in enumerate(value.elements()):
+                yield b"APPEND" if index else b"SET", name, piece
+        elif key.type == b"stream":
+            yield from redis_streams.commands(value, with_counters=self._are_7_or_later)
+        else:
+            for elements in (run for page in value.pages() for run in batches(page, size_of)):
+                yield _ADDING[key.type], name, *(word for each in elements for word in each[:2])
+                for field, _, at_ms in filter(_field_expiry_ms, elements):
+                    if not self._target.has_field_expiries:
+                        raise ResponseError("the target cannot expire a hash's fields")
+                    yield b"HPEXPIREAT", name, at_ms, b"FIELDS", b"1", field
+        # The expiry comes last: if the key expired halfway, its rest would become permanent.
+        if key.expire_at_ms is not None:
+            yield b"PEXPIREAT", name, b"%d" % key.expire_at_ms
+
+    def compare(self) -> None:
+        source, target, report = self._source, self._target, self._report
+        for number, target_number in self._databases.items():
+            at_source, at_target = source.select(number), target.select(target_number)
+            if at_source and at_target:
+                self._compare_database(number)
+            elif at_source and any(source.scan()):
+                report.differs(
+                    f"database {number}", f"the target has no database {target_number}"
+                )
+            elif at_target and any(target.scan()):
+                report.differs(f"database {number}", EXTRA)
+        wanted, present = source.libraries(), target.libraries()
+        for name in wanted | present if self._is_whole_server else wanted:
+            if wanted.get(name) != present.get(name):
+                how = "the code differs" if name in wanted else EXTRA
+                report.differs(f"library {_quoted(name)}", how if name in present else MISSING)
+
+    def _compare_database(self, number: int) -> None:
+        source, target, report = self._source, self._target, self._report
+        report.begin(f"comparing database {number}", source.key_counts.get(number, 0))
+        for names in source.scan():
+            for name, how in self._differences(names, with_errors=True):
+                report.differs(_subject(number, name), how)
+            report.advance(keys=len(names))
+            report.count(compared=len(names))
+        report.begin(
+            f"looking for other keys in the target's database {self._databases[number]}"
+        )
+        for names in target.scan():
+            for key in describe(target, source.absent(names, on_error=True)):
+                if not self._is_past(key.expire_at_ms):
+                    report.differs(_subject(number, key.name), EXTRA)
+            report.advance(keys=len(names))
+
+    def _differences(
+        self, names: list[bytes], *, with_errors: bool = False
+    ) -> Iterator[tuple[bytes, str]]:
+        """Yield the source's keys that differ at the target, and optionally unreadable ones."""
+        source, target = self._source, self._target
+        # The target is read first, so a key that expires in between does not look lost.
+        copies = {key.name: key for key in describe(target, names)}
+        pairs = []
+        for key in describe(source, names):
+            if (copy := copies.get(key.name)) is None:
+                if not self._is_past(key.expire_at_ms):
+                    yield key.name, MISSING
+            elif (unreadable := key.error or copy.error) is not None:
+                if with_errors:
+                    yield key.name, f"cannot be compared: {unreadable}"
+            elif key.type != copy.type:
+                yield key.name, f"a {key.type.decode()} is a {copy.type.decode()} at the target"
+            elif not self._is_same_expiry(key.expire_at_ms, copy.expire_at_ms):
+                yield key.name, "the expiry differs"
+            else:
+                pairs.append((key, copy))
+        for batch in batches(pairs, lambda pair: max(pair[0].size_bytes, pair[1].size_bytes)):
+            originals = read_values(source, [key for key, _ in batch])
+            copied = read_values(target, [copy for _, copy in batch])
+            for value, other in zip(originals, copied, strict=True):
+                try:
+                    how = self._value_difference(value, other)
+                except ResponseError as error:
+                    how = f"cannot be compared: {error}" if with_errors else None
+                if how and not self._is_past(value.key.expire_at_ms):
+                    yield value.key.name, how
+            self._report.advance(size_bytes=sum(key.size_bytes for key, _ in batch))
+
+    def _value_difference(self, value: Value, copy: Value) -> str | None:
+        if value.key.type in (b"set", b"hash"):
+            is_same = all(self._is_past(_field_expiry_ms(e)) for e in _unmatched(value, copy))
+        else:
+            is_same = _are_equal(value.elements(), copy.elements())
+        if not is_same:
+            return "the value differs"
+        if value.key.type == b"stream" and not _are_equal(
+            redis_streams.state(value.key, with_counters=self._are_7_or_later),
+            redis_streams.state(copy.key, with_counters=self._are_7_or_later),
+        ):
+            return "the stream's groups or counters differ"
+        return None
+
+    def _is_same_expiry(self, first_ms: int | None, second_ms: int | None) -> bool:
+        if first_ms is None or second_ms is None or self._are_7_or_later:
+            return first_ms == second_ms
+        return abs(first_ms - second_ms) <= _CLOCK_TOLERANCE_MS
+
+    def _is_past(self, at_ms: int | None) -> bool:
+        return at_ms is not None and at_ms <= self._source.now_ms() + _CLOCK_TOLERANCE_MS
+
+
+def _unmatched(value: Value, copy: Value) -> Iterator[Element]:
+    """Yield the elements that only one of two sets or hashes has."""
+    if max(value.key.size_bytes, copy.key.size_bytes) <= redis_keys.PAGE_BYTES:
+        yield from set(value.elements()) ^ set(copy.elements())
+        return
+    # A scan has no order, and may repeat elements, so each page is looked up at the other side.
+    for page in value.pages():
+        yield from lacking(copy.key, page)
+    if value.key.length != copy.key.length:
+        for page in copy.pages():
+            yield from lacking(value.key, page)
+
+
+def _are_equal(first: Iterable[object], second: Iterable[object]) -> bool:
+    return all(one == other for one, other in zip_longest(first, second))
+
+
+def _field_expiry_ms(element: Element) -> int | None:
+    return int(element[2]) if len(element) > 2 else None
+
+
+def _quoted(name: bytes) -> str:
+    return f"'{name.decode(errors='backslashreplace')}'"
+
+
+def _subject(database: int, name: bytes) -> str:
+    return f"database {database}, key {_quoted(name)}"

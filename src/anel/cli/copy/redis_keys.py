@@ -1,0 +1,257 @@
+"""Reads Redis keys of any size in pages, and many small keys in one round trip."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any, NamedTuple, TypeAlias, TypeVar
+
+from redis import ResponseError
+
+from anel.cli.copy.redis_server import Command, Server, checked
+
+T = TypeVar("T")
+Element: TypeAlias = tuple[bytes, ...]
+"""The words that add one element to a key. A hash's field that expires also has its expiry."""
+
+# A page, and a batch of small keys, stays far below the 48 MiB of one command in Anel.
+PAGE_BYTES = 4 << 20
+PAGE_ELEMENTS = 500
+_ELEMENT_OVERHEAD_BYTES = 100  # In this process, however compactly the server stores it.
+_ASSUMED_ELEMENT_BYTES = 64 << 10  # For a server that refuses MEMORY USAGE.
+_ID_PART = 1 << 64
+_LENGTHS = {
+    b"string": b"STRLEN",
+    b"list": b"LLEN",
+    b"set": b"SCARD",
+    b"hash": b"HLEN",
+    b"zset": b"ZCARD",
+    b"stream": b"XLEN",
+}
+
+
+@dataclass(slots=True)
+class Key:
+    """A key without its value.
+
+    Attributes:
+        size_bytes: An estimate of the memory that its value takes here.
+        error: Why the key cannot be read.
+    """
+
+    server: Server
+    name: bytes
+    type: bytes = b""
+    expire_at_ms: int | None = None
+    length: int = 0
+    size_bytes: int = 0
+    error: ResponseError | None = None
+
+
+class Page(NamedTuple):
+    elements: list[Element]
+    next_cursor: int | None
+
+
+class Value(NamedTuple):
+    """A key with its first page, which for most keys is the only one."""
+
+    key: Key
+    first_page: Page | ResponseError
+
+    def elements(self) -> Iterator[Element]:
+        return chain.from_iterable(self.pages())
+
+    def pages(self) -> Iterator[list[Element]]:
+        key, page = self
+        cursor, count = 0, _count_for(key.length, key.size_bytes)
+        while True:
+            if isinstance(page, Page):
+                yield page.elements
+                if page.next_cursor is None:
+                    return
+                cursor = page.next_cursor
+                fitting = _count_for(len(page.elements), sum(map(size_of, page.elements)))
+                count = min(2 * count, fitting)
+            elif count > 1:
+                count = 1  # The elements may be too large for one reply.
+            else:
+                raise page
+            (page,) = _read_pages(key.server, [(key, cursor, count)])
+
+
+def size_of(words: tuple[bytes, ...]) -> int:
+    return sum(map(len, words)) + _ELEMENT_OVERHEAD_BYTES
+
+
+def batches(items: Iterable[T], size: Callable[[T], int]) -> Iterator[list[T]]:
+    """Yield runs of at most `PAGE_BYTES`; a larger item is alone in its run."""
+    batch: list[T] = []
+    total = 0
+    for item in items:
+        item_bytes = size(item)
+        if batch and total + item_bytes > PAGE_BYTES:
+            yield batch
+            batch, total = [], 0
+        batch.append(item)
+        total += item_bytes
+    if batch:
+        yield batch
+
+
+def id_number(entry_id: bytes) -> int:
+    """Return the id of a stream's entry as one number."""
+    milliseconds, sequence = entry_id.split(b"-")
+    return int(milliseconds) * _ID_PART + int(sequence)
+
+
+def id_text(number: int) -> bytes:
+    return b"%d-%d" % divmod(number, _ID_PART)
+
+
+def id_after(entries: Sequence[Any], count: int) -> int | None:
+    """Return where a stream's next page begins, if `count` entries were asked for."""
+    if len(entries) < count:
+        return None
+    number = id_number(entries[-1][0]) + 1
+    return number if number < _ID_PART**2 else None
+
+
+def describe(server: Server, names: Sequence[bytes]) -> list[Key]:
+    """Return the named keys that exist."""
+    types = server.pipeline([(b"TYPE", name) for name in names])
+    verb, base_ms = (b"PEXPIRETIME", 0) if server.is_7_or_later else (b"PTTL", server.now_ms())
+    expiries = server.pipeline([(verb, name) for name in names])
+    keys = []
+    for name, type_, expiry in zip(names, types, expiries, strict=True):
+        if type_ == b"none" or expiry == -2:
+            continue
+        try:
+            if checked(type_) not in _LENGTHS:
+                raise ResponseError(f"its type {type_.decode()} is not supported")
+            keys.append(
+                Key(server, name, type_, None if checked(expiry) < 0 else base_ms + expiry)
+            )
+        except ResponseError as error:
+            keys.append(Key(server, name, error=error))
+    _measure(server, [key for key in keys if key.error is None])
+    return keys
+
+
+def _measure(server: Server, keys: list[Key]) -> None:
+    lengths = server.pipeline([(_LENGTHS[key.type], key.name) for key in keys])
+    for key, length in zip(keys, lengths, strict=True):
+        if isinstance(length, ResponseError):
+            key.error = length
+        else:
+            key.length = key.size_bytes = length
+    collections = [key for key in keys if key.type != b"string"]
+    samples = b"SAMPLES", b"%d" % PAGE_ELEMENTS
+    usages = server.pipeline([(b"MEMORY", b"USAGE", key.name, *samples) for key in collections])
+    for key, usage in zip(collections, usages, strict=True):
+        stored = usage if isinstance(usage, int) else key.length * _ASSUMED_ELEMENT_BYTES
+        key.size_bytes = stored + key.length * _ELEMENT_OVERHEAD_BYTES
+
+
+def read_values(server: Server, keys: Sequence[Key]) -> list[Value]:
+    requests = [(key, 0, _count_for(key.length, key.size_bytes)) for key in keys]
+    return list(map(Value, keys, _read_pages(server, requests)))
+
+
+def lacking(key: Key, elements: list[Element]) -> list[Element]:
+    """Return the given elements that a set or a hash does not have."""
+    server, names = key.server, [element[0] for element in elements]
+    if not names:
+        return []
+    if key.type == b"set":
+        flags = server.call(b"SMISMEMBER", key.name, *names)
+        return [element for element, flag in zip(elements, flags, strict=True) if not flag]
+    found: list[Element] = list(
+        zip(names, server.call(b"HMGET", key.name, *names), strict=True)
+    )
+    if server.has_field_expiries:
+        found = _with_expiries(found, server.call(*_ask_expiries(key, found)))
+    return list(set(elements).difference(found))
+
+
+def _count_for(length: int, size_bytes: int) -> int:
+    """Return how many elements fill a page, if `length` of them have this size."""
+    return max(1, min(PAGE_ELEMENTS, PAGE_BYTES * length // max(size_bytes, 1)))
+
+
+def _read_pages(
+    server: Server, requests: list[tuple[Key, int, int]]
+) -> list[Page | ResponseError]:
+    """Read one page for each key, cursor and count."""
+    replies = server.pipeline([_ask_page(*request) for request in requests])
+    pages = [
+        reply if isinstance(reply, ResponseError) else _parse_page(*request, reply)
+        for request, reply in zip(requests, replies, strict=True)
+    ]
+    if server.has_field_expiries:
+        hashes = [
+            (index, key, page)
+            for index, ((key, _, _), page) in enumerate(zip(requests, pages, strict=True))
+            if key.type == b"hash" and isinstance(page, Page) and page.elements
+        ]
+        replies = server.pipeline(
+            [_ask_expiries(key, page.elements) for _, key, page in hashes]
+        )
+        for (index, _, page), reply in zip(hashes, replies, strict=True):
+            if isinstance(reply, ResponseError):
+                pages[index] = reply
+            else:
+                pages[index] = Page(_with_expiries(page.elements, reply), page.next_cursor)
+    return pages
+
+
+def _ask_page(key: Key, cursor: int, count: int) -> Command:
+    start = b"%d" % cursor
+    match key.type:
+        case b"string" if key.length <= PAGE_BYTES:
+            return b"GET", key.name
+        case b"string":
+            return b"GETRANGE", key.name, start, b"%d" % (cursor + PAGE_BYTES - 1)
+        case b"list":
+            return b"LRANGE", key.name, start, b"%d" % (cursor + count - 1)
+        case b"zset":
+            return b"ZRANGE", key.name, start, b"%d" % (cursor + count - 1), b"WITHSCORES"
+        case b"stream":
+            return b"XRANGE", key.name, id_text(cursor), b"+", b"COUNT", b"%d" % count
+        case _:
+            verb = b"SSCAN" if key.type == b"set" else b"HSCAN"
+            return verb, key.name, start, b"COUNT", b"%d" % count
+
+
+def _parse_page(key: Key, cursor: int, count: int, reply: Any) -> Page:
+    elements: list[Element]
+    match key.type:
+        case b"set":
+            return Page([(member,) for member in reply[1]], int(reply[0]) or None)
+        case b"hash":
+            return Page(list(_pairs(reply[1])), int(reply[0]) or None)
+        case b"stream":
+            return Page([(id_, *words) for id_, words in reply], id_after(reply, count))
+        case b"string":
+            elements, count = [] if reply is None else [(reply,)], PAGE_BYTES
+        case b"list":
+            elements = [(element,) for element in reply]
+        case _:
+            # Servers print one score with different digits, and some drop the sign of -0.
+            elements = [(b"%r" % (float(score) + 0), member) for member, score in _pairs(reply)]
+    return Page(elements, cursor + count if cursor + count < key.length else None)
+
+
+def _pairs(words: list[bytes]) -> Iterator[Element]:
+    return zip(words[::2], words[1::2], strict=True)
+
+
+def _ask_expiries(key: Key, fields: list[Element]) -> Command:
+    return b"HPEXPIRETIME", key.name, b"FIELDS", b"%d" % len(fields), *(f[0] for f in fields)
+
+
+def _with_expiries(fields: list[Element], expiries: list[int]) -> list[Element]:
+    return [
+        field if at_ms == -1 else (*field, b"%d" % at_ms)
+        for field, at_ms in zip(fields, expiries, strict=True)
+        if at_ms != -2  # The field has expired since it was read.
+    ]

@@ -1,0 +1,411 @@
+"""Copies and compares the buckets of two S3 servers.
+
+A key's versions are written one at a time, the oldest first. An interruption therefore leaves the
+beginning of the source's history, which the next run recognises by comparing it, and continues.
+"""
+
+import json
+import sqlite3
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
+from functools import cached_property
+from queue import SimpleQueue
+
+from botocore.exceptions import BotoCoreError, ClientError
+from botocore.parsers import ResponseParserError
+
+from anel.cli.copy import s3_objects, s3_settings
+from anel.cli.copy.endpoint import Endpoint
+from anel.cli.copy.report import EXTRA, MISSING, Report, interruption
+from anel.cli.copy.s3_objects import STORAGE_CLASS, Bucket, Content, Histories, Version, paired
+from anel.cli.copy.s3_server import (
+    ATTEMPTS,
+    THREADS,
+    Json,
+    Server,
+    code_of,
+    reason_of,
+    status_of,
+)
+from anel.cli.copy.s3_settings import (
+    BLOCK,
+    POLICY,
+    PUBLIC_READ,
+    TAGS,
+    VERSIONING,
+    Setting,
+    canonical,
+)
+from anel.cli.failures import CommandFailed
+
+# Tells the next run that this one has enabled versioning only to write the histories.
+_SUSPEND_TAG = {"Key": "anel-copy", "Value": "suspend versioning when finished"}
+_FIRST_PAUSE_S = 0.5
+_TRANSIENT_STATUSES = (408, 409, 412, 429, 500, 502, 503, 504)
+_FULL_STATUS = 507
+
+
+class RefusalError(Exception):
+    """The copy itself refuses to write something."""
+
+
+def run(
+    source: Endpoint, target: Endpoint, report: Report, *, writes: bool, replaces: bool
+) -> None:
+    try:
+        with closing(Server(source)) as reader, closing(Server(target)) as writer:
+            copies = [
+                BucketCopy(*buckets, report, replaces=replaces)
+                for buckets in _bucket_pairs(reader, writer, report, creates=writes)
+            ]
+            for copy in copies if writes else ():
+                copy.copy_objects()
+            for copy in copies:
+                copy.compare_objects()
+            for copy in copies:
+                if writes:
+                    copy.copy_last_settings()
+                copy.compare_settings()
+    except (BotoCoreError, ClientError, ResponseParserError) as error:
+        raise interruption(reason_of(error)) from error
+    except sqlite3.OperationalError as error:
+        raise interruption(f"the listings cannot be stored in TMPDIR: {error}") from error
+
+
+def _bucket_pairs(
+    source: Server, target: Server, report: Report, *, creates: bool
+) -> Iterator[tuple[Bucket, Bucket]]:
+    """Yield the buckets that both sides have, and report the others."""
+    wanted = {target.endpoint.part or name: name for name in source.buckets()}
+    if source.endpoint.part and not wanted:
+        raise CommandFailed(f"{source.endpoint} has no bucket {source.endpoint.part}")
+    present = set(target.buckets())
+    for name in sorted(present - wanted.keys()):
+        report.differs(f"bucket {name}", EXTRA)
+    for target_name, name in wanted.items():
+        if creates and target_name not in present:
+            try:
+                target.create_bucket(target_name)
+                present.add(target_name)
+            except ClientError as error:
+                report.not_copied(f"bucket {name}", reason_of(error))
+        if target_name in present:
+            yield Bucket(source, name, report), Bucket(target, target_name, report)
+        else:
+            report.differs(f"bucket {name}", MISSING)
+
+
+class BucketCopy:
+    def __init__(
+        self, source: Bucket, target: Bucket, report: Report, *, replaces: bool
+    ) -> None:
+        self._source, self._target, self._report = source, target, report
+        self._replaces = replaces
+        self._subject = f"bucket {source.name}"
+        self._versioning_lock = threading.Lock()
+        self._source_versioning, self._target_versioning = (
+            source.versioning(),
+            target.versioning(),
+        )
+        self._target_has_conditions = True
+        self._refused_classes: set[str] = set()
+        self._objects_agree = True
+
+    def copy_objects(self) -> None:
+        self._restore_suspension()
+        self._copy_settings(s3_settings.FIRST)
+        self._for_each_key("copying", self._copy_key, self._report.not_copied)
+        self._restore_suspension()
+        self._copy_settings([VERSIONING])
+
+    def compare_objects(self) -> None:
+        self._for_each_key("comparing", self._compare_key, self._object_differs)
+
+    def copy_last_settings(self) -> None:
+        obstacle = ""
+        if not self._objects_agree:  # A rule could delete or publish the target's own objects.
+            obstacle = "it is applied only when all objects agree"
+        self._copy_settings(s3_settings.LAST, obstacle)
+
+    def compare_settings(self) -> None:
+        for setting in s3_settings.ALL:
+            subject = f"{self._subject}, {setting.name}"
+            try:
+                wanted, present = self._documents(setting)
+            except ClientError as error:
+                self._report.differs(subject, f"cannot be compared: {reason_of(error)}")
+                continue
+            if canonical(wanted) != canonical(present):
+                self._report.differs(
+                    subject, f"{_text(wanted)} at the source, {_text(present)} at the target"
+                )
+
+    # ------------------------------------------------------------------------------- settings
+
+    def _documents(self, setting: Setting) -> tuple[Json, Json]:
+        source, target = self._source, self._target
+        wanted = setting.read(source.client, source.name)
+        if setting is POLICY:
+            wanted = s3_settings.renamed(wanted, source.name, target.name)
+        return wanted, setting.read(target.client, target.name)
+
+    def _copy_settings(self, settings: Iterable[Setting], obstacle: str = "") -> None:
+        for setting in settings:
+            subject = f"{self._subject}, {setting.name}"
+            try:
+                wanted, present = self._documents(setting)
+                is_kept = present and not self._replaces
+                if not wanted or is_kept or canonical(wanted) == canonical(present):
+                    continue
+                if obstacle:
+                    raise RefusalError(obstacle)
+                if "Grants" in wanted:
+                    raise RefusalError("only the ACL public-read can be copied")
+                if setting in (POLICY, s3_settings.ACL) and self._has_lost_block():
+                    raise RefusalError("the target lacks the source's public access block")
+                setting.write(self._target.client, self._target.name, wanted)
+            except (ClientError, RefusalError) as error:
+                self._report.not_copied(subject, reason_of(error))
+            else:
+                self._report.applied(subject, _text(wanted))
+
+    def _has_lost_block(self) -> bool:
+        wanted, present = map(_blocked, self._documents(BLOCK))
+        return not wanted <= present
+
+    def _enable_versioning(self) -> None:
+        with self._versioning_lock:
+            if not self._source_versioning or self._target_versioning == "Enabled":
+                return
+            if self._source_versioning == "Suspended":
+                self._set_tags([*self._tags(), _SUSPEND_TAG])
+            elif self._target_versioning and not self._replaces:
+                raise RefusalError("versioning is suspended at the target")
+            self._set_versioning("Enabled")
+
+    def _restore_suspension(self) -> None:
+        if self._source_versioning == "Suspended" and _SUSPEND_TAG in (tags := self._tags()):
+            self._set_versioning("Suspended")
+            self._set_tags([tag for tag in tags if tag != _SUSPEND_TAG])
+
+    def _set_versioning(self, status: str) -> None:
+        VERSIONING.write(self._target.client, self._target.name, {"Status": status})
+        self._target_versioning = status
+        self._report.applied(f"{self._subject}, versioning", _text({"Status": status}))
+
+    def _tags(self) -> list[Json]:
+        return list(TAGS.read(self._target.client, self._target.name).get("TagSet", ()))
+
+    def _set_tags(self, tags: list[Json]) -> None:
+        if tags:
+            TAGS.write(self._target.client, self._target.name, {"TagSet": tags})
+        else:
+            self._target.client.delete_bucket_tagging(Bucket=self._target.name)
+
+    # -------------------------------------------------------------------------------- objects
+
+    def _for_each_key(
+        self,
+        step: str,
+        work: Callable[[Histories], str | None],
+        complain: Callable[[str, str], None],
+    ) -> None:
+        """Run `work` for the keys of both sides, and pass on each problem that it returns."""
+
+        def handle(histories: Histories) -> None:
+            if problem := self._with_retries(work, histories):
+                complain(f"{self._subject}, key '{histories.key}'", problem)
+            self._report.advance(keys=1)
+
+        with paired(self._source, self._target, self._report) as (count, keys):
+            self._report.begin(f"{step} {self._subject}", count)
+            _in_threads(handle, keys)
+
+    def _with_retries(
+        self, work: Callable[[Histories], str | None], histories: Histories
+    ) -> str | None:
+        key, problem = histories.key, ""
+        for attempt in range(ATTEMPTS):
+            if attempt:
+                time.sleep(_FIRST_PAUSE_S * 2 ** (attempt - 1))
+                # A write that failed may have happened. If a server is down, this ends the run.
+                histories = Histories(key, self._source.history(key), self._target.history(key))
+            if self._target.is_minio:
+                histories = histories.without_idle_markers()
+            try:
+                return work(histories)
+            except RefusalError as error:
+                return str(error)
+            except BotoCoreError as error:
+                problem = reason_of(error)
+            except ClientError as error:
+                problem = reason_of(error)
+                if status_of(error) == _FULL_STATUS or code_of(error) == "QuotaExceeded":
+                    raise
+                if status_of(error) == 501 and not attempt:
+                    self._target_has_conditions = False
+                elif status_of(error) not in _TRANSIENT_STATUSES:
+                    break
+        return problem
+
+    def _copy_key(self, histories: Histories) -> None:
+        key, wanted, present = histories
+        if not wanted or (len(present) >= len(wanted) and not self._replaces):
+            return
+        equal, _ = self._common_history(histories)
+        if equal == len(wanted) == len(present) or (
+            equal < len(present) and not self._replaces
+        ):
+            return
+        self._enable_versioning()
+        target = self._target
+        if self._target_versioning:  # Otherwise the write itself replaces the object.
+            for version in reversed(present[equal:]):
+                target.client.delete_object(
+                    Bucket=target.name, Key=key, VersionId=version.id or "null"
+                )
+            present = present[:equal]
+        etag = present[-1].etag if present else ""
+        for version in wanted[equal:]:
+            if version.is_marker:
+                target.single_shot.delete_object(Bucket=target.name, Key=key)
+                etag = ""
+            else:
+                etag = self._copy_version(version, etag)
+        self._report.count(copied=1)
+
+    def _copy_version(self, version: Version, current_etag: str) -> str:
+        """Write a version on top of the target's current one, and return its ETag."""
+        source, client = self._source, self._target.single_shot
+        where = {"Bucket": self._target.name, "Key": version.key}
+        # The condition stops a write of an earlier attempt that arrives late.
+        condition = {"IfMatch": current_etag} if current_etag else {"IfNoneMatch": "*"}
+        if not self._target_has_conditions:
+            condition = {}
+        part_bytes = s3_objects.PUT_BYTES_MAX
+        with source.open(version, with_acl=version.is_current) as content:
+            headers = self._headers_for(content)
+            try:
+                if version.size <= part_bytes:
+                    body = {
+                        "Body": content.body if version.size else b"",
+                        "ContentLength": version.size,
+                    }
+                    return str(
+                        client.put_object(**where, **body, **condition, Headers=headers)["ETag"]
+                    )
+                self._target.abort_uploads(version.key)  # An interrupted copy leaves one.
+                where["UploadId"] = client.create_multipart_upload(**where, Headers=headers)[
+                    "UploadId"
+                ]
+            except ClientError as error:
+                if code_of(error) != "InvalidStorageClass" or STORAGE_CLASS not in headers:
+                    raise
+                self._refused_classes.add(headers[STORAGE_CLASS])  # The comparison names it.
+                return self._copy_version(version, current_etag)
+        parts = []
+        for number, start in enumerate(range(0, version.size, part_bytes), 1):
+            span = range(start, min(start + part_bytes, version.size))
+            with source.open(version, span) as content:
+                sent = client.upload_part(
+                    **where, PartNumber=number, Body=content.body, ContentLength=len(span)
+                )
+            parts.append({"PartNumber": number, "ETag": sent["ETag"]})
+        done = client.complete_multipart_upload(
+            **where, **condition, MultipartUpload={"Parts": parts}
+        )
+        return str(done["ETag"])
+
+    def _headers_for(self, content: Content) -> dict[str, str]:
+        headers = content.upload_headers()
+        if headers.get(STORAGE_CLASS) in self._refused_classes:
+            del headers[STORAGE_CLASS]
+        if PUBLIC_READ in content.grants and not self._source_blocks_acls:
+            headers["x-amz-acl"] = "public-read"
+        return headers
+
+    @cached_property
+    def _source_blocks_acls(self) -> bool:
+        blocked = _blocked(BLOCK.read(self._source.client, self._source.name))
+        return bool(blocked & {"BlockPublicAcls", "IgnorePublicAcls"})
+
+    def _compare_key(self, histories: Histories) -> str | None:
+        _, wanted, present = histories
+        if not wanted:
+            return EXTRA if present else None
+        if not present:
+            how = MISSING
+        elif len(wanted) != len(present):
+            how = f"versions and markers: {len(wanted)} at the source, {len(present)} at the target"
+        else:
+            equal, unequal = self._common_history(histories)
+            which = f"version {equal + 1} of {len(wanted)}" if len(wanted) > 1 else "the object"
+            how = unequal and f"{which} differs in its {unequal}"
+        self._report.count(compared=1)
+        return how
+
+    def _object_differs(self, subject: str, how: str) -> None:
+        self._objects_agree = False
+        self._report.differs(subject, how)
+
+    def _common_history(self, histories: Histories) -> tuple[int, str]:
+        """Return how many of the oldest versions agree, and in what the next one differs."""
+        pairs = list(zip(histories.source, histories.target, strict=False))
+        for index, (version, copy) in enumerate(pairs):
+            if version.is_marker != copy.is_marker:
+                return index, "kind, since only one side has a delete marker there"
+            if version.size != copy.size:
+                return index, "size"
+            if version.is_marker:
+                continue
+            with self._source.open(version, with_acl=version.is_current) as content:
+                wanted = content.facts()
+            with self._target.open(copy, with_acl=version.is_current) as content:
+                present = content.facts()
+            if names := [n for n in wanted | present if wanted.get(n) != present.get(n)]:
+                return index, ", ".join(names)
+        return len(pairs), ""
+
+
+def _in_threads(work: Callable[[Histories], None], keys: Iterator[Histories]) -> None:
+    """Run `work` for each key, and raise the first error.
+
+    Unlike an executor's threads, these do not keep Ctrl-C waiting for their uploads.
+    """
+    lock, has_stopped = threading.Lock(), False
+    outcomes: SimpleQueue[Exception | None] = SimpleQueue()
+
+    def take() -> Histories | None:
+        with lock:
+            return None if has_stopped else next(keys, None)
+
+    def serve() -> None:
+        try:
+            while histories := take():
+                work(histories)
+        except Exception as error:  # noqa: BLE001 - The calling thread raises it.
+            outcomes.put(error)
+        else:
+            outcomes.put(None)
+
+    for _ in range(THREADS):
+        threading.Thread(target=serve, daemon=True).start()
+    try:
+        for _ in range(THREADS):
+            if (error := outcomes.get()) is not None:
+                raise error
+    finally:
+        with lock:
+            has_stopped = True
+
+
+def _blocked(block: Json) -> set[str]:
+    return {
+        name for name, is_on in block.get("PublicAccessBlockConfiguration", {}).items() if is_on
+    }
+
+
+def _text(document: Json) -> str:
+    return json.dumps(document, ensure_ascii=False, default=str) if document else "not set"

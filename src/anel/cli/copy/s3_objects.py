@@ -1,0 +1,218 @@
+"""Lists, reads, writes and compares the versions of a bucket's objects."""
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from email.errors import HeaderParseError
+from email.header import decode_header, make_header
+from hashlib import sha256
+from itertools import groupby
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlencode
+
+from anel.cli.copy.report import Report
+from anel.cli.copy.s3_server import Json, Server, optional
+from anel.cli.copy.s3_settings import VERSIONING, grants_of
+
+# The most that S3 takes in one request. Unlike a multipart upload, a request that breaks off
+# leaves nothing behind.
+PUT_BYTES_MAX = 5 << 30
+STORAGE_CLASS = "x-amz-storage-class"
+_READ_BYTES = 1 << 20
+_USER = "x-amz-meta-"
+_HEADERS = (
+    *("cache-control", "content-disposition", "content-encoding", "content-language"),
+    *("content-type", "expires", "x-amz-website-redirect-location", STORAGE_CLASS),
+)
+
+
+class Version(NamedTuple):
+    """A version or a delete marker. In a bucket without versioning, its id is empty."""
+
+    key: str
+    id: str
+    is_marker: bool
+    is_current: bool
+    size: int
+    etag: str
+
+    @property
+    def address(self) -> Json:
+        return {"Key": self.key, "VersionId": self.id} if self.id else {"Key": self.key}
+
+
+class Histories(NamedTuple):
+    """One key's versions at both sides, the oldest first."""
+
+    key: str
+    source: list[Version]
+    target: list[Version]
+
+    def without_idle_markers(self) -> "Histories":
+        """Leave out the markers that hide no version, which MinIO does not create."""
+        source, target = (
+            [
+                v
+                for n, v in enumerate(side)
+                if not v.is_marker or (n and not side[n - 1].is_marker)
+            ]
+            for side in (self.source, self.target)
+        )
+        return Histories(self.key, source, target)
+
+
+class Body:
+    """A download that reports its progress. It cannot seek, so boto3 sends it as it comes."""
+
+    def __init__(self, stream: Any, report: Report) -> None:
+        self._stream, self._report = stream, report
+
+    def read(self, size: int = _READ_BYTES) -> bytes:
+        data: bytes = self._stream.read(size)
+        self._report.advance(size_bytes=len(data))
+        return data
+
+
+class Content(NamedTuple):
+    body: Body
+    headers: dict[str, str]
+    tags: dict[str, str]
+    grants: list[str]
+    lock: dict[str, Any]
+
+    def upload_headers(self) -> dict[str, str]:
+        tagging = {"x-amz-tagging": urlencode(self.tags, quote_via=quote)} if self.tags else {}
+        return self.headers | tagging
+
+    def facts(self) -> Json:
+        """Read the body, and return everything in which two versions must agree."""
+        digest = sha256()
+        while data := self.body.read():
+            digest.update(data)
+        headers = {name: _decoded(text) for name, text in self.headers.items()}
+        facts = {"bytes": digest.digest(), "tags": self.tags, "ACL": self.grants}
+        return facts | {"object lock": self.lock} | headers
+
+
+class Bucket:
+    def __init__(self, server: Server, name: str, report: Report) -> None:
+        self.client, self.single_shot, self.name = server.client, server.single_shot, name
+        self.is_minio = server.is_minio
+        self._report = report
+        self._may_read_tags = False
+
+    def versioning(self) -> str:
+        return str(VERSIONING.read(self.client, self.name).get("Status", ""))
+
+    def versions(self, prefix: str = "") -> Iterator[Version]:
+        """Yield all versions and markers; of each key, the newest comes first."""
+        is_versioned = bool(self.versioning())
+        operation = "list_object_versions" if is_versioned else "list_objects_v2"
+        for page in self.client.get_paginator(operation).paginate(
+            Bucket=self.name, Prefix=prefix
+        ):
+            for entry in _in_order(page) if is_versioned else page.get("Contents", ()):
+                yield Version(
+                    entry["Key"],
+                    entry.get("VersionId", ""),
+                    "Size" not in entry,
+                    entry.get("IsLatest", True),
+                    entry.get("Size", 0),
+                    entry.get("ETag", ""),
+                )
+
+    def history(self, key: str) -> list[Version]:
+        return [version for version in self.versions(key) if version.key == key][::-1]
+
+    @contextmanager
+    def open(
+        self, version: Version, span: range | None = None, *, with_acl: bool = False
+    ) -> Iterator[Content]:
+        client, where = self.client, {"Bucket": self.name, **version.address}
+        part = {"Range": f"bytes={span[0]}-{span[-1]}"} if span else {}
+        # The condition keeps an object that was overwritten from being cut to its listed size.
+        response = client.get_object(**where, **part, IfMatch=version.etag)
+        with closing(response["Body"]) as stream:
+            received = response["ResponseMetadata"]["HTTPHeaders"]
+            headers = {"content-type": "binary/octet-stream"} | {
+                name: _as_utf_8(text)
+                for name, text in received.items()
+                if name.startswith(_USER) or (name in _HEADERS and text not in ("", "STANDARD"))
+            }
+            tags, grants = [], []
+            # AWS hides the count from a reader who may not see tags, so ask at least once.
+            if response.get("TagCount") or not self._may_read_tags:
+                tags = optional(client.get_object_tagging, **where).get("TagSet", [])
+                self._may_read_tags = True
+            if with_acl and not self.is_minio:  # MinIO has no ACLs.
+                grants = grants_of(optional(client.get_object_acl, **where))
+            lock = {name: response[name] for name in response if name.startswith("ObjectLock")}
+            by_name = {tag["Key"]: tag["Value"] for tag in tags}
+            yield Content(Body(stream, self._report), headers, by_name, grants, lock)
+
+    def abort_uploads(self, key: str) -> None:
+        listed = self.client.list_multipart_uploads(Bucket=self.name, Prefix=key)
+        for upload in listed.get("Uploads", ()):
+            if upload["Key"] == key:
+                self.client.abort_multipart_upload(
+                    Bucket=self.name, Key=key, UploadId=upload["UploadId"]
+                )
+
+
+@contextmanager
+def paired(
+    source: Bucket, target: Bucket, report: Report
+) -> Iterator[tuple[int, Iterator[Histories]]]:
+    """List two buckets; give the number of keys in either, and each key's histories.
+
+    Servers list keys in different orders, so the listings are joined in a temporary file.
+    """
+    with closing(sqlite3.connect("", check_same_thread=False)) as database:
+        database.execute(f"CREATE TABLE versions (side, {', '.join(Version._fields)})")
+        database.execute("CREATE INDEX by_key ON versions (key DESC)")
+        for side, bucket in enumerate((source, target)):
+            report.begin(
+                f"listing bucket {bucket.name} at the {'target' if side else 'source'}"
+            )
+            for version in bucket.versions():
+                database.execute(
+                    "INSERT INTO versions VALUES (?,?,?,?,?,?,?)", (side, *version)
+                )
+                report.advance(keys=version.is_current)
+
+        def histories() -> Iterator[Histories]:
+            rows = database.execute("SELECT * FROM versions ORDER BY key, rowid DESC")
+            for key, of_key in groupby(rows, key=lambda row: row[1]):
+                found = Histories(key, [], [])
+                for side, *fields in of_key:
+                    (found.target if side else found.source).append(Version(*fields))
+                yield found
+
+        (count,) = database.execute("SELECT count(DISTINCT key) FROM versions").fetchone()
+        yield count, histories()
+
+
+def _in_order(page: Json) -> list[Json]:
+    """Return the versions and markers of a page together."""
+    versions, markers = page.get("Versions", []), page.get("DeleteMarkers", [])
+    by_kind = {b"Version": iter(versions), b"DeleteMarker": iter(markers)}
+    entries = [next(by_kind[kind]) for kind in page["Order"]]
+    if len(list(groupby(page["Order"]))) == 2:
+        # The server may have put all markers apart, so only the times tell the order.
+        entries.sort(key=lambda entry: (entry["IsLatest"], entry["LastModified"]), reverse=True)
+    return entries
+
+
+def _as_utf_8(header: str) -> str:
+    """Undo the Latin-1 in which Python reads a header; boto3 sends it as UTF-8."""
+    with suppress(UnicodeError):
+        return header.encode("latin-1").decode()
+    return header
+
+
+def _decoded(header: str) -> str:
+    """Decode RFC 2047, in which some servers return text that is not ASCII."""
+    if header.startswith("=?"):
+        with suppress(HeaderParseError, LookupError, UnicodeError):
+            return str(make_header(decode_header(header)))
+    return header

@@ -1,0 +1,18 @@
+"""Runs `anel copy` in the test's process, where its thresholds can be shrunk."""
+
+from click.testing import CliRunner
+
+from anel.cli.copy.command import copy as command
+from tests.kit.aws import ISOLATED
+
+
+def copy(*words, exits=0, **variables):
+    """Return the command's output. An error that ends the command is raised."""
+    variables |= ISOLATED | {"no_proxy": "*"}
+    result = CliRunner().invoke(command, words, env=variables, catch_exceptions=False)
+    assert result.exit_code == exits, result.output
+    return result.output
+
+
+def findings(output, label="differs"):
+    return [line[12:] for line in output.splitlines() if line.startswith(label)]

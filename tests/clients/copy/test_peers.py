@@ -1,0 +1,158 @@
+"""Under test: `anel copy` from Redis, Valkey and MinIO to a standalone node, and back."""
+
+import os
+import subprocess
+import time
+from contextlib import closing, suppress
+from functools import partial
+from itertools import pairwise
+
+import psutil
+import pytest
+from botocore.exceptions import ClientError
+
+from tests.clients.copy.kit import peers, redis_data, s3_data
+from tests.clients.copy.kit.command import copy, findings
+from tests.clients.copy.kit.redis_data import send
+from tests.kit import aws
+
+KEYS, LIST_BYTES, OBJECT_BYTES = 200_000, 100_000_000, 2 << 30
+MEMORY_BYTES_MAX = 128 << 20  # The interpreter and the long list would not fit together.
+LOGINS = {
+    f"ANEL_{side}_{name}": value
+    for side in ("SOURCE", "TARGET")
+    for name, value in peers.LOGIN.items()
+}
+
+
+def copy_with_kills(source, target, *moments):
+    """Kill a run when each of these conditions holds, and let a last run finish."""
+    variables = os.environ | aws.ISOLATED | LOGINS | {"no_proxy": "*"}
+    for moment in (*moments, None):
+        peak_bytes, cpu_s, began = 0, 0, time.monotonic()
+        process = subprocess.Popen(["anel", "copy", source, target], env=variables)
+        try:
+            watched = psutil.Process(process.pid)
+            while process.poll() is None and not (moment and moment()):
+                peak_bytes = max(peak_bytes, watched.memory_info().rss)
+                cpu_s = sum(watched.cpu_times()[:2])
+                time.sleep(0.05)
+        finally:
+            process.kill()
+        assert process.wait() == (-9 if moment else 0)
+        print(
+            f"ran {time.monotonic() - began:.0f} s, {cpu_s:.0f} CPU s, {peak_bytes >> 20} MiB"
+        )
+        assert peak_bytes < MEMORY_BYTES_MAX
+
+
+@pytest.fixture
+def node():
+    with peers.standalone() as urls:
+        yield urls
+
+
+@pytest.fixture(params=["redis-server", "valkey-server"])
+def redis_route(request, node):
+    with peers.redis(request.param) as first, peers.redis(request.param) as last:
+        redis_data.fill(first)
+        yield first, node[0], last
+
+
+@pytest.fixture
+def s3_route(node):
+    with peers.minio() as first, peers.minio() as last:
+        with s3_at(first) as s3:
+            s3_data.fill(s3)
+        yield first, node[1], last
+
+
+def s3_at(url):
+    return closing(aws.connect(url, "s3", key=peers.KEY))
+
+
+def test_many_keys_move_in_and_out_through_kills(redis_route):
+    redis_data.fill_many(redis_route[0], KEYS, LIST_BYTES)
+    wanted = redis_data.snapshot(redis_route[0])
+    assert len(wanted) > KEYS
+    some = " ".join(f"key:{n}" for n in range(20))
+    for source, target in pairwise(redis_route):
+        copy_with_kills(
+            source,
+            target,
+            lambda url=target: send(url, f"EXISTS {some}") > 6,
+            lambda url=target: 0 < send(url, "SELECT 3; LLEN backlog") < LIST_BYTES // 1000,
+        )
+        assert redis_data.snapshot(target) == wanted
+
+
+def test_many_objects_move_in_and_out_through_kills(s3_route):
+    def has(s3, folder):
+        with suppress(ClientError):  # The bucket may not exist yet.
+            return "Versions" in s3.list_object_versions(Bucket="many", Prefix=folder)
+
+    with s3_at(s3_route[0]) as s3:
+        s3_data.fill_many(s3, OBJECT_BYTES)
+        wanted = s3_data.snapshot(s3)
+    assert sum(len(wanted[name]) for name in wanted if name[0] == "many") == 128 * 3 + 96 + 1
+    for source, target in pairwise(s3_route):
+        with s3_at(target) as s3:
+            copy_with_kills(source, target, partial(has, s3, "030/"), partial(has, s3, "080/"))
+            assert s3_data.snapshot(s3) == wanted
+
+
+def test_planted_differences_of_keys_are_found_both_ways(redis_route):
+    for source, target in pairwise(redis_route):
+        copy(source, target)
+        for name, script in redis_data.PLANTED:
+            send(target, script)
+            (found,) = findings(copy(source, target, "--compare-only", exits=1))
+            assert name in found
+            copy(source, target, "--replace")
+        assert redis_data.snapshot(source) == redis_data.snapshot(target)
+
+
+def test_planted_differences_of_buckets_are_found_both_ways(s3_route):
+    for source, target in pairwise(s3_route):
+        copy(source, target, **LOGINS)
+        with s3_at(source) as original, s3_at(target) as s3:
+            for words, plant in s3_data.PLANTED:
+                plant(s3)
+                (found,) = findings(copy(source, target, "--compare-only", exits=1, **LOGINS))
+                assert words in found
+                copy(source, target, "--replace", **LOGINS)
+            assert s3_data.snapshot(original) == s3_data.snapshot(s3)
+
+
+def test_a_hash_with_expiring_fields_reaches_valkey_and_is_refused_for_anel(node):
+    with peers.redis("valkey-server") as source, peers.redis("valkey-server") as target:
+        send(source, f"HSET h a 1 b 2; HPEXPIREAT h {redis_data.LATER_MS} FIELDS 1 a")
+        copy(source, target)
+        assert send(target, "HPEXPIRETIME h FIELDS 2 a b") == [redis_data.LATER_MS, -1]
+        send(target, "HPERSIST h FIELDS 1 a")
+        assert "'h': the value differs" in copy(source, target, exits=1)
+        assert "cannot expire a hash's fields" in copy(source, node[0], exits=1)
+        assert not send(node[0], "EXISTS h")
+
+
+def test_the_dumps_of_every_type_are_restored(redis_route):
+    source, target, _ = redis_route
+    for database in (0, 15):
+        with (
+            redis_data.connect(source, database) as old,
+            redis_data.connect(target, database) as new,
+        ):
+            for name in old.keys("*"):
+                new.restore(name, max(old.pexpiretime(name), 0), old.dump(name), absttl=True)
+            new.function_restore(old.function_dump(), "REPLACE")
+    assert redis_data.snapshot(source) == redis_data.snapshot(target)
+
+
+def test_markers_that_hide_nothing_are_no_difference_at_minio(node):
+    with peers.minio() as target, s3_at(node[1]) as original, s3_at(target) as s3:
+        original.create_bucket(Bucket="drafts")
+        s3_data.set_versioning(original, "drafts")
+        for history in ("-a--", "b"):
+            s3_data.write_history(original, s3_data.PLAN, history)
+            copy(node[1], target, **LOGINS)
+        assert ["ETag" in each for each in s3_data.entries(s3, "drafts")] == [True, False, True]

@@ -1,0 +1,176 @@
+"""Under test: `anel copy` between redis-server and the default ring."""
+
+import pytest
+
+from anel.cli.copy import redis_keys
+from anel.cli.copy.redis_server import Server
+from anel.errors import CommandFailed
+from tests.clients.copy.kit.command import copy, findings
+from tests.clients.copy.kit.redis_data import PLANTED, connect, fill, send, snapshot
+from tests.clients.kit.redis_server import RedisServer
+
+pytestmark = pytest.mark.redis_server
+EMPTY = "FLUSHALL; FUNCTION FLUSH"
+
+
+def url_of(address):
+    return "redis://{}:{}".format(*address)
+
+
+@pytest.fixture
+def source():
+    with RedisServer("--databases", "20") as server:
+        fill(url_of(server.address))
+        yield url_of(server.address)
+
+
+@pytest.fixture
+def target():
+    with RedisServer() as server:
+        yield url_of(server.address)
+
+
+@pytest.fixture
+def anel(ring):
+    url = url_of(ring.nodes[0].address("resp"))
+    send(url, EMPTY)
+    return url
+
+
+@pytest.fixture(params=["whole", "in pages"])
+def paging(request, monkeypatch):
+    if request.param == "in pages":
+        monkeypatch.setattr(redis_keys, "PAGE_BYTES", 2000)
+        monkeypatch.setattr(redis_keys, "PAGE_ELEMENTS", 7)
+
+
+def test_every_type_moves_in_and_out_without_a_write_to_the_source(
+    source, anel, target, paging
+):
+    send(source, "XCLAIM events workers ana 0 20-1 IDLE 86400000; ACL SETUSER default -@write")
+    assert "Copied 18 keys and compared 18. The source and the target agree" in copy(
+        source, anel
+    )
+    copy(anel, target)
+    assert snapshot(source) == snapshot(anel) == snapshot(target)
+    assert send(source, "ACL LOG") == []
+    assert len(send(target, "XPENDING events workers IDLE 80000000 - + 99")) == 1
+    assert "Copied 0 keys" in copy(source, anel)
+
+
+def test_each_planted_difference_is_named_and_replaced_only_on_request(source, target, paging):
+    copy(source, target)
+    for name, script in PLANTED:
+        send(target, script)
+        (found,) = findings(copy(source, target, "--compare-only", exits=1))
+        assert name in found
+        if "missing" not in found:
+            assert findings(copy(source, target, exits=1)) == [found]
+        copy(source, target, "--replace")
+    assert snapshot(source) == snapshot(target)
+
+
+def test_the_independent_comparison_sees_each_planted_difference(source, target):
+    wanted = snapshot(source)
+    for _, script in PLANTED:
+        copy(source, target, "--replace")
+        send(target, script)
+        assert snapshot(target) != wanted, script
+
+
+def test_the_targets_other_keys_are_named_and_never_deleted(source, target):
+    send(target, "SELECT 7; SET own\x1b 1")
+    found = findings(copy(source, target, "--replace", exits=1))
+    assert found == [r"database 7, key 'own\x1b': only at the target"]
+
+
+def test_a_copy_goes_on_after_an_interruption_at_any_write(source, target, monkeypatch):
+    pipeline, wanted, left = Server.pipeline, snapshot(source), 0
+
+    def breaking(server, commands):
+        nonlocal left
+        for index, command in enumerate(commands):
+            if command[0] in (b"SET", b"RPUSH", b"PEXPIREAT", b"UNLINK", b"XGROUP", b"XTRIM"):
+                left -= 1
+                if left == 0:
+                    pipeline(server, commands[:index])
+                    raise KeyboardInterrupt
+        return pipeline(server, commands)
+
+    monkeypatch.setattr(Server, "pipeline", breaking)
+    copy(source, target)
+    assert -left > 20
+    for writes in range(1, 1 - left):
+        send(target, EMPTY)
+        left = writes
+        copy(source, target, exits=1)
+        copy(source, target)
+        assert snapshot(target) == wanted, writes
+
+
+def test_keys_that_expire_during_the_copy_never_become_permanent(source, target):
+    with connect(source, 1) as client:
+        client.eval(
+            """for n = 1, 3000 do
+                redis.call(({'SET', 'RPUSH', 'SADD'})[n % 3 + 1], n, 'x')
+                redis.call('XADD', -n, '*', 'a', 'b')
+                redis.call('PEXPIRE', n, n % 500 + 1)
+                redis.call('PEXPIRE', -n, n % 500 + 1)
+            end""",
+            0,
+        )
+    copy(f"{source}/1", target)
+    with connect(target, 1) as client:
+        assert -1 not in [client.pttl(name) for name in client.keys("*")]
+
+
+def test_things_that_the_ring_cannot_hold_are_named_and_leave_nothing(source, anel):
+    wanted = snapshot(source)
+    with connect(source) as client:
+        client.rpush("huge", "small", bytes(17 << 20))
+        client.set("n" * 70_000, 1)
+    send(source, "SELECT 19; SET beyond 1")
+    output = copy(source, anel, exits=1)
+    assert "key 'huge': the target answered: Q3" in output
+    assert "database 19: the target has no database 19" in output
+    assert len(findings(output)) == 3
+    assert snapshot(anel) == wanted
+    assert "database 15 has keys too" in copy(f"{source}/19", f"{anel}/4")
+    assert send(anel, "SELECT 4; GET beyond") == b"1"
+
+
+def test_a_full_target_stops_the_copy(source, target):
+    send(target, "CONFIG SET maxmemory 1")
+    with pytest.raises(CommandFailed, match=r"the target .*maxmemory.* run the same command"):
+        copy(source, target)
+
+
+def test_a_password_comes_from_a_variable_or_a_file(source, target, tmp_path):
+    send(source, "CONFIG SET requirepass first")
+    send(target, "ACL SETUSER ana on >second ~* +@all")
+    with pytest.raises(CommandFailed, match="ANEL_SOURCE_PASSWORD"):
+        copy(source, target)
+    (file := tmp_path / "password").write_text("second\n")
+    as_ana = target.replace("//", "//ana@")
+    copy(source, as_ana, ANEL_SOURCE_PASSWORD="first", ANEL_TARGET_PASSWORD_FILE=str(file))
+
+
+def test_a_source_that_is_incomplete_or_is_the_target_is_refused(source, target):
+    with pytest.raises(CommandFailed, match="the same server"):
+        copy(source, source.replace("127.0.0.1", "localhost"))
+    send(source, "SET anel-copy:unfinished 1")
+    with pytest.raises(CommandFailed, match="unfinished copy"):
+        copy(source, target)
+
+
+def test_a_wrong_url_is_refused_without_showing_its_secret(source, target):
+    host = target.removeprefix("redis://")
+    for wrong in (
+        f"redis://:hush/hush@{host}",
+        f"redis://:hush@{host}/one",
+        f"redis://:hush@{host}/1",
+        f"redis://{host}?password=hush",
+        f"http://key:hush@{host}",
+        f"hush@{host}",
+    ):
+        assert "hush" not in copy(source, wrong, exits=2)

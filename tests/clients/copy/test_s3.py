@@ -1,0 +1,175 @@
+"""Under test: `anel copy` from a lone node's buckets to the default ring's."""
+
+from contextlib import closing, contextmanager
+from random import Random
+
+import pytest
+from botocore.client import BaseClient
+from botocore.exceptions import ConnectionClosedError
+
+from anel import testing
+from anel.cli.copy import s3_copy, s3_objects
+from tests.clients.copy.kit import s3_data
+from tests.clients.copy.kit.command import copy, findings
+from tests.clients.copy.kit.s3_data import NOTE, PLAN, PLANTED, entries, fill, snapshot
+from tests.kit import aws
+
+
+@contextmanager
+def emptied(ring):
+    with closing(aws.connect(ring.nodes[0].url("aws"), "s3")) as s3:
+        empty(s3)
+        yield s3
+
+
+def empty(s3):
+    for bucket in (each["Name"] for each in s3.list_buckets()["Buckets"]):
+        for entry in list(entries(s3, bucket)):
+            s3.delete_object(Bucket=bucket, Key=entry["Key"], VersionId=entry["VersionId"])
+        s3.delete_bucket(Bucket=bucket)
+
+
+def url(s3, bucket=""):
+    return f"{s3.meta.endpoint_url}/{bucket}"
+
+
+@pytest.fixture(scope="module")
+def lone():
+    with testing.cluster(1) as started:
+        yield started
+
+
+@pytest.fixture
+def source(lone):
+    with emptied(lone) as s3:
+        fill(s3)
+        yield s3
+
+
+@pytest.fixture
+def target(ring):
+    with emptied(ring) as s3:
+        yield s3
+
+
+@contextmanager
+def after_each_write(listener):
+    """Call `listener` with the URL and the operation of each write that boto3 has made."""
+    original = BaseClient._make_api_call
+
+    def call(client, operation, parameters):
+        result = original(client, operation, parameters)
+        if not operation.startswith(("Get", "List")):
+            listener(url(client), operation)
+        return result
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(BaseClient, "_make_api_call", call)
+        patch.setattr(s3_copy, "_FIRST_PAUSE_S", 0)
+        yield
+
+
+def stop_at(wanted):
+    def listener(_, operation):
+        if operation == wanted:
+            raise InterruptedError
+
+    return after_each_write(listener)
+
+
+def test_histories_and_settings_arrive_and_rules_come_last(source, target):
+    rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET"]}
+    source.put_bucket_cors(Bucket="plain", CORSConfiguration={"CORSRules": [rule]})
+    source.put_object_acl(**NOTE, ACL="public-read")
+    s3_data.write_history(source, {"Bucket": "drafts", "Key": "markers"}, "--a--")
+    writes = []
+    with after_each_write(lambda *write: writes.append(write)):
+        output = copy(url(source), url(target))
+        places, operations = zip(*writes, strict=True)
+        copy(url(source), url(target))
+    assert len(writes) == len(operations), "the second run wrote"
+    assert set(places) == {url(target)}
+    assert operations[-2:] == ("PutBucketPolicy", "PutBucketLifecycleConfiguration")
+    named = [line.partition(":")[0] for line in findings(output, "applied")[-2:]]
+    assert named == ["bucket plain, policy", "bucket plain, lifecycle rules"]
+    assert snapshot(source) == snapshot(target)
+    assert len(target.get_object_acl(**NOTE)["Grants"]) == 2
+
+
+def test_each_planted_difference_is_named_and_can_be_replaced(source, target):
+    copy(url(source), url(target))
+    wanted = snapshot(source)
+    for words, plant in PLANTED:
+        plant(target)
+        assert snapshot(target) != wanted
+        (found,) = findings(copy(url(source), url(target), "--compare-only", exits=1))
+        assert words in found
+        copy(url(source, found.split()[1].rstrip(",")), url(target), "--replace")
+    assert snapshot(target) == wanted
+
+
+def test_the_targets_own_objects_are_neither_replaced_nor_published_nor_expired(source, target):
+    for bucket in ("plain", "drafts", "own"):
+        target.create_bucket(Bucket=bucket)
+    for where in (NOTE, PLAN, {"Bucket": "plain", "Key": "public/own"}):
+        target.put_object(**where, Body="x")
+    before = {
+        name: found for name, found in snapshot(target).items() if isinstance(name, tuple)
+    }
+    output = copy(url(source), url(target), exits=1)
+    assert before.items() <= snapshot(target).items()
+    assert "bucket own: only at the target" in output
+    assert "'public/own': only at the target" in output
+    assert findings(output, "not copied") == [
+        f"bucket plain, {name}: it is applied only when all objects agree"
+        for name in ("policy", "lifecycle rules")
+    ]
+
+
+def test_a_write_whose_answer_is_lost_is_not_doubled(source, target):
+    def lose_answer(place, operation):
+        if operation in ("PutObject", "DeleteObject"):
+            raise ConnectionClosedError(endpoint_url=place)
+
+    with after_each_write(lose_answer):
+        copy(url(source), url(target))
+    assert snapshot(source) == snapshot(target)
+
+
+def test_an_interrupted_history_is_continued_and_versioning_suspended_again(source, target):
+    for operation in ("PutBucketTagging", "PutObject", "PutObject", "PutBucketVersioning"):
+        with stop_at(operation), pytest.raises(InterruptedError):
+            copy(url(source, "paused"), url(target))
+    copy(url(source), url(target))
+    assert snapshot(source) == snapshot(target)
+
+
+def test_an_interrupted_upload_in_parts_leaves_nothing_behind(source, target, monkeypatch):
+    monkeypatch.setattr(s3_objects, "PUT_BYTES_MAX", 5 << 20)
+    empty(source)
+    source.create_bucket(Bucket="plain")
+    source.put_object(
+        **NOTE, Body=Random(1).randbytes(6 << 20), Tagging="a=b", ContentType="a/b"
+    )
+    with stop_at("UploadPart"), pytest.raises(InterruptedError):
+        copy(url(source), url(target))
+    copy(url(source), url(target))
+    assert snapshot(source) == snapshot(target)
+
+
+def test_a_bucket_under_another_name_gets_a_policy_for_that_name(source, target):
+    copy(url(source, "plain"), url(target, "other"))
+    assert ":::other/public/*" in target.get_bucket_policy(Bucket="other")["Policy"]
+
+
+def test_a_get_returns_the_tags_when_mc_asks_for_them(source):
+    def tags():
+        return source.get_object(**PLAN)["ResponseMetadata"]["HTTPHeaders"].get("x-amz-tagging")
+
+    def ask(request, **_):
+        request.headers["X-Amz-Tagging-Directive"] = "ACCESS"
+
+    source.put_object(**PLAN, Tagging="a%20b=%C3%BC%2B")
+    assert tags() is None
+    source.meta.events.register("before-sign.s3.GetObject", ask)
+    assert tags() == "a%20b=%C3%BC%2B"
