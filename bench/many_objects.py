@@ -32,8 +32,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from anel.limits import MIB
+from bench.meter import Meter, wait_until
 from bench.processes import cpu_s, io_bytes, peak_mib
-from bench.recovery import Meter
 from bench.s3 import BUCKET, request
 from bench.s3_load import S3_HEADERS
 from bench.servers import ROOT, Server, metric, ring
@@ -121,14 +121,6 @@ def stored_bytes(folder: Path) -> int:
     return size
 
 
-def wait_until(holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_S
-    while not holds():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"nothing happened within {PATIENCE_S} s")
-        time.sleep(1)
-
-
 # ---------------------------------------------------------------------- deleting
 
 
@@ -181,7 +173,7 @@ def free(server: Server, folder: Path, doomed: list[int], *, must_ask: bool) -> 
             raise RuntimeError("a running download did not survive the deletion of its object")
     if must_ask:
         Meter(folder).run("reclaim")
-    wait_until(lambda: before - stored_bytes(folder) >= FREED_SHARE * size)
+    wait_until(lambda: before - stored_bytes(folder) >= FREED_SHARE * size, PATIENCE_S)
     seconds = time.monotonic() - began
     time.sleep(10)  # What the deletions cause later counts too.
     written = io_bytes(server.pids, "write_bytes") - written

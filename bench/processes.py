@@ -1,5 +1,6 @@
 """What the kernel says of a process: CPU used, memory resident, whether it is there."""
 
+import os
 import time
 from pathlib import Path
 
@@ -9,6 +10,17 @@ _CPU_CLOCK = 2  # Linux's CPUCLOCK_SCHED counts nanoseconds, where /proc counts 
 def cpu_s(pids: list[int]) -> float:
     """Sum the CPU seconds that processes have used, their threads included, user and system."""
     return sum(time.clock_gettime(~pid << 3 | _CPU_CLOCK) for pid in pids)
+
+
+def ended_children_s(pids: list[int]) -> float:
+    """Sum the CPU seconds of the children for which these processes have waited."""
+    ticks = sum(int(field) for pid in pids for field in _stat(pid)[13:15])
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _stat(pid: int) -> list[str]:
+    """Return the fields of /proc/PID/stat after the program's name."""
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
 
 
 def io_bytes(pids: list[int], counter: str) -> int:

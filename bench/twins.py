@@ -23,11 +23,12 @@ from typing import Any
 
 from redis import Redis
 
+from anel.limits import MIB
 from anel.runtime.reserve import NAME as RESERVE
 from anel.testing.free_ports import free_offset
+from bench.meter import Meter
 from bench.processes import cpu_s
 from bench.reclaim import aws_client
-from bench.recovery import MIB, MIB_PER_KEY, Meter
 from bench.servers import (
     API_VERSIONS,
     SET,
@@ -43,6 +44,7 @@ from bench.servers import (
 
 KEYS = 500_000
 VALUE_BYTES = 100
+MIB_PER_KEY = 300 / KEYS  # Of objects.
 _BATCH = 500
 REST_S = 10  # For the compactions that a start may cause.
 _CQL_OPTIONS, _CQL_SUPPORTED = b"\4\0\0\1\5\0\0\0\0", b"\x84\0\0\1\6"

@@ -1,0 +1,225 @@
+"""The events of a ring's life. Each prepares itself up to its `yield`; the rest is measured."""
+
+import os
+import shutil
+import socket
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+
+from redis import Redis
+
+from anel.limits import GROUP_LOG_MS
+from bench import cql_load
+from bench.growth.shapes import Shape
+from bench.meter import Cost, Meter, wait_until
+from bench.servers import START_WAIT_S, Server, page
+
+DELETED = 10
+REPORTS = 20  # One would be lost in the work of an idle ring.
+_RESTORED = 0  # The number of a thing that no other event changes.
+
+
+class Result(NamedTuple):
+    """An event's cost, and the most CPU time for which a node served no client meanwhile."""
+
+    cost: Cost
+    stall_ms: float
+
+
+class Life:
+    """A ring of three with quiet data of one shape. `folder` has the files of the hooks."""
+
+    def __init__(self, server: Server, folder: Path, shape: Shape) -> None:
+        self._server, self._folder, self._shape = server, folder, shape
+        self._target = folder / "target"
+        self._random = Random(1)
+        self._count = 0
+        self._is_purged = False
+        self.meter = Meter(folder)
+
+    def grow(self, count: int) -> None:
+        self._shape.put(range(self._count, count))
+        self._count, self._is_purged = count, False
+        shutil.rmtree(self._target, ignore_errors=True)
+        time.sleep(2 * GROUP_LOG_MS / 1000)  # Some of the work for these writes comes later.
+
+    def play(self, name: str) -> Result:
+        """Measure an event from one rest of the ring to the next."""
+        steps, stalls = EVENTS[name].steps(self), self._folder / "stalls"
+
+        def go_on() -> None:
+            next(steps, None)
+            self.meter.rest()
+
+        go_on()
+        stalls.write_text("")
+        cost = self.meter.cost(go_on)
+        return Result(cost, max(map(float, stalls.read_text().split()), default=0))
+
+    def _some(self, count: int) -> list[int]:
+        return self._random.sample(
+            range(_RESTORED + 1, self._count), min(count, self._count - 1)
+        )
+
+    def _last_node(self) -> int:
+        return self.meter.nodes()[-1].number
+
+    def _purge(self) -> None:
+        order = self._folder / "purge"
+        order.touch()
+        nodes, ordered_s = self.meter.nodes(), order.stat().st_mtime
+        time.sleep(GROUP_LOG_MS / 1000)  # It waits for the Raft logs, and each scrape counts.
+        wait_until(
+            lambda: all(it.metric("anel_purged_to_seconds") >= ordered_s for it in nodes)
+        )
+        self._is_purged = True
+
+    def _back_up(self) -> None:
+        self.meter.run("backup", "--target", self._target)
+
+    def _need_backup(self) -> None:
+        if not self._target.exists():
+            self._back_up()
+
+    def _cql(self, text: str) -> None:
+        with socket.create_connection(self._server.cql[0], START_WAIT_S) as link:
+            cql_load.start(link)
+            cql_load.ask(link, cql_load.QUERY, cql_load.long_string(text) + b"\0\4\0")
+
+    def first_purge(self) -> Iterator[None]:
+        self._shape.delete(self._some(1)[0])
+        yield
+        self._purge()
+
+    def deletion(self) -> Iterator[None]:
+        if not self._is_purged:
+            list(self.first_purge())
+        node = self.meter.nodes()[0]
+        removed = node.metric("anel_purge_removed_total")
+        yield
+        for number in self._some(DELETED):
+            self._shape.delete(number)
+        self._purge()
+        assert node.metric("anel_purge_removed_total") > removed
+
+    def emptying(self) -> Iterator[None]:
+        cql_load.create(self._server.cql[0], 3)
+        for key in range(DELETED):
+            self._cql(
+                f"INSERT INTO bench.bench (k, v) VALUES ('{key}', '{os.urandom(99).hex()}')"
+            )
+        yield
+        self._cql("TRUNCATE bench.bench")
+
+    def sweep(self) -> Iterator[None]:
+        yield
+        (order := self._folder / "sweep").touch()
+        wait_until(lambda: not order.exists())
+
+    def _reports(self, ask: Callable[[], object]) -> Iterator[None]:
+        yield
+        for _ in range(REPORTS):
+            ask()
+
+    def scrape(self) -> Iterator[None]:
+        return self._reports(lambda: page(self._server.http[0], "/metrics"))
+
+    def status(self) -> Iterator[None]:
+        return self._reports(lambda: page(self._server.http[0], "/status"))
+
+    def info(self) -> Iterator[None]:
+        with Redis(*self._server.addresses[0], socket_timeout=START_WAIT_S) as client:
+            yield from self._reports(client.info)
+
+    def first_backup(self) -> Iterator[None]:
+        yield
+        self._back_up()
+
+    def second_backup(self) -> Iterator[None]:
+        self._need_backup()
+        self._shape.put(self._some(self._shape.FEW))
+        yield
+        self._back_up()
+
+    def _restore(self, *options: object) -> Iterator[None]:
+        self._need_backup()
+        value = self._shape.get(_RESTORED)
+        self._shape.delete(_RESTORED)
+        yield
+        self.meter.run("restore", self._target, *options)
+        assert self._shape.get(_RESTORED) == value
+
+    def restore_one(self) -> Iterator[None]:
+        return self._restore(*self._shape.place(), "--key", _RESTORED)
+
+    def restore(self) -> Iterator[None]:
+        return self._restore("--replace")
+
+    def restart(self) -> Iterator[None]:
+        yield
+        self.meter.run("stop", number := self._last_node())
+        self.meter.run("start", number)
+        self.meter.settle()
+
+    def absence(self) -> Iterator[None]:
+        self.meter.run("stop", number := self._last_node())
+        self._shape.put(self._some(self._shape.FEW))
+        time.sleep(GROUP_LOG_MS / 1000 + 2)  # The Raft logs forget these writes.
+        yield
+        self.meter.run("start", number)
+        self.meter.settle()
+
+    def _resize(self, count: int) -> None:
+        if (present := len(self.meter.nodes())) != count:
+            self.meter.run(*(["add"] if present < count else ["leave", self._last_node()]))
+            self.meter.settle(count)
+
+    def join(self) -> Iterator[None]:
+        yield
+        self._resize(4)
+
+    def leave(self) -> Iterator[None]:
+        yield
+        self._resize(3)
+
+    def refill(self) -> Iterator[None]:
+        self.meter.kill(number := self._last_node())
+        yield
+        self.meter.run("replace", number)
+        self.meter.settle()
+
+
+class Event(NamedTuple):
+    """An event, and how its cost may grow.
+
+    Attributes:
+        is_small: It should cost what it changes. The others should be linear.
+        may_grow: The counters that the manual allows to be linear all the same, if that is cheap.
+    """
+
+    steps: Callable[[Life], Iterator[None]]
+    is_small: bool = True
+    may_grow: tuple[str, ...] = ()
+
+
+EVENTS = {  # In the order in which they are played.
+    "first-backup": Event(Life.first_backup, is_small=False),
+    "second-backup": Event(Life.second_backup),
+    "restore-one": Event(Life.restore_one),
+    "first-purge": Event(Life.first_purge, is_small=False),
+    "deletion": Event(Life.deletion),
+    "emptying": Event(Life.emptying),
+    "sweep": Event(Life.sweep),
+    "scrape": Event(Life.scrape),
+    "info": Event(Life.info),
+    "status": Event(Life.status),
+    "restart": Event(Life.restart),
+    "absence": Event(Life.absence, may_grow=("cpu", "read")),
+    "join": Event(Life.join, is_small=False),
+    "leave": Event(Life.leave, is_small=False),
+    "refill": Event(Life.refill, is_small=False),
+    "restore": Event(Life.restore, is_small=False),
+}

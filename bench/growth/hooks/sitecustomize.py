@@ -1,0 +1,63 @@
+"""Puts a node's periodic jobs under the benchmark's control, so that each is measured alone.
+
+Python runs this file at its start if the folder is on PYTHONPATH. The scrub is turned off. The folder
+that GROWTH_ORDERS names has these files::
+
+    purge    a purge runs when this was touched
+    sweep    a sweep of the objects' parts runs while this exists, and removes it
+    stalls   the CPU milliseconds of each long turn of a node's event loop
+"""
+
+import os
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+_TICK_MS = 25  # A stall is overestimated by at most this much.
+_ORDERS_MS = 500
+
+
+def _install(orders: Path) -> None:
+    from anel.doors.kit.parts.sweeper import Sweeper
+    from anel.doors.kit.ring import is_first_alive, spawn
+    from anel.repair.purging import LAG_US, Purging
+    from anel.storage.upkeep import Upkeep
+
+    def is_purge_due(_: Purging, last_instant: int) -> bool:
+        ordered_us = (orders / "purge").stat().st_mtime_ns // 1000
+        return last_instant < ordered_us <= time.time_ns() // 1000 - LAG_US
+
+    def start(sweeper: Any) -> None:
+        backend = sweeper._store.backend
+
+        def tick(before_s: float) -> None:
+            now_s = time.thread_time()
+            if (used_ms := (now_s - before_s) * 1000) > _TICK_MS:
+                with (orders / "stalls").open("a") as stalls:
+                    print(used_ms, file=stalls)
+            backend.set_timer(_TICK_MS, lambda: tick(now_s))
+
+        async def sweep() -> None:
+            if (orders / "sweep").exists() and is_first_alive(backend):
+                await sweeper.sweep()
+                (orders / "sweep").unlink()
+
+        def look(_: object = None) -> None:
+            backend.set_timer(_ORDERS_MS, lambda: spawn(sweep, look))
+
+        if not sweeper._store.shares_equal_parts:  # That of objects, not that of files.
+            backend.set_timer(_TICK_MS, lambda: tick(time.thread_time()))
+            look()
+
+    for owner, name, hook in (
+        (Upkeep, "_begin_scrub", lambda _: False),
+        (Purging, "_is_due", is_purge_due),
+        (Sweeper, "start", start),
+    ):
+        assert hasattr(owner, name), name
+        setattr(owner, name, hook)
+
+
+if __name__ == "sitecustomize" and any("node_shell" in word for word in sys.orig_argv):
+    _install(Path(os.environ["GROWTH_ORDERS"]))
