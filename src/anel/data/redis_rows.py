@@ -25,7 +25,7 @@ SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. 
 _STRING = b"\0"
 _LIFE_SIZE = 8
 # The row of a string without an expiry, from its shape to the end of its type.
-PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
+_PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
     row.SHAPE_AT : -4
 ]
 
@@ -40,7 +40,7 @@ def is_plain_string(head: bytes) -> bool:
 
     The result is False for such a row that also holds an earlier deletion.
     """
-    return head.startswith(PLAIN_STRING, row.SHAPE_AT)
+    return head.startswith(_PLAIN_STRING, row.SHAPE_AT)
 
 
 def life_of(head: bytes) -> bytes:
@@ -66,7 +66,9 @@ def head_with_life(head: bytes, life: bytes) -> bytes:
     )
 
 
-KEY_EXPIRY = RowExpiry(head=TYPE, ending=frozenset({TYPE, VALUE}), life_of=life_of)
+KEY_EXPIRY = RowExpiry(
+    head=TYPE, ending=frozenset({TYPE, VALUE}), life_of=life_of, plain=_PLAIN_STRING
+)
 
 
 def tag_of(key: bytes) -> bytes:

@@ -11,7 +11,10 @@ states     m name -> value              the node's named states (`Store`'s `meta
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from contextlib import suppress
 
+from anel.errors import CorruptData
+from anel.storage.space.freed_ranges import SMALL_BYTES, WORTH_MARKERS
 from anel.storage.store import Changes, Page, Record
 from anel.storage.summary import after
 
@@ -134,6 +137,20 @@ class KeySpaces(ABC):
     @abstractmethod
     def reclaim(self, table: bytes) -> None:
         """Reclaim the disk space of a table's removed records, in the background."""
+
+    def reclaim_if_worth(self, table: bytes, records: int, size_bytes: int) -> None:
+        """Reclaim a table after some records were removed, or later if they are very few."""
+        self.reclaim(table)
+
+    def _size_if_small(self, table: bytes) -> int:
+        """Return the size of a table with its indexes, or at least `SMALL_BYTES` if it is large."""
+        with suppress(CorruptData):  # The store has recorded the damage.
+            records, more = self.scan(table, after(table), WORTH_MARKERS, SMALL_BYTES)
+            entries = ENTRY_STATE + table
+            records += self.states(entries, after(entries), WORTH_MARKERS, SMALL_BYTES)
+            if not more and len(records) < WORTH_MARKERS:
+                return sum([len(key) + len(value) for key, value in records])
+        return SMALL_BYTES
 
     @abstractmethod
     def close(self, *, flush: bool = True) -> None:

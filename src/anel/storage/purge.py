@@ -20,7 +20,7 @@ from typing import Protocol, TypeAlias
 from anel.data.element_lives import ElementLives, head_suffix
 from anel.data.mutation import FIRST_ROW_KIND, ROW, decode_deletion, prefix_of_key
 from anel.data.purging import NEVER_DUE, due_at, purged
-from anel.data.redis_rows import is_plain_string
+from anel.data.row import SHAPE_AT
 from anel.data.row_expiry import RowExpiry
 from anel.errors import AnelError
 from anel.limits import LEAVES
@@ -52,7 +52,7 @@ class _Purged(Protocol):
     def get(self, key: bytes) -> bytes | None: ...
     def outline(self, start: bytes, end: bytes, records_max: int, bytes_max: int) -> Page: ...
     def replace(self, changes: Sequence[_Change]) -> None: ...
-    def reclaim(self, table: bytes) -> None: ...
+    def reclaim_if_worth(self, table: bytes, records: int, size_bytes: int) -> None: ...
 
 
 class Purge:
@@ -72,6 +72,7 @@ class Purge:
         self._summary: TableSummary | None = None
         self._expiry: RowExpiry | None = None  # Of the current table.
         self._life_of: Callable[[bytes], bytes] | None = None
+        self._plain = b""
         self._leaf = -1  # The current leaf, or -1 between leaves.
         self._leaves: list[int] = []  # Those that are left of the current table, the next last.
         self._section = Section(b"")
@@ -101,8 +102,11 @@ class Purge:
             if summary is not self._summary:  # Another table, or it was truncated.
                 self._summary = summary
                 self._life_of = self._expiry.life_of if self._expiry is not None else None
-                if self._life_of and summary.rows and not summary.purgeable.has_elements:
-                    summary.purgeable.expect_elements(summary.records_between(0, LEAVES))
+                self._plain = self._expiry.plain if self._expiry is not None else b""
+                if self._plain and summary.rows and not summary.purgeable.plain:
+                    summary.purgeable.expect_elements(
+                        self._plain, summary.records_between(0, LEAVES)
+                    )
                 self._leaves = summary.purgeable.leaves(self._instant)[::-1]
                 return True
             if self._leaves:
@@ -110,8 +114,8 @@ class Purge:
                 self._steps = self._purge_leaf(summary, self._leaf)
                 return True
             if summary.removed * _WORTH_IT > summary.rows:
+                self._store.reclaim_if_worth(table, summary.removed, self.removed_bytes)
                 summary.removed = 0
-                self._store.reclaim(summary.table)
             self._tables.pop()
             self._summary = None
         return False
@@ -172,11 +176,11 @@ class Purge:
         """Purge a section, or its front if that keeps `pages_max` pages; return where it stopped."""
         self._section, self._head = section, b""
         section.due, section.head = NEVER_DUE, None  # From now on, writes mark it again.
-        kept_pages = 0.0
+        kept_pages, plain = 0.0, self._plain
         for records, more in self._pages(section.start, end):
             changes: list[_Change] = []
             for key, value in records:
-                if self._due is not None or not is_plain_string(value):
+                if self._due is not None or not (plain and value.startswith(plain, SHAPE_AT)):
                     self._look(key, value, changes)
             read_to = records[-1][0] + b"\0" if more else end
             if not read_to.startswith(self._prefix):

@@ -214,10 +214,7 @@ class RecordStore(KeySpaces):
             self.gaps.note_write(key, new)
         if summary.has_tombstones:
             self.tombstones.note([(key, old or b"", new)])
-        if (
-            summary.purgeable.has_elements
-            or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
-        ):
+        if summary.purgeable.plain or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0:
             summary.purgeable.note(leaf, key, old or b"", new)
         seed = HASH_SEED + len(key)
         change = _hash128(key + new, seed)
@@ -384,13 +381,14 @@ class RecordStore(KeySpaces):
 
     def _clear(self, table: bytes, flags: bytes | None) -> None:
         self.parts.before_clearing(table)
+        size_bytes = self._size_if_small(table)
         self._drop(table, ((TABLE_STATE + table, flags),))
         self._drop_observers(table, after(table))
         self.commit.drop(table)
         self.large.forget_between(table, after(table))
         self.upkeep.forget(self._tables[table])
-        if self._tables[table].rows:
-            self.reclaim(table)
+        if rows := self._tables[table].rows:
+            self.reclaim_if_worth(table, rows, size_bytes)
 
     def remove(self, table: bytes, first: int, last: int) -> bool:
         """Remove the records of a run of leaves; see `Store`."""

@@ -333,6 +333,10 @@ class RocksStore(RecordStore):
         # In a small store, a file of deletion markers may overlap nothing, and only move down.
         self._reclaim(runs, [_VALUE_STATES, _entries_of(table)], is_forced=len(runs) == 1)
 
+    def reclaim_if_worth(self, table: bytes, records: int, size_bytes: int) -> None:
+        for each in self.freed.tables_due(table, records, size_bytes, self._database_bytes()):
+            self.reclaim(each)
+
     def _compact_all(self) -> None:
         """Compact every table. Small ones that follow each other are compacted together."""
         self._must_compact = False

@@ -32,7 +32,6 @@ from struct import Struct
 import mmh3
 
 from anel.data.mutation import TABLE_SIZE
-from anel.data.redis_rows import PLAIN_STRING
 from anel.data.row import HEADER_SIZE, SHAPE_AT, SIMPLE
 from anel.data.row_expiry import EXPIRY, FIRST_CELLS_END
 from anel.limits import LEAF_BITS, LEAVES
@@ -313,10 +312,7 @@ class TableSummary:
                 if not marks.whole[leaf] and (  # As `PurgeMarks.note`, without the calls.
                     new[1] != SIMPLE
                     or new.find(EXPIRY, HEADER_SIZE, FIRST_CELLS_END) >= 0
-                    or (
-                        marks.has_elements
-                        and not (old or new).startswith(PLAIN_STRING, SHAPE_AT)
-                    )
+                    or not (old or new).startswith(marks.plain, SHAPE_AT)
                 ):
                     marks.mark(leaf, key)
                 if not is_dirty:

@@ -14,7 +14,7 @@ from anel.storage import rocks_options
 from anel.storage.folder import size_of
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import LOGS_BYTES_MAX
-from anel.storage.space.freed_ranges import WORTH_MARKERS, PurgedRanges
+from anel.storage.space.freed_ranges import WORTH_MARKERS, FreedRanges, PurgedRanges
 from anel.storage.space.option_changes import OptionChanges
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
@@ -169,6 +169,15 @@ def test_the_markers_of_a_purge_are_compacted_away(store, other_rows):
         store.work(0)
     assert not has_markers(store, gone[0])
     assert store.page(gone[0], after(key_of(1)), 10, MIB).records == [(last, LIVE)]
+
+
+def test_small_removals_from_a_large_store_wait_until_they_add_up():
+    freed, large = FreedRanges(MIB), 100 * MIB
+    assert freed.tables_due(b"a", 10, 1_000, MIB) == [b"a"]
+    assert freed.tables_due(b"a", 10, 1_000, large) == []
+    assert freed.tables_due(b"b", 1, MIB, large) == [b"a", b"b"]
+    assert freed.tables_due(b"c", WORTH_MARKERS, 0, large) == [b"c"]
+    assert [b"d"] in (freed.tables_due(b"d", 1, 1, large) for _ in range(20))
 
 
 def test_purged_ranges_take_turns_with_the_worst_first():

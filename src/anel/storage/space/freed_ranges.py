@@ -20,6 +20,8 @@ _RANGES_MAX = 32  # or once it has this many ranges.
 WORTH_BYTES = 8 * MIB  # Less is left to RocksDB.
 _ROW_BYTES_MIN = 64  # A row that shrinks by less is not counted.
 WORTH_MARKERS = 1_000  # A scan steps over fewer in less than a millisecond.
+SMALL_BYTES = MIB  # Less is not worth a table's compaction, which also rewrites all of level 0,
+_SMALL_REMOVALS_MAX = 16  # unless there have been so many removals: each slows scans a little.
 _PURGED_KEPT = 256  # The partitions with the most markers; at most twice as many are tracked.
 _REST = 20  # After a purged range, the pause is so many times as long as its compaction was.
 
@@ -49,6 +51,19 @@ class FreedRanges:
             bytes, None
         ] = {}  # The tokens that have freed space since the last check.
         self._look_ns = self.erased_bytes = 0
+        self._removals: list[tuple[bytes, int, int]] = []
+
+    def tables_due(
+        self, table: bytes, records: int, size_bytes: int, store_bytes: int
+    ) -> list[bytes]:
+        """Note a removal from a table, and return the tables that are now worth a compaction."""
+        self._removals.append((table, records, size_bytes))
+        tables, counts, sizes = zip(*self._removals, strict=True)
+        is_small = sum(counts) < WORTH_MARKERS and sum(sizes) + self.erased_bytes < SMALL_BYTES
+        if is_small and len(tables) < _SMALL_REMOVALS_MAX and store_bytes > WORTH_BYTES:
+            return []
+        self._removals = []
+        return list(dict.fromkeys(tables))
 
     def note(self, rows: RowChanges) -> None:
         for key, (old, new) in rows.items():

@@ -18,7 +18,6 @@ from operator import attrgetter
 from anel.data import row
 from anel.data.mutation import FIRST_ROW_KIND
 from anel.data.purging import NEVER_DUE
-from anel.data.redis_rows import is_plain_string
 from anel.data.row_expiry import may_end
 from anel.limits import LEAVES
 from anel.storage.record_forms import kind_of
@@ -50,12 +49,12 @@ class PurgeMarks:
 
     Attributes:
         whole: 1 for each leaf that the next purge must read from end to end.
-        has_elements: The rows are Redis's, so overwriting one may leave its elements behind.
+        plain: The table's `RowExpiry.plain`. Overwriting any other row may leave elements behind.
     """
 
     def __init__(self) -> None:
         self.whole = bytearray(LEAVES)
-        self.has_elements = False
+        self.plain = b""
         self._due: dict[int, int] = {}
         self._sections: dict[int, list[Section]] = {}
         # By leaf: how many records and sections it had after it was last read whole.
@@ -67,7 +66,7 @@ class PurgeMarks:
             new[1] != row.SIMPLE
             or kind_of(key) < FIRST_ROW_KIND
             or may_end(new)
-            or (self.has_elements and not is_plain_string(old or new))
+            or not (old or new).startswith(self.plain, row.SHAPE_AT)
         ):
             self.mark(leaf, key)
 
@@ -78,9 +77,9 @@ class PurgeMarks:
         else:
             self.whole[leaf] = 1
 
-    def expect_elements(self, records: list[int]) -> None:
-        """Set `has_elements`, and mark the leaves that have records, given their counts."""
-        self.has_elements = True
+    def expect_elements(self, plain: bytes, records: list[int]) -> None:
+        """Set `plain`, and mark the leaves that have records, given their counts."""
+        self.plain = plain
         for leaf in compress(range(LEAVES), records):
             self.whole[leaf] = 1
 
