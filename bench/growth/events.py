@@ -130,7 +130,16 @@ class Life:
     def status(self) -> Iterator[None]:
         return self._reports(lambda: page(self._server.http[0], "/status"))
 
+    def first_info(self) -> Iterator[None]:
+        """The leaders count their keys once, and then follow the writes."""
+        yield
+        list(self._infos())
+
     def info(self) -> Iterator[None]:
+        list(self._infos())
+        return self._infos()
+
+    def _infos(self) -> Iterator[None]:
         with Redis(*self._server.addresses[0], socket_timeout=START_WAIT_S) as client:
             yield from self._reports(client.info)
 
@@ -214,6 +223,7 @@ EVENTS = {  # In the order in which they are played.
     "emptying": Event(Life.emptying),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),
+    "first-info": Event(Life.first_info, is_small=False),
     "info": Event(Life.info),
     "status": Event(Life.status),
     "restart": Event(Life.restart),

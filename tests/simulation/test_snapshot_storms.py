@@ -5,7 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from anel.raft import log, snapshot
+from anel.raft import backlog, log, snapshot
+from anel.raft.leading.missed_keys import MissedKeys
 from anel.raft.snapshot import ABSENT, DIFFERENT, EQUAL, SnapshotReceiver, SnapshotSender
 from anel.simulation.script import Fault
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -48,6 +49,9 @@ def hints(replies, monkeypatch):
     """Give hints for tables of any size, in turn: true ones, false ones, and none as in 0.7."""
     monkeypatch.setattr(snapshot, "_HINTED_ROWS_MIN", 1)
     monkeypatch.setattr(snapshot, "_HINTED_BYTES_MAX", 8_192)
+    monkeypatch.setattr(
+        backlog, "_SILENT_NS", -1
+    )  # Or the tiny logs would outrun `MissedKeys`.
     given, hint = [], SnapshotReceiver._hint
 
     def varied(*arguments):
@@ -60,19 +64,27 @@ def hints(replies, monkeypatch):
     return given
 
 
-def test_queues_keep_their_promises_whatever_the_hints_say(hints):
+def test_queues_keep_their_promises_whatever_the_hints_say(hints, monkeypatch):
+    after, known = MissedKeys.after, []
+
+    def noted(*arguments):
+        known.append(after(*arguments))
+        return known[-1]
+
+    monkeypatch.setattr(MissedKeys, "after", noted)
     assert [complaint for seed in SEEDS for complaint in complaints_of(seed)] == []
     assert {b"", snapshot._NOTHING_NEWER} < set(hints)
+    assert any(known)
 
 
 def test_a_sender_that_trusts_a_hint_is_caught(hints, monkeypatch):
-    newer_rows = SnapshotSender._newer_rows
+    follow_hint = SnapshotSender._follow_hint
 
     def unverified(*arguments):
-        yield from newer_rows(*arguments)
-        return {}
+        yield from follow_hint(*arguments)
+        return []
 
-    monkeypatch.setattr(SnapshotSender, "_newer_rows", unverified)
+    monkeypatch.setattr(SnapshotSender, "_follow_hint", unverified)
     assert any(map(complaints_of, range(1, 60)))
 
 

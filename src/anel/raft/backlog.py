@@ -7,14 +7,20 @@ persistent: after a restart nothing is known about a member until it has been se
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 from anel.env import NodeId
+from anel.errors import CorruptData
 from anel.raft.election import ELECTION_TIMEOUT_MS
+from anel.raft.leading.missed_keys import MissedKeys
 from anel.raft.member import Member
 from anel.repair.debt import Lack
 
 _SILENT_NS = ELECTION_TIMEOUT_MS * 1_000_000
+_SHORT_ABSENCE_NS = (
+    3_600 * 10**9
+)  # After a longer one, reading the leaves that differ is no burden.
 
 
 class _Mark(NamedTuple):
@@ -54,6 +60,17 @@ class Backlog:
                 del self._awaited[node]
             elif matched >= awaited.entry:
                 self._has[node], self._awaited[node] = awaited, now
+        if self._awaited or member.missed_keys is not None:
+            self._follow_missed_keys(now_ns)
+
+    def _follow_missed_keys(self, now_ns: int) -> None:
+        member, marks = self._member, self._awaited.values()
+        if any(_SILENT_NS < now_ns - mark.at_ns < _SHORT_ABSENCE_NS for mark in marks):
+            member.missed_keys = member.missed_keys or MissedKeys(member.log)
+            with suppress(CorruptData):  # The store has recorded the damage.
+                member.missed_keys.follow()
+        else:
+            member.missed_keys = None
 
     def lacks(self, now_ns: int, is_reachable: Callable[[NodeId], bool]) -> Iterator[Lack]:
         """Yield what members lack, except for writes that are on their way right now."""

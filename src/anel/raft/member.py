@@ -18,6 +18,7 @@ from anel.programs.errors import pack_failure
 from anel.programs.program import Announcer, Evaluator, Language
 from anel.programs.transactions.locks import LockQueue
 from anel.raft.leading.lapses import Lapses
+from anel.raft.leading.missed_keys import MissedKeys
 from anel.raft.log import GroupLog
 from anel.raft.messages import ClientRequest, ReadPoint, Reply
 from anel.raft.plain_tables import PlainTables, WriteBack
@@ -402,6 +403,7 @@ class Member:
         self.host = host
         self.group = group
         env = host.env
+        self.missed_keys: MissedKeys | None = None  # While another member is behind.
         self.log = GroupLog(host.batch, group.id, host.store.metas, env.now_ns)
         self.lead: LeaderPort | None = None
         self.others, self.majority = self._quorum()

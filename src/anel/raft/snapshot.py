@@ -25,9 +25,10 @@ A partition lies in one leaf, however large it is. So a leaf that fills more tha
 compared in runs of consecutive rows, and only the runs that differ are sent.
 
 A follower probably lacks just the rows that are stamped after its last applied entry, and its reply
-to TABLE names that stamp. A snapshot sends these rows first, and then repeats TABLE. A leaf is
-done if it now has the hash of all rows that the sender read; any other is compared as above. So the
-stamp is only a hint, and no row is skipped without a hash that shows it at the receiver.
+to TABLE names that stamp. A snapshot sends these rows first: by their keys if it knows them
+(`MissedKeys`), or else by reading the leaves that differ. It then repeats TABLE. A leaf is done if it
+now has the hash that the sender expects; any other is compared as above. So the stamp is only a hint,
+and no row is skipped without a hash that shows it at the receiver.
 
 Source: Ongaro (2014), chapter 5; CORRECTNESS 1 and 7; decision 0058.
 """
@@ -38,7 +39,7 @@ from contextlib import suppress
 from functools import partial, reduce
 from operator import xor
 from struct import Struct
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
@@ -92,6 +93,9 @@ _run_decoder = msgspec.msgpack.Decoder(tuple[bytes, bytes, bytes])  # Start, end
 LastPage: TypeAlias = tuple[int, bytes]
 """The kind and the body of a transfer's last page."""
 
+_T = TypeVar("_T")
+_Pages: TypeAlias = Generator[LastPage | None, None, _T]
+
 
 class SnapshotMeta(msgspec.Struct, frozen=True, array_like=True):
     """The body of LOG: the snapshot's last included entry, and the group's ranges as of it."""
@@ -134,7 +138,7 @@ class SnapshotSender:
         spans: Sequence[Span],
         end: Callable[[], LastPage | None],
     ) -> None:
-        self._host = member.host
+        self._host, self._missed = member.host, member.missed_keys
         self._spans = tuple(spans)
         self._last_page = end
         self._stream = PageStream(member, node)
@@ -186,10 +190,7 @@ class SnapshotSender:
                         hint if is_snapshot and summary.rows >= _HINTED_ROWS_MIN else b""
                     )
                     if self._since:
-                        read = yield from self._newer_rows(table, leaves, remote[table])
-                        if read:
-                            remote[table], _ = yield from ask()
-                        leaves = [it for it in read if remote[table].get(it, 0) != read[it]]
+                        leaves = yield from self._follow_hint(table, leaves, remote[table], ask)
                 yield from self._rows(table, leaves, remote[table])
                 sums[table] = reduce(xor, remote[table].values(), 0)
             yield from self._drained()
@@ -208,30 +209,67 @@ class SnapshotSender:
 
     def _ask_hashes(
         self, table: bytes, keyspace: int, leaves: Sequence[int]
-    ) -> Generator[LastPage | None, None, tuple[dict[int, int], bytes]]:
+    ) -> _Pages[tuple[dict[int, int], bytes]]:
         """Return the receiver's hashes by leaf, and its hint or b""."""
         yield TABLE, table + msgspec.msgpack.encode((keyspace, self._spans))
         reply = yield from self._reply_to(self._stream.number)
         hint = reply[-_U64.size :] if len(reply) % _HASH_SIZE == _HINT_SIZE else b""
         return dict(zip(leaves, _hashes_in(reply.removesuffix(hint)), strict=False)), hint
 
-    def _newer_rows(
-        self, table: bytes, leaves: Sequence[int], remote: dict[int, int]
-    ) -> Generator[LastPage | None, None, dict[int, int | None]]:
-        """Send the rows that are newer than the hint; return `_sift` of each leaf that differs."""
-        read = {}
-        for leaf in leaves:
-            self._work += 1
-            summary = self._host.store.summary(table)
-            if remote.get(leaf, 0) != summary.leaf(leaf) or not summary.is_known(leaf):
-                read[leaf] = yield from self._sift(*leaf_bounds(table, leaf))
-            if self._work >= self._work_max:
-                yield self._take_page()
-        if self._unsent:
-            yield self._take_page()
-        return read
+    def _follow_hint(
+        self,
+        table: bytes,
+        leaves: Sequence[int],
+        remote: dict[int, int],
+        ask: Callable[[], _Pages[tuple[dict[int, int], bytes]]],
+    ) -> _Pages[list[int]]:
+        """Send the rows after the hint; update `remote`, and return the leaves that still differ."""
+        expected = self._own_hashes(table, leaves)
+        left = [leaf for leaf in leaves if remote.get(leaf, 0) != expected.get(leaf)]
+        for send in (self._missed_rows, self._newer_rows):
+            if left and (expected := (yield from send(table, left))):
+                if self._unsent:
+                    yield self._take_page()
+                hashes, _ = yield from ask()
+                remote.update({leaf: hashes.get(leaf, 0) for leaf in left})
+                left = [leaf for leaf in left if remote[leaf] != expected.get(leaf)]
+        return left
 
-    def _sift(self, start: bytes, end: bytes) -> Generator[LastPage | None, None, int | None]:
+    def _own_hashes(self, table: bytes, leaves: Sequence[int]) -> dict[int, int]:
+        summary = self._host.store.summary(table)
+        return {leaf: summary.leaf(leaf) for leaf in leaves if summary.is_known(leaf)}
+
+    def _missed_rows(self, table: bytes, leaves: list[int]) -> _Pages[dict[int, int]]:
+        """Send the rows of `MissedKeys` until none is left; return the hashes as of that moment."""
+        host, missed, wanted = self._host, self._missed, dict.fromkeys(leaves)
+        stamp = _U64.unpack(self._since)[0] - BIAS
+        for _ in range(_PASSES):
+            if missed is None or (keys := missed.after(stamp, table)) is None:
+                break
+            stamp = max(stamp, missed.stamp)
+            for key in keys:
+                # A row must not go without its tombstone, which only a scan would find.
+                if host.bounds.is_dropping or host.store.has_tombstones(table):
+                    return {}
+                if leaf_of(key) in wanted and (value := host.store.get(key)):
+                    yield from self._add([(key, value)])
+                self._work += 1
+                if self._work >= self._work_max:
+                    yield self._take_page()
+            if missed.is_current and missed.stamp <= stamp:
+                return self._own_hashes(table, leaves)
+            missed.follow()
+        return {}
+
+    def _newer_rows(self, table: bytes, leaves: list[int]) -> _Pages[dict[int, int]]:
+        """Read leaves and send their rows after the hint; return the hashes of what was read."""
+        hashes = {}
+        for leaf in leaves:
+            if (digest := (yield from self._sift(*leaf_bounds(table, leaf)))) is not None:
+                hashes[leaf] = digest
+        return hashes
+
+    def _sift(self, start: bytes, end: bytes) -> _Pages[int | None]:
         """Send a leaf's newer rows; return the hash of all its rows, or None if too many are new."""
         digest = sent_bytes = 0
         while start < end:
@@ -317,7 +355,7 @@ class SnapshotSender:
                 while start < end:
                     start = yield from self._copy(start, end)
 
-    def _copy_differing(self, *, waits: bool) -> Generator[LastPage | None, None, bytes]:
+    def _copy_differing(self, *, waits: bool) -> _Pages[bytes]:
         """Copy the compared runs that differ, in order: all, or those whose replies are here.
 
         Returns:
@@ -333,7 +371,7 @@ class SnapshotSender:
                 start = yield from self._copy(start, end)
         return absent
 
-    def _copy(self, start: bytes, end: bytes) -> Generator[LastPage | None, None, bytes]:
+    def _copy(self, start: bytes, end: bytes) -> _Pages[bytes]:
         """Add rows from `start` on to the next page, and yield the page if it is full.
 
         Returns:

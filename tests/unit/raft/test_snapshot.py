@@ -19,6 +19,7 @@ from anel.internode.messages import MessageType
 from anel.limits import GROUP_LOG_MS, GROUP_RUN_BYTES, KIB
 from anel.raft import snapshot
 from anel.raft.leader import Leader
+from anel.raft.leading import missed_keys
 from anel.raft.leading.page_stream import AHEAD
 from anel.raft.messages import SNAPSHOT
 from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
@@ -83,7 +84,12 @@ def kinds_of(pages):
     return {SNAPSHOT.unpack_from(page)[-1] & ~AHEAD for page in pages}
 
 
-def test_a_hint_brings_only_the_missed_rows_and_the_member_reads_no_others(hints) -> None:
+@pytest.mark.parametrize("knows_keys", [True, False])
+def test_a_hint_brings_only_the_missed_rows(hints, monkeypatch, knows_keys) -> None:
+    if knows_keys:
+        monkeypatch.setattr(SnapshotSender, "_read_run", lambda *_: pytest.fail("it scans"))
+    else:
+        monkeypatch.setattr(missed_keys, "MEMORY_BYTES_MAX", 0)
     is_equal, pages = catch_up(SCATTERED)
     assert is_equal
     assert sum(map(len, pages)) < 1.5 * len(SCATTERED) * VALUE_BYTES
@@ -92,6 +98,7 @@ def test_a_hint_brings_only_the_missed_rows_and_the_member_reads_no_others(hints
 
 def test_a_leaf_with_many_missed_rows_is_compared_and_still_not_sent_whole(hints, monkeypatch):
     monkeypatch.setattr(snapshot, "_HINTED_BYTES_MAX", 0)
+    monkeypatch.setattr(missed_keys, "MEMORY_BYTES_MAX", 0)
     is_equal, pages = catch_up(SCATTERED)
     assert is_equal
     assert sum(map(len, pages)) < 2 * len(SCATTERED) * VALUE_BYTES
