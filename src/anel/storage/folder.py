@@ -32,7 +32,7 @@ from anel.system.files import lock, open_descriptor, sync_folder
 # One number covers rows, keys, states and side files; raise it when any of them changes. A
 # folder gets the number of the newest feature that it uses, so that earlier releases can read
 # it for as long as possible.
-FORMAT = 3  # Adds part files.
+FORMAT = 3  # Adds part files, and packed hashes.
 _WITH_CHANGES = 2  # Adds pending changes of large rows.
 _FIRST_FORMAT = 1
 _NOTE = "DAMAGED"
@@ -97,7 +97,7 @@ class StoreFolder:
         self._raise_format(_WITH_CHANGES)
 
     def allow_parts(self) -> None:
-        """Raise the folder's format number before it gets part files."""
+        """Raise the folder's format number before it gets part files or packed hashes."""
         self._raise_format(FORMAT)
 
     def _raise_format(self, number: int) -> None:

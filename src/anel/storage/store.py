@@ -173,6 +173,9 @@ class Parts(Protocol):
     def size_bytes(self) -> int:
         """Their size, including that of the files which are being written."""
 
+    def raise_format(self) -> bool:
+        """Make release 0.7 refuse the store; return False if the disk does not take that."""
+
     def wants(self, table: bytes, size_bytes: int) -> bool:
         """Return whether a write of some size to a table should be staged."""
 

@@ -156,7 +156,6 @@ class PartFiles:
         return self._store.has_room(size_bytes) and self.raise_format()
 
     def raise_format(self) -> bool:
-        """Make release 0.7 refuse the store; return False if the disk does not take that."""
         try:
             self.disk.allow()
         except OSError as error:

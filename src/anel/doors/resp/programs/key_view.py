@@ -327,7 +327,7 @@ class KeyView:
         self.touches.append(Touch(key, True, True, expire_at_ms))
         if known.change is _Change.NONE:
             # A hash's head is small. A cell beside it would keep the row off the fast paths of
-            # decoding and merging, which adds a seventh to the lines of a job of RQ.
+            # decoding and merging, and queues give most of their hashes an expiry.
             is_whole = known.head.type == KeyType.HASH or has_expiring_cells(known.raw)
             known.change = _Change.ALL if is_whole else _Change.EXPIRY
 

@@ -23,9 +23,10 @@ _VALUE_NOT_A_FLOAT = error("ERR value is not a valid float")
 _NOT_FINITE = error("ERR value is NaN or Infinity")
 _SUM_NOT_FINITE = error("ERR increment would produce NaN or Infinity")
 _OVERFLOW = error("ERR increment or decrement would overflow")
-# A job of RQ has 16 fields in about 600 bytes. Each change of a packed hash rewrites all of it.
+# A job of RQ has 15 fields in about 500 bytes. A packed hash is read and written whole, and a
+# backlog of 50,000 must fit into GROUP_READ_BYTES_MAX and GROUP_CHANGE_BYTES_MAX.
 _PACKED_FIELDS_MAX = 32
-_PACKED_BYTES_MAX = 1_024
+_PACKED_BYTES_MAX = 768
 
 
 class RowHash(members.Members):
