@@ -15,6 +15,11 @@ from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.transport import Transport
 
 
+class _NoTimer:
+    def cancel(self) -> None:
+        """Do nothing, since a node that has stopped sets no timer."""
+
+
 class RuntimeEnv:
     """Implements `anel.env.Env`.
 
@@ -78,6 +83,8 @@ class RuntimeEnv:
 
     def set_timer(self, delay_ms: int, callback: Callback) -> Timer:
         """Run a callback once, `delay_ms` from now."""
+        if self._is_closed:  # As in `post`.
+            return _NoTimer()
         return self._loop.call_later(delay_ms / 1000, self._run, callback)
 
     def post(self, callback: Callback) -> None:

@@ -74,4 +74,5 @@ def test_posting_to_a_node_that_is_gone_needs_no_loop() -> None:
     env.close()
     loop.close()
     env.post(lambda: ran.append(1))
+    env.set_timer(0, lambda: ran.append(2)).cancel()
     assert ran == []
