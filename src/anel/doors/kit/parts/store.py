@@ -170,18 +170,24 @@ class PartStore:
 
     async def add_part(self, version: bytes, number: int, data: bytes) -> Part:
         """Add a part to a version's list, and only then store it: the sweeper relies on this."""
-        stamp = None if self.shares_equal_parts else self.backend.now()
-        key = sha256(data).digest() if stamp is None else stamped_key(version, stamp)
+        stamp = self.backend.now()
+        key = sha256(data).digest() if self.shares_equal_parts else stamped_key(version, stamp)
         part = Part(key, crc_of(data))
 
-        def row_of(cells: dict[bytes, bytes]) -> Callable[[int], bytes]:
-            return lambda now: written(cells, stamp or now)
+        def listed(now: int) -> bytes:
+            nonlocal stamp
+            if self.shares_equal_parts:  # It must be newer than a sweep that missed this row.
+                stamp = now
+            return written({b"part": key, b"crc": part.crc}, stamp)
 
-        listed = row_of({b"part": key, b"crc": part.crc})
         await self.write(LISTS, version, list_suffix(number), listed)
         # A late part must not be raised above the sweeper's deletion: no list would name it.
         await self.write(
-            PARTS, key, ONLY_ROW, row_of({b"data": data}), server_stamped=stamp is None
+            PARTS,
+            key,
+            ONLY_ROW,
+            lambda _: written({b"data": data}, stamp),
+            server_stamped=False,
         )
         return part
 
