@@ -11,13 +11,17 @@ from functools import partial
 
 import pytest
 
-from anel.doors.kit.objects import rows
+from anel.data.schema.schema import S3
+from anel.doors.kit.objects import intake, rows
 from anel.doors.kit.objects.evaluator import Shard
 from anel.doors.kit.objects.records import Condition, Content, Metadata
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.parts import reclaimer
 from anel.doors.kit.parts.downloads import Downloads
 from anel.doors.kit.parts.store import PartStore
+from anel.errors import AnelError, OutcomeUnknown
+from anel.files.rows import prefix_of
+from anel.raft.client import RaftClient
 from anel.simulation.script import Kind, Step
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -161,6 +165,22 @@ async def two_clients_take_a_lock(run):
     await run.do(run.delete, key=A)
 
 
+async def reply_to_a_put_is_lost(run):
+    """A follower's put is applied, but that node hears none of its leader's replies."""
+    shard = rows.shard_of(BUCKET, A)
+    prefix = prefix_of(run.ring.machines[0].node.schema.table(S3, rows.OBJECTS), shard)
+    follower = next(it for it in run.ring.machines if not it.node.groups.owner_of(prefix).lead)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(RaftClient, "on_reply", lambda *_: None)
+        outcome = await run.call(partial(run.put, key=A, condition=ABSENT), follower)
+    assert isinstance(outcome, OutcomeUnknown)
+    await run.flows.sleep(RECLAIMED_MS)
+
+
+def a_put_in_doubt_counts_as_refused(patch):
+    patch.setattr(intake, "_REFUSALS", AnelError)
+
+
 def copies_renew_nothing(patch):
     async def renew(*_):
         pass
@@ -215,6 +235,7 @@ def deleted_keys_stay_listed(patch):
 
 
 BUGS = [
+    (reply_to_a_put_is_lost, a_put_in_doubt_counts_as_refused, "has lost bytes"),
     (object_is_renamed_past_every_scan, copies_renew_nothing, "has lost bytes"),
     (name_comes_after_the_sweep, leases_never_end, "has lost bytes"),
     (upload_stays_open, uploads_are_not_scanned, "has lost bytes"),

@@ -26,6 +26,8 @@ from anel.storage.store import Record, Store
 
 _PAGES_PER_TURN = 4  # About a millisecond.
 _TURN_MS = 1
+# Some clients of Redis recognise its error by these words.
+_REDIS_WORDS = "command not allowed when used memory > 'maxmemory': "
 
 
 class Refusal(NamedTuple):
@@ -47,6 +49,10 @@ class Limited:
         elsewhere: The live bytes of which this node is no replica, and those of them that expire.
         earlier_bytes: What was used when the present count began.
         pending_bytes: Of the writes that this node has let pass, and has not stored yet.
+        uploading_bytes, uploading_elsewhere: Reserved for uploads through this node and others.
+        obsolete_bytes: Recently replaced, removed or refused, and perhaps still on this disk.
+        crowds_disk, crowds_other_disk: Its garbage is about to fill this node's disk, or another
+            node's (`anel.node.limited_garbage`).
         leaders: How many nodes may let writes to it pass.
         when_exceeded: Called when keys should be evicted.
     """
@@ -58,12 +64,20 @@ class Limited:
         self._node = node
         self.elsewhere = 0, 0
         self.earlier_bytes = self.pending_bytes = 0
+        self.uploading_bytes = self.uploading_elsewhere = 0
+        self.obsolete_bytes = 0.0
+        self.crowds_disk = self.crowds_other_disk = False
         self.leaders = 1
         self.when_exceeded: Callback | None = None
 
     @property
+    def held_bytes(self) -> int:
+        """The live bytes of which this node is a replica."""
+        return sum([each.total for each in self._held()])
+
+    @property
     def used_bytes(self) -> int:
-        counted = sum([each.total for each in self._held()]) + self.elsewhere[0]
+        counted = self.held_bytes + self.elsewhere[0]
         if self.count.is_complete:
             return counted
         return max(counted, self.earlier_bytes + self.count.growth)
@@ -90,6 +104,26 @@ class Limited:
         """Whether writes will soon be refused. A cache that evicts is meant to be full."""
         return self.lasting_bytes >= SIZE_LIMIT_NEAR * self.limit.size_bytes
 
+    @property
+    def remedy(self) -> str:
+        """What to do at the limit."""
+        if self.kind is Limitable.DATABASE:
+            return "delete data, or raise the limit (anel limit)"
+        return (
+            "delete data, or raise the limit (anel limit). Old versions and unfinished multipart "
+            "uploads count too: remove them by their ids, or with a lifecycle rule"
+        )
+
+    @property
+    def garbage_warning(self) -> str:
+        """Says that garbage keeps it from growing; empty unless that is so."""
+        if not (self.crowds_disk or self.crowds_other_disk):
+            return ""
+        return (
+            f"{self.kind} {self.name} refuses to grow until its deleted and expired data has left "
+            "the disks, which it would fill; write more slowly, or add space"
+        )
+
     def _held(self) -> list[ExpiringSum]:
         return [each for replicas, each in self.count.sums.items() if self._node in replicas]
 
@@ -101,7 +135,10 @@ class Limited:
         """Judge a write of some size."""
         limit_bytes, policy = self.limit
         if self.lasting_bytes + size_bytes > limit_bytes:
-            return Refusal(self._text("delete data, or raise the limit (anel limit)"))
+            return Refusal(self._text(self.remedy))
+        # An upload is stopped before it is stored, since refusing its commit would add garbage.
+        if self.kind is Limitable.DATABASE and (warning := self.garbage_warning):
+            return Refusal(_REDIS_WORDS + warning)
         # Each other leader may have as much in flight as this one.
         known_bytes = self.used_bytes + self.leaders * self.pending_bytes
         if policy is Policy.NO_EVICTION:
@@ -109,6 +146,17 @@ class Limited:
         else:
             is_crowded = known_bytes > limit_bytes * (1 + SIZE_LIMIT_SLACK)
         return Refusal(self._text("retry after a pause"), is_brief=True) if is_crowded else None
+
+    def upload_refusal(self, size_bytes: int) -> Refusal | None:
+        """Judge an upload that is already a part of `uploading_bytes`."""
+        if not self.limit.size_bytes:  # The limit was removed after the upload began.
+            return None
+        room_bytes = self.limit.size_bytes - self.used_bytes
+        if size_bytes > room_bytes:
+            return Refusal(self._text(self.remedy))
+        if self.uploading_bytes + self.uploading_elsewhere > room_bytes:
+            return Refusal(self._text("retry when other uploads have ended"), is_brief=True)
+        return Refusal(warning, is_brief=True) if (warning := self.garbage_warning) else None
 
     def on_tick(self) -> None:
         self.pending_bytes = 0  # Some of those writes were never committed.
@@ -120,10 +168,9 @@ class Limited:
             self.when_exceeded()
 
     def _text(self, remedy: str) -> str:
-        # Some clients of Redis recognise its error by these words.
-        words = "command not allowed when used memory > 'maxmemory': "
+        words = _REDIS_WORDS if self.kind is Limitable.DATABASE else ""
         return (
-            f"{words if self.kind is Limitable.DATABASE else ''}{self.kind} {self.name} would "
+            f"{words}{self.kind} {self.name} would "
             f"exceed its size limit of {bytes_text(self.limit.size_bytes)}, so nothing was done; "
             f"{remedy}"
         )
@@ -193,6 +240,7 @@ class LimitedTable:
         key = self._table + suffix
         if limited := self.by_name.get(self._name_of(prefix_of_key(key)[PREFIX_HEAD_SIZE:])):
             limited.count.on_change(key, old, new)
+            limited.obsolete_bytes += limited.count.size_of(key, old) or len(old)
             if limited.pending_bytes:
                 stored_bytes = limited.count.size_of(key, new)
                 limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)

@@ -67,6 +67,10 @@ class LiveBytes(ABC):
         """Count the change of a record. Override this if rows expire, or depend on others."""
         self._add(key, self.size_of(key, new) - self.size_of(key, old), NEVER)
 
+    def dead_bytes(self) -> int:
+        """Return the size of the rows that wait for a purge. Override this if they keep values."""
+        return 0
+
     @property
     def is_complete(self) -> bool:
         return not self._uncounted

@@ -125,6 +125,7 @@ class DiskSpace:
 
     Attributes:
         own: The latest figures of this node, or None if it has none.
+        is_hurried: The garbage of a limited database or bucket must go soon.
         when_urgent: Called when an operator asks for space, and when one more node is full.
     """
 
@@ -159,6 +160,7 @@ class DiskSpace:
         self._ordered_at = 0  # An operator's order, until the purge has passed it.
         self._removed_bytes = 0  # By purges, up to the last compaction.
         self.own: Space | None = None
+        self.is_hurried = False
         self.when_urgent: list[Callback] = []
 
     def start(self) -> None:
@@ -350,7 +352,7 @@ class DiskSpace:
 
     @property
     def _is_pressing(self) -> bool:
-        return self._level >= Level.SHORT or bool(self._room.full or self._ordered_at)
+        return self.is_short() or self.is_hurried or bool(self._room.full or self._ordered_at)
 
     async def _run(self) -> None:
         waited_ms = least_ms = 0
@@ -394,7 +396,7 @@ class DiskSpace:
         )
         if self._purgeable is Purgeable.ALL:  # The rows that were read may be plain ones.
             has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
-        is_wanted = garbage.size_bytes >= worth_bytes or has_many
+        is_wanted = garbage.size_bytes >= worth_bytes or has_many or self.is_hurried
         if self._is_last_resort():
             is_wanted = self._is_worth_a_mark()
         if is_wanted and self._purges[0].interval_s:

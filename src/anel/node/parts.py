@@ -393,7 +393,12 @@ class NodeParts:
         )
         self.disk_space.when_urgent.append(self.hint_replay.sift)
         self.size_limits = SizeLimits(
-            repair, self.schema, self.door_calls, self._raft_engine, self.replica.room.limits
+            repair,
+            self.schema,
+            self.door_calls,
+            self._raft_engine,
+            self.replica.room.limits,
+            self.disk_space,
         )
         self.debt = DebtGauge(
             env,

@@ -1,8 +1,9 @@
 """Keeps a node's view of the size limits up to date, and starts evictions.
 
 A node counts what it stores. Where that is not everything, the other replicas tell it their counts
-five times a second. All nodes also tell each other which keys their clients have used. A ring
-without limits has neither these messages nor a timer.
+five times a second. All nodes also tell each other which keys their clients have used, what they
+have reserved for uploads, and whose garbage crowds their disks. A ring without
+limits has neither these messages nor a timer.
 
 Source: CORRECTNESS 34.
 """
@@ -23,7 +24,9 @@ from anel.env import Callback, NodeId, Timer
 from anel.errors import DiskFailed
 from anel.limits import CLOCK_DRIFT_MS_MAX, SIZE_REPORT_MS
 from anel.metadata.schema import SchemaBook
+from anel.node.disk_space import DiskSpace
 from anel.node.door_calls import DoorCalls
+from anel.node.limited_garbage import LimitedGarbage
 from anel.programs.port import Leadership
 from anel.registry import DOORS, Sized, load
 from anel.repair.services import RepairServices
@@ -36,6 +39,7 @@ _REPORT_AGE_NS_MAX = 3_000_000_000
 _log = logging.getLogger("anel.node")
 
 _Shares = dict[str, list[tuple[Replicas, int, int]]]  # By name: bytes, and those that expire.
+_Loads = dict[str, tuple[int, bool]]  # By name: `Limited.uploading_bytes` and `crowds_disk`.
 
 
 class _News(msgspec.Struct, array_like=True):
@@ -45,11 +49,13 @@ class _News(msgspec.Struct, array_like=True):
     epoch: int
     shares: _Shares | None
     used_slots: list[int]
+    loads: _Loads = {}  # Valid together with `shares`. Release 0.7 ignores them.
 
 
 class _Report(NamedTuple):
     epoch: int
     shares: _Shares
+    loads: _Loads
     at_ns: int
 
 
@@ -70,14 +76,16 @@ class SizeLimits:
         calls: DoorCalls,
         leadership: Leadership,
         tables: dict[bytes, LimitedTable],
+        disk: DiskSpace,
     ) -> None:
+        self._garbage = LimitedGarbage(services.store, disk)
         self._env, self._store, self._ring = services.env, services.store, services.ring
         self._node = services.node
         self._schema, self._calls, self._leadership = schema, calls, leadership
         self._tables = tables
         self._placements: dict[bytes, tuple[int, Replication]] = {}  # Of the present counts.
         self._reports: dict[tuple[bytes, NodeId], _Report] = {}
-        self._told: dict[bytes, _Shares] = {}
+        self._told: dict[bytes, tuple[_Shares, _Loads]] = {}
         self._saved: dict[str, int] = {}
         self._timer: Timer | None = None
         self._ticks = 0
@@ -158,6 +166,7 @@ class SizeLimits:
         is_round = self._ticks % _TICKS_PER_SAVE == 0
         oldest_ns = self._env.now_ns() - _REPORT_AGE_NS_MAX
         self._reports = {key: it for key, it in self._reports.items() if it.at_ns > oldest_ns}
+        self._garbage.on_tick(list(self.all()))
         for id_, table in self._tables.items():
             self._check_counts(id_, table)
             self._add_up(id_, table)
@@ -193,22 +202,26 @@ class SizeLimits:
     def _add_up(self, id_: bytes, table: LimitedTable) -> None:
         """Sum up what only others store. Of replicas that differ, the greatest count holds."""
         epoch = self._ring.epoch
-        told = [
-            it.shares for key, it in self._reports.items() if (key[0], it.epoch) == (id_, epoch)
-        ]
+        told = [it for key, it in self._reports.items() if (key[0], it.epoch) == (id_, epoch)]
         for name, limited in table.by_name.items():
             greatest: dict[Replicas, tuple[int, int]] = {}
-            for replicas, *sizes in (share for each in told for share in each.get(name, ())):
+            for replicas, *sizes in (
+                share for each in told for share in each.shares.get(name, ())
+            ):
                 if self._node not in replicas:
                     greatest[replicas] = max(
                         greatest.get(replicas, (0, 0)), (sizes[0], sizes[1])
                     )
             sums = [sum(sizes[at] for sizes in greatest.values()) for at in (0, 1)]
             limited.elsewhere = sums[0], sums[1]
+            loads = [each.loads[name] for each in told if name in each.loads]
+            limited.uploading_elsewhere = sum(size_bytes for size_bytes, _ in loads)
+            limited.crowds_other_disk = any(crowds_disk for _, crowds_disk in loads)
 
     def _tell(self, id_: bytes, table: LimitedTable, *, repeats: bool) -> None:
         members = self._calls.count_peers() + 1
         shares: _Shares = {}
+        loads: _Loads = {}
         for name, limited in table.by_name.items():
             if held := [
                 (replicas, each.total, each.expiring)
@@ -216,11 +229,14 @@ class SizeLimits:
                 if self._node in replicas and len(replicas) < members
             ]:
                 shares[name] = held
-        is_due = shares != self._told.get(id_, {}) or (repeats and bool(shares))
-        self._told[id_] = shares
+            if limited.uploading_bytes or limited.crowds_disk:
+                loads[name] = limited.uploading_bytes, limited.crowds_disk
+        is_new = (shares, loads) != self._told.get(id_, ({}, {}))
+        is_due = is_new or (repeats and bool(shares or loads))
+        self._told[id_] = shares, loads
         slots = table.recent_use.take_untold()
         if is_due or slots:
-            news = _News(id_, self._ring.epoch, shares if is_due else None, slots)
+            news = _News(id_, self._ring.epoch, shares if is_due else None, slots, loads)
             self._calls.tell(_CALL, msgspec.msgpack.encode(news), self._calls.live_peers())
 
     def _on_news(self, peer: NodeId, message: bytes) -> bytes:
@@ -228,7 +244,7 @@ class SizeLimits:
         if (table := self._tables.get(news.table)) is not None:
             if news.shares is not None:
                 self._reports[news.table, peer] = _Report(
-                    news.epoch, news.shares, self._env.now_ns()
+                    news.epoch, news.shares, news.loads, self._env.now_ns()
                 )
             if news.used_slots:
                 table.recent_use.hear(news.used_slots, self._env.wall_us() // 1000)

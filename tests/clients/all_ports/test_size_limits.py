@@ -2,10 +2,12 @@
 
 import json
 from contextlib import closing
+from http.client import HTTPConnection
 
 import pytest
 from redis import OutOfMemoryError, Redis
 
+from anel.limits import MIB
 from tests.kit import aws
 from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.live_ring import addresses, get, metric, started
@@ -46,6 +48,33 @@ def test_declared_limits_are_set_once_and_the_status_warns_of_a_full_bucket(tmp_
         assert [(it["name"], it["is_near"]) for it in get(up, 0, "/limits")] == [
             ("photos", True)
         ]
+
+
+def test_uploads_that_break_off_or_outgrow_the_limit_leave_no_bytes_and_no_reservation(
+    tmp_path,
+):
+    (settings := tmp_path / "settings.toml").write_text('declare.bucket.photos.limit = "4MiB"')
+    with started(tmp_path / "data", 1, "--config", str(settings)) as up:
+
+        def part_files():
+            return [
+                each
+                for each in up.data.rglob("parts/**/*")
+                if each.is_file() and each.name != "HOLD"
+            ]
+
+        for is_cut in (True, False):
+            with closing(HTTPConnection("127.0.0.1", up.port(0, "aws"), timeout=60)) as link:
+                link.putrequest("PUT", "/photos/endless")
+                link.putheader("Transfer-Encoding", "chunked")
+                link.endheaders(b"%x\r\n%b\r\n" % (3 * MIB, bytes(3 * MIB)))
+                wait_until(part_files)
+                if not is_cut:
+                    link.send(b"%x\r\n%b\r\n" % (MIB, bytes(MIB)))
+                    assert b"QuotaExceeded" in link.getresponse().read()
+            wait_until(lambda: not part_files())
+        with closing(aws.connect(f"http://127.0.0.1:{up.port(0, 'aws')}", "s3")) as s3:
+            s3.put_object(Bucket="photos", Key="fits", Body=bytes(3 * MIB))
 
 
 if IS_LONG:

@@ -11,8 +11,9 @@ from anel.doors.kit.ring import limited_of
 from anel.doors.resp.databases import DATABASES
 from anel.doors.resp.state.eviction import Evictor
 from anel.doors.resp.state.sizes import DatabaseBytes
-from anel.limits import SIZE_REPORT_MS
+from anel.limits import DISK_HEADROOM_BYTES, SIZE_REPORT_MS
 from anel.runtime.admin.disks import limit_warnings
+from anel.simulation.ring import Parts
 from anel.storage.summary import after
 from tests.kit.logins import role
 from tests.kit.redis_doors import Doors
@@ -290,3 +291,38 @@ def test_a_limit_needs_alter_which_allows_no_other_setting(
     ):
         reply = ring.ask(1, "AUTH ana secret", f"CONFIG SET {setting}")
         assert ("OK" if is_allowed else "NOPERM") in str(reply)
+
+
+def small_disks(node):
+    """Give a node a disk with room for about five times the limit."""
+    store = node.store
+
+    def used_bytes():
+        rows = store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30).records
+        return sum(len(key) + len(raw) for key, raw in rows)
+
+    node.purging.calm_us, node.purging.interval_s = 0, 3_600
+    store.disk_bytes = used_bytes
+    store.free_bytes = lambda: DISK_HEADROOM_BYTES + 5 * LIMIT - used_bytes()
+
+
+@pytest.mark.parametrize("form", ["SET K V PX 100", "HSET K field V"])
+def test_a_cache_whose_garbage_outruns_the_purge_is_refused_alone_until_that_is_gone(form):
+    cache = Cache(policy="allkeys-lru", ring={"parts": Parts(prepare=small_disks)})
+    assert cache.ask(0, "SELECT 2", "CONFIG SET maxmemory 1mb") == "OK"
+    command = form.replace("V", VALUE * 10)
+    for number in range(40):
+        reply = cache.do(command.replace("K", str(number)))
+        assert cache.ask(0, "SELECT 2", "RPUSH jobs job") == str(number + 1)
+        cache.wait(SIZE_REPORT_MS // 2)
+    assert is_refused(reply)
+    assert "deleted and expired data" in limit_warnings(cache.node(2), names_buckets=False)[0]
+    assert cache.world.run(60_000, lambda: not cache.limited().garbage_warning)
+    assert cache.write(1) == []
+
+
+def test_overwrites_that_do_not_make_the_store_grow_are_not_refused():
+    cache = Cache(ring={"parts": Parts(prepare=small_disks)})
+    for _ in range(40):
+        assert cache.do(f"SET key {VALUE * 20}") == "OK"
+        cache.wait(SIZE_REPORT_MS // 2)

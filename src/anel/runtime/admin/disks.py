@@ -39,17 +39,18 @@ def live_spaces(node: Node) -> list[tuple[NodeId, Space]]:
 
 
 def limit_warnings(node: Node, *, names_buckets: bool) -> list[str]:
-    """Return warnings for what is near its size limit.
+    """Return warnings for what is near its size limit, or is stopped by its garbage.
 
     Args:
         names_buckets: Whoever may read the status may also know the names of all buckets.
     """
-    near = [each for each in node.size_limits.all() if each.is_near]
+    near = [each for each in node.size_limits.all() if each.is_near or each.garbage_warning]
     named = [each for each in near if names_buckets or each.kind is Limitable.DATABASE]
     del named[_LIMITS_NAMED_MAX:]
     warnings = [
-        f"{each.kind} {each.name} has {bytes_text(each.used_bytes)}, and refuses to grow beyond "
-        f"{bytes_text(each.limit.size_bytes)}: delete data, or raise the limit with `anel limit`"
+        each.garbage_warning
+        or f"{each.kind} {each.name} has {bytes_text(each.used_bytes)}, and refuses to grow beyond "
+        f"{bytes_text(each.limit.size_bytes)}: {each.remedy}"
         for each in named
     ]
     if others := len(near) - len(named):

@@ -78,7 +78,7 @@ class DoorBackend:
         return self._node.requests.round_trips.longest_ns
 
     def led_leaves(self, table: bytes) -> list[tuple[int, int]]:
-        return self._node.leadership.led_leaves(table)
+        return list(self._node.leadership.led_leaves(table))
 
     def has_tombstones(self, table: bytes) -> bool:
         return self._node.store.has_tombstones(table)

@@ -150,7 +150,10 @@ class ObjectStorm(ServiceStorm):
 
     async def put(self, store: ObjectStore, key: str, condition: Condition) -> None:
         data = self._random.randbytes(8) * 32  # Large enough to be reclaimed at once.
-        await self._name(store, key, await store.write(data), data, condition)
+        with store.intake(BUCKET) as intake:
+            content, etag = await intake.write(data), self._new_etag(data)
+            put = store.put(BUCKET, key, content, etag, condition=condition)
+            await self._record_write(key, etag, condition, intake.commit(put))
 
     async def copy(self, store: ObjectStore, source: str, key: str, pause_ms: int = 0) -> None:
         """Copy an object, with a pause between each read of the source and its renewal."""

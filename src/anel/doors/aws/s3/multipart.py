@@ -64,8 +64,10 @@ async def create(call: Call) -> Response:
 async def upload_part(call: Call) -> Response:
     number = part_number(call)
     upload = await call.store.get_upload(*_names(call))
-    content, etag, checksum = await receive(call, _algorithm(upload))
-    await call.store.put_part(*_names(call), number, content, etag, checksum.stored)
+    with call.store.intake(call.bucket_name) as intake:
+        content, etag, checksum = await receive(call, intake, _algorithm(upload))
+        put = call.store.put_part(*_names(call), number, content, etag, checksum.stored)
+        await intake.commit(put)
     return empty(
         ("ETag", f'"{etag}"'),
         *checksum.headers(with_type=False),

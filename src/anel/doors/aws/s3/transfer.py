@@ -5,11 +5,14 @@ from anel.doors.aws.s3.body import Verified
 from anel.doors.aws.s3.call import Call
 from anel.doors.aws.s3.checksums import Checksum, Hashes
 from anel.doors.aws.s3.errors import S3Error
+from anel.doors.kit.objects.intake import Intake, content_of
 from anel.doors.kit.objects.records import Content
 from anel.doors.kit.ring import spawn
 
 
-async def receive(call: Call, algorithm: str = "") -> tuple[Content, str, Checksum]:
+async def receive(
+    call: Call, intake: Intake, algorithm: str = ""
+) -> tuple[Content, str, Checksum]:
     """Store and verify a request's body; return its content, ETag and checksum.
 
     Args:
@@ -24,27 +27,29 @@ async def receive(call: Call, algorithm: str = "") -> tuple[Content, str, Checks
     if algorithm not in ("", body.algorithm):
         message = f"Checksum Type mismatch occurred, expected checksum Type: {algorithm}"
         raise S3Error("InvalidRequest", f"{message}, actual checksum Type: {body.algorithm}")
-    if store.backend.size_limits:
-        await store.require_room(call.bucket_name, reader.announced_bytes)
+    await intake.reserve(reader.announced_bytes)
     if not reader.is_streamed:
         pieces = []
         while data := await body.read():
             pieces.append(data)
-        return await store.write(b"".join(pieces)), body.etag, body.checksum
-    writer = await store.writer(reader.valve)
+        return await intake.write(b"".join(pieces)), body.etag, body.checksum
+    writer = intake.writer(reader.valve)
 
     async def feed() -> None:
         try:
             while data := await body.read():
+                await intake.reserve(writer.size + len(data))  # No size may be announced.
                 writer.take(data)
         except AwsError as error:
             writer.fail(error)
         else:
             writer.end()
 
-    feeding = spawn(feed, lambda bug: None if bug is None else writer.fail(bug), store.backend)
+    feeding = spawn(
+        feed, lambda error: None if error is None else writer.fail(error), store.backend
+    )
     try:
-        return await store.content_of(writer), body.etag, body.checksum
+        return content_of(await writer.stored(), writer.not_after_ms), body.etag, body.checksum
     finally:
         feeding.close()
 

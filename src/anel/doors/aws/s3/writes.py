@@ -85,17 +85,19 @@ async def _put(call: Call, event: str) -> Object:
     metadata, condition = await metadata_of(call), write_condition(call.headers)
     if call.payload.reader.is_streamed:
         await call.bucket()  # Before the client sends the body.
-    content, etag, checksum = await receive(call)
-    return await call.store.put(
-        call.bucket_name,
-        call.key,
-        content,
-        etag,
-        checksum=checksum.stored,
-        metadata=metadata,
-        condition=condition,
-        cause=call.cause(event),
-    )
+    with call.store.intake(call.bucket_name) as intake:
+        content, etag, checksum = await receive(call, intake)
+        put = call.store.put(
+            call.bucket_name,
+            call.key,
+            content,
+            etag,
+            checksum=checksum.stored,
+            metadata=metadata,
+            condition=condition,
+            cause=call.cause(event),
+        )
+        return await intake.commit(put)
 
 
 def _about(stored: Object) -> list[tuple[str, str]]:

@@ -48,7 +48,7 @@ from anel.programs.program import Moment
 from anel.programs.rows import ManyDeletedError, Rows
 
 # A smaller object would free no more than its tombstones take, so it is left to the sweeper.
-_RECLAIMED_BYTES_MIN = 256
+RECLAIMED_BYTES_MIN = 256
 
 
 class Histories(ObjectRows):
@@ -160,7 +160,7 @@ class Histories(ObjectRows):
 
     def _give_up(self, former: Object | UploadedPart | None) -> None:
         """Note the byte sequences of an object or a part that this program removes."""
-        if former is not None and former.size >= _RECLAIMED_BYTES_MIN:
+        if former is not None and former.size >= RECLAIMED_BYTES_MIN:
             self._given_up |= dict.fromkeys(extent.version for extent in former.extents)
 
     def _retain(self, extents: Iterable[Extent]) -> None:

@@ -1,7 +1,7 @@
 """`ObjectStore`: buckets, objects and multipart uploads, through one node.
 
 Every call on one key is linearizable. Bytes are stored first, as `Content`, and one program
-then attaches them to a key, so a failed or refused write leaves only parts for the sweeper.
+then attaches them to a key, and an `Intake` deletes the bytes of a refused write.
 The parts of what a program replaces or deletes go to the node's reclaimer.
 Refusals are `ObjectError`s. Callers validate names, sizes and the order of parts.
 """
@@ -17,10 +17,10 @@ from msgspec.structs import replace
 from anel.data.schema.schema import S3
 from anel.data.size_limits import LimitChange
 from anel.doors.kit.backend import Backend, Table
-from anel.doors.kit.body import Incoming
 from anel.doors.kit.objects import commands
 from anel.doors.kit.objects.commands import Command, Scanned, read_answer
 from anel.doors.kit.objects.evaluator import common_prefix, not_empty
+from anel.doors.kit.objects.intake import Intake, content_of
 from anel.doors.kit.objects.records import (
     NULL,
     Bucket,
@@ -63,16 +63,14 @@ from anel.doors.kit.parts.lease import Lease
 from anel.doors.kit.parts.reader import PartReader
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
-from anel.doors.kit.parts.writer import PartWriter
 from anel.doors.kit.ring import call, limited_of
-from anel.errors import AnelError, OverLimit
+from anel.errors import AnelError
 from anel.files.rows import PART_BYTES, Extent, cut, prefix_of
 from anel.flow import gather
 from anel.limits import (
     OBJECT_ROWS_SCANNED_MAX,
     PROGRAM_RUNNING_MAX,
     S3_PARTS_MAX,
-    SIZE_REPORT_MS,
 )
 from anel.programs.program import Language, Program
 
@@ -83,7 +81,6 @@ _DELETED = cast("type[Entry | bool]", Entry | bool)
 _AMENDED = cast("type[str | None]", str | None)
 _UPLOAD_ID_LENGTH = 32
 _MANY_EXTENTS = 500  # Decoding them and their parts takes half a millisecond.
-_ROW_BYTES = 512  # More than the row of most objects.
 _SHARE_TRIES = 3  # A source that is replaced so often within milliseconds is small.
 
 
@@ -186,35 +183,16 @@ class ObjectStore:
             await self.get_bucket(change.name)
         return await self.ring.change_limit(change)
 
-    async def require_room(self, bucket: str, size_bytes: int) -> None:
-        """Refuse an upload that its bucket's limit would refuse, before its bytes take up space.
-
-        This node's count may lack a deletion that was just acknowledged, so it looks twice.
-        """
-        for is_last in (False, True):
-            limited = limited_of(self.backend, self._table().id, bucket)
-            refusal = limited and limited.refusal(size_bytes + _ROW_BYTES)
-            if not refusal or refusal.is_brief:
-                return
-            if is_last:
-                raise OverLimit(refusal.text)
-            await self.ring.sleep(2 * SIZE_REPORT_MS)
-
     # Bytes.
 
+    def intake(self, bucket: str) -> Intake:
+        """Begin a client's upload."""
+        return Intake(self.parts, limited_of(self.backend, self._table().id, bucket))
+
     async def write(self, data: bytes) -> Content:
+        """Store bytes without a reservation. The sweeper deletes them unless they are committed."""
         self._table()
-        not_after_ms = self.parts.lease_end_ms()
-        return _content(await self.parts.put(data), not_after_ms)
-
-    async def writer(self, incoming: Incoming) -> PartWriter:
-        """Return a consumer for a streamed body; `content_of` gives the result."""
-        self._table()
-        return PartWriter(self.parts, incoming)
-
-    async def content_of(self, writer: PartWriter) -> Content:
-        extent = await writer.stored()
-        return _content(extent, writer.not_after_ms)
+        return await Intake(self.parts, None).write(data)
 
     async def share(
         self,
@@ -263,7 +241,7 @@ class ObjectStore:
         finally:
             reader.close()
             lease.end()
-        return _content(whole, lease.not_after_ms)
+        return content_of(whole, lease.not_after_ms)
 
     def read(
         self, stored: Object | Content, start: int = 0, stop: int | None = None
@@ -597,10 +575,6 @@ def _program(table: Table, partition: bytes, command: Command) -> Program:
 
 def _are_done(answers: list[bytes]) -> bool:
     return all(answer.startswith(commands.DONE) for answer in answers)
-
-
-def _content(extent: Extent, not_after_ms: int) -> Content:
-    return Content((extent,) if extent.size else (), not_after_ms)
 
 
 def _clipped(upload_id: str) -> str:

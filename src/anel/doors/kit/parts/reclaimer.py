@@ -12,6 +12,9 @@ copy renews the lease and then reads its source again, so either the reclaimer s
 the copy sees that its source is gone. A restore writes the list and the parts again, under
 timestamps that these deletions do not cover.
 
+The version of a refused upload never had a reference. Nobody can read or share it, so only the last
+step applies.
+
 All this is kept in memory only. Whatever a restart or an error leaves undone, the sweeper finds.
 
 Source: CORRECTNESS 29; decision 0082.
@@ -61,6 +64,7 @@ class Reclaimer:
         self._store = store
         self._backend = store.backend
         self._waiting: dict[bytes, int] = {}  # Since when each version is given up, in ns.
+        self._discarded: list[bytes] = []
         self._is_running = False
         self.downloads = Downloads(store.backend)
         self.deleted = 0
@@ -84,8 +88,14 @@ class Reclaimer:
         self._waiting |= dict.fromkeys(versions[:room], self._backend.now_ns())
         self._wake()
 
+    def discard(self, version: bytes) -> None:
+        """Take a version that has never had a reference, and can get none."""
+        if len(self._discarded) < _WAITING_MAX:  # The others are left to the sweeper.
+            self._discarded.append(version)
+        self._wake()
+
     def _wake(self) -> None:
-        if self._waiting and not self._is_running:
+        if (self._waiting or self._discarded) and not self._is_running:
             self._is_running = True
             self._backend.set_timer(_PAUSE_MS, self._on_timer)
 
@@ -94,11 +104,15 @@ class Reclaimer:
 
     def _on_round(self, error: AnelError | None) -> None:
         if error is not None:
-            log.warning("the parts of replaced objects are left to the sweeper: %s", error)
+            log.warning("the parts of unused objects are left to the sweeper: %s", error)
         self._is_running = False
         self._wake()
 
     async def _run_round(self) -> None:
+        discarded, self._discarded = self._discarded, []
+        await self._delete(discarded, may_be_shared=False)
+        if not self._waiting:
+            return
         now_ns = self._backend.now_ns()
         asked = dict(islice(self._waiting.items(), _ASKED_MAX))
         unread = await self._unread({each: now_ns - at_ns for each, at_ns in asked.items()})
@@ -106,9 +120,7 @@ class Reclaimer:
             del self._waiting[version]
             if version not in unread and now_ns - at_ns < _PATIENCE_MS * 1_000_000:
                 self._waiting[version] = at_ns
-        versions = list(unread)
-        for start in range(0, len(versions), _DELETED_AT_ONCE):
-            await self._delete(versions[start : start + _DELETED_AT_ONCE])
+        await self._delete(list(unread), may_be_shared=True)
 
     async def _unread(self, ages_ns: dict[bytes, int]) -> dict[bytes, int]:
         """Return the versions that no live node reads or is about to read."""
@@ -127,24 +139,26 @@ class Reclaimer:
             v: age_ns for v, age_ns in ages_ns.items() if v not in read and age_ns > lookup_ns
         }
 
-    async def _delete(self, versions: list[bytes]) -> None:
+    async def _delete(self, versions: list[bytes], *, may_be_shared: bool) -> None:
         store = self._store
         lists: dict[bytes, dict[int, bytes]] = {}
 
         async def read(version: bytes) -> None:
-            lists[version] = await self._unshared_parts(version)
+            lists[version] = await self._unshared_parts(version, may_be_shared=may_be_shared)
 
         async def delete_list(version: bytes) -> None:
             stamps = {number: uploaded_at(key) for number, key in lists[version].items()}
             await store.delete_list(version, stamps)
             self.deleted += bool(stamps)
 
-        await store.for_each(versions, read)
-        keys = [key for parts in lists.values() for key in parts.values()]
-        await store.for_each(keys, lambda key: store.delete_part(key, uploaded_at(key)))
-        await store.for_each(lists, delete_list)
+        for start in range(0, len(versions), _DELETED_AT_ONCE):
+            lists.clear()
+            await store.for_each(versions[start : start + _DELETED_AT_ONCE], read)
+            keys = [key for parts in lists.values() for key in parts.values()]
+            await store.for_each(keys, lambda key: store.delete_part(key, uploaded_at(key)))
+            await store.for_each(lists, delete_list)
 
-    async def _unshared_parts(self, version: bytes) -> dict[int, bytes]:
+    async def _unshared_parts(self, version: bytes, *, may_be_shared: bool) -> dict[int, bytes]:
         """Return the keys of a version's parts by number; none if it may have another reference."""
         table = self._store.table(LISTS)
         if table is None:
@@ -152,7 +166,8 @@ class Reclaimer:
         prefix = prefix_of(table, version)
         parts: dict[int, bytes] = {}
         async for page in self._store.ring.scan(table, *list_range(prefix, MARK_NUMBER)):
-            if not all(is_as_uploaded(raw) for _, raw in page.rows if cells_of(raw, 0)):
+            live = (raw for _, raw in page.rows if cells_of(raw, 0))
+            if may_be_shared and not all(map(is_as_uploaded, live)):
                 return {}
             parts |= {n: part.digest for n, part in read_list(prefix, page.rows, 0).items()}
         return parts

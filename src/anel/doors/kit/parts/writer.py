@@ -15,6 +15,7 @@ from anel.doors.kit.body import Incoming
 from anel.doors.kit.parts.lease import Lease
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import spawn
+from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, NotReady
 from anel.files.rows import PART_BYTES, Extent, Part
 from anel.flow import Signal
@@ -42,6 +43,7 @@ class PartWriter:
         self._sender = Sender("")
         self._waiting: deque[tuple[int, bytes]] = deque()  # Parts and their numbers, unsent.
         self._under_way = 0
+        self._when_idle: Callback | None = None
         self._part_since_ms = store.backend.now_ms()
         self._has_ended = False  # The whole body has arrived, or the upload has failed.
         self.version = store.draw(16)
@@ -89,6 +91,14 @@ class PartWriter:
         self._pieces.clear()
         self._waiting.clear()
         self._finish(error)
+
+    def abandon(self, then: Callback) -> None:
+        """Abort the upload, and call `then` once no write of a part is under way."""
+        self.cut()
+        if self._under_way:
+            self._when_idle = then
+        else:
+            then()
 
     def _finish(self, error: Exception | None) -> None:
         if self._lease is not None:
@@ -142,6 +152,8 @@ class PartWriter:
             self._latest = outcome
             if self._has_ended and not (self._waiting or self._under_way):
                 self._finish(None)
+        if self._when_idle is not None and not self._under_way:
+            self._when_idle()
         self._read_on()
 
     @property

@@ -33,6 +33,7 @@ class DatabaseBytes(LiveBytes):
         super().__init__(store, table, name, replicas_of)
         self._elements: dict[bytes, int] = {}  # Also of lives that have ended, until the purge.
         self._expiries: dict[bytes, float] = {}  # Of the lives that have a head.
+        self._stored_bytes = 0  # Of all rows, live or not.
 
     @staticmethod
     def name_of(partition_key: bytes) -> str:
@@ -56,9 +57,16 @@ class DatabaseBytes(LiveBytes):
         elements = 0 if head.type == KeyType.STRING else self._elements.get(_life(key, head), 0)
         return len(key) + len(raw) + elements
 
+    def dead_bytes(self) -> int:
+        live_bytes = sum(each.total for each in self.sums.values())
+        # The scan skips deleted rows, and their purge is subtracted all the same.
+        self._stored_bytes = max(self._stored_bytes, live_bytes)
+        return self._stored_bytes - live_bytes
+
     def _count(self, key: bytes, old: bytes, new: bytes) -> None:
         if not suffix_in(key).startswith(ROW):
             return
+        self._stored_bytes += len(new) - len(old) + len(key) * (bool(new) - bool(old))
         if is_head(key):
             self._count_head(key, old, -1)
             self._count_head(key, new, 1)

@@ -39,7 +39,7 @@ def test_objects_and_parts_count_until_they_are_deleted(nodes):
     for attempt in (
         lambda: site.put("full", "new", DATA),
         lambda: site.put_part("full", upload, 4, DATA),
-        lambda: site.run(site.stores[-1].require_room("full", len(DATA))),
+        lambda: site.run(site.stores[-1].intake("full").reserve(len(DATA))),
     ):
         with pytest.raises(OverLimit, match="bucket full would exceed its size limit"):
             attempt()
@@ -47,7 +47,7 @@ def test_objects_and_parts_count_until_they_are_deleted(nodes):
     site.run(site.store.complete_upload("full", "large", upload.id, parts[:2], "etag"))
     assert used(site) == {9}
     site.run(site.store.delete("full", "large"))
-    site.run(site.stores[-1].require_room("full", 3 * len(DATA)))
+    site.run(site.stores[-1].intake("full").reserve(3 * len(DATA)))
     assert used(site) == {7}
 
 
@@ -61,7 +61,7 @@ def test_versions_count_until_they_are_deleted_by_their_ids():
         site.put("full", "key", DATA)
     site.run(site.store.delete("full", "key"))
     assert used(site) == {10}
-    with pytest.raises(OverLimit):
+    with pytest.raises(OverLimit, match=r"Old versions .* by their ids"):
         site.put("full", "key", DATA)
     site.run(site.store.delete("full", "key", first.version_id))
     assert used(site) == {9}
