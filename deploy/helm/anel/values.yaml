@@ -20,7 +20,8 @@ resources:
 settings: {}
 
 # What should exist, in the form of docs/reference/declaration.md. A change restarts the pods in turn.
-#   buckets: [photos]
+#   bucket:
+#     photos: {public: true, versioning: true, expire_days: 90, cors: ["https://shop.example.org"]}
 #   role:
 #     app:
 #       password_file: /secrets/app-login/password

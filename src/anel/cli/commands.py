@@ -349,6 +349,33 @@ def doctor(*, path: Path, as_json: bool) -> int:
 
 
 @cli.command()
+@click.argument("thing", nargs=-1)
+@click.option("--apply", is_flag=True, help="Give THING the settings that are declared for it.")
+@data_option
+@json_option
+def declare(*, thing: tuple[str, ...], apply: bool, data: str, as_json: bool) -> int:
+    """List how the ring differs from the declaration with which a node has started.
+
+    Each difference comes with the command that ends it, such as `anel declare --apply bucket
+    photos`. Run it on the node's machine. Exit code 1 when something differs.
+    """
+    from anel.cli.admin.roles import ask_node
+    from anel.cli.screen import emit
+
+    if apply != bool(name := " ".join(thing)):
+        raise click.UsageError("--apply needs one thing: anel declare --apply bucket photos")
+    lines = ask_node(Path(data), {"do": "declare", "apply": name}, "anel declare")[
+        "differences"
+    ]
+    emit(
+        lines,
+        as_json=as_json,
+        text=lambda: "\n".join(lines) or f"{name or 'everything'} is as declared",
+    )
+    return EXIT_FAILED if lines else 0
+
+
+@cli.command()
 def config() -> None:
     """Print a commented default configuration: anel config > anel.toml."""
     from anel.config import default_text

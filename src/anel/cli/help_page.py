@@ -52,6 +52,7 @@ GROUPS = {
         "doctor": "Check a node's settings, machine and network.",
         "certs": "Create and inspect TLS certificates.",
         "role": "Manage who may log in, and their permissions.",
+        "declare": "Show or apply what differs from the declaration.",
         "backup": "Back up a running ring.",
         "restore": "Restore a backup into a running ring.",
         "limit": "List or set the size limits of Redis databases and buckets.",

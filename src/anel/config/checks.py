@@ -50,6 +50,7 @@ def check_together(config: NodeConfig, *, is_standalone: bool = False) -> None:
     _check_tls(config.tls)
     _check_addresses(config, is_standalone=is_standalone)
     _check_host_names(config)
+    check_origins("aws.cors_origins", config.aws.cors_origins)
     _check_open_ports(config)
     _check_replaces(config)
     _check_layout(config)
@@ -110,6 +111,17 @@ def _check_open_ports(config: NodeConfig) -> None:
             "insecure_open_scripts is true, but insecure_open_ports names no port: name one, or "
             "remove the setting"
         )
+
+
+def check_origins(path: str, origins: list[str]) -> None:
+    """Refuse a pattern of CORS that no browser's Origin would match."""
+    for origin in origins:
+        is_valid = re.fullmatch(r"\*|[A-Za-z*][\w+.*-]*://[\w.:*\[\]-]+", origin, re.ASCII)
+        if not is_valid or origin.count("*") > 1:
+            raise ConfigurationError(
+                f'{path} has {origin!r}; accepted: "*", or an origin such as '
+                '"https://shop.example.org", with at most one * and no slash at its end'
+            )
 
 
 def _check_faults(config: NodeConfig) -> None:

@@ -22,10 +22,34 @@ class _Table(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     pass
 
 
+class DeclaredCorsRule(_Table, frozen=True):
+    """A CORS rule. By default, pages of its origins may send anything and read every header."""
+
+    origins: Annotated[list[str], msgspec.Meta(min_length=1)]
+    methods: tuple[str, ...] = ("GET", "HEAD", "PUT", "POST", "DELETE")
+    headers: tuple[str, ...] = ("*",)
+    # A browser ignores the star if a request has credentials, and multipart uploads need the ETag.
+    expose_headers: tuple[str, ...] = ("ETag", "x-amz-version-id", "*")
+    max_age_s: Annotated[int, msgspec.Meta(ge=0)] = 600
+
+
 class DeclaredBucket(_Table, frozen=True):
-    """An S3 bucket; `limit` is its size limit, in bytes or with a unit."""
+    """An S3 bucket. A setting that is None is left to the bucket's clients.
+
+    Attributes:
+        limit: Its size limit, in bytes or with a unit.
+        public: Whether everyone may read its objects, or the prefixes of the public ones.
+        expire_days: The age at which objects are deleted, or such ages by prefix; 0 for never.
+        expire_versions_days: For how long a version stays once it is noncurrent; 0 for ever.
+        cors: Origins, or whole rules.
+    """
 
     limit: int | str = 0
+    public: bool | list[str] | None = None
+    versioning: bool | None = None
+    expire_days: int | dict[str, int] | None = None
+    expire_versions_days: int | None = None
+    cors: list[str | DeclaredCorsRule] | None = None
 
 
 class DeclaredDatabase(_Table, frozen=True):
@@ -92,6 +116,7 @@ class Declaration(_Table, frozen=True):
     """What should exist.
 
     Attributes:
+        buckets: NAME, and then options such as :public or :expire_days=30.
         kafka_topics: NAME or NAME:PARTITIONS.
         dynamodb_tables: NAME:PARTITION_KEY or NAME:PARTITION_KEY:SORT_KEY; the keys are strings.
         cql: CREATE statements.

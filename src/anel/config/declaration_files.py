@@ -3,6 +3,7 @@
 Only a starting node does this, so commands that load its settings need none of its secrets.
 """
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,11 @@ from anel.config.settings import Declare
 from anel.errors import ConfigurationError
 from anel.limits import KAFKA_TOPIC_PARTITIONS_MAX
 from anel.printable import decode_text
+
+_BUCKET_OPTION = re.compile(
+    r"(public|versioning)|(expire_(?:versions_)?days)=([0-9]{1,9})|limit=(.+)"
+)
+_TABLE = re.compile(r"[\w.-]{3,255}( *: *[^:\s]+){1,2}", re.ASCII)
 
 
 def read_declaration(settings: Declare) -> Declaration:
@@ -82,14 +88,15 @@ def _add_names(part: Declaration, details: dict[str, Any]) -> None:
                 f"declare.{kind}s: {name} is declared twice, with different details"
             )
 
-    for name in part.buckets:
-        add("bucket", name, DeclaredBucket())
+    for text in part.buckets:
+        name, *options = map(str.strip, text.split(":"))
+        add("bucket", name, _bucket_with(text, options), has_details=bool(options))
     for name in part.queues:
         add("queue", name, DeclaredQueue())
     for name in part.sns_topics:
         add("sns_topic", name, DeclaredSnsTopic())
     for text in part.kafka_topics:
-        name, colon, count = text.partition(":")
+        name, colon, count = map(str.strip, text.partition(":"))
         is_number = count.isascii() and count.isdecimal() and len(count) < 10
         if colon and not (is_number and 1 <= int(count) <= KAFKA_TOPIC_PARTITIONS_MAX):
             raise ConfigurationError(
@@ -97,14 +104,44 @@ def _add_names(part: Declaration, details: dict[str, Any]) -> None:
                 f"{KAFKA_TOPIC_PARTITIONS_MAX} partitions"
             )
         add("kafka_topic", name, DeclaredKafkaTopic(int(count or 0)), has_details=bool(colon))
-    for text in part.dynamodb_tables:
-        name, *keys = text.split(":")
+    for name, *keys in listed_tables(part):
         if not 1 <= len(keys) <= 2:
             raise ConfigurationError(
-                f"declare.dynamodb_tables has {text!r}; accepted: NAME:PARTITION_KEY or "
-                "NAME:PARTITION_KEY:SORT_KEY"
+                f"declare.dynamodb_tables has {':'.join([name, *keys])!r}; accepted: "
+                "NAME:PARTITION_KEY or NAME:PARTITION_KEY:SORT_KEY"
             )
         add("dynamodb_table", name, _table_with(keys), has_details=True)
+
+
+def _bucket_with(text: str, options: list[str]) -> DeclaredBucket:
+    given: dict[str, Any] = {}
+    for option in options:
+        if not (found := _BUCKET_OPTION.fullmatch(option)):
+            raise ConfigurationError(
+                f"declare.buckets has {text!r}; accepted: NAME, and then any of :public, "
+                ":versioning, :expire_days=N, :expire_versions_days=N and :limit=SIZE"
+            )
+        switch, period, days, limit = found.groups()
+        given |= (
+            {switch: True} if switch else {period: int(days)} if period else {"limit": limit}
+        )
+    return DeclaredBucket(**given)
+
+
+def listed_tables(part: Declaration) -> list[list[str]]:
+    """Return the name and the keys of each table in `dynamodb_tables`.
+
+    A key's name may hold any character. So lines are taken for tables, and spaces are dropped, only
+    if every line then is a valid table.
+    """
+    tables = []
+    for text in part.dynamodb_tables:
+        lines = list(filter(None, map(str.strip, text.splitlines())))
+        if lines and all(map(_TABLE.fullmatch, lines)):
+            tables += [line.replace(" ", "").split(":") for line in lines]
+        else:
+            tables.append(text.split(":"))
+    return tables
 
 
 def _table_with(keys: list[str]) -> dict[str, Any]:

@@ -81,6 +81,7 @@ class Aws(Strict, frozen=True):
     """The settings of the AWS door."""
 
     accept_unenforced_settings: bool = False
+    cors_origins: list[str] = []
 
 
 class Kafka(Strict, frozen=True):

@@ -536,6 +536,7 @@ class NodeServer:
             role_orders=self._role_orders(),
             data=self._data if self._store_kind == "rocks" else None,
             start_empty=self._start_empty,
+            declared=self._creator.warnings if self._creator else None,
             scrub_age_s=lambda: self._scrub.age_s if self._scrub else -1,
             advice_when_down=self.config.advice_when_down,
             function_states=lambda: self.functions.states() if self.functions else {},
@@ -617,9 +618,8 @@ class NodeServer:
     def _take_order(self, line: bytes, answer: Callable[[bytes], None]) -> bool:
         assert self._readiness is not None
         assert self._checkpoints is not None
-        return any(
-            each.take_order(line, answer) for each in (self._readiness, self._checkpoints)
-        )
+        takers = self._readiness, self._checkpoints, self._creator and self._creator.comparison
+        return any(each.take_order(line, answer) for each in takers if each is not None)
 
     async def function_runner(self, functions: Iterable[FunctionConfig]) -> "Runner":
         """Open the doors that `functions` need, and return the node's function runner."""

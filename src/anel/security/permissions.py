@@ -194,6 +194,16 @@ def resource_named(text: str) -> str:
     return f"{DATA}/{text.replace('.', '/', 1)}"
 
 
+def written(resource: str) -> str:
+    """Return the text for which `resource_named` gives this path."""
+    if pattern := pattern_of(resource):
+        return f"{pattern.kind}:{pattern.name}{'*' * pattern.is_prefix}"
+    root, _, rest = resource.partition("/")
+    if root == ROLES:
+        return f"role:{rest}" if rest else "roles"
+    return rest.replace("/", ".", 1) or "all"
+
+
 def permissions_named(names: list[str], resource: str) -> list[Permission]:
     """Return the permissions with these names; ALL stands for all that apply to the resource.
 

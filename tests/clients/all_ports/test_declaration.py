@@ -1,11 +1,13 @@
 """Under test: what a node's settings declare exists for real clients, and what was revoked does not."""
 
 import json
+import re
 import tomllib
 from base64 import b64encode
 from contextlib import closing, contextmanager
 from functools import partial
 from types import SimpleNamespace
+from urllib.error import HTTPError
 
 import boto3
 import pytest
@@ -21,6 +23,7 @@ from msgspec.structs import replace
 from anel.config import check
 from anel.runtime.declared import creator
 from anel.testing.local_ring import LocalRing
+from tests.clients.kit.compose_clients import fetch
 from tests.clients.kit.redis_client import redis_client
 from tests.process.kit.live_ring import PATIENT_NODES, started
 from tests.process.kit.waiting import wait_until
@@ -41,7 +44,16 @@ member_of = ["readers"]
 access_key.APP.secret = "first"
 grants = {"s3-bucket:photos" = ["MODIFY"], "queue:jobs" = ["ALL"]}
 """
+MEDIA = """
+bucket.media.limit = "1Gi"
+bucket.media.public = ["open/"]
+bucket.media.versioning = true
+bucket.media.expire_days = {"tmp/" = 1}
+bucket.media.expire_versions_days = 30
+bucket.media.cors = ["http://localhost:*", {origins = ["*"], methods = ["get"], headers = []}]
+"""
 EVERYTHING = f'''
+{MEDIA}
 buckets = ["photos"]
 queues = ["dead", "orders.fifo"]
 kafka_topics = ["clicks:3"]
@@ -121,6 +133,31 @@ def roles(node):
     return {each["name"]: each for each in role(node, "do", "list")["roles"]}
 
 
+def differences(node, apply=""):
+    """Do what `anel declare` does."""
+    answers, order = [], json.dumps({"do": "declare", "name": apply}).encode()
+    wait_until(
+        lambda: node._thread.call(partial(node.server._take_order, order, answers.append))
+    )
+    answer = json.loads(wait_until(lambda: answers)[0])
+    assert "error" not in answer
+    return answer["differences"]
+
+
+def warnings(node, user="default", password="top secret"):
+    login = {"Authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}
+    return str(json.loads(fetch(node.url("http") + "/status", login))["warnings"])
+
+
+def anonymous(node, path):
+    try:
+        fetch(f"{node.url('aws')}/{path}", {})
+    except HTTPError as refusal:
+        with refusal:
+            return refusal.status
+    return 200
+
+
 @contextmanager
 def cql(node, user, password):
     with Cluster(
@@ -140,6 +177,32 @@ def full(request, tmp_path_factory):
     with DeclaredRing(request.param, text, tmp_path_factory.mktemp("declared")) as ring:
         wait_until(lambda: not any(node.server.waits_for for node in ring.nodes))
         yield ring
+
+
+def test_a_bucket_has_its_declared_settings_and_nothing_differs(full):
+    node = full.nodes[-1]
+    assert differences(node) == []
+    with aws(node, "s3") as s3:
+        for key in [f"{prefix}/{number}" for prefix in ("open", "tmp") for number in range(8)]:
+            stored = s3.put_object(Bucket="media", Key=key)
+            assert stored["VersionId"]
+            expected = (True, 403) if key.startswith("tmp") else (False, 200)
+            assert ("Expiration" in stored, anonymous(node, f"media/{key}")) == expected
+        assert anonymous(node, "media?prefix=open/") == 403
+        rules = s3.get_bucket_lifecycle_configuration(Bucket="media")["Rules"]
+        assert rules[1]["NoncurrentVersionExpiration"] == {"NoncurrentDays": 30}
+        cors = s3.get_bucket_cors(Bucket="media")["CORSRules"]
+        assert [each["AllowedOrigins"] for each in cors] == [["*"], ["http://localhost:*"]]
+        s3.put_bucket_lifecycle_configuration(
+            Bucket="media", LifecycleConfiguration={"Rules": rules}
+        )
+        for bucket in (
+            "media",
+            "photos",
+        ):  # The declaration says nothing about the second's rules.
+            unnamed = [each | {"ID": "own"} for each in cors]
+            s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": unnamed})
+    assert differences(node) == []
 
 
 def test_aws_clients_use_what_is_declared_with_the_given_keys(full):
@@ -229,7 +292,7 @@ def test_without_a_quorum_only_a_new_declaration_keeps_a_node_unready(
     wait_until(lambda: "bucket later cannot be created" in node.server.waits_for)
     others[0].start()
     wait_until(lambda: "declared" not in node.server.waits_for)
-    assert buckets(node) == ["later", "photos"]
+    assert buckets(node) == ["later", "media", "photos"]
 
 
 def test_what_was_revoked_stays_so_and_what_is_added_is_given(tmp_path, caplog):
@@ -254,8 +317,85 @@ def test_what_was_revoked_stays_so_and_what_is_added_is_given(tmp_path, caplog):
         stranger = redis_client(node.address("resp"), username="app", password="app secret")
         with stranger, pytest.raises(redis.AuthenticationError):
             stranger.ping()
-        for text in ("app keeps a password", "gone was dropped", "minioadmin keeps a secret"):
+        told = "\n".join(differences(node))
+        for text in (
+            "`anel role password app`",
+            "`anel role grant app MODIFY --on s3-bucket:photos`",
+            "`anel role grant app readers`",
+            "`anel role alter default --superuser`",
+            "`anel role add gone`",
+            "access key APP was dropped",
+            "access key minioadmin has another secret",
+        ):
+            assert text in told
             assert text in caplog.text
+        assert differences(node, "role app")
+        assert roles(node) == expected
+
+
+def test_rights_that_leave_the_declaration_are_named_until_they_are_revoked(tmp_path):
+    with DeclaredRing(1, ROLES, tmp_path) as ring:
+        (node,) = ring.nodes
+        restart(
+            node,
+            'role.readers = {login = false}\nrole.app = {login = false, grants."queue:jobs" = ["ALL"]}',
+        )
+        assert [line.split("`")[1] for line in differences(node)] == [
+            "anel role revoke readers SELECT --on 's3-bucket:pho*'",
+            "anel role alter app --no-login",
+            "anel role revoke app readers",
+            "anel role revoke app MODIFY --on s3-bucket:photos",
+            "anel role drop-key app APP",
+            "anel role drop default",
+        ]
+        assert "readers" not in warnings(node, "app", "app secret")
+        assert "6 in all" in warnings(node, "app", "app secret")
+        assert "--no-login" in warnings(node)
+        role(node, "do", "alter", "name", "app", "login", False)
+        wait_until(lambda: "--no-login" not in warnings(node))
+
+
+def test_an_edited_declaration_changes_nothing_until_its_commands_are_run(tmp_path):
+    text = EVERYTHING.replace("factor': 3", "factor': 1")
+    with DeclaredRing(1, text, tmp_path) as ring:
+        (node,) = ring.nodes
+        for old, new in (
+            ('["photos"]', '["photos:public:versioning:expire_days=2"]'),
+            (MEDIA, 'bucket.media = {versioning = false, limit = "1.5GiB"}'),
+            ("clicks:3", "clicks:4"),
+            ('"compact"', '"delete"'),
+            ("max_receives = 3", "max_receives = 4"),
+            ("Delivery = true", "Delivery = false"),
+            ('["lamp"]', '["chair"]'),
+            ("colour text,", "colour text, watts int,"),
+            ("'a;b'", "'c' AND default_time_to_live = 60"),
+            ("carts:user:item", "carts:user"),
+        ):
+            text = text.replace(old, new)
+        restart(node, text)
+        with aws(node, "s3") as s3:
+            for bucket in ("photos", "media"):
+                s3.put_object(Bucket=bucket, Key="open/a")
+            assert (anonymous(node, "photos/open/a"), anonymous(node, "media/open/a")) == (
+                403,
+                200,
+            )
+            names = re.findall("`anel declare --apply (.*)`", "\n".join(differences(node)))
+            assert sorted(names) == [
+                *("Kafka topic clicks", "Kafka topic state", "bucket media", "bucket photos"),
+                *("queue jobs", "subscription of jobs to news", "table shop.lamps"),
+            ]
+            assert [differences(node, name) for name in names] == [[]] * len(names)
+            assert (anonymous(node, "photos/open/a"), anonymous(node, "media/open/a")) == (
+                200,
+                403,
+            )
+            assert {"VersionId", "Expiration"} <= s3.put_object(Bucket="photos", Key="b").keys()
+            assert "Expiration" not in s3.put_object(Bucket="media", Key="tmp/b")
+            assert s3.get_bucket_versioning(Bucket="media")["Status"] == "Suspended"
+        limit, table = differences(node)
+        assert "`anel limit bucket media 1536MiB`" in limit
+        assert "KeySchema is 'user' (S) + 'item' (S), not 'user' (S)" in table
 
 
 def test_a_role_and_its_grants_are_one_entry_of_the_log(tmp_path):

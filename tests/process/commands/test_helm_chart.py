@@ -33,6 +33,7 @@ EVERYTHING = OWN_TLS | {
         "capacity": 1.5,
         "rack": 'a "b" <c>',
         "kafka": {"partitions": 4},
+        "aws": {"cors_origins": ["https://shop.example.org"]},
         "limits": {"cache_bytes": 2**32},
     },
     "backup": {
@@ -42,6 +43,9 @@ EVERYTHING = OWN_TLS | {
     },
     "declare": {
         "buckets": ["photos"],
+        "bucket": {
+            "media": {"public": True, "versioning": True, "expire_days": 90, "cors": ["*"]}
+        },
         "cql": "CREATE TABLE a.b (c int PRIMARY KEY)\n  WITH comment = '<d>';",
         "kafka_topic": {"clicks": {"partitions": 3, "settings": {"retention.ms": 86_400_000}}},
         "role": {"app": {"password_file": "/secrets/login/password"}},
@@ -135,6 +139,7 @@ def test_a_declaration_reaches_the_nodes_with_its_secrets_unless_it_is_off(defau
     name = settings_of(everything).declare.file
     found = json.loads(everything["ConfigMap", "shop-anel"]["data"][name])
     assert check_declaration(found) == check_declaration(EVERYTHING["declare"])
+    assert settings_of(everything).aws.cors_origins == ["https://shop.example.org"]
     spec = pod_of(everything)["spec"]
     mounts = {each["mountPath"]: each["name"] for each in spec["containers"][0]["volumeMounts"]}
     volumes = {each["name"]: each for each in spec["volumes"]}

@@ -33,6 +33,15 @@ def config_of(tmp_path):
     [
         ('bukets = ["a"]', r"declare.bukets is not a setting \(did you mean buckets"),
         ('buckets = ["Photos"]', "bucket 'Photos' has an invalid name"),
+        ('buckets = ["abc:pubic"]', "has 'abc:pubic'; accepted: NAME, and then any of :public"),
+        ('buckets = ["abc:public"]\nbucket.abc = {}', "abc is declared twice"),
+        ('bucket.abc.public = ["a*b"]', "abc: public takes prefixes"),
+        ("bucket.abc.expire_days = -1", "bucket abc: .*Days"),
+        ('bucket.abc.cors = ["http://shop/"]', "abc.cors has 'http://shop/'"),
+        (
+            'bucket.abc.cors = [{origins = ["*"], methods = ["PATCH"]}]',
+            "abc: Invalid AllowedMethod",
+        ),
         ('queues = ["a b"]', "queue 'a b' has an invalid name"),
         ('sns_topics = ["a.b"]', "SNS topic 'a.b' has an invalid name"),
         ('kafka_topics = ["a b"]', "Kafka topic a b: invalid topic name"),

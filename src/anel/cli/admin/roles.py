@@ -36,7 +36,18 @@ def _ask(data: str, contact: str | None, order: dict[str, Any]) -> dict[str, Any
     if contact is not None:
         node = Contact([contact], "is this the address of an HTTP port (8500 + k)?")
         return dict(node.change("POST", "/roles", order))
-    folder = Path(data)
+    return ask_node(
+        Path(data),
+        order,
+        "anel role list",
+        ", or a node's HTTP address with --contact HOST:PORT",
+    )
+
+
+def ask_node(
+    folder: Path, order: dict[str, Any], check: str, advice: str = ""
+) -> dict[str, Any]:
+    """Send an order to the first node that runs in a folder; the command `check` shows its effect."""
     check_readable(folder)
     places = ("", "node*/", "process-*/")
     sockets = sorted(path for place in places for path in folder.glob(place + OPERATOR_SOCKET))
@@ -49,15 +60,14 @@ def _ask(data: str, contact: str | None, order: dict[str, Any]) -> dict[str, Any
         except (OSError, ValueError) as error:
             raise NoAnswer(
                 f"the node at {path.parent} did not answer ({error}): the change may have "
-                "been applied; check `anel role list` before retrying"
+                f"been applied; check `{check}` before retrying"
             ) from error
         if "error" in answer:
             raise refusal_of(answer["error"], "the node refused")
         return dict(answer)
     raise NothingRuns(
         f"no node is running in {folder.absolute()}: start it and run this command on its "
-        "machine, or give the folder of `anel up` or of one node with --data DIR, or a "
-        "node's HTTP address with --contact HOST:PORT"
+        f"machine, or give the folder of `anel up` or of one node with --data DIR{advice}"
     )
 
 

@@ -1,12 +1,15 @@
-"""Checks and creates the declared buckets, queues, SNS topics and DynamoDB tables."""
+"""Checks, creates and compares the declared buckets, queues, SNS topics and DynamoDB tables."""
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from copy import deepcopy
 from functools import partial
+
+import msgspec
 
 from anel.config import NodeConfig
 from anel.config.declaration import Declaration, DeclaredQueue, Value, as_texts
 from anel.data.size_limits import Limitable, LimitChange, declared_change
+from anel.doors.aws.declared_buckets import WantedBucket
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.operations import tables
 from anel.doors.aws.errors import AwsError
@@ -14,10 +17,12 @@ from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns.management import subscription_id
 from anel.doors.aws.sns.topics import NAME as TOPIC_NAME
+from anel.doors.aws.sqs.attributes import canonical
 from anel.doors.aws.sqs.commands import is_fifo
 from anel.doors.aws.sqs.context import is_queue_name
-from anel.doors.kit.door import Wanted
-from anel.doors.kit.objects.records import BUCKET_NAME, ObjectError
+from anel.doors.kit.declared import changed_values, limit_differences
+from anel.doors.kit.door import Difference, Wanted
+from anel.doors.kit.objects.records import BUCKET_NAME
 from anel.errors import ConfigurationError, InvalidRequest
 from anel.security.roles import OWNER
 
@@ -34,27 +39,44 @@ def wanted(declaration: Declaration, config: NodeConfig) -> Iterator[Wanted]:
             raise _invalid(
                 "bucket", name, "3 to 63 lower-case letters, digits, dots and hyphens"
             )
-        yield Wanted(f"bucket {name}", partial(_create_bucket, caller, name))
+        flows = WantedBucket(name, caller.region, bucket)
+        yield Wanted(f"bucket {name}", flows.create, flows.compare)
         if bucket.limit:
             change = declared_change(Limitable.BUCKET, name, bucket.limit)
-            yield Wanted(f"size limit of bucket {name}", partial(_set_limit, change))
+            yield Wanted(
+                f"size limit of bucket {name}",
+                partial(_set_limit, change),
+                partial(_compare_limit, change),
+            )
     for name, queue in _dead_letter_queues_first(declaration.queue).items():
         if not is_queue_name(name):
             raise _invalid("queue", name, f"up to 80 {_WORD}")
-        yield Wanted(f"queue {name}", partial(_create_queue, caller, name, queue))
+        about = caller, name, _queue_attributes(caller, queue)
+        yield Wanted(
+            f"queue {name}", partial(_create_queue, *about), partial(_compare_queue, *about)
+        )
     for name, topic in declaration.sns_topic.items():
         if not TOPIC_NAME.fullmatch(name):
             raise _invalid("SNS topic", name, f"up to 256 {_WORD}")
+        arn = caller.arn("sns", name)
         yield Wanted(
-            f"SNS topic {name}", partial(_create_topic, caller, name, topic.attributes)
+            f"SNS topic {name}",
+            partial(_create_topic, caller, name, topic.attributes),
+            partial(_compare_in_sns, caller, "Topic", arn, topic.attributes),
         )
         for target, attributes in topic.subscription.items():
             _check_declared(f"SNS topic {name}", target, declaration.queue)
             subscribe = partial(_subscribe, caller, name, target, attributes)
-            yield Wanted(f"subscription of {target} to {name}", subscribe)
+            own_arn = f"{arn}:{subscription_id(name, target)}"
+            compare = partial(_compare_in_sns, caller, "Subscription", own_arn, attributes)
+            yield Wanted(f"subscription of {target} to {name}", subscribe, compare)
     for name, parameters in declaration.dynamodb_table.items():
         request = _table_request(name, parameters)
-        yield Wanted(f"DynamoDB table {name}", partial(_create_table, caller, request))
+        yield Wanted(
+            f"DynamoDB table {name}",
+            partial(_create_table, caller, request),
+            partial(_compare_table, caller, request),
+        )
 
 
 def _invalid(kind: str, name: str, accepted: str) -> ConfigurationError:
@@ -99,38 +121,26 @@ def _table_request(name: str, parameters: Json) -> Json:
     return request
 
 
-async def _create_bucket(caller: Caller, name: str, door: AwsDoor) -> bool:
-    try:
-        await door.objects.get_bucket(name)  # Cheaper than a transaction that fails.
-    except ObjectError as error:
-        if error.reason != "NoSuchBucket":
-            raise
-    else:
-        return False
-    try:
-        await door.objects.create_bucket(name, caller.region)
-    except ObjectError as error:
-        if error.reason != "BucketAlreadyOwnedByYou":
-            raise
-        return False
-    return True
-
-
 async def _set_limit(change: LimitChange, door: AwsDoor) -> bool:
     return await door.objects.change_limit(change)
 
 
-async def _create_queue(caller: Caller, name: str, queue: DeclaredQueue, door: AwsDoor) -> bool:
+def _queue_attributes(caller: Caller, queue: DeclaredQueue) -> dict[str, Value]:
+    if not queue.dead_letter_queue:
+        return queue.attributes
+    target = caller.arn("sqs", queue.dead_letter_queue)
+    policy = {"deadLetterTargetArn": target, "maxReceiveCount": queue.max_receives}
+    return {"RedrivePolicy": policy, **queue.attributes}
+
+
+async def _create_queue(
+    caller: Caller, name: str, attributes: dict[str, Value], door: AwsDoor
+) -> bool:
     ask = partial(_ask, door, caller, _SQS)
     if await ask("GetQueueUrl", {"QueueName": name}, "QueueDoesNotExist") is not None:
         return False
-    attributes: dict[str, Value] = {"FifoQueue": True} if is_fifo(name) else {}
-    if queue.dead_letter_queue:
-        attributes["RedrivePolicy"] = {
-            "deadLetterTargetArn": caller.arn("sqs", queue.dead_letter_queue),
-            "maxReceiveCount": queue.max_receives,
-        }
-    request = {"QueueName": name, "Attributes": as_texts(attributes | queue.attributes)}
+    fifo: dict[str, Value] = {"FifoQueue": True} if is_fifo(name) else {}
+    request = {"QueueName": name, "Attributes": as_texts(fifo | attributes)}
     return await ask("CreateQueue", request, "QueueNameExists") is not None
 
 
@@ -160,6 +170,107 @@ async def _subscribe(
 async def _create_table(caller: Caller, request: Json, door: AwsDoor) -> bool:
     ask = partial(_ask, door, caller, _DYNAMODB)
     return await ask("CreateTable", request, "ResourceInUseException") is not None
+
+
+async def _compare_limit(change: LimitChange, door: AwsDoor) -> list[Difference]:
+    return limit_differences(change, door.backend)
+
+
+async def _compare_queue(
+    caller: Caller, name: str, attributes: dict[str, Value], door: AwsDoor
+) -> list[Difference] | None:
+    ask, queue = partial(_ask, door, caller, _SQS), {"QueueUrl": name}
+    found = await ask(
+        "GetQueueAttributes", queue | {"AttributeNames": ["All"]}, "QueueDoesNotExist"
+    )
+    if found is None:
+        return None
+    try:
+        declared = {key: canonical(key, text) for key, text in as_texts(attributes).items()}
+    except AwsError as error:
+        raise InvalidRequest(error.message) from error
+    return _attribute_differences(
+        found["Attributes"],
+        declared,
+        lambda key, text: ask("SetQueueAttributes", queue | {"Attributes": {key: text}}),
+    )
+
+
+async def _compare_in_sns(
+    caller: Caller, kind: str, arn: str, attributes: dict[str, Value], door: AwsDoor
+) -> list[Difference] | None:
+    ask, thing = partial(_ask, door, caller, _SNS), {f"{kind}Arn": arn}
+    if (found := await ask(f"Get{kind}Attributes", thing, "NotFound")) is None:
+        return None
+    return _attribute_differences(
+        {each["key"]: each["value"] for each in found["Attributes"]["entry"]},
+        dict(
+            sorted(as_texts(attributes).items(), reverse=True)
+        ),  # A filter's scope comes first.
+        lambda key, text: ask(
+            f"Set{kind}Attributes", thing | {"AttributeName": key, "AttributeValue": text}
+        ),
+    )
+
+
+def _attribute_differences(
+    present: dict[str, str],
+    declared: dict[str, str],
+    put: Callable[[str, str], Awaitable[object]],
+) -> list[Difference]:
+    return [
+        Difference(text, partial(put, name, declared[name]))
+        for name, text in changed_values(present, declared).items()
+        if _meaning(present.get(name, "")) != _meaning(declared[name])
+    ]
+
+
+def _meaning(text: str) -> object:
+    """Return an attribute's value, whatever its spelling. A feature that is off is not stored."""
+    try:
+        return msgspec.json.decode(text.lower() if text.isalpha() else text) or ""
+    except (msgspec.DecodeError, RecursionError):
+        return text
+
+
+async def _compare_table(
+    caller: Caller, request: Json, door: AwsDoor
+) -> list[Difference] | None:
+    ask, named = partial(_ask, door, caller, _DYNAMODB), {"TableName": request["TableName"]}
+    if (found := await ask("DescribeTable", named, "ResourceNotFoundException")) is None:
+        return None
+    update = f"use `aws dynamodb update-table --table-name {request['TableName']}`"
+    anew = "you would have to delete the table with its items"
+    texts = changed_values(_outline(found["Table"]), _outline(request))
+    return [
+        Difference(text, anew if name.startswith(("KeySchema", "Local")) else update)
+        for name, text in texts.items()
+    ]
+
+
+def _outline(table: Json) -> dict[str, object]:
+    """Return the keys, indexes and stream in a table's description, or in its CreateTable."""
+    types = {it["AttributeName"]: it["AttributeType"] for it in table["AttributeDefinitions"]}
+
+    def keys(of: Json) -> str:
+        names = (each["AttributeName"] for each in of["KeySchema"])
+        return " + ".join(f"{name!r} ({types.get(name)})" for name in names)
+
+    outline: dict[str, object] = {"KeySchema": keys(table)}
+    for kind in ("LocalSecondaryIndex", "GlobalSecondaryIndex"):
+        for index in table.get(f"{kind}es") or ():
+            projection = index["Projection"]
+            kept = sorted(projection.get("NonKeyAttributes", ())) or projection.get(
+                "ProjectionType"
+            )
+            outline[f"{kind} {index['IndexName']}"] = f"{keys(index)} with {kept}"
+    if stream := table.get("StreamSpecification"):
+        outline["StreamViewType"] = (
+            stream.get("StreamViewType") if stream["StreamEnabled"] else ""
+        )
+    if (is_protected := table.get("DeletionProtectionEnabled")) is not None:
+        outline["DeletionProtectionEnabled"] = is_protected
+    return outline
 
 
 def _entries(attributes: dict[str, Value]) -> dict[str, str]:

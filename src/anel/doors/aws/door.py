@@ -124,7 +124,9 @@ class AwsDoor(HttpDoor):
 
     def _exchange(self, request: Request) -> Exchange:
         if is_for_s3(request.path, request.headers, self._gate):
-            return S3Exchange(self._request_id(), self.objects, self._gate)
+            return S3Exchange(
+                self._request_id(), self.objects, self._gate, self._settings.cors_origins
+            )
         return exchange_for(request, self._request_id())
 
     async def _answer(self, request: Request, respond: Respond) -> None:

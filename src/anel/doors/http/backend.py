@@ -573,7 +573,7 @@ class AdminBackend(Protocol):
     def waits_for(self) -> str:
         """Why `/readyz` fails: what the node is still waiting for, or an empty string."""
 
-    def status(self) -> StatusReport:
+    def status(self, reader: str = "") -> StatusReport:
         """Describe the ring as this node sees it."""
 
     def ring_report(self) -> RingReport:

@@ -107,7 +107,7 @@ class Endpoints:
             "/healthz": self._healthz,
             "/livez": lambda _: _json({"live": True}),
             "/readyz": self._readyz,
-            "/status": lambda _: _json(backend.status()),
+            "/status": lambda request: _json(backend.status(request.role)),
             "/ring": lambda _: _json(backend.ring_report()),
             "/lookup": self._lookup,
             "/metrics": lambda _: drained(self.metrics(())),
@@ -188,7 +188,7 @@ class Endpoints:
     def _page(self, request: Request) -> Response:
         from anel.doors.http.console.pages import console_page  # Only for browsers.
 
-        return console_page(self._backend.status(), request.user)
+        return console_page(self._backend.status(request.role), request.user)
 
     def _functions(self, request: Request, respond: Respond) -> None:
         self._backend.functions.answer(request, respond)

@@ -169,6 +169,19 @@ class OpenDoor:
     traffic: Traffic = field(default_factory=Traffic)
 
 
+class Difference(NamedTuple):
+    """One way in which a thing is not as it is declared.
+
+    Attributes:
+        text: What the thing has instead, as a clause.
+        remedy: The flow by which `anel declare --apply` ends the difference, or else the advice to
+            the operator.
+    """
+
+    text: str
+    remedy: Callable[[], Awaitable[object]] | str
+
+
 class Wanted(NamedTuple):
     """One thing that the node's settings declare (`anel.runtime.declared.creator`).
 
@@ -176,10 +189,13 @@ class Wanted(NamedTuple):
         name: Its kind and name, such as "bucket photos".
         create: A flow that takes `OpenDoor.shared`, creates the thing atomically unless it exists,
             and returns whether it did. It is repeated after an `AnelError` or `PostponedError`.
+        compare: Takes the same, changes nothing, and lists how the thing differs from its
+            declaration; None if the thing is absent.
     """
 
     name: str
     create: Callable[[Any], Awaitable[bool]]
+    compare: Callable[[Any], Awaitable[list[Difference] | None]] | None = None
 
 
 class PostponedError(Exception):

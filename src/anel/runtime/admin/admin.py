@@ -88,6 +88,7 @@ from anel.security.audit import Actor
 from anel.security.changes import assign_owner
 from anel.security.guests import open_port_warnings
 from anel.security.permissions import keyspace_path
+from anel.security.roles import OWNER
 from anel.storage.folder import HOW_TO, aside_in, stores_aside
 
 log = logging.getLogger("anel.server")
@@ -119,6 +120,7 @@ class NodeAdmin:
         scrub_age_s: Returns how long ago the scrub last finished, or -1.
         data: The node's folder, if it has one.
         start_empty: Restarts the node as a new, empty ring; None if it may have peers.
+        declared: Lists the differences from the declaration, `with_names` or without.
     """
 
     def __init__(
@@ -140,7 +142,9 @@ class NodeAdmin:
         scrub_age_s: Callable[[], int] = lambda: -1,
         data: Path | None = None,
         start_empty: Callable[[], None] | None = None,
+        declared: Callable[..., list[str]] | None = None,
     ) -> None:
+        self._declared = declared
         self._data = data
         self._start_empty = start_empty
         self._scrub_age_s = scrub_age_s
@@ -191,7 +195,7 @@ class NodeAdmin:
         """Why the node fails its readiness check, or "" if it passes."""
         return self._waits_for()
 
-    def status(self) -> StatusReport:
+    def status(self, reader: str = "") -> StatusReport:
         """Describe the ring as this node sees it."""
         node = self._node
         ring = node.ring
@@ -217,6 +221,7 @@ class NodeAdmin:
                 *datacenter_warnings(node),
                 *disk_warnings(node),
                 *key_warnings(node),
+                *(self._declared(with_names=self._sees_all(reader)) if self._declared else ()),
                 *open_port_warnings(self._logins.guests.values()),
                 *limit_warnings(node, names_buckets=self._logins.at_first is not None),
             ],
@@ -269,6 +274,11 @@ class NodeAdmin:
             told + "schema cannot change until more are up; if their disks are lost for "
             "good: `anel ring --begin-log-anew`"
         )
+
+    def _sees_all(self, reader: str) -> bool:
+        is_superuser = any(each.is_superuser for each in self._node.roles.of(reader))
+        is_owner = reader == OWNER.name and self._node.roles.get(reader) is None
+        return is_superuser or is_owner or self._logins.at_first is not None
 
     def ring_report(self) -> RingReport:
         ring = self._node.ring

@@ -79,6 +79,7 @@ class RoleOrder(msgspec.Struct, forbid_unknown_fields=True):
         "add-key",
         "drop-key",
         "encrypt-keys",
+        "declare",  # It gets here only if the node has no `Comparison`.
     ]
     name: str = ""
     password: str | None = None
@@ -148,6 +149,10 @@ class RoleOrders:
                 raise NotReady(
                     "this node is in no ring, and so knows no roles; see `anel status`"
                 )
+            if order.do == "declare":
+                raise InvalidRequest(
+                    "this node has no declaration, or is still creating its things"
+                )
             if order.do == "list":
                 answer(msgspec.json.encode({"roles": [_report(e) for e in self._node.roles]}))
             elif order.do == "enter" and by is not _BY:
@@ -172,7 +177,7 @@ class RoleOrders:
                 digest = digest_of(order.password)
                 self._logins.store(digest, partial(self._with_password, order, by, answer))
         except (msgspec.MsgspecError, UnicodeDecodeError, AnelError) as error:
-            _refuse(error, answer)
+            refuse(error, answer)
 
     def _add_key(self, name: str, by: Actor, answer: Answer) -> None:
         """Add an access key to a role. This reply is the only one that reveals its secret."""
@@ -224,7 +229,7 @@ class RoleOrders:
         self, order: RoleOrder, by: Actor, answer: Answer, made: str | RequestFailed
     ) -> None:
         if isinstance(made, RequestFailed):
-            _refuse(made, answer)
+            refuse(made, answer)
         else:
             self._change(order, (made,), by, answer)
 
@@ -335,10 +340,10 @@ def _tell(answer: Answer, told: Report, outcome: RequestRefused | RequestFailed 
     if outcome is None:
         answer(msgspec.json.encode(told))
     else:
-        _refuse(outcome, answer)
+        refuse(outcome, answer)
 
 
-def _refuse(error: Exception, answer: Answer) -> None:
+def refuse(error: Exception, answer: Answer) -> None:
     code, text = (
         (error.code, error.text) if isinstance(error, AnelError) else ("Q3", str(error))
     )

@@ -19,11 +19,12 @@ from anel import registry
 from anel.config import NodeConfig
 from anel.config.declaration_files import read_declaration
 from anel.coordinator.fault import fault
-from anel.doors.kit.door import PostponedError, Wanted
+from anel.doors.kit.door import Difference, PostponedError, Wanted
 from anel.doors.kit.ring import call
 from anel.errors import AnelError, ConfigurationError, NoSpace, RequestRefused
 from anel.flow import Flow, pause
 from anel.node.node import Node
+from anel.runtime.declared.comparison import Compare, Comparison
 from anel.runtime.declared.roles import DeclaredRoles, check_roles
 from anel.runtime.net.ports import Ports
 from anel.security.encryption import EncryptionKeys
@@ -46,6 +47,7 @@ class Creator:
 
     Attributes:
         lacks: Why the declaration keeps the node from being ready, or "".
+        comparison: None until the node has tried to create everything.
 
     Raises:
         ConfigurationError: The declaration is wrong, whatever the ring holds.
@@ -64,7 +66,9 @@ class Creator:
                 self._wanted[door] = wanted
         check_roles(declaration.role, has_encryption_keys=bool(config.encryption_keys))
         self.lacks = "the node is creating what is declared"
-        self._flow: Flow | None = None
+        self.comparison: Comparison | None = None
+        self._compared: dict[str, Compare] = {}
+        self._flows: list[Flow] = []
         self._has_verdict = asyncio.Event()
         self._is_new = True
         self._refusal = ""
@@ -82,7 +86,9 @@ class Creator:
         for door, wanted in self._wanted.items():
             shared = (await ports.build(door)).door.shared
             steps += [_Step(each.name, partial(each.create, shared)) for each in wanted]
+            self._compared |= {it.name: partial(_compare, it, shared) for it in wanted}
         roles = DeclaredRoles(self._declaration.role, node, logins, encryption)
+        self._compared |= {f"role {it}": partial(roles.compare, it) for it in roles.names()}
         names = [step.name for step in steps]
         names += [f"{item.role} {item.name}" for item in (*roles.items, *roles.keys)]
         if roles.items:  # After the tables, which their grants name.
@@ -91,7 +97,7 @@ class Creator:
             steps.append(_Step("access keys", roles.create_keys))
         digest = sha256("\n".join(names).encode()).digest()
         self._is_new = node.store.get_meta(_META) != digest
-        self._flow = Flow(node.env, partial(self._run, node, steps, digest))
+        self._flows.append(Flow(node.env, partial(self._run, node, steps, digest)))
         if not self._is_new:
             return
         if "http" in ports.bound:
@@ -101,9 +107,12 @@ class Creator:
         if self._refusal:
             raise ConfigurationError(self._refusal)
 
+    def warnings(self, *, with_names: bool) -> list[str]:
+        return self.comparison.warnings(with_names=with_names) if self.comparison else []
+
     def close(self) -> None:
-        if self._flow is not None:
-            self._flow.close()
+        for flow in self._flows:
+            flow.close()
 
     async def _run(self, node: Node, steps: list[_Step], digest: bytes) -> None:
         pause_ms = _PAUSE_MS_MIN
@@ -139,6 +148,9 @@ class Creator:
         self.lacks = (refusal or failure) if self._is_new else ""
         if refusal or not failure:
             self._has_verdict.set()
+            if self.comparison is None:
+                self.comparison = Comparison(node, self._compared)
+                self._flows.append(Flow(node.env, self.comparison.watch))
         return remaining
 
     def _complain(self, step: _Step, text: str) -> None:
@@ -153,6 +165,15 @@ async def _create(node: Node, step: _Step) -> bool:
     except RequestRefused:
         await call(node.schema.catch_up)  # The refusal may rest on an outdated schema.
         return await step.create()
+
+
+async def _compare(wanted: Wanted, shared: object) -> list[Difference]:
+    found = await wanted.compare(shared) if wanted.compare else []
+    return (
+        [Difference("it does not exist", partial(wanted.create, shared))]
+        if found is None
+        else found
+    )
 
 
 def _is_refusal(error: AnelError) -> bool:

@@ -1,11 +1,11 @@
-"""Checks and creates the declared roles, with their passwords, grants and access keys.
+"""Checks, creates and compares the declared roles, with their passwords, grants and access keys.
 
 The ring applies each item of a role only once, so what an operator has revoked or dropped stays
 so. The role `RECORD` lists the applied items. An item and its record are one entry of the ring's
 log, so neither a crash nor another node can come between them.
 """
 
-import logging
+import shlex
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from anel.config.declaration import DeclaredRole
-from anel.doors.kit.door import PostponedError
+from anel.doors.kit.door import Difference, PostponedError
 from anel.doors.kit.ring import call
 from anel.errors import ConfigurationError, InvalidRequest, NotReady
 from anel.node.node import Node
@@ -23,14 +23,13 @@ from anel.security import access_keys, changes
 from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.security.password import digest_of
-from anel.security.permissions import pattern_of, permissions_named, resource_named
+from anel.security.permissions import pattern_of, permissions_named, resource_named, written
 from anel.security.role import Role
 from anel.security.roles import Changes, Roles
 
-log = logging.getLogger("anel.security")
-
 RECORD = "anel_declared"  # On disk, as are the names of the items: never change.
 _ROLE, _PASSWORD, _SUPERUSER = "role", "password", "superuser"
+_MEMBER, _KEY = "member of ", "access key "  # Each is followed by a name.
 
 
 class Item(NamedTuple):
@@ -76,8 +75,8 @@ def _check(name: str, role: DeclaredRole, owners: dict[str, str]) -> None:
 
 def _grants(role: DeclaredRole) -> Iterator[tuple[str, str]]:
     """Yield each permission of a role with the path of its resource."""
-    for written, names in role.grants.items():
-        resource = resource_named(written)
+    for text, names in role.grants.items():
+        resource = resource_named(text)
         if pattern := pattern_of(resource):
             pattern.check()
         for permission in permissions_named([name.upper() for name in names], resource):
@@ -108,7 +107,7 @@ class DeclaredRoles:
         self.items = [Item(name, _ROLE, partial(self._create, name)) for name in declared]
         self.items += [item for name in declared for item in self._items_of(name)]
         self.keys = [
-            Item(name, f"access key {key_id}", partial(self._add_key, name, key_id))
+            Item(name, _KEY + key_id, partial(self._add_key, name, key_id))
             for name, role in declared.items()
             for key_id in role.access_key
         ]
@@ -119,9 +118,7 @@ class DeclaredRoles:
             if item.name == _PASSWORD and item.role not in self._hashes:
                 digest = digest_of(self._declared[item.role].password)
                 self._hashes[item.role] = await call(partial(self._logins.store, digest))
-        has_changed = bool(missing) and await self._commit("roles", missing)
-        await self._warn_of_differences()
-        return has_changed
+        return bool(missing) and await self._commit("roles", missing)
 
     async def create_keys(self) -> bool:
         if self._missing(self.items):
@@ -137,7 +134,6 @@ class DeclaredRoles:
                     self._node.roles.change, summary, partial(self._renew_key, name, key_id)
                 )
             )
-        self._warn_of_other_secrets()
         return has_changed
 
     def _unreadable_keys(self) -> list[tuple[str, str]]:
@@ -158,11 +154,13 @@ class DeclaredRoles:
         is_needed = (name, key_id) in self._unreadable_keys()
         return self._put_key(name, key_id, self._node.roles) if is_needed else {}
 
+    def _record(self) -> dict[str, tuple[str, ...]]:
+        return (self._node.roles.get(RECORD) or Role(RECORD)).declared
+
     def _missing(self, items: list[Item]) -> list[Item]:
         """Return the items that are not recorded. The record only grows, so this needs no quorum."""
         roles = self._node.roles
-        applied = (roles.get(RECORD) or Role(RECORD)).declared
-        recorded = {(role, name) for role, names in applied.items() for name in names}
+        recorded = {(role, name) for role, names in self._record().items() for name in names}
         return [
             item
             for item in items
@@ -214,7 +212,7 @@ class DeclaredRoles:
         if role.superuser:
             yield Item(name, _SUPERUSER, partial(changes.alter, name=name, is_superuser=True))
         for group in dict.fromkeys(role.member_of):
-            yield Item(name, f"member of {group}", partial(_join, name, group))
+            yield Item(name, _MEMBER + group, partial(_join, name, group))
         for permission, resource in dict.fromkeys(_grants(role)):
             grant = partial(self._grant, name, permission, resource)
             yield Item(name, f"{permission} on {resource}", grant)
@@ -246,16 +244,65 @@ class DeclaredRoles:
 
     # What the ring has instead.
 
-    async def _warn_of_differences(self) -> None:
-        for name, role in self._declared.items():
-            if self._node.roles.get(name) is None:
-                log.warning("the declared role %s was dropped, and is not created again", name)
-            elif role.password and not await self._has_password(name, role.password):
-                log.warning(
-                    "role %s keeps a password other than the declared one; to change it, use "
-                    "`anel role password`",
-                    name,
-                )
+    def names(self) -> list[str]:
+        """List the roles that are declared, or ever were."""
+        return list({**self._declared, **self._record()})
+
+    async def compare(self, name: str) -> list[Difference]:
+        """List how a role differs. Only `anel role` ends that, since a right may have leaked."""
+        declared, role = self._declared.get(name), self._node.roles.get(name)
+        if role is None:
+            is_dropped = declared is not None and name in self._record()
+            return [Difference("it was dropped", _command("add", name))] * is_dropped
+        if declared is None:
+            return [Difference("it was removed from the declaration", _command("drop", name))]
+        found = []
+        if role.is_superuser != declared.superuser:
+            text = f"it is {'a' if role.is_superuser else 'not a'} superuser"
+            option = "--superuser" if declared.superuser else "--no-superuser"
+            found.append(Difference(text, _command("alter", name, option)))
+        if role.can_login != declared.login:
+            text = f"it {'can' if role.can_login else 'cannot'} log in"
+            option = "--login" if declared.login else "--no-login"
+            found.append(Difference(text, _command("alter", name, option)))
+        if declared.password and not await self._has_password(name, declared.password):
+            found.append(Difference("it has another password", _command("password", name)))
+        return [*found, *self._right_differences(role), *self._key_differences(role)]
+
+    def _right_differences(self, role: Role) -> Iterator[Difference]:
+        """Compare the rights that were ever declared; those that were granted by hand may stay."""
+        declared = {item.name for item in self._items_of(role.name)}
+        groups = [each.name for each in self._node.roles.of(role.name)[1:]]
+        permissions: dict[tuple[bool, str], list[str]] = {}
+        for item in self._record().get(role.name, ()):
+            is_declared = item in declared
+            permission, _, resource = item.partition(" on ")
+            if (group := item.removeprefix(_MEMBER)) != item:
+                if is_declared and group not in groups:
+                    yield Difference(f"it is not a {item}", _command("grant", role.name, group))
+                elif not is_declared and group in role.member_of:
+                    yield Difference(f"it is a {item}", _command("revoke", role.name, group))
+            elif resource and is_declared != (permission in role.permissions.get(resource, ())):
+                permissions.setdefault((is_declared, written(resource)), []).append(permission)
+        for (is_declared, resource), some in permissions.items():
+            state, verb = ("lacks", "grant") if is_declared else ("has", "revoke")
+            command = _command(verb, role.name, ",".join(some), "--on", resource)
+            yield Difference(f"it {state} {', '.join(some)} on {resource}", command)
+
+    def _key_differences(self, role: Role) -> Iterator[Difference]:
+        keys = access_keys.AccessKeys(self._node.roles, self._encryption)
+        given = self._record().get(role.name, ())
+        anew = "give the key a new id there"
+        for key_id in (item.removeprefix(_KEY) for item in given if item.startswith(_KEY)):
+            key = self._declared[role.name].access_key.get(key_id)
+            if key_id not in access_keys.ids_of(role):
+                if key is not None:
+                    yield Difference(f"its access key {key_id} was dropped", anew)
+            elif key is None:
+                command = _command("drop-key", role.name, key_id)
+                yield Difference(f"it has the access key {key_id}", command)
+            elif (found := keys.find(key_id)) and found[1] != key.secret.encode():
+                yield Difference(f"its access key {key_id} has another secret", anew)
 
     async def _has_password(self, name: str, password: str) -> bool:
         role = self._node.roles.get(name)
@@ -263,17 +310,9 @@ class DeclaredRoles:
             return True
         return bool(await call(partial(self._logins.find, name, digest_of(password))))
 
-    def _warn_of_other_secrets(self) -> None:
-        keys = access_keys.AccessKeys(self._node.roles, self._encryption)
-        for role in self._declared.values():
-            for key_id, key in role.access_key.items():
-                found = keys.find(key_id)
-                if found is not None and found[1] != key.secret.encode():
-                    log.warning(
-                        "access key %s keeps a secret other than the declared one; declare the "
-                        "new secret with a new id",
-                        key_id,
-                    )
+
+def _command(*words: str) -> str:
+    return f"run `anel role {shlex.join(words)}`"
 
 
 def _join(name: str, group: str, roles: Roles) -> Changes:

@@ -87,7 +87,7 @@ class FakeNode:
         self.buckets = Buckets(no_node, bytes)  # `buckets/test_endpoint.py` has real ones.
         self.files = FileStore(no_node, bytes)
 
-    def status(self) -> StatusReport:
+    def status(self, reader: str = "") -> StatusReport:
         return StatusReport(
             cluster_name="<ring>",
             ring_id="cc" * 16,

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from anel.config.declaration import DeclaredCorsRule
 from anel.doors.aws.errors import shown
 from anel.doors.aws.s3 import xml
 from anel.doors.aws.s3.errors import S3Error, malformed
@@ -35,11 +36,32 @@ def check(configuration: Json) -> None:
                     raise S3Error("InvalidRequest", f"Invalid {name} in CORS: '{shown(value)}'")
 
 
+def rules_of(bucket: Bucket) -> list[Json]:
+    return list(msgspec.json.decode(bucket.documents.get("cors", b"{}")).get("CORSRule", ()))
+
+
+def declared_rule(rule: DeclaredCorsRule) -> Json:
+    """Return a rule of the node's settings as PutBucketCors would store it."""
+    members = {
+        "AllowedOrigin": rule.origins,
+        "AllowedMethod": [each.upper() for each in rule.methods],
+        "AllowedHeader": list(rule.headers),
+        "ExposeHeader": list(rule.expose_headers),
+        "MaxAgeSeconds": str(rule.max_age_s),
+    }
+    return {name: value for name, value in members.items() if value}
+
+
+def shared_rules(origins: list[str]) -> list[Json]:
+    """Return the rules that the setting `aws.cors_origins` adds to those of every bucket."""
+    return [declared_rule(DeclaredCorsRule(origins))] if origins else []
+
+
 def grant(
-    bucket: Bucket, origin: str, method: str, header_names: Sequence[str] = ()
+    rules: Sequence[Json], origin: str, method: str, header_names: Sequence[str] = ()
 ) -> list[tuple[str, str]]:
     """Return the headers of the first rule that allows a request; none if no rule does."""
-    for rule in msgspec.json.decode(bucket.documents.get("cors", b"{}")).get("CORSRule", ()):
+    for rule in rules:
         origins, allowed_headers = rule["AllowedOrigin"], rule.get("AllowedHeader", ())
         if (
             method in rule["AllowedMethod"]

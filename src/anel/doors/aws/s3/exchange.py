@@ -62,7 +62,10 @@ def is_for_s3(path: str, headers: Mapping[str, str], gate: Gate) -> bool:
 class S3Exchange:
     """One S3 request and its response (an `Exchange`); call `admit` before `read`."""
 
-    def __init__(self, request_id: str, store: ObjectStore, gate: Gate) -> None:
+    def __init__(
+        self, request_id: str, store: ObjectStore, gate: Gate, cors_origins: list[str]
+    ) -> None:
+        self._cors_origins = cors_origins
         self._request_id = request_id
         self._store = store
         self._gate = gate
@@ -209,19 +212,20 @@ class S3Exchange:
 
         A refusal does not reveal whether the bucket exists.
         """
-        if BUCKET_NAME.fullmatch(bucket) and self._store.is_in_use:
+        rules = cors.shared_rules(self._cors_origins)
+        if BUCKET_NAME.fullmatch(bucket):
             try:
-                found = await self._store.get_bucket(bucket)
+                if self._store.is_in_use:
+                    rules = cors.rules_of(await self._store.get_bucket(bucket)) + rules
             except ObjectError as error:
                 if error.reason != "NoSuchBucket":
                     raise
-            else:
-                if granted := cors.grant(found, page, method, header_names):
-                    return granted
+            if granted := cors.grant(rules, page, method, header_names):
+                return granted
         raise S3Error(
             "AccessForbidden",
             f"CORSResponse: no CORS rule of the bucket allows this {shown(method)} from a page of "
-            f"{shown(page)}; add one with PutBucketCors",
+            f"{shown(page)}; add one with PutBucketCors, or set aws.cors_origins",
         )
 
 

@@ -14,6 +14,7 @@ from anel.doors.aws.s3.public import access
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Response
 from anel.doors.kit.objects.records import ENABLED, SUSPENDED, Bucket
+from anel.doors.kit.objects.store import ObjectStore
 from anel.security.permissions import Permission
 
 BUCKET_TAGS_MAX = 50  # As at AWS.
@@ -151,13 +152,13 @@ async def _put(kind: str, call: Call) -> Response:
     if kind == "lifecycle":
         return await _put_lifecycle(call, document)
     if kind == "versioning":
-        await call.revise(partial(_set_versioning, call, document))
+        await call.revise(partial(set_versioning, call.store, document))
         return empty()
     await _store(call, kind, msgspec.json.encode(document))
     return empty(status=204 if kind == "tagging" else 200)
 
 
-async def _set_versioning(call: Call, document: Json, bucket: Bucket) -> None:
+async def set_versioning(store: ObjectStore, document: Json, bucket: Bucket) -> None:
     # Release 0.6 has stored what rules say about versions only in their document.
     stored = None if bucket.versioning else bucket.documents.get("lifecycle")
     try:
@@ -166,7 +167,7 @@ async def _set_versioning(call: Call, document: Json, bucket: Bucket) -> None:
         raise invalid(
             f"The bucket's lifecycle configuration must be corrected first: {error.message}"
         ) from error
-    await call.store.configure(
+    await store.configure(
         bucket.name,
         "versioning",
         msgspec.json.encode(document),

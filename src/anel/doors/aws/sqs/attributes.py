@@ -58,7 +58,7 @@ async def checked(
             if name in _FLAGS and value.lower() == "false":  # Terraform sends these.
                 continue
             raise unknown_attribute(name)
-        attributes[name] = _canonical(name, value)
+        attributes[name] = canonical(name, value)
     attributes |= _other_encryption_off(context, attributes)
     if attributes.get("FifoQueue") == "false":
         raise _invalid("FifoQueue", "Modifying queue type is not supported")
@@ -84,7 +84,7 @@ def _other_encryption_off(context: Context, attributes: Mapping[str, str]) -> di
     return {"SqsManagedSseEnabled": "false"} if has_key else {"KmsMasterKeyId": ""}
 
 
-def _canonical(name: str, value: str) -> str:
+def canonical(name: str, value: str) -> str:
     if name not in SETTABLE:
         raise unknown_attribute(name)
     if name == "KmsMasterKeyId":

@@ -114,16 +114,23 @@ class ObjectStore:
     # Buckets.
 
     async def create_bucket(
-        self, name: str, region: str = "", documents: dict[str, bytes] | None = None
+        self,
+        name: str,
+        region: str = "",
+        documents: dict[str, bytes] | None = None,
+        *,
+        public: PublicAccess | None = None,
+        versioning: str = "",
     ) -> Bucket:
         self._table()
         bare = Bucket(name, self.backend.now_ms(), region)
-        bucket = replace(bare, documents=documents or {})
+        head = replace(bare, public=public, versioning=versioning)
+        bucket = replace(head, documents=documents or {})
         first, *others = shards_of(name)
         await self._transact(
             (CATALOG, commands.Register(bare)),
             (first, commands.Create(bucket)),
-            *((shard, commands.Create(bare)) for shard in others),
+            *((shard, commands.Create(head)) for shard in others),
         )
         return bucket
 

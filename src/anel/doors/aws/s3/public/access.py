@@ -75,7 +75,7 @@ async def configure(
         if publishes:
             check_allowed(bucket, kind)
         if publishes or bucket.public is not None:
-            public = _public_access(bucket, kind, document)
+            public = public_access(bucket, kind, document)
             if public.exceeds(bucket.public or PRIVATE):  # Lifting a block publishes too.
                 require_right_to_publish(call)
         await call.store.configure(bucket.name, kind, document, public=public, expected=bucket)
@@ -90,7 +90,7 @@ async def prepare_public_object(call: Call) -> None:
     async def change(bucket: Bucket) -> None:
         check_allowed(bucket, ACL)
         if OBJECT_ACLS not in bucket.documents:
-            public = _public_access(bucket, OBJECT_ACLS, PUBLIC_READ)
+            public = public_access(bucket, OBJECT_ACLS, PUBLIC_READ)
             await call.store.configure(
                 bucket.name, OBJECT_ACLS, PUBLIC_READ, public=public, expected=bucket
             )
@@ -106,7 +106,7 @@ def policy_grants(bucket: Bucket) -> PublicAccess:
     return PRIVATE
 
 
-def _public_access(former: Bucket, kind: str, document: bytes | None) -> PublicAccess:
+def public_access(former: Bucket, kind: str, document: bytes | None) -> PublicAccess:
     """Return what is public once a document has changed."""
     bucket = replace(former, documents=former.documents | {kind: document or b""})
     public = PRIVATE if _blocks(bucket, "RestrictPublicBuckets") else policy_grants(bucket)

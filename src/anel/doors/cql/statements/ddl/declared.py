@@ -1,4 +1,4 @@
-"""Checks and runs the declared CQL statements, each as if it said IF NOT EXISTS."""
+"""Runs the declared CQL statements as if each said IF NOT EXISTS, and compares the schema with them."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -7,14 +7,22 @@ from typing import TypeAlias
 from anel.config import NodeConfig
 from anel.config.declaration import Declaration
 from anel.data.consistency import ConsistencyLevel
+from anel.data.replication import target_of
+from anel.data.schema.keyspace import ID_OPTION, Table
+from anel.data.schema.schema import Column
 from anel.doors.cql.call import Call, Outcome, SchemaChange
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.lexer import statements_of
 from anel.doors.cql.grammar.parser import parse
+from anel.doors.cql.statements.ddl.keyspaces import replication_in
 from anel.doors.cql.statements.ddl.schema_plan import full_name
+from anel.doors.cql.statements.ddl.table_options import SERIAL, check_options
+from anel.doors.cql.statements.ddl.tables import columns_in
 from anel.doors.cql.statements.planner import plan
-from anel.doors.kit.door import Wanted
+from anel.doors.kit.changes.tables import CHANGE_TOPIC, cql_stream
+from anel.doors.kit.declared import changed_values
+from anel.doors.kit.door import Difference, Wanted
 from anel.doors.kit.ring import call
 from anel.errors import ConfigurationError, InvalidRequest, RequestRefused
 from anel.security.changes import own
@@ -47,7 +55,9 @@ def wanted(declaration: Declaration, _: NodeConfig) -> Iterator[Wanted]:
             raise ConfigurationError(
                 f"the declared statement `{start}`: {error.text}"
             ) from error
-        yield Wanted(name, partial(_create, creation, keyspace))
+        yield Wanted(
+            name, partial(_create, creation, keyspace), partial(_compare, creation, keyspace)
+        )
 
 
 def _creation(tree: syntax.Statement) -> _Creation:
@@ -76,11 +86,70 @@ def _name(tree: _Creation, keyspace: str | None) -> str:
 
 
 async def _create(tree: _Creation, keyspace: str | None, door: CqlDoor) -> bool:
+    await _revoke_stale_grants(tree, keyspace, door)
+    return await _run(tree, keyspace, door)
+
+
+async def _run(tree: syntax.Statement, keyspace: str | None, door: CqlDoor) -> bool:
     def start(done: Callable[[Outcome], None]) -> None:
         plan(tree, door, keyspace).execute(Call((), ConsistencyLevel.QUORUM, done))
 
-    await _revoke_stale_grants(tree, keyspace, door)
     return isinstance(await call(start), SchemaChange)
+
+
+async def _compare(
+    tree: _Creation, keyspace: str | None, door: CqlDoor
+) -> list[Difference] | None:
+    schema = door.backend.schema
+    if isinstance(tree, syntax.CreateTable):
+        table = schema.table(*full_name(tree.table, keyspace))
+        return None if table is None else list(_table_differences(tree, table, door))
+    if isinstance(tree, syntax.CreateKeyspace):
+        if (found := schema.keyspace(tree.name)) is None:
+            return None
+        present = target_of(found.replication)
+        if present != replication_in(
+            tree, door, Call((), ConsistencyLevel.QUORUM, lambda _: None)
+        ):
+            alter = partial(_run, syntax.AlterKeyspace(tree.name, tree.options), None, door)
+            return [
+                Difference(f"it has {present.strategy} with a factor of {present.total}", alter)
+            ]
+    return []
+
+
+def _table_differences(
+    tree: syntax.CreateTable, table: Table, door: CqlDoor
+) -> Iterator[Difference]:
+    """Compare the declared columns and options; further ones are no difference."""
+
+    def altered(text: str, change: syntax.TableChange) -> Difference:
+        statement = syntax.AlterTable(tree.table, change)
+        return Difference(text, partial(_run, statement, table.keyspace, door))
+
+    def key_of(columns: tuple[Column, ...]) -> list[Column]:
+        return [each for each in columns if each.kind in ("partition", "clustering")]
+
+    anew = "you would have to drop the table with its rows"
+    columns = columns_in(tree, table.keyspace, door)
+    if key_of(columns) != key_of(table.columns):
+        yield Difference("it has another primary key", anew)
+        return
+    present = {each.name: each for each in table.columns}
+    for column in tree.columns:
+        if (found := present.get(column.name)) is None:
+            yield altered(f"it lacks the column {column.name}", syntax.AddColumns((column,)))
+        elif found not in columns:
+            yield Difference(f"its column {found.name} is a {found.kind} {found.type}", anew)
+    options = table.options | {
+        SERIAL: table.serial,
+        CHANGE_TOPIC: cql_stream(table) is not None,
+    }
+    for name, text in changed_values(options, check_options(tree.options, [])).items():
+        if name == SERIAL:
+            yield Difference(text, anew)
+        elif name != ID_OPTION:
+            yield altered(text, syntax.WithOptions(((name, dict(tree.options)[name]),)))
 
 
 async def _revoke_stale_grants(tree: _Creation, keyspace: str | None, door: CqlDoor) -> None:

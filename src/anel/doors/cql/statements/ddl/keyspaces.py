@@ -111,6 +111,14 @@ async def drop_keyspace(statement: syntax.DropKeyspace, catalog: Catalog, call: 
     return await commit(call, change, start, is_lenient=statement.if_exists)
 
 
+def replication_in(
+    statement: syntax.CreateKeyspace, catalog: Catalog, call: Call
+) -> Replication:
+    return _replication(
+        _Options(statement.options).replication or {}, statement.name, catalog, call
+    )
+
+
 class _Options:
     """The options of a keyspace; each is None if the statement omits it."""
 

@@ -52,7 +52,7 @@ async def create_table(
             f'non-alphanumeric-underscore characters (got "{name}")'
         )
     options = check_options(statement.options, call.warnings)
-    columns = _Columns(statement, keyspace, catalog).checked()
+    columns = columns_in(statement, keyspace, catalog)
     masks = masks_of(statement.columns, keyspace, name, catalog)
     check_undeclared(options.get(UNDECLARED_OPTION), columns)
     check_counters(columns, options)
@@ -94,6 +94,12 @@ async def drop_table(
         lambda schema, _: schema.drop_table(keyspace, name),
     )
     return await commit(call, change, start, is_lenient=statement.if_exists)
+
+
+def columns_in(
+    statement: syntax.CreateTable, keyspace: str, catalog: Catalog
+) -> tuple[Column, ...]:
+    return _Columns(statement, keyspace, catalog).checked()
 
 
 class _Columns:
