@@ -6,13 +6,14 @@ services:
     build:
       context: ..
       dockerfile: deploy/Containerfile
+    restart: unless-stopped
     environment:
       ANEL_PASSWORD: ${ANEL_PASSWORD:?set it in .env}
       ANEL_ACCESS_KEY_ID: ${ANEL_ACCESS_KEY_ID:?set it in .env}
       ANEL_SECRET_ACCESS_KEY: ${ANEL_SECRET_ACCESS_KEY:?set it in .env}
       # These are created if they are absent. Commas separate several names.
       ANEL_DECLARE_ENABLED: ${ANEL_DECLARE_ENABLED:-true} # A restore turns it off.
-      ANEL_DECLARE_BUCKETS: uploads
+      ANEL_DECLARE_BUCKETS: uploads # Or with options: uploads:public:versioning:expire_days=90
       ANEL_DECLARE_QUEUES: jobs
       ANEL_DECLARE_SNS_TOPICS: alerts
       ANEL_DECLARE_KAFKA_TOPICS: events
@@ -32,7 +33,7 @@ services:
       - anel:/var/lib/anel
     healthcheck:
       test: [CMD, anel, ready]
-      interval: 5s
+      interval: 10s
       start_period: 60s
 
 volumes:

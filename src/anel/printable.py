@@ -1,5 +1,6 @@
 """Helpers for users' text: decodes their files, and escapes their text for display."""
 
+import re
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from typing import BinaryIO
 
@@ -42,6 +43,18 @@ def printable(text: str) -> str:
     return "".join(
         char if char.isprintable() else char.encode("unicode_escape").decode() for char in text
     )
+
+
+def size_in(text: str) -> int | None:
+    """Parse a size such as 1.5GiB or 512Mi. As in redis.conf, 1k is 1000 and 1kb is 1024."""
+    found = re.fullmatch(
+        r"([0-9]{1,19})(?:\.([0-9]{1,9}))? ?(?:([kmgt])(i?b?)|b?)", text.strip().lower()
+    )
+    if found is None or (found[2] and not found[3]):
+        return None
+    whole, fraction, letter, ending = found.groups("")
+    unit = (1024 if ending else 1000) ** " kmgt".index(letter)
+    return int(int(whole + fraction) * unit // 10 ** len(fraction))
 
 
 def bytes_text(size: int) -> str:

@@ -78,6 +78,15 @@ def test_the_compose_file_serves_containers_and_the_host_and_keeps_its_data(tmp_
             # Not the container's address, which only a Linux host with a bridge can reach.
             assert set(host.told().values()) == {("127.0.0.1", p) for p in (6379, 9042, 9092)}
 
+            uses = (
+                "import numpy, redis, ssl; assert ssl.create_default_context().get_ca_certs()"
+            )
+            podman("exec", CONTAINER, "python", "-c", uses)
+            assert "everything is as declared" in podman("exec", CONTAINER, "anel", "declare")
+            assert "the node is running" in podman("exec", CONTAINER, "anel", "doctor")
+            policy = podman("inspect", "--format={{.HostConfig.RestartPolicy.Name}}", CONTAINER)
+            assert policy.strip() == "unless-stopped"
+
             began = time.monotonic()
             podman("stop", CONTAINER)
             print(f"stopped in {time.monotonic() - began:.2f} s")

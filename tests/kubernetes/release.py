@@ -116,12 +116,14 @@ class Ring:
 
     def process(self, number):
         """Return the process of a pod's node. Only the cluster's own can be seen from here."""
-        (node,) = (
+        both = [
             each
             for each in psutil.process_iter(["environ", "cmdline"])
             if (each.info["environ"] or {}).get("POD_NAME") == self.pod(number)
             and "node" in each.info["cmdline"]
-        )
+        ]
+        # The first process of a container only forwards signals, except in release 0.7.
+        (node,) = (each for each in both if not set(each.children()) & set(both))
         return node
 
     def delete_pods(self, *numbers):

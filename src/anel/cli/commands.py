@@ -325,19 +325,18 @@ def ready(*, data: str) -> int:
     """
     from anel.cli.ready import ready as ask
 
-    return ask(Path(data))
+    return ask(data)
 
 
 @cli.command()
 @click.option(
     "--config",
     "path",
-    required=True,
     type=click.Path(path_type=Path),
-    help="The node's configuration file, as for `anel node`.",
+    help="The node's configuration file. Default: a standalone node's variables.",
 )
 @json_option
-def doctor(*, path: Path, as_json: bool) -> int:
+def doctor(*, path: Path | None, as_json: bool) -> int:
     """Check a node's settings, clock, disk, limits, memory and network for problems.
 
     Run it as the node's user, before the node starts or while it runs. It asks only the
@@ -364,9 +363,7 @@ def declare(*, thing: tuple[str, ...], apply: bool, data: str, as_json: bool) ->
 
     if apply != bool(name := " ".join(thing)):
         raise click.UsageError("--apply needs one thing: anel declare --apply bucket photos")
-    lines = ask_node(Path(data), {"do": "declare", "apply": name}, "anel declare")[
-        "differences"
-    ]
+    lines = ask_node(Path(data), {"do": "declare", "name": name}, "anel declare")["differences"]
     emit(
         lines,
         as_json=as_json,
@@ -531,6 +528,7 @@ for _command in (
     completion,
 ):
     cli.add_command(_command)
+backup_commands.backup.add_command(trial_commands.backup_seed)
 
 
 @cli.group()

@@ -1,9 +1,10 @@
 """The entry point of `anel`.
 
-A well-formed `anel up` bypasses click, because the ring should answer within 0.3 s. Everything
-else goes to `anel.cli.commands`, whose click tree also contains `up`.
+A well-formed `anel up` bypasses click, because the ring should answer within 0.3 s, and so does a
+container's `anel ready`. Everything else goes to `anel.cli.commands`, whose tree also has both.
 """
 
+import os
 import signal
 import sys
 import time
@@ -22,9 +23,16 @@ def main() -> None:
             from anel.cli.local.up import run_or_tell
 
             sys.exit(run_or_tell(options, started_at))
+    if sys.argv[1:] == ["ready"] and os.environ.get("ANEL_DATA") and not os.path.exists("data"):
+        from anel.cli.ready import ready
+
+        sys.exit(ready(os.environ["ANEL_DATA"]))
     if sys.argv[1:2] == ["node"]:
-        # The first process of a container ignores a signal that has no handler. This one serves
-        # until the node has its own.
+        if os.getpid() == 1:
+            from anel.system.first_process import continue_in_child
+
+            continue_in_child()
+        # This handler serves until the node has its own.
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     from anel.cli.commands import run
 

@@ -1,30 +1,44 @@
-"""`anel ready`: the health check of a container. It runs every few seconds, so it imports little."""
+"""`anel ready`: the health check of a container.
+
+It runs every few seconds, and must cost less than the idle node. So it loads neither click, asyncio
+nor the settings, and repeats the names that `anel.config` and `anel.runtime` give to their files.
+"""
 
 import json
+import os
 import sys
-from pathlib import Path
 
-from anel.config import OPERATOR_SOCKET
-from anel.errors import EXIT_FAILED, EXIT_WELL
-from anel.runtime.net.local_socket import READY_ORDER, ask
-from anel.runtime.process_settings import process_folders
+from anel.system.sockets import short_path, unix_socket
 
 _PATIENCE_S = 5.0
 
 
-def ready(data: Path) -> int:
+def ready(data: str) -> int:
     """Say whether the nodes in a folder are ready, and return the exit code.
 
     It asks through their folders, so it needs no address, login or certificate.
     """
-    reason = next(filter(None, map(_waits_for, process_folders(data) or [data])), "")
-    sys.stdout.write(f"not ready: {reason}\n" if reason else "ready\n")
-    return EXIT_FAILED if reason else EXIT_WELL
-
-
-def _waits_for(folder: Path) -> str:
+    folder = data
     try:
-        answer = json.loads(ask(folder / OPERATOR_SOCKET, READY_ORDER, _PATIENCE_S))
+        others = [
+            f"{data}/{it}"
+            for it in sorted(os.listdir(data))
+            if it.startswith("process-") and it[8:].isdecimal()
+        ]
+        started = [each for each in (data, *others) if os.path.exists(f"{each}/node.json")]
+        for folder in started or [data]:
+            if reason := _waits_for(folder):
+                break
     except (OSError, ValueError) as error:
-        return f"no node answers in {folder} ({error})"
+        reason = f"no node answers in {folder} ({error})"
+    sys.stdout.write(f"not ready: {reason}\n" if reason else "ready\n")
+    return 1 if reason else 0
+
+
+def _waits_for(folder: str) -> str:
+    with unix_socket() as connection, short_path(f"{folder}/operator.sock") as name:
+        connection.settimeout(_PATIENCE_S)
+        connection.connect(name)
+        connection.sendall(b'{"do": "ready"}\n')
+        answer = json.loads(connection.makefile("rb").read())
     return str(answer.get("waits_for", "the node runs an earlier release; ask its /readyz"))

@@ -1,6 +1,5 @@
 """Reading settings from a TOML file and from `ANEL_...` variables."""
 
-import re
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path
@@ -19,9 +18,10 @@ from anel.config.settings import (
     Switch,
     default_listen,
 )
+from anel.config.variables import is_size, value_in
 from anel.config.wording import did_you_mean, in_plain_words
 from anel.errors import ConfigurationError
-from anel.printable import decode_text
+from anel.printable import decode_text, size_in
 from anel.registry import INTERNODE, base_ports
 
 T = TypeVar("T")
@@ -158,7 +158,8 @@ def check(
     """Turn settings as TOML gives them, overridden by variables, into a checked NodeConfig."""
     if isinstance(internode := settings.get("advertise"), str):
         settings["advertise"] = {INTERNODE: internode}
-    _refuse_unknown(settings, _form(NodeConfig), "")
+    _refuse_unknown(settings, form := _form(NodeConfig), "")
+    _read_sizes(settings, form)
     check_functions(settings.get("functions", {}))
     _check_details(settings.get("declare"), "declare.")
     for path, text in _overrides(variables):
@@ -258,27 +259,21 @@ _PREFIXES = (
 
 
 def _value_of(path: str, text: str) -> object:
-    """Read a variable's text by the type of its setting; lists are separated by commas."""
-    wanted = setting_paths()[path]
     try:
-        if wanted is int:
-            return int(text)
-        if wanted is float:
-            return float(text)
-        if wanted == list[int]:
-            return [int(part) for part in text.split(",") if part.strip()]
+        return value_in(text, path, setting_paths()[path])
     except ValueError as error:
         raise ConfigurationError(
-            f"{path}: the variable {variable_of(path)} is {text!r}; accepted: "
-            + ("a number" if wanted is float else "whole numbers")
+            f"{path}: the variable {variable_of(path)} is {text!r}; accepted: {error}"
         ) from error
-    if wanted == Count:
-        return int(text) if re.fullmatch(r"-?\d{1,9}", text) else text
-    if wanted in (bool, Switch):
-        return {"true": True, "false": False}.get(text.lower(), text)
-    if wanted == list[str]:
-        return [part.strip() for part in text.split(",") if part.strip()]
-    return text
+
+
+def _read_sizes(table: dict[str, Any], form: dict[str, Any]) -> None:
+    """Replace sizes that have a unit by their bytes."""
+    for name, value in table.items():
+        if isinstance(value, dict) and isinstance(form[name], dict):
+            _read_sizes(value, form[name])
+        elif isinstance(value, str) and is_size(name) and (size := size_in(value)) is not None:
+            table[name] = size
 
 
 def _refuse_unknown(settings: dict[str, Any], form: dict[str, Any], prefix: str) -> None:

@@ -6,7 +6,6 @@ size 0, which keeps a declaration or a restore from bringing it back.
 Source: CORRECTNESS 34.
 """
 
-import re
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
@@ -18,16 +17,11 @@ from anel.data.schema.schema import REDIS, REDIS_TABLE, S3, Schema
 from anel.data.schema.schema_state import OptionValue, Stamp
 from anel.errors import ConfigurationError, InvalidRequest
 from anel.limits import SIZE_LIMITS_MAX
-from anel.printable import printable
+from anel.printable import printable, size_in
 
 # Each is followed by a name. On disk: never change.
 _SIZE, _POLICY = f"{LIMIT_OPTIONS}size:", f"{LIMIT_OPTIONS}policy:"
 _DATABASES = [str(number) for number in range(16)]
-_UNITS = {"": 1, "b": 1} | {
-    letter + ending: base**power
-    for power, letter in enumerate("kmgt", 1)
-    for ending, base in (("", 1000), ("b", 1024), ("ib", 1024))
-}
 
 
 class Limitable(StrEnum):
@@ -157,9 +151,3 @@ def with_only(schema: Schema, kind: Limitable, names: Mapping[str, str]) -> Sche
     return Schema(
         {**schema.states, keyspace: replace(state, tables=tables)}, schema.created_until
     )
-
-
-def size_in(text: str) -> int | None:
-    """Parse a size as redis.conf does, where 1k is 1000 and 1kb is 1024; 1KiB is accepted too."""
-    found = re.fullmatch("([0-9]{1,19}) ?([a-z]{0,3})", text.lower())
-    return int(found[1]) * _UNITS[found[2]] if found and found[2] in _UNITS else None

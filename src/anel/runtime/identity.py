@@ -17,7 +17,7 @@ from anel.errors import ConfigurationError, DiskFailed, UnknownFormat
 from anel.internode.releases import release_of
 from anel.runtime.process_settings import process_folders
 from anel.storage.folder import write_durably
-from anel.system.files import sync_folder
+from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
 
 FORMAT = 1  # The format of node.json and of the data folder.
 NODE_ID_SIZE = 16
@@ -68,7 +68,7 @@ def begin_life(
             left its ring.
         DiskFailed: The file cannot be written.
     """
-    data.mkdir(parents=True, exist_ok=True)
+    data.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
     kept = identity_in(data)
     has_store = kept is not None and kept.has_store
     if kept is None:
@@ -104,6 +104,26 @@ def begin_life(
     identity = Identity(node, generation, cluster_name, has_store)
     _write(data, identity)
     return identity
+
+
+def check_data_folder(data: Path) -> None:
+    """Raise ConfigurationError, with the remedy, if this user may not write a node's folder."""
+    nearest = next(path for path in (data, *data.parents) if os.path.exists(path))
+    is_effective = os.access in os.supports_effective_ids  # Only then do capabilities count.
+    for path in (nearest, data / STORE, data / _NAME):
+        needed = os.R_OK if path.name == _NAME else os.W_OK  # That file is replaced as a whole.
+        if os.path.exists(path) and not os.access(path, needed, effective_ids=is_effective):
+            owner, user = path.stat().st_uid, user_id()
+            remedy = (
+                "make it writable, and do not mount it read-only"
+                if owner == user
+                else f"as root, run `mkdir -p {data} && chown -R {user} {data}`. If a container "
+                "mounts the folder, do that to the host's folder, or use a named volume"
+            )
+            raise ConfigurationError(
+                f"the node runs as user {user}, and may not write to {path}, which belongs to user "
+                f"{owner}: {remedy}"
+            )
 
 
 def next_life(

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from anel.config import NodeConfig
 from anel.runtime.log_lines import FewTraces, JsonFormatter, LineFormatter
+from anel.system.files import PRIVATE_FOLDER
 
 
 class LogFile(logging.FileHandler):
@@ -29,7 +30,7 @@ def start_log(machine: NodeConfig, process: int | None = None) -> None:
     The processes of a machine append to the same file, and each line names its `process`.
     """
     data = Path(machine.data)
-    data.mkdir(parents=True, exist_ok=True)
+    data.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
     handlers: list[logging.Handler] = []
     if machine.log_to != "stderr":
         handlers.append(LogFile(data / "anel.log", mode="a", encoding="utf-8"))

@@ -50,9 +50,9 @@ def fingerprints_of(role: Role) -> dict[str, str]:
 
 def check_id(key_id: str) -> None:
     """Raise `InvalidRequest` unless a given id can stand unescaped in headers and in SCRAM."""
-    if not re.fullmatch(r"[A-Za-z0-9_.@-]{1,128}", key_id):
+    if not re.fullmatch(r"[A-Za-z0-9_.@+-]{1,128}", key_id):
         raise InvalidRequest(
-            f"invalid access key id {key_id!r}: use 1 to 128 letters, digits and . _ - @"
+            f"invalid access key id {key_id!r}: use 1 to 128 letters, digits and . _ - @ +"
         )
 
 

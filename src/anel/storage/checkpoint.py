@@ -31,7 +31,7 @@ from anel.errors import DiskFailed
 from anel.limits import MIB
 from anel.storage.folder import size_of
 from anel.storage.ledger import manifest_in_use, manifest_path
-from anel.system.files import open_descriptor, read_at, sync_file, sync_folder
+from anel.system.files import PRIVATE_FOLDER, open_descriptor, read_at, sync_file, sync_folder
 
 _TRIES_MAX = 1_000  # A flush happens every few MiB of writes; one try takes about 1 ms.
 _CONFIG = "rocksdict-config.json"
@@ -62,7 +62,7 @@ class Checkpoint:
 
     def prepare(self) -> None:
         with self._errors():
-            self._target.mkdir(parents=True)
+            _create(self._target)
             self._link_tables(sorted(os.listdir(self._database)))
 
     def pin(self) -> None:
@@ -145,7 +145,7 @@ def copy_database(database: Path, target: Path) -> None:
 
 def copy_checkpoint(source: Path, target: Path, names: Iterable[str]) -> None:
     """Link or copy the files of a complete checkpoint into a new folder, durably."""
-    target.mkdir(parents=True)
+    _create(target)
     for name in names:
         link(source / name, target / name)
     _sync(target)
@@ -196,3 +196,9 @@ def _sync(folder: Path) -> None:
 def sizes(folder: Path) -> dict[str, int]:
     """Return the size of each file of a copy, by name."""
     return {path.name: path.stat().st_size for path in sorted(folder.iterdir())}
+
+
+def _create(database: Path) -> None:
+    """Create a copy's folder inside a private one, which also gets its part files."""
+    database.parent.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
+    database.mkdir()

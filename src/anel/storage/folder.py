@@ -27,7 +27,7 @@ import shutil
 from pathlib import Path
 
 from anel.errors import ConfigurationError, UnknownFormat
-from anel.system.files import lock, open_descriptor, sync_folder
+from anel.system.files import PRIVATE_FOLDER, lock, open_descriptor, sync_folder
 
 # One number covers rows, keys, states and side files; raise it when any of them changes. A
 # folder gets the number of the newest feature that it uses, so that earlier releases can read
@@ -51,7 +51,7 @@ class StoreFolder:
     """
 
     def __init__(self, root: Path) -> None:
-        root.mkdir(parents=True, exist_ok=True)
+        root.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
         self.root = root
         self.live = root / "live"
         self.database = self.live / "db"

@@ -33,6 +33,7 @@ from anel.supervisors.up_options import (
     UpOptions,
 )
 from anel.system import files
+from anel.system.files import PRIVATE_FOLDER
 
 FORMAT = 1  # On disk since format 1: never renumber.
 REPLICATION_DEFAULT_MAX = 3
@@ -72,7 +73,7 @@ class DataFolder:
             DataInUse: Another `anel up` holds the lock; the message names its process.
         """
         try:
-            self.path.mkdir(parents=True, exist_ok=True)
+            self.path.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
             lock = os.open(self.path / "up.lock", os.O_RDWR | os.O_CREAT, 0o644)
         except OSError as error:
             raise CommandFailed(

@@ -16,6 +16,8 @@ else:
 
 _MOUNTS = "/proc/self/mountinfo"
 
+PRIVATE_FOLDER = 0o700  # The mode of a new folder that holds data, or the hashes of passwords.
+
 StrPath = str | os.PathLike[str]
 
 
@@ -102,3 +104,10 @@ def mount_sources() -> dict[str, str]:
             return {point: source for source, point in (line.split()[3:5] for line in mounts)}
     except OSError:
         return {}
+
+
+def user_id() -> int:
+    """Return the owner that this process's new files get; on Windows every file reports 0."""
+    if sys.platform == "win32":
+        return 0
+    return os.geteuid()

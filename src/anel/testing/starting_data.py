@@ -33,8 +33,8 @@ from anel.testing.local_ring import SETTLE_SECONDS_MAX, SETTLE_STEP_SECONDS, Loc
 class StartingData:
     """A backup's folder, or the newest backup of a target that is not encrypted."""
 
-    def __init__(self, place: Path) -> None:
-        self._place = place
+    def __init__(self, place: Path, reader: type[BackupSet] = BackupSet) -> None:
+        self._place, self._reader = place, reader
         self._by_size: dict[int, Stores] = {}
 
     def stores(self, nodes: int) -> Stores:
@@ -54,7 +54,7 @@ class StartingData:
         link = _LocalLink(ring)
         with (
             local_backup(str(self._place)) as local,
-            closing(BackupSet(local.folder)) as backup,
+            closing(self._reader(local.folder)) as backup,
         ):
             plan = Plan(backup.id, backup.taken_at, backup.name)
             run = Restore(backup, plan, link, lambda _: None)

@@ -1,5 +1,6 @@
 """Under test: `anel node` without a settings file, as a process on loopback."""
 
+import json
 import os
 import re
 import shutil
@@ -12,7 +13,9 @@ from pathlib import Path
 import pytest
 import redis
 
+from anel.errors import ConfigurationError
 from anel.registry import base_ports
+from anel.runtime.identity import check_data_folder
 from anel.runtime.net.reached import TELLING_DOORS
 from tests.clients.kit.compose_clients import Clients, clients_of, fetch
 from tests.process.kit.compose import environment
@@ -142,3 +145,55 @@ def test_a_restore_without_the_encryption_key_renews_declared_keys_and_counts_th
         assert "DROPPED" not in node.anel("role", "list", "--json").stdout
         with Clients("127.0.0.1", node.ports, "", "KEPT", "secret").aws("s3") as s3:
             assert s3.list_buckets()["Buckets"] == []
+
+
+def test_its_data_is_private_its_health_check_light_and_its_ports_are_not_a_twins(node):
+    data = node.folder / "node"
+    data.mkdir()
+    data.chmod(0o755)  # As a bind mount is.
+    with node.running(FIRST):
+        wait_until(lambda: node.anel("ready").returncode == 0)
+        imports = node.anel("ready", PYTHONPROFILEIMPORTTIME="1").stderr.split()
+        assert {"socket", "click", "asyncio", "msgspec"}.intersection(imports) == {"socket"}
+        assert "has no declaration" in node.anel("declare").stderr
+        node.anel("backup", "--to", "saved").check_returncode()
+    for folder in (data / "store", node.folder / "saved/node"):
+        assert folder.stat().st_mode & 0o077 == 0
+    assert "chmod" not in node.anel("doctor", **FIRST).stdout
+    (data / "store").chmod(0o755)
+    assert f"chmod o-rwx {data}" in node.anel("doctor", "--json", **FIRST).stdout
+    twin = json.loads(node.anel("branch", "twin", "--from", "saved", "--json").stdout)
+    assert {16379, 19042, 19092} <= set(twin["parent"]["ports"])
+
+
+def test_a_folder_of_another_user_is_refused_with_the_remedy():
+    if is_root := os.getuid() == 0:
+        os.setresuid(10001, 10001, 0)
+    try:
+        with pytest.raises(
+            ConfigurationError, match=f"to user 0: .*chown -R {os.getuid()} /usr/anel"
+        ):
+            check_data_folder(Path("/usr/anel"))
+    finally:
+        if is_root:
+            os.setresuid(0, 0, 0)
+
+
+FIRST_PROCESS = """
+import ctypes, os, signal, subprocess, time
+from anel.system.first_process import continue_in_child
+
+ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER: it inherits orphans too.
+continue_in_child()
+orphan = int(subprocess.check_output("sleep 0.1 & echo $!", shell=True))
+while os.path.exists(f"/proc/{orphan}"):
+    time.sleep(0.01)
+signal.signal(signal.SIGTERM, lambda *_: os._exit(7))
+os.kill(os.getppid(), signal.SIGTERM)
+time.sleep(600)
+"""
+
+
+def test_a_first_process_reaps_orphans_and_passes_on_signals_and_the_exit_code():
+    done = subprocess.run([sys.executable, "-c", FIRST_PROCESS], timeout=HANG_SECONDS)
+    assert done.returncode == 7

@@ -84,6 +84,13 @@ def without_pruning(record: Record) -> Record:
     return key, row.merge(rest, row.encode(each._replace(path=b"") for each in pruning))
 
 
+def only_live(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Record]:
+    """Yield sorted rows with just the cells that a client can read, and no tombstones."""
+    for key, raw in uncovered(records):
+        if is_live(table, (key, raw), now_ms):
+            yield key, row.encode(_live(table, raw, now_ms))
+
+
 def is_live(table: Table, record: Record, now_ms: int) -> bool:
     """Return whether a record is a row that a client can read."""
     key, raw = record

@@ -6,7 +6,7 @@ import click
 
 from anel.cli.options import contact_option, data_option, json_option, ring_at
 from anel.cli.screen import emit, table_text
-from anel.printable import bytes_text
+from anel.printable import bytes_text, size_in
 
 _POLICIES = ("noeviction", "allkeys-lru", "volatile-lru")
 
@@ -39,8 +39,6 @@ def limit(
     anel limit database 1 512MiB --policy allkeys-lru
     anel limit bucket photos 20GiB
     """
-    from anel.data.size_limits import size_in
-
     if kind is None and policy is None:
         reports = ring_at(data, contact)[0].get("/limits")
     elif size is None:

@@ -118,10 +118,24 @@ def backup(data: str, node: int | None, to: str | None, *, as_json: bool) -> Non
     name = time.strftime("%Y-%m-%dT%H%M%SZ", time.gmtime())
     target = Path(to) if to is not None else folder.path / "backups" / name
     manifests, reason = copy_nodes(folder, target, node, with_ids=to is None)
+    if to is not None:
+        prepare_for_git(target, manifests)
     _report(target, manifests, reason, as_json=as_json)
     damaged = [each for each in manifests.values() if each["recovering"]]
     if damaged and 2 * len(damaged) > len(damaged[0]["members"]):
         raise CommandFailed(f"{target} lacks the data of the damaged stores: {_AFTER_DAMAGE}")
+
+
+def prepare_for_git(target: Path, copies: Collection[str]) -> None:
+    """Keep git from converting line ends, and Python's usual .gitignore from dropping files."""
+    try:
+        for copy in copies:
+            (target / copy / ".gitattributes").write_text("* binary\n")
+            (target / copy / ".gitignore").write_text(f"!*.log\n!db/\n!{PARTS}/\n")
+    except OSError as error:
+        raise CommandFailed(
+            f"{target} is complete, but lacks its files for git: {error}"
+        ) from error
 
 
 def copy_nodes(
@@ -138,7 +152,7 @@ def copy_nodes(
                 )
         is_ring = node is None and folder.read() is not None
         try:
-            return _copies(sources, target, attempt, is_ring=is_ring)
+            return copy_folders(sources, target, attempt, is_ring=is_ring)
         except BaseException as error:
             # A partial set of complete copies could be mistaken for a backup.
             _remove(target, sources)
@@ -192,7 +206,7 @@ def _remove(target: Path, parts: Collection[str]) -> None:
 # ---------------------------------------------------------------------- one instant
 
 
-def _copies(
+def copy_folders(
     sources: dict[str, Path], target: Path, attempt: int, *, is_ring: bool
 ) -> tuple[Manifests, str]:
     """Make the copies; also return the reason if a single instant was not possible."""

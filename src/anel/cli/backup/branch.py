@@ -27,14 +27,15 @@ from anel.printable import printable
 from anel.registry import base_ports
 from anel.ring.ring_view import RING_ID_SIZE, Member
 from anel.runtime.identity import STORE, inherit
+from anel.runtime.net.reached import TELLING_DOORS
+from anel.runtime.standalone import SECOND_PORT_OFFSET
 from anel.security.role import Role
 from anel.storage.opening import create_from_copy
 from anel.supervisors.data_folder import FORMAT, DataFolder, capacity_of
 from anel.supervisors.growth import numbers_text
 from anel.supervisors.twin import parent_text
 from anel.supervisors.up_options import NODES_MAX
-
-_PRIVATE = 0o700  # It holds all data, and the hashes of all passwords.
+from anel.system.files import PRIVATE_FOLDER
 
 
 def branch_ring(path: str, data: str, *, as_json: bool) -> None:
@@ -69,10 +70,10 @@ def _new_folder(path: str) -> Iterator[DataFolder]:
     twin = DataFolder(path)
     try:
         existed = twin.path.exists()
-        twin.path.mkdir(_PRIVATE, parents=True, exist_ok=True)
+        twin.path.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
         if any(twin.path.iterdir()):
             raise CommandFailed(f"{twin.path} is not empty: delete it, or name a new folder")
-        twin.path.chmod(_PRIVATE)
+        twin.path.chmod(PRIVATE_FOLDER)
         twin.lock()
         try:
             yield twin
@@ -154,6 +155,8 @@ def _description(
     view, redis, roles = backup.view, backup.schema.keyspace(REDIS), backup.roles()
     assert redis is not None
     ports = {*parent_ports, *(member.address[1] for member in view.everyone)}
+    if not parent_ports and len(view.everyone) == 1:  # It may be a standalone node.
+        ports |= {base_ports()[door] + SECOND_PORT_OFFSET for door in TELLING_DOORS}
     return {
         "format": FORMAT,
         "cluster_name": name,

@@ -10,15 +10,17 @@ from anel.cli.doctor.finding import Finding
 from anel.cli.doctor.machine import look_at_machine
 from anel.cli.doctor.network import look_at_network
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL
+from anel.cli.machine.doubts import doubts_beside_file, standalone_doubts
 from anel.cli.machine.plan import count_processes
 from anel.cli.screen import emit, table_text
 from anel.config import Tls, load
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.net.certificates import DAY_S, WARNING_DAYS, read_credentials
+from anel.runtime.standalone.variables import read_standalone
 
 
-def doctor(path: Path, variables: dict[str, str], *, as_json: bool) -> int:
+def doctor(path: Path | None, variables: dict[str, str], *, as_json: bool) -> int:
     """Check a node's settings, machine and network; return exit code 1 for a problem."""
     findings = list(examine(path, variables))
     emit(
@@ -30,20 +32,27 @@ def doctor(path: Path, variables: dict[str, str], *, as_json: bool) -> int:
     return EXIT_FAILED if has_problem else EXIT_WELL
 
 
-def examine(path: Path, variables: dict[str, str]) -> Iterator[Finding]:
+def examine(path: Path | None, variables: dict[str, str]) -> Iterator[Finding]:
     try:
-        config = load(path, variables)
-        read_encryption_keys(config.encryption_keys)
+        if path is None:
+            standalone = read_standalone(variables)
+            config, doubts = standalone.config, standalone_doubts(standalone, variables)
+        else:
+            config = load(path, variables)
+            doubts = doubts_beside_file(config, variables, path)
+        if path is not None or not standalone.has_own_keys:
+            read_encryption_keys(config.encryption_keys)
         config = msgspec.structs.replace(config, processes=count_processes(config))
-        yield _settings(path, config.tls)
+        yield _settings(path or "the variables of a standalone node", config.tls)
     except (ConfigurationError, UnknownFormat) as error:
         yield Finding("problem", "config", error.text)
         return  # The other checks need valid settings.
+    yield from (Finding("warning", "config", text) for text in doubts)
     yield from look_at_machine(config)
-    yield from look_at_network(config)
+    yield from look_at_network(config, is_standalone=path is None)
 
 
-def _settings(path: Path, tls: Tls) -> Finding:
+def _settings(path: Path | str, tls: Tls) -> Finding:
     """Return the finding for the settings, including the certificate's expiry.
 
     Raises:

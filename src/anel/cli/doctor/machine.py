@@ -2,7 +2,9 @@
 
 import ctypes
 import os
+import shlex
 import shutil
+import stat
 import tempfile
 import time
 from collections.abc import Iterator
@@ -13,6 +15,7 @@ from anel.cli.machine.plan import memory_needed
 from anel.cli.screen import bytes_text
 from anel.config import NodeConfig
 from anel.limits import INODES_FREE_MIN
+from anel.runtime.identity import STORE
 from anel.runtime.open_files import FILES_MIN
 from anel.system import IS_LINUX, IS_MACOS, open_files
 from anel.system.files import free_inodes
@@ -23,6 +26,7 @@ FREE_BYTES_MIN = 1 << 30
 SYNCS = 20
 SYNC_MS_MAX = 10  # Each acknowledgement waits for a sync, so a slower disk is noticeable.
 FILES_WANTED = 4096
+_DATA_PATTERNS = (STORE, f"*/{STORE}", "backups/*/*/db")
 _TIMEX_BYTES = 512  # More than `struct timex` has on any machine.
 _UNSYNCHRONISED = 5  # TIME_ERROR, adjtimex(2).
 
@@ -31,6 +35,7 @@ def look_at_machine(config: NodeConfig) -> Iterator[Finding]:
     yield from _weaker_promises()
     yield _clock()
     yield from _disk(Path(config.data))
+    yield from _privacy(config)
     yield _limits()
     yield _memory(config)
 
@@ -75,7 +80,7 @@ def _clock() -> Finding:
 
 
 def _disk(data: Path) -> Iterator[Finding]:
-    folder = next(path for path in (data, *data.parents) if path.exists())
+    folder = next(path for path in (data, *data.parents) if os.path.exists(path))
     try:
         took_ms = _sync_ms(folder)
     except OSError as error:
@@ -111,6 +116,30 @@ def _disk(data: Path) -> Iterator[Finding]:
         yield Finding(level, "disk", f"{free}: make room, or use a larger disk")
     else:
         yield Finding("ok", "disk", f"{free}; a sync takes {took_ms:.1f} ms")
+
+
+def _privacy(config: NodeConfig) -> Iterator[Finding]:
+    """Name the folders whose stores or backups every user can read, as release 0.7 made them."""
+
+    def is_open(path: Path, top: Path) -> bool:
+        way = (each for each in (path, *path.parents) if each.is_relative_to(top))
+        return os.path.isdir(path) and all(each.stat().st_mode & stat.S_IXOTH for each in way)
+
+    data = Path(config.data)
+    folders = {
+        data.parent if os.path.exists(data.parent / "ring.json") else data: _DATA_PATTERNS
+    }
+    if config.backup.is_folder:
+        folders[Path(config.backup.target)] = ("*",)
+    for top, patterns in folders.items():
+        if is_open(top, top) and any(
+            is_open(path, top) for each in patterns for path in top.glob(each)
+        ):
+            command = f"chmod o-rwx {shlex.quote(str(top))}"
+            text = f"other users of this machine can read the data in {top}: run `{command}`"
+            yield Finding(
+                "warning", "disk", f"{text}, and likewise for earlier backups elsewhere"
+            )
 
 
 def _sync_ms(folder: Path) -> float:

@@ -33,7 +33,7 @@ class Heard(NamedTuple):
     ahead_ms: int
 
 
-def look_at_network(config: NodeConfig) -> Iterator[Finding]:
+def look_at_network(config: NodeConfig, *, is_standalone: bool = False) -> Iterator[Finding]:
     """Yield the findings about the node's addresses and its seeds."""
     if (own := _ask_own(config)) is not None:
         yield Finding("ok", "network", "the node is running and listens on its ports")
@@ -41,6 +41,8 @@ def look_at_network(config: NodeConfig) -> Iterator[Finding]:
         yield from _copies(config)
     else:
         yield from _ports(config)
+    if is_standalone:  # It has no seeds, and tells each client the address by which it came.
+        return
     try:
         for text in sent_to_loopback(config, asyncio.run(_look_up_advertised(config))):
             yield Finding("warning", "network", text)

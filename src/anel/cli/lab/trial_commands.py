@@ -1,11 +1,11 @@
-"""Options and help of `anel sim`, `scenario`, `chaos` and `explore`, which inject faults."""
+"""Options and help of the test tools: `anel sim`, `scenario`, `chaos`, `explore` and `backup seed`."""
 
 from pathlib import Path
 from typing import IO, Any, BinaryIO
 
 import click
 
-from anel.cli.options import json_option
+from anel.cli.options import data_option, json_option
 from anel.limits import EXPLORE_PAIRS_DEFAULT
 from anel.printable import decode_text
 from anel.supervisors.up_options import NODES_MAX, ROUTINGS
@@ -343,6 +343,20 @@ def explore(
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     return run_explore(Subject(command, before, after, nodes), settings, plan, as_json=as_json)
+
+
+@click.command(name="seed")
+@click.argument("folder", type=click.Path(path_type=Path))
+@data_option
+@json_option
+def backup_seed(*, folder: Path, data: str, as_json: bool) -> None:
+    """Write a small ring's live data to FOLDER, for `pytest --anel-from`.
+
+    Unlike other backups it has no roles, and no values that were deleted or overwritten.
+    """
+    from anel.cli.lab.seed_backup import make_seed
+
+    make_seed(data, folder, as_json=as_json)
 
 
 COMMANDS = (sim, scenario, chaos, explore)

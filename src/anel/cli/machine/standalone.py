@@ -5,6 +5,7 @@ import os
 from functools import partial
 
 from anel.cli.failures import EXIT_USAGE
+from anel.cli.machine.doubts import standalone_doubts
 from anel.errors import AnelError
 from anel.runtime.log_file import start_log, tell, warn_loudly
 from anel.runtime.loop import new_event_loop
@@ -29,6 +30,8 @@ def run_standalone() -> int:
     except (AnelError, OSError) as error:
         tell(str(error))
         return EXIT_USAGE
+    for text in standalone_doubts(standalone, os.environ):
+        warn_loudly(config, log, text)
     if config.passwords == "off":
         warn_loudly(
             config,

@@ -9,19 +9,17 @@ from pathlib import Path
 import msgspec
 
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE, EXIT_WELL
+from anel.cli.machine.doubts import doubts_beside_file
 from anel.cli.machine.plan import count_processes, listened
 from anel.config import NodeConfig, load, variable_of
 from anel.errors import AnelError, ConfigurationError
-from anel.runtime.identity import have_all_left
+from anel.runtime.identity import check_data_folder, have_all_left
 from anel.runtime.log_file import start_log, tell
 from anel.runtime.net.sockets import bind
-from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD
 from anel.storage.folder import write_durably
 
 _PROCESSES = variable_of("processes")
 _HOST_NAME_CHARS_MAX = 40
-# ANEL_PASSWORD_FILE is missing, since commands log in with it.
-_OF_STANDALONE = (PASSWORD, KEY_ID, f"{KEY_ID}_FILE", NO_LOGIN)
 
 
 def if_present(path: Path) -> Path | None:
@@ -44,12 +42,13 @@ def run_machine(path: Path, processes: str | None) -> int:
         os.environ[_PROCESSES] = processes
     try:
         config = load(path, os.environ)
+        check_data_folder(Path(config.data))
         count = count_processes(config)
     except AnelError as error:
         tell(str(error))
         return EXIT_USAGE
-    for name in filter(os.environ.get, _OF_STANDALONE):
-        tell(f"{name} is ignored, since there is a settings file: {path}")
+    for text in doubts_beside_file(config, os.environ, path):
+        tell(text)
     os.environ[_PROCESSES] = str(count)  # Every process reads the settings for itself.
     wait = partial(_stand_by, path, config) if config.after_leaving == "wait" else None
     if wait and have_all_left(Path(config.data)):

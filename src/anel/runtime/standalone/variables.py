@@ -15,15 +15,16 @@ from anel.errors import ConfigurationError, InvalidRequest
 from anel.printable import first_line
 from anel.registry import DOORS, INTERNODE
 from anel.runtime.first_start import stored_view
+from anel.runtime.identity import check_data_folder
 from anel.runtime.net.reached import TELLING_DOORS
-from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD, SECRET
+from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD, SECOND_PORT_OFFSET, SECRET
 from anel.security.access_keys import AccessKey, check_id
 from anel.storage.folder import write_durably
+from anel.system.files import PRIVATE_FOLDER
 
 ROLE = "default"  # Redis's clients log in as this role if they are given only a password.
 OWN_KEYS = "encryption.keys"  # In the node's folder.
 MARK = "standalone"  # An empty file there, from the first start on.
-_SECOND_PORT_OFFSET = 10_000
 _OF_RINGS = ("seeds", "replaces", "advertise", "advertise.internode", "faults", "passwords")
 _WHAT_TO_SET = f"""there is no settings file, and no variable says who may log in. Set these:
 
@@ -94,6 +95,7 @@ def prepare_folder(standalone: Standalone) -> None:
         OSError: The keys cannot be written.
     """
     data = Path(standalone.config.data)
+    check_data_folder(data)
     view = stored_view(data)
     if view is not None and len(view.everyone) > 1:
         raise ConfigurationError(
@@ -107,14 +109,14 @@ def prepare_folder(standalone: Standalone) -> None:
                 f"{data} belongs to a node that had a settings file: give it its settings, or use "
                 "another folder. Nothing was changed"
             )
-        data.mkdir(parents=True, exist_ok=True)
+        data.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
         write_durably(data / MARK, "")
     if standalone.has_own_keys and not (data / OWN_KEYS).exists():
         write_durably(data / OWN_KEYS, b64encode(os.urandom(32)).decode() + "\n", mode=0o600)
 
 
 def _key(variables: Mapping[str, str]) -> AccessKey | None:
-    key = AccessKey(_secret(variables, KEY_ID), _secret(variables, SECRET))
+    key = AccessKey(_secret(variables, KEY_ID).strip(), _secret(variables, SECRET))
     if not any(key):
         return None
     if not all(key):
@@ -144,9 +146,12 @@ def _secret(variables: Mapping[str, str], name: str) -> str:
 
 
 def _needs_login(variables: Mapping[str, str], *, has_credentials: bool) -> bool:
-    no_login = variables.get(NO_LOGIN, "").lower() or "false"
+    no_login = variables.get(NO_LOGIN, "").strip().lower() or "false"
     if no_login not in ("true", "false"):
-        raise ConfigurationError(f"{NO_LOGIN} is {no_login!r}; accepted: true, false")
+        raise ConfigurationError(
+            f"{NO_LOGIN} is {no_login!r}; accepted: true, false; to open only some ports, name "
+            "them in ANEL_INSECURE_OPEN_PORTS"
+        )
     if no_login == "true" and has_credentials:
         raise ConfigurationError(
             f"{NO_LOGIN} is true, so the password and the key would protect nothing: remove it, "
@@ -197,7 +202,7 @@ def _second_port(
     if first is None or variables.get(listen) == OFF:
         return None
     return SecondPort(
-        _address(variables, listen) or (first[0], usual_port + _SECOND_PORT_OFFSET),
+        _address(variables, listen) or (first[0], usual_port + SECOND_PORT_OFFSET),
         _address(variables, advertise) or ("127.0.0.1", usual_port),
     )
 

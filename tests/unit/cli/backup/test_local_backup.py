@@ -18,7 +18,7 @@ def copies_after(number, folder, monkeypatch):
     }
     monkeypatch.setattr(under_test, "_order", lambda _, order, __: answers[order["do"]])
     monkeypatch.setattr(under_test, "one_by_one", lambda *_: "copied")
-    return under_test._copies({"node0": folder}, folder / "to", 0, is_ring=True)
+    return under_test.copy_folders({"node0": folder}, folder / "to", 0, is_ring=True)
 
 
 def test_the_store_of_a_node_with_a_full_disk_is_copied(tmp_path, monkeypatch):

@@ -11,7 +11,7 @@ from anel.errors import ConfigurationError
     ("name", "database", "words"),
     [
         ("16", DeclaredDatabase("1MiB"), "declare.database.16: invalid database"),
-        ("1", DeclaredDatabase("1.5GiB"), "declare.database.1.limit is '1.5GiB'"),
+        ("1", DeclaredDatabase("1,5GiB"), "declare.database.1.limit is '1,5GiB'"),
         ("1", DeclaredDatabase(-1), "declare.database.1.limit is -1"),
         ("1", DeclaredDatabase(1, "allkeys-lfu"), "declare.database.1.policy is 'allkeys-lfu'"),
     ],

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from functools import partial
 
 from anel.data.redis_rows import digest_of
-from anel.data.size_limits import Policy, size_in
+from anel.data.size_limits import Policy
 from anel.doors.resp.client import NO_TABLE, Client, Operation
 from anel.doors.resp.declarations.command import ADMIN, ANY_TIME, Command, subcommand
 from anel.doors.resp.declarations.subcommand import refused, run_subcommand
@@ -25,6 +25,7 @@ from anel.limits import (
     RESP_CONNECTIONS_MAX,
     RESP_KEY_COUNT_WAIT_MS,
 )
+from anel.printable import size_in
 
 _SLOWER_THAN = "slowlog-log-slower-than"
 _EVENTS = "notify-keyspace-events"
@@ -266,7 +267,8 @@ async def config_set(client: Client, words: list[bytes]) -> bytes:
     classes = read_classes(wanted.get(_EVENTS, ""))
     if classes is None:
         return _refuse_setting(_EVENTS, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
-    size_bytes = size_in(wanted[_SIZE]) if _SIZE in wanted else None
+    # Redis refuses fractions.
+    size_bytes = None if "." in (size := wanted.get(_SIZE, "")) else size_in(size)
     if _SIZE in wanted and size_bytes is None:
         return _refuse_setting(_SIZE, "argument must be a memory value")
     policy = _POLICIES.get(wanted.get(_POLICY, "").lower())

@@ -1,0 +1,57 @@
+"""The warnings of `anel node` and `anel doctor` about variables that are probably not as meant."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from anel.config import NodeConfig, variable_of
+from anel.config.declaration_files import listed_tables
+from anel.config.loading import setting_paths
+from anel.config.variables import doubts_about, unknown_variables
+from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD, SECRET
+
+if TYPE_CHECKING:
+    from anel.runtime.standalone.variables import Standalone
+
+_FREE_TEXTS = ("declare.cql", "advice_when_down")
+# ANEL_PASSWORD_FILE is missing, since commands log in with it.
+_OF_STANDALONE = (PASSWORD, KEY_ID, f"{KEY_ID}_FILE", SECRET, f"{SECRET}_FILE", NO_LOGIN)
+
+
+def doubts_beside_file(
+    config: NodeConfig, variables: Mapping[str, str], path: object
+) -> Iterator[str]:
+    for name in filter(variables.get, _OF_STANDALONE):
+        yield f"{name} is ignored, since there is a settings file: {path}"
+    yield from _doubts(config, variables, ())
+
+
+def standalone_doubts(standalone: "Standalone", variables: Mapping[str, str]) -> Iterator[str]:
+    secret = standalone.key.secret if standalone.key else ""
+    for name, text in ((PASSWORD, standalone.password), (SECRET, secret)):
+        yield from doubts_about(
+            name if variables.get(name) else f"the line in {name}_FILE", text
+        )
+    second_ports = [
+        name for name in variables if name.startswith(("ANEL_LISTEN_", "ANEL_ADVERTISE_"))
+    ]
+    yield from _doubts(standalone.config, variables, second_ports)
+
+
+def _doubts(
+    config: NodeConfig, variables: Mapping[str, str], checked: Collection[str]
+) -> Iterator[str]:
+    paths = setting_paths()
+    yield from unknown_variables(
+        variables, [*map(variable_of, paths), *_OF_STANDALONE, *checked]
+    )
+    for path, kind in paths.items():
+        if kind is str and path not in _FREE_TEXTS:
+            yield from doubts_about(variable_of(path), variables.get(variable_of(path), ""))
+    for table, *keys in listed_tables(config.declare):
+        for key in keys:
+            if key in ("S", "N", "B", "HASH", "RANGE") or key.split() != [key] or ";" in key:
+                yield (
+                    f"{variable_of('declare.dynamodb_tables')} gives the table {table} a key named "
+                    f"{key!r}. The form is NAME:PARTITION_KEY:SORT_KEY, without types, and commas "
+                    "separate tables"
+                )

@@ -1,0 +1,91 @@
+"""Variables as people write them are understood, refused, or named in a warning."""
+
+from operator import attrgetter
+
+import pytest
+
+from anel.cli.machine.doubts import standalone_doubts
+from anel.config import check
+from anel.config.declaration_files import listed_tables
+from anel.errors import ConfigurationError
+from anel.runtime.standalone.variables import read_standalone
+
+LOGIN = {"ANEL_PASSWORD": "p", "ANEL_ACCESS_KEY_ID": "a+b\n", "ANEL_SECRET_ACCESS_KEY": "s"}
+
+
+def read(**variables):
+    standalone = read_standalone(LOGIN | variables)
+    return standalone, list(standalone_doubts(standalone, LOGIN | variables))
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "value"),
+    [
+        ("disk_quota_bytes", "1.5GiB", 3 << 29),
+        ("disk_quota_bytes", "20G\n", 20 * 10**9),
+        ("limits.cache_bytes", "512Mi", 512 << 20),
+        ("limits.cache_bytes", "1_000_000", 10**6),
+        ("declare.buckets", "one\r\ntwo, three\n", ["one", "two", "three"]),
+        ("declare.enabled", "No\n", False),
+        ("console.allow_writes", "1", True),
+        ("log_format", "JSON ", "json"),
+    ],
+)
+def test_a_value_is_read_as_it_was_meant(path, text, value):
+    standalone, doubts = read(**{"ANEL_" + path.upper().replace(".", "_"): text})
+    assert (attrgetter(path)(standalone.config), standalone.key.id, doubts) == (
+        value,
+        "a+b",
+        [],
+    )
+
+
+def test_a_file_takes_sizes_with_units_too():
+    assert check({"limits": {"cache_bytes": "64MiB"}}, {}).limits.cache_bytes == 64 << 20
+
+
+@pytest.mark.parametrize("text", ["1,5GiB", "1.5", "2 gigs", "GiB"])
+def test_an_unclear_size_is_refused(text):
+    with pytest.raises(ConfigurationError, match="accepted: bytes, or a size"):
+        read(ANEL_DISK_QUOTA_BYTES=text)
+
+
+@pytest.mark.parametrize(
+    ("text", "tables", "is_doubted"),
+    [
+        ("orders:id\nusers: id\n", [["orders", "id"], ["users", "id"]], False),
+        ("orders:id:S", [["orders", "id", "S"]], True),
+        ("orders:id users:id", [["orders", "id users", "id"]], True),
+        ("orders:id\nusers", [["orders", "id\nusers"]], True),
+    ],
+)
+def test_a_list_of_tables_that_release_0_7_accepted_is_never_refused(text, tables, is_doubted):
+    standalone, doubts = read(ANEL_DECLARE_DYNAMODB_TABLES=text)
+    assert (listed_tables(standalone.config.declare), bool(doubts)) == (tables, is_doubted)
+
+
+@pytest.mark.parametrize("text", ["hunter2\n", " hunter2", '"hunter2"'])
+def test_a_secret_is_kept_as_it_is_and_its_warning_does_not_show_it(text):
+    standalone, doubts = read(ANEL_PASSWORD=text, ANEL_SECRET_ACCESS_KEY=text)
+    assert standalone.password == standalone.key.secret == text
+    assert [each.split()[0] for each in doubts] == ["ANEL_PASSWORD", "ANEL_SECRET_ACCESS_KEY"]
+    assert "hunter2" not in str(doubts)
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("ANEL_ENCRYPTION_KEYS_FILE", "ANEL_ENCRYPTION_KEYS"),
+        ("ANEL_BUCKETS", "ANEL_DECLARE_BUCKETS"),
+        ("anel_disk_quota", "ANEL_DISK_QUOTA_BYTES"),
+    ],
+)
+def test_an_unknown_variable_is_named_and_changes_nothing(name, meant):
+    standalone, (doubt,) = read(**{name: "x"})
+    assert doubt == f"{name} is ignored, since it matches no setting (did you mean {meant}?)"
+    assert standalone == read()[0]
+
+
+def test_the_variables_of_a_kubernetes_service_get_no_warning():
+    names = ("PORT", "SERVICE_HOST", "0_SERVICE_PORT_CQL", "KAFKA_PORT", "PORT_6379_TCP_ADDR")
+    assert read(**{f"ANEL_{name}": "tcp://127.0.0.1:1" for name in names})[1] == []
