@@ -6,8 +6,8 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterable
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from http.client import HTTPException
 from itertools import count
 from pathlib import Path
@@ -15,7 +15,7 @@ from typing import Any, Self
 
 from anel.registry import DOORS
 from tests.process.kit.live_ring import PATIENT_NODES, own_offset
-from tests.process.kit.up_process import REAL, UpProcess, environment, is_running
+from tests.process.kit.up_process import REAL, WITH_US, UpProcess, environment, is_running
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.promises.sample import SECRET, Sample
@@ -204,6 +204,20 @@ class Ring:
                     except Exception as error:  # noqa: BLE001 - It fails this sample's test alone.
                         found[sample.name].add(repr(error))
         return found
+
+
+@contextmanager
+def node_of_this_release(ring: Ring, node: int, **variables: str) -> Iterator[None]:
+    """Run a stopped node of a ring of an earlier release."""
+    settings = ring.data / f"node{node}" / "anel.toml"
+    command = [sys.executable, "-c", WITH_US + REAL, "node", "--config", str(settings)]
+    with subprocess.Popen(
+        command, env=environment() | PATIENT_NODES | LONG_SESSIONS | variables
+    ) as process:
+        try:
+            yield
+        finally:
+            process.terminate()
 
 
 def change(sample: Sample, clients: Clients) -> None:

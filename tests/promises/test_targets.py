@@ -119,7 +119,8 @@ def test_large_values_pass_between_the_releases(tmp_path, old):
 
     values = {b"%d" % size: Random(size).randbytes(size) for size in (MIB // 3, MIB, 3 * MIB)}
     previous = sources(tmp_path / "old", RELEASE_0_7)
-    old_anel, release = command_in(previous), previous if old == "nodes" else None
+    # Release 0.7 restores no backup of a ring whose nodes are all newer.
+    old_anel, release = command_in(previous), None if old == "command" else previous
     with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
         redis.Redis(*ring.clients().address("resp")).mset(values)
     with Ring(ring.data, 1, sources=release, has_roles=False):  # Its log is now a blob file.

@@ -1,8 +1,6 @@
 """Every kind of data outlasts an upgrade: node by node from 0.7, with downtime from 0.2 to 0.6."""
 
-import subprocess
-import sys
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from functools import partial
 from typing import NamedTuple
 
@@ -12,8 +10,6 @@ from cassandra.query import SimpleStatement
 import anel
 from anel.limits import KAFKA_LARGE_STREAK
 from tests.process.kit.counting import Counting
-from tests.process.kit.live_ring import PATIENT_NODES
-from tests.process.kit.up_process import REAL, WITH_US, environment
 from tests.process.kit.waiting import wait_until
 from tests.promises.old_release import (
     RELEASE_0_2,
@@ -24,22 +20,9 @@ from tests.promises.old_release import (
     RELEASE_0_7,
     sources,
 )
-from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival
+from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival, node_of_this_release
 from tests.promises.sample import samples
 from tests.promises.samples import kafka
-
-
-@contextmanager
-def node_of_this_release(ring, node):
-    settings = ring.data / f"node{node}" / "anel.toml"
-    command = [sys.executable, "-c", WITH_US + REAL, "node", "--config", str(settings)]
-    with subprocess.Popen(
-        command, env=environment() | PATIENT_NODES | LONG_SESSIONS
-    ) as process:
-        try:
-            yield
-        finally:
-            process.terminate()
 
 
 def check_keys_of_several_tags(ring):
@@ -189,3 +172,13 @@ def test_a_ring_of_0_2_gains_transactions_and_keeps_its_plain_multi(tmp_path):
         pass
     with Ring(tmp_path / "data", 3) as ring:
         check_keys_of_several_tags(ring)
+
+
+def test_0_7_refuses_a_folder_and_a_backup_that_may_have_packed_hashes(tmp_path):
+    old = sources(tmp_path, RELEASE_0_7)
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring, ring.clients() as clients:
+        clients.redis().hset("job", "status", "queued")
+        ring.anel("backup", "--to", tmp_path / "backup")
+    assert (ring.data / "node0/store/FORMAT").read_text() == "anel store format 3\n"
+    with pytest.raises(AssertionError, match="has a format unknown to this release"):
+        Ring(ring.data, 1, sources=old).anel("restore", tmp_path / "backup", "--check")

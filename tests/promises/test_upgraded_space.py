@@ -14,9 +14,8 @@ from anel.storage.folder import size_of
 from tests.kit.kafka import checked
 from tests.process.kit.waiting import wait_until
 from tests.promises.old_release import RELEASE_0_7, sources
-from tests.promises.ring import Ring
+from tests.promises.ring import Ring, node_of_this_release
 from tests.promises.samples import aws, kafka
-from tests.promises.test_upgrade import node_of_this_release
 
 NAME, SIZE = "upgraded", 512 * KIB
 

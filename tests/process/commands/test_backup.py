@@ -162,7 +162,7 @@ def test_a_redis_key_is_restored_whole_or_kept_whole(tmp_path: Path) -> None:
         merged = restore("--merge")
         assert collections(door) == changed
         assert door.zscore("zset", "a") is None
-        assert (merged["written"], merged["kept"]) == (5, 1_201 + 5 + 7)
+        assert (merged["written"], merged["kept"]) == (5, 1_201 + 1 + 7)
 
 
 def test_keys_that_a_ring_could_not_serve_are_refused(tmp_path: Path) -> None:

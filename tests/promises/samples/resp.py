@@ -146,6 +146,16 @@ class Hash(Key):
         return sorted(door.hgetall(self.key).items()), door.hlen(self.key), one_by_one
 
 
+class LargeHash(Hash):
+    """A hash that has outgrown its head row."""
+
+    is_in_0_2 = False
+
+    def fill(self, door):
+        super().fill(door)
+        door.hset(self.key, mapping={f"further {number}": number for number in range(40)})
+
+
 class Set(Key):
     def fill(self, door):
         door.sadd(self.key, "removed", SECRET, "b", b"\0")
@@ -388,6 +398,7 @@ _TYPES = (
 )
 SAMPLES = [
     *(kind(database) for database in (0, 1) for kind in _TYPES),
+    LargeHash(0),
     Consumers(),
     Scripts(),
     Functions(),
