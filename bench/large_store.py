@@ -4,8 +4,8 @@
 
 For each size, rows of 1,000 random bytes are written straight into the store of a stopped node.
 They go in token order, which spares the compactions. The node then starts with the default cache,
-and a CQL client reads random rows for a minute and a half, while a purge runs and the reports are
-fetched. The node's event loop records the CPU time of every timer and scheduled callback.
+and a CQL client reads random rows for a minute and a half, while a purge runs.
+The node's event loop records the CPU time of every timer and scheduled callback.
 
 The command fails if the memory grows by 20 MiB from the first size to the last, or if a job takes
 10 ms. It needs the disk space of the largest size.
@@ -21,7 +21,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from random import Random
-from statistics import median
 from typing import Any, NamedTuple
 
 import uvloop
@@ -44,7 +43,6 @@ from bench.servers import (
     START_WAIT_S,
     first_answer,
     free_port,
-    page,
     running,
 )
 
@@ -52,8 +50,7 @@ VALUE_BYTES = 1_000
 READS = 120_000  # Twice as many as fill the cache.
 READING_S = 90  # Longer than the periods of the store's jobs.
 PIPELINE = 10
-ROUNDS = 30  # Each ends with the reports.
-REPORTS = "/metrics", "/status"
+ROUNDS = 30
 GROWTH_MIB_MAX = 20
 JOB_MS_MAX = 10
 _NUMBER_BITS = 32
@@ -64,16 +61,14 @@ class Node(NamedTuple):
 
     pid: int
     cql: socket.socket
-    http: tuple[str, int]
 
 
 class Result(NamedTuple):
-    """The figures of one size. Jobs have their longest run, and reports their median."""
+    """The figures of one size. Jobs have their longest run."""
 
     files: int
     peak_mib: float
     jobs_ms: dict[str, float]
-    reports_ms: dict[str, float]
 
 
 class TimedLoop(uvloop.Loop):
@@ -110,7 +105,7 @@ def node_in(folder: Path) -> Iterator[Node]:
         first_answer(listen["cql"], cql_load.frame(0x05, b""), b"\x84", until_s)  # OPTIONS
         with socket.create_connection(listen["cql"], START_WAIT_S) as link:
             cql_load.start(link)
-            yield Node(child.pid, link, listen["http"])
+            yield Node(child.pid, link)
 
 
 def key_of(number: int) -> bytes:
@@ -160,11 +155,6 @@ def _is_applied(store: RocksStore, change: bytes) -> bool:
     return True
 
 
-def loop_s(pid: int) -> float:
-    """Return the CPU time of a process's main thread."""
-    return int(Path(f"/proc/{pid}/schedstat").read_text().split()[0]) / 1e9
-
-
 def read_rows(node: Node, requests: list[bytes]) -> None:
     frames = (cql_load.frame(cql_load.EXECUTE, body, at) for at, body in enumerate(requests))
     node.cql.sendall(b"".join(frames))
@@ -176,17 +166,14 @@ def read_rows(node: Node, requests: list[bytes]) -> None:
 
 def measure(folder: Path, rows: int) -> Result:
     random = Random(2)
-    reports_ms: dict[str, list[float]] = {path: [] for path in REPORTS}
     jobs_ms: dict[str, float] = {}
     with node_in(folder) as node, (folder / "jobs").open() as jobs:
         head = cql_load.prepare(node.cql, "GET", "bench.bench")
         head += struct.pack(">HBHi", 1, cql_load.VALUES, 1, cql_load.KEY_BYTES)
-        for path in REPORTS:
-            page(node.http, path)  # The first request imports the code.
         time.sleep(5)
         began_s = time.monotonic()
+        jobs.read()  # Skip those of the start.
         for done in range(1, ROUNDS + 1):
-            jobs.read()  # Skip those of the start, and those that answered the reports.
             for _ in range(READS // ROUNDS // PIPELINE):
                 read_rows(
                     node, [head + key_of(random.randrange(rows)) for _ in range(PIPELINE)]
@@ -194,12 +181,7 @@ def measure(folder: Path, rows: int) -> Result:
             time.sleep(max(0, began_s + READING_S * done / ROUNDS - time.monotonic()))
             for _, name, used_ms in (line.split() for line in jobs if line.startswith("job ")):
                 jobs_ms[name] = max(jobs_ms.get(name, 0), float(used_ms))
-            for path, times in reports_ms.items():
-                before_s = loop_s(node.pid)
-                page(node.http, path)
-                times.append((loop_s(node.pid) - before_s) * 1000)
-        medians_ms = {path: median(times) for path, times in reports_ms.items()}
-        return Result(len(list(folder.rglob("*.sst"))), peak_mib(node.pid), jobs_ms, medians_ms)
+        return Result(len(list(folder.rglob("*.sst"))), peak_mib(node.pid), jobs_ms)
 
 
 def main() -> int:
@@ -224,7 +206,7 @@ def main() -> int:
             f"{gib:g} GiB, {rows:,} rows, {result.files:,} tables: {result.peak_mib:.1f} MiB at "
             f"the peak"
         )
-        for name, used_ms in (result.jobs_ms | result.reports_ms).items():
+        for name, used_ms in result.jobs_ms.items():
             print(f"  {used_ms:5.1f} ms  {name}", flush=True)
     growth_mib = results[-1].peak_mib - results[0].peak_mib
     longest_ms = max(max(result.jobs_ms.values(), default=0) for result in results)

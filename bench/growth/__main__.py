@@ -4,8 +4,9 @@ import argparse
 import os
 import sys
 import tempfile
-import time
 from pathlib import Path
+
+import msgspec
 
 from bench.counted import unpack
 from bench.growth.events import EVENTS, Life, Result
@@ -16,6 +17,13 @@ from bench.servers import ROOT, ring
 
 RESIDENT_MIB_MAX = 512
 _HOOKS = Path(__file__).with_name("hooks")
+
+
+class _Progress(msgspec.Struct):
+    """How many things a ring has, and its results so far by that number and by event."""
+
+    count: int = 0
+    results: dict[int, dict[str, Result]] = {}
 
 
 def main() -> int:
@@ -30,7 +38,8 @@ def main() -> int:
             return 2
         os.environ["PYTHONPATH"] = f"{_HOOKS}{os.pathsep}{sources}"
         failed = sum(
-            _play(Path(scratch, shape), shape, names, options.scale) for shape in options.shapes
+            _play(Path(options.folder or scratch, shape).resolve(), shape, names, options.scale)
+            for shape in options.shapes
         )
     print(f"{failed} checks failed.")
     return 1 if failed else 0
@@ -46,39 +55,55 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--commit", help="run the nodes of this commit, such as 5e4a41a7 for 0.7"
     )
+    parser.add_argument(
+        "--folder", help="keep the rings and the results here, and go on from them"
+    )
     return parser
 
 
 def _play(folder: Path, shape: str, names: list[str], scale: float) -> int:
     """Grow one ring from N to 10 N, print the results, and return how many checks have failed."""
-    folder.mkdir()
+    folder.mkdir(parents=True, exist_ok=True)
     (folder / "purge").touch()
     os.utime(folder / "purge", (0, 0))
     many = round(SHAPES[shape].LARGE * scale)
-    few, failed, most_mib, began = many // 10, 0, 0.0, time.monotonic()
-    small: dict[str, Result] = {}
-    with ring(folder, 3, replication=3, variables={"GROWTH_ORDERS": str(folder)}) as server:
-        life = Life(server, folder, SHAPES[shape](server))
+    few, failed, most_mib = many // 10, 0, 0.0
+    saved = folder / "progress.json"
+    progress = msgspec.json.decode(
+        saved.read_bytes() if saved.exists() else "{}", type=_Progress
+    )
+    variables = {"GROWTH_ORDERS": str(folder)}
+    with ring(folder, 3, replication=3, variables=variables, is_kept=True) as server:
+        life = Life(server, folder, SHAPES[shape](server), progress.count)
         for count in few, many:
-            title = f"{shape}, {count:,}"
-            print(f"{title:23}    CPU s MiB read  written     sent stall ms", flush=True)
-            life.grow(count)
+            title, results = f"{shape}, {count:,}", progress.results.setdefault(count, {})
+            print(f"{title:20}    CPU s MiB read  written     sent stall ms", flush=True)
+            while progress.count < count:
+                progress.count = life.grow(few, count)
+                saved.write_bytes(msgspec.json.encode(progress))
             for name in names:
-                result, remark = life.play(name), ""
-                before = small.setdefault(name, result)
-                if counters := grown(EVENTS[name], before, result):
-                    is_bad = bool(faults(EVENTS[name], before, result, many - few))
-                    failed += is_bad
-                    remark = (
-                        f"  {'FAILS' if is_bad else 'is linear'} in {', '.join(counters)}; "
-                        f"{cpu_s_per_million(before, result, many - few):.1f} CPU s a million"
-                    )
-                figures = "".join(f"{each:9.2f}" for each in result.cost)
-                clock = f"[{time.monotonic() - began:4.0f} s]"
-                print(f"{clock} {name:14}{figures}{result.stall_ms:9.0f}{remark}", flush=True)
-                most_mib = max(most_mib, *(peak_mib(node.pid) for node in life.meter.nodes()))
+                if name not in results:
+                    if progress.count != count:
+                        sys.exit(f"the ring in {folder} has grown without playing {name}")
+                    results[name] = life.play(name)
+                    saved.write_bytes(msgspec.json.encode(progress))
+                    most_mib = max(most_mib, *(peak_mib(it.pid) for it in life.meter.nodes()))
+                failed += _report(name, progress.results[few][name], results[name], many - few)
     print(f"A node's memory peaked at {most_mib:.0f} MiB, of {RESIDENT_MIB_MAX} allowed.\n")
     return failed + (most_mib >= RESIDENT_MIB_MAX)
+
+
+def _report(name: str, small: Result, result: Result, added: int) -> bool:
+    """Print a result, and return whether it has grown too much."""
+    has_failed, remark = bool(faults(EVENTS[name], small, result, added)), ""
+    if counters := grown(EVENTS[name], small, result):
+        remark = (
+            f"  {'FAILS' if has_failed else 'is linear'} in {', '.join(counters)}; "
+            f"{cpu_s_per_million(small, result, added):.1f} CPU s a million"
+        )
+    figures = "".join(f"{each:9.2f}" for each in result.cost)
+    print(f"  {name:18}{figures}{result.stall_ms:9.0f}{remark}", flush=True)
+    return has_failed
 
 
 if __name__ == "__main__":

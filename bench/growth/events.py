@@ -3,6 +3,7 @@
 import os
 import shutil
 import socket
+import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -32,19 +33,26 @@ class Result(NamedTuple):
 class Life:
     """A ring of three with quiet data of one shape. `folder` has the files of the hooks."""
 
-    def __init__(self, server: Server, folder: Path, shape: Shape) -> None:
+    def __init__(self, server: Server, folder: Path, shape: Shape, count: int) -> None:
         self._server, self._folder, self._shape = server, folder, shape
         self._target = folder / "target"
-        self._random = Random(1)
-        self._count = 0
+        self._random = Random(count)
+        self._count = count
         self._is_purged = False
         self.meter = Meter(folder)
 
-    def grow(self, count: int) -> None:
+    def grow(self, step: int, goal: int) -> int:
+        """Add up to `step` things on the way to `goal`, and return how many there are."""
+        count = min(self._count + step, goal)
         self._shape.put(range(self._count, count))
         self._count, self._is_purged = count, False
-        shutil.rmtree(self._target, ignore_errors=True)
-        time.sleep(2 * GROUP_LOG_MS / 1000)  # Some of the work for these writes comes later.
+        print(f"{count:,} of {goal:,} are written", file=sys.stderr)
+        if count == goal:
+            shutil.rmtree(self._target, ignore_errors=True)
+            time.sleep(
+                2 * GROUP_LOG_MS / 1000
+            )  # Some of the work for these writes comes later.
+        return count
 
     def play(self, name: str) -> Result:
         """Measure an event from one rest of the ring to the next."""
@@ -144,6 +152,7 @@ class Life:
             yield from self._reports(client.info)
 
     def first_backup(self) -> Iterator[None]:
+        shutil.rmtree(self._target, ignore_errors=True)
         yield
         self._back_up()
 
@@ -227,7 +236,7 @@ EVENTS = {  # In the order in which they are played.
     "info": Event(Life.info),
     "status": Event(Life.status),
     "restart": Event(Life.restart),
-    "absence": Event(Life.absence, may_grow=("cpu", "read")),
+    "absence": Event(Life.absence),
     "join": Event(Life.join, is_small=False),
     "leave": Event(Life.leave, is_small=False),
     "refill": Event(Life.refill, is_small=False),
