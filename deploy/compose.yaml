@@ -33,7 +33,7 @@ services:
       - anel:/var/lib/anel
     healthcheck:
       test: [CMD, anel, ready]
-      interval: 10s
+      interval: 15s
       start_period: 60s
 
 volumes:

@@ -66,7 +66,7 @@ def read_declaration(settings: Declare) -> Declaration:
 
 
 def _load(path: Path) -> Declaration:
-    if path.suffix == ".json":
+    if path.suffix.lower() == ".json":
         try:
             table = msgspec.json.decode(_text("declare.file", str(path)), type=dict)
         except msgspec.DecodeError as error:

@@ -71,7 +71,7 @@ def _ask_own(config: NodeConfig) -> Heard | None:
 
 
 def _copies(config: NodeConfig) -> Iterator[Finding]:
-    """Yield the running node's warnings about the placement of replicas."""
+    """Yield the running node's warnings, as about the placement of replicas."""
     if config.address("http") is None:
         return
     try:
@@ -79,7 +79,7 @@ def _copies(config: NodeConfig) -> Iterator[Finding]:
     except AnelError as error:
         warnings = [f"the placement of copies could not be checked: {error.text}"]
     for text in warnings:
-        yield Finding("warning", "copies", text)
+        yield Finding("warning", "config" if "declaration" in text else "copies", text)
 
 
 def _lead(name: str, hello: Hello) -> Iterator[Finding]:
