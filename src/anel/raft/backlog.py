@@ -18,9 +18,8 @@ from anel.raft.member import Member
 from anel.repair.debt import Lack
 
 _SILENT_NS = ELECTION_TIMEOUT_MS * 1_000_000
-_SHORT_ABSENCE_NS = (
-    3_600 * 10**9
-)  # After a longer one, reading the leaves that differ is no burden.
+# After a longer one, reading the leaves that differ is no burden.
+_SHORT_ABSENCE_NS = 3_600 * 10**9
 
 
 class _Mark(NamedTuple):

@@ -147,9 +147,8 @@ class SnapshotSender:
         self._work, self._work_max = 0, _LEAVES_AT_ONCE
         self._unsent: list[bytes] = []  # The parts of the next page of rows.
         self._unsent_bytes = 0
-        self._since = (
-            b""  # The receiver's hint for the current table, encoded as a row's stamp.
-        )
+        # The receiver's hint for the current table, encoded as a row's stamp.
+        self._since = b""
         self.heard_ns = self._host.env.now_ns()
         self.is_nearly_done = self.has_ended = self.is_done = self.is_lost = False
         self._remaining = self._pages()
@@ -464,9 +463,8 @@ class _Transfer(NamedTuple):
     number: int  # The pages up to this one have been taken in.
     spans: tuple[Span, ...]
     heard_ns: int
-    purged: Counter[
-        bytes
-    ]  # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
+    # `Tombstones.purged` at its start; later pages rely on earlier tombstones.
+    purged: Counter[bytes]
     leaf: int = 0  # The highest leaf at which a page has started.
     is_partial: bool = False  # Rows were left out for lack of disk space.
     hinted: bytes = b""  # The last table for which the sender was given a hint.

@@ -50,6 +50,7 @@ LOOK_MS = 1000  # A difference must last this long; by then writes have landed o
 SURELY_REAL = 1024  # More differing leaves than this cannot be writes in flight.
 BUSY_RECORDS_PER_S = 500  # The average rate at which a constantly written leaf is read.
 BUSY_BYTES_PER_S = 512 * 1024  # Likewise: a busy log of 1 GiB is read every half hour.
+SNAPSHOT_WAIT_S = 30  # No longer, since a snapshot may start over again and again.
 _NS = 1_000_000_000
 
 _log = logging.getLogger("anel.repair")
@@ -121,6 +122,7 @@ class AntiEntropy:
         self._resting: dict[tuple[bytes, NodeId], dict[int, int]] = {}
         self._stopped: dict[tuple[bytes, NodeId], str] = {}  # The last failure that was logged.
         self._spans: dict[Placement, dict[NodeId, list[Span]]] = {}
+        self._awaited_ns: dict[bytes, int] = {}  # By table: since when a snapshot is awaited.
         self._spans_of: TokenMap | None = None
         self.is_in_sync = False
         self.totals = Totals()
@@ -165,7 +167,7 @@ class AntiEntropy:
         elif self._partner == peer and services.node < peer and not self._may_be_moving(peer):
             verdict = ComparisonStatus.BUSY
         elif question.table:
-            verdict = self._verdict_on(question)
+            verdict = self._verdict_on(peer, question)
         if verdict is not ComparisonStatus.COMPARED or not question.spans:
             return verdict, 0, []
         compared, runs = compare(services.store.summary(question.table), question.spans)
@@ -179,7 +181,7 @@ class AntiEntropy:
         services = self._services
         return services.ring.token_map.is_moving and peer in services.requests.round_trips.far
 
-    def _verdict_on(self, question: Leaves) -> ComparisonStatus:
+    def _verdict_on(self, peer: NodeId, question: Leaves) -> ComparisonStatus:
         table = self._services.tables.get(question.table)
         if table is None:
             return ComparisonStatus.UNKNOWN_TABLE
@@ -190,15 +192,18 @@ class AntiEntropy:
         if not self._services.store.summary(question.table).is_complete:
             return ComparisonStatus.INCOMPLETE
         is_for_purge = question.purge[0] or question.serial_purge[0]
-        if not is_for_purge and self._awaits_snapshot(question.table):
+        is_for_refill = self._services.membership.is_recovering(peer)
+        if not (is_for_purge or is_for_refill) and self._awaits_snapshot(question.table):
             return ComparisonStatus.BUSY
         return verdict_on_purges(self._services.bounds, question, is_serial=table.is_serial)
 
     def _awaits_snapshot(self, table: bytes) -> bool:
         """Return whether a repair would only repeat a snapshot's work. Ring changes never wait."""
-        return (
-            self._services.is_catching_up(table) and not self._services.ring.token_map.is_moving
-        )
+        if not self._services.is_catching_up(table) or self._services.ring.token_map.is_moving:
+            self._awaited_ns.pop(table, None)
+            return False
+        now_ns = self._env.now_ns()
+        return now_ns - self._awaited_ns.setdefault(table, now_ns) < SNAPSHOT_WAIT_S * _NS
 
     # For a purge.
 
@@ -274,6 +279,7 @@ class AntiEntropy:
         ):
             for key in [key for key in held if key not in kept]:
                 del held[key]
+        self._awaited_ns = {it: ns for it, ns in self._awaited_ns.items() if it in tables}
         self.differing = {
             peer: count for peer, count in self.differing.items() if peer in nodes
         }

@@ -142,8 +142,10 @@ class KeySpaces(ABC):
         """Reclaim a table after some records were removed, or later if they are very few."""
         self.reclaim(table)
 
-    def _size_if_small(self, table: bytes) -> int:
+    def _size_if_small(self, table: bytes, rows: int) -> int:
         """Return the size of a table with its indexes, or at least `SMALL_BYTES` if it is large."""
+        if rows >= WORTH_MARKERS:
+            return SMALL_BYTES
         with suppress(CorruptData):  # The store has recorded the damage.
             records, more = self.scan(table, after(table), WORTH_MARKERS, SMALL_BYTES)
             entries = ENTRY_STATE + table

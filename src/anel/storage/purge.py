@@ -82,6 +82,7 @@ class Purge:
         self._passed: list[DueTombstones] = []  # Of earlier partitions, to be removed next.
         self._lives: ElementLives | None = None
         self._head = b""  # The key of the head row that `_lives` has seen last.
+        self._earlier_bytes = 0  # Removed from the tables before the current one.
         self.removed = 0
         self.removed_bytes = 0
 
@@ -100,7 +101,7 @@ class Purge:
             table, self._expiry = self._tables[-1]
             summary = self._store.summary(table)
             if summary is not self._summary:  # Another table, or it was truncated.
-                self._summary = summary
+                self._summary, self._earlier_bytes = summary, self.removed_bytes
                 self._life_of = self._expiry.life_of if self._expiry is not None else None
                 self._plain = self._expiry.plain if self._expiry is not None else b""
                 if self._plain and summary.rows and not summary.purgeable.plain:
@@ -114,7 +115,9 @@ class Purge:
                 self._steps = self._purge_leaf(summary, self._leaf)
                 return True
             if summary.removed * _WORTH_IT > summary.rows:
-                self._store.reclaim_if_worth(table, summary.removed, self.removed_bytes)
+                self._store.reclaim_if_worth(
+                    table, summary.removed, self.removed_bytes - self._earlier_bytes
+                )
                 summary.removed = 0
             self._tables.pop()
             self._summary = None

@@ -381,13 +381,14 @@ class RecordStore(KeySpaces):
 
     def _clear(self, table: bytes, flags: bytes | None) -> None:
         self.parts.before_clearing(table)
-        size_bytes = self._size_if_small(table)
+        rows = self._tables[table].rows
+        size_bytes = self._size_if_small(table, rows) if rows else 0
         self._drop(table, ((TABLE_STATE + table, flags),))
         self._drop_observers(table, after(table))
         self.commit.drop(table)
         self.large.forget_between(table, after(table))
         self.upkeep.forget(self._tables[table])
-        if rows := self._tables[table].rows:
+        if rows:
             self.reclaim_if_worth(table, rows, size_bytes)
 
     def remove(self, table: bytes, first: int, last: int) -> bool:

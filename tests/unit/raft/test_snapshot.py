@@ -23,6 +23,7 @@ from anel.raft.leading import missed_keys
 from anel.raft.leading.page_stream import AHEAD
 from anel.raft.messages import SNAPSHOT
 from anel.raft.snapshot import SnapshotReceiver, SnapshotSender
+from anel.repair import anti_entropy
 from anel.simulation.workloads.conditional_clients import Partition
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
@@ -32,7 +33,7 @@ KEYS, VALUE_BYTES = 400, 16 * KIB
 SCATTERED = range(10, KEYS, 20)  # Some of every run.
 
 
-def catch_up(changed):
+def catch_up(changed, meanwhile=()):
     """Let a member miss changes to a large partition; return whether it has them, and the pages sent."""
     town, random = GroupRing(), Random(1)
 
@@ -59,6 +60,8 @@ def catch_up(changed):
     town.loses = watch
     town.start(2)
     town.ring.machines[town.indexes[2]].store.work(1 << 62)  # It reads its dirty leaves again.
+    assert town.world.run(5_000, lambda: bool(pages))
+    write(meanwhile)
     assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
     return rows(2) == rows(0), pages
 
@@ -94,6 +97,13 @@ def test_a_hint_brings_only_the_missed_rows(hints, monkeypatch, knows_keys) -> N
     assert is_equal
     assert sum(map(len, pages)) < 1.5 * len(SCATTERED) * VALUE_BYTES
     assert snapshot.COMPARE not in kinds_of(pages)
+
+
+def test_writes_during_the_snapshot_do_not_make_it_scan(hints, monkeypatch) -> None:
+    monkeypatch.setattr(SnapshotSender, "_read_run", lambda *_: pytest.fail("it scans"))
+    is_equal, pages = catch_up(range(100), meanwhile=range(KEYS, KEYS + 30))
+    assert is_equal
+    assert any(b"}%04d" % KEYS in page for page in pages)
 
 
 def test_a_leaf_with_many_missed_rows_is_compared_and_still_not_sent_whole(hints, monkeypatch):
@@ -140,6 +150,18 @@ def test_a_newer_row_is_not_sent_without_the_older_tombstone_over_it(
     assert town.world.run(5_000, lambda: town.member(2).log.applied == town.member(0).log.last)
     assert arrived[:2] == records
     assert not town.groups(2).receiver.is_catching_up(prefix[:TABLE_SIZE])
+
+
+def test_anti_entropy_waits_for_a_snapshot_but_not_forever(monkeypatch) -> None:
+    town = GroupRing()
+    town.add(0)
+    monkeypatch.setattr(anti_entropy, "SNAPSHOT_WAIT_S", 6)
+    monkeypatch.setattr(town.groups(2).receiver, "is_catching_up", lambda _: True)
+    suffix, value = ROW + b"k\0\0\0\0", row.encode([row.cell(b"v", b"", 5)])
+    town.member(0).host.store.apply(encode(9, town.prefix, [(suffix, value)]))
+    store = town.member(2).host.store
+    assert not town.world.run(6_000, lambda: bool(store.get(town.prefix + suffix)))
+    assert town.world.run(15_000, lambda: bool(store.get(town.prefix + suffix)))
 
 
 def test_a_pass_over_many_tables_lets_others_run(monkeypatch: pytest.MonkeyPatch) -> None:

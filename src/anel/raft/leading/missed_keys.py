@@ -10,9 +10,8 @@ from anel.raft.messages import items_in, step_in
 
 MEMORY_BYTES_MAX = 4 * MIB  # Some 30,000 short keys.
 _KEY_BYTES = 90  # What Python keeps for a key, besides its bytes.
-_READ_BYTES_MAX = (
-    4 * GROUP_LOG_BYTES_MAX
-)  # A busy group does not go on reading its entries twice.
+# A busy group does not go on reading its entries twice.
+_READ_BYTES_MAX = 4 * GROUP_LOG_BYTES_MAX
 _STEP_BYTES = 128 * KIB  # Of entries in one step: about 2 ms.
 
 
@@ -27,9 +26,8 @@ class MissedKeys:
         self._log = log
         self._index = log.compacted
         self._since = self.stamp = log.compacted_stamp
-        self._stamps: (
-            dict[bytes, int] | None
-        ) = {}  # Of each key's last change; None if too many.
+        # Of each key's last change; None after giving up.
+        self._stamps: dict[bytes, int] | None = {}
         self._memory_bytes = self._read_bytes = 0
 
     @property

@@ -6,12 +6,13 @@ compaction, which later writes trigger. For a partition that is seldom written, 
 request one.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 from heapq import nlargest
 
 from anel.data import row
-from anel.data.mutation import KEY_TOKEN
+from anel.data.mutation import KEY_TOKEN, TABLE_SIZE
 from anel.limits import MIB, SMALL_WRITE_BYTES_MAX
 from anel.storage.store import RowChanges
 
@@ -47,19 +48,19 @@ class FreedRanges:
     def __init__(self, range_bytes: int) -> None:
         self._range_bytes = range_bytes
         self._ranges: dict[bytes, list[_Range]] = {}
-        self._busy: dict[
-            bytes, None
-        ] = {}  # The tokens that have freed space since the last check.
+        # The tokens that have freed space since the last check.
+        self._busy: dict[bytes, None] = {}
         self._look_ns = self.erased_bytes = 0
         self._removals: list[tuple[bytes, int, int]] = []
+        self._erased = Counter[bytes]()  # As `erased_bytes`, by table since its last removal.
 
     def tables_due(
         self, table: bytes, records: int, size_bytes: int, store_bytes: int
     ) -> list[bytes]:
         """Note a removal from a table, and return the tables that are now worth a compaction."""
-        self._removals.append((table, records, size_bytes))
+        self._removals.append((table, records, size_bytes + self._erased.pop(table, 0)))
         tables, counts, sizes = zip(*self._removals, strict=True)
-        is_small = sum(counts) < WORTH_MARKERS and sum(sizes) + self.erased_bytes < SMALL_BYTES
+        is_small = sum(counts) < WORTH_MARKERS and sum(sizes) < SMALL_BYTES
         if is_small and len(tables) < _SMALL_REMOVALS_MAX and store_bytes > WORTH_BYTES:
             return []
         self._removals = []
@@ -71,6 +72,7 @@ class FreedRanges:
                 continue
             if freed_bytes > SMALL_WRITE_BYTES_MAX and row.is_deleted(new):
                 self.erased_bytes += freed_bytes
+                self._erased[key[:TABLE_SIZE]] += freed_bytes
             token = key[: KEY_TOKEN.stop]
             self._busy[token] = None
             ranges = self._ranges.setdefault(token, [])
