@@ -1,5 +1,6 @@
 """Under test: `anel copy` from Redis, Valkey and MinIO to a standalone node, and back."""
 
+import json
 import os
 import subprocess
 import time
@@ -11,6 +12,7 @@ import psutil
 import pytest
 from botocore.exceptions import ClientError
 
+from anel import testing
 from tests.clients.copy.kit import peers, redis_data, s3_data
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.redis_data import send
@@ -156,3 +158,30 @@ def test_markers_that_hide_nothing_are_no_difference_at_minio(node):
             s3_data.write_history(original, s3_data.PLAN, history)
             copy(node[1], target, **LOGINS)
         assert ["ETag" in each for each in s3_data.entries(s3, "drafts")] == [True, False, True]
+
+
+def test_settings_that_would_change_their_meaning_are_named_and_left_out():
+    def extend(params, **_):
+        params["body"] = params["body"].replace(
+            b"</Days>", b"</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions>"
+        )
+
+    statement = s3_data.STATEMENT | {"Action": ["s3:PutObject"]}
+    policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+    with testing.cluster(1) as ring, peers.minio() as minio:
+        anel = ring.nodes[0].url("aws")  # This ring stores the policy without effect.
+        for source, target in ((anel, minio), (minio, anel)):
+            with s3_at(source) as s3:
+                if source == anel:
+                    s3.create_bucket(Bucket="plain")
+                s3.put_bucket_policy(Bucket="plain", Policy=policy)
+                output = copy(source, target, exits=1, **LOGINS)
+                assert "no effect in Anel, because of the action s3:PutObject" in output
+                assert "not set at the target" in output
+                s3.delete_bucket_policy(Bucket="plain")
+        with s3_at(minio) as s3:
+            s3.meta.events.register("before-call.s3", extend)
+            s3.put_bucket_lifecycle_configuration(
+                Bucket="plain", LifecycleConfiguration={"Rules": [s3_data.RULE]}
+            )
+        assert "MinIO's own ExpiredObjectAllVersions" in copy(minio, anel, exits=1, **LOGINS)

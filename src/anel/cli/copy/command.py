@@ -58,5 +58,7 @@ def copy(*, source_url: str, target_url: str, replace: bool, compare_only: bool)
         from anel.cli.copy.s3_copy import run
     with Report() as report:
         run(source, target, report, writes=not compare_only, replaces=replace)
+    if report.is_clean and not report.has_copied and not compare_only:
+        report.note("the target had everything already: check that the URLs name two servers")
     click.echo(report.summary())
     click.get_current_context().exit(EXIT_WELL if report.is_clean else EXIT_FAILED)

@@ -103,13 +103,11 @@ class RedisCopy:
     def _copy_database(self, number: int) -> None:
         source, target, report = self._source, self._target, self._report
         report.begin(f"copying database {number}", source.key_counts.get(number, 0))
-        if (unfinished := target.call(b"GET", UNFINISHED)) is not None:
-            try:
-                self._end_batch(msgspec.msgpack.decode(unfinished, type=list[bytes]))
-            except msgspec.DecodeError:
-                raise CommandFailed(
-                    f"the copy needs the key {_quoted(UNFINISHED)} at the target: rename that key"
-                ) from None
+        self._delete_unfinished(number)
+        if source.key_counts.get(number) and target.evicts():
+            report.note(
+                f"if database {number} does not fit, the target evicts keys, also its own"
+            )
         for names in source.scan():
             if self._replaces:
                 wanted = [name for name, _ in self._differences(names)]
@@ -127,6 +125,22 @@ class RedisCopy:
                     if key.name in errors and not self._is_past(key.expire_at_ms):
                         report.not_copied(_subject(number, key.name), errors[key.name])
             report.advance(keys=len(names))
+
+    def _delete_unfinished(self, number: int) -> None:
+        if (record := self._target.call(b"GET", UNFINISHED)) is None:
+            return
+        try:
+            names = msgspec.msgpack.decode(record, type=list[bytes])
+        except msgspec.DecodeError:
+            raise CommandFailed(
+                f"the copy needs the key {_quoted(UNFINISHED)} at the target: rename that key"
+            ) from None
+        if begun := sorted(set(names).difference(self._target.absent(names, on_error=False))):
+            listed = ", ".join(map(_quoted, begun))
+            self._report.note(
+                f"database {number}: writing these unfinished keys again: {listed}"
+            )
+        self._end_batch(begun)
 
     def _write_batch(self, keys: list[Key]) -> dict[bytes, ResponseError]:
         """Write each key whole or not at all, and return the errors by the keys' names."""

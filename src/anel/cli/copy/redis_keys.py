@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from redis import ResponseError
 
-from anel.cli.copy.redis_server import Command, Server, checked
+from anel.cli.copy.redis_server import Command, Server
 
 T = TypeVar("T")
 Element: TypeAlias = tuple[bytes, ...]
@@ -118,38 +118,42 @@ def id_after(entries: Sequence[Any], count: int) -> int | None:
 
 def describe(server: Server, names: Sequence[bytes]) -> list[Key]:
     """Return the named keys that exist."""
-    types = server.pipeline([(b"TYPE", name) for name in names])
     verb, base_ms = (b"PEXPIRETIME", 0) if server.is_7_or_later else (b"PTTL", server.now_ms())
-    expiries = server.pipeline([(verb, name) for name in names])
-    keys = []
-    for name, type_, expiry in zip(names, types, expiries, strict=True):
-        if type_ == b"none" or expiry == -2:
-            continue
-        try:
-            if checked(type_) not in _LENGTHS:
-                raise ResponseError(f"its type {type_.decode()} is not supported")
-            keys.append(
-                Key(server, name, type_, None if checked(expiry) < 0 else base_ms + expiry)
-            )
-        except ResponseError as error:
-            keys.append(Key(server, name, error=error))
-    _measure(server, [key for key in keys if key.error is None])
-    return keys
+    # Most keys are strings, and STRLEN tells both that and their size.
+    replies = server.pipeline([(each, name) for name in names for each in (b"STRLEN", verb)])
+    keys, collections = [], []
+    for name, (length, expiry) in zip(names, _pairs(replies), strict=True):
+        if isinstance(expiry, ResponseError):
+            keys.append(Key(server, name, error=expiry))
+        elif expiry != -2:
+            expire_at_ms = None if expiry == -1 else base_ms + expiry
+            if isinstance(length, int):
+                keys.append(Key(server, name, b"string", expire_at_ms, length, length))
+            else:
+                collections.append(Key(server, name, expire_at_ms=expire_at_ms))
+    types = server.pipeline([(b"TYPE", key.name) for key in collections])
+    for key, type_ in zip(collections, types, strict=True):
+        if isinstance(type_, ResponseError):
+            key.error = type_
+        elif type_ in _LENGTHS:
+            key.type = type_
+        elif type_ != b"none":
+            key.error = ResponseError(f"its type {type_.decode()} is not supported")
+    _measure(server, [key for key in collections if key.type])
+    return keys + [key for key in collections if key.type or key.error is not None]
 
 
 def _measure(server: Server, keys: list[Key]) -> None:
-    lengths = server.pipeline([(_LENGTHS[key.type], key.name) for key in keys])
-    for key, length in zip(keys, lengths, strict=True):
+    commands: list[Command] = []
+    for key in keys:
+        commands.append((_LENGTHS[key.type], key.name))
+        commands.append((b"MEMORY", b"USAGE", key.name, b"SAMPLES", b"%d" % PAGE_ELEMENTS))
+    for key, (length, usage) in zip(keys, _pairs(server.pipeline(commands)), strict=True):
         if isinstance(length, ResponseError):
             key.error = length
         else:
-            key.length = key.size_bytes = length
-    collections = [key for key in keys if key.type != b"string"]
-    samples = b"SAMPLES", b"%d" % PAGE_ELEMENTS
-    usages = server.pipeline([(b"MEMORY", b"USAGE", key.name, *samples) for key in collections])
-    for key, usage in zip(collections, usages, strict=True):
-        stored = usage if isinstance(usage, int) else key.length * _ASSUMED_ELEMENT_BYTES
-        key.size_bytes = stored + key.length * _ELEMENT_OVERHEAD_BYTES
+            stored = usage if isinstance(usage, int) else length * _ASSUMED_ELEMENT_BYTES
+            key.length, key.size_bytes = length, stored + length * _ELEMENT_OVERHEAD_BYTES
 
 
 def read_values(server: Server, keys: Sequence[Key]) -> list[Value]:
@@ -241,7 +245,7 @@ def _parse_page(key: Key, cursor: int, count: int, reply: Any) -> Page:
     return Page(elements, cursor + count if cursor + count < key.length else None)
 
 
-def _pairs(words: list[bytes]) -> Iterator[Element]:
+def _pairs(words: list[T]) -> Iterator[tuple[T, T]]:
     return zip(words[::2], words[1::2], strict=True)
 
 

@@ -1,4 +1,4 @@
-"""A connection to one Redis server of a copy. It never sends a command twice."""
+"""A connection to one Redis server of a copy. It never runs a command twice."""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -72,6 +72,11 @@ class Server:
                 f"{self.endpoint} runs in {mode} mode, so it does not hold all keys: name a "
                 "sentinel's primary, or move a cluster with RedisShake"
             )
+        self._prefers_multi = (
+            "anel_version" in info and self._exchange([(b"MULTI",), (b"EXEC",)])[1] == []
+        )
+        if info.get("master_link_status") == "down":
+            raise CommandFailed(f"{self.endpoint} is a replica that has lost its primary")
         self.run_id = info.get("run_id")
         # Anel's INFO may be some seconds old, so the usual databases are scanned in any case.
         self.key_counts = dict.fromkeys(range(_USUAL_DATABASES), 0) | {
@@ -101,6 +106,18 @@ class Server:
 
     def pipeline(self, commands: Sequence[Command]) -> list[Any]:
         """Return the reply to each command, or a `ResponseError` if that command was refused."""
+        # Anel runs a MULTI as one program, which takes half the CPU or less. Only GET has a
+        # faster path. An EXEC that is refused has run nothing.
+        gets = sum(command[0] == b"GET" for command in commands)
+        if len(commands) > 1 and self._prefers_multi and 2 * gets < len(commands):
+            *_, replies = self._exchange([(b"MULTI",), *commands, (b"EXEC",)])
+            if isinstance(replies, list):
+                return [
+                    self._refusal(r) if isinstance(r, ResponseError) else r for r in replies
+                ]
+        return self._exchange(commands)
+
+    def _exchange(self, commands: Sequence[Command]) -> list[Any]:
         try:
             self._connection.send_packed_command(self._connection.pack_commands(commands))
             return [self._reply() for _ in commands]
@@ -113,12 +130,16 @@ class Server:
     def _reply(self) -> Any:
         try:
             return self._connection.read_response()
-        except (OutOfMemoryError, ReadOnlyError):
-            raise
         except ResponseError as error:
-            if str(error).startswith(_SERVER_ERRORS):
-                raise
-            return ResponseError(f"the {self.endpoint.side} answered: {error}")
+            return self._refusal(error)
+
+    def _refusal(self, error: ResponseError) -> ResponseError:
+        """Return the error of one command, or raise it if it concerns the whole server."""
+        if isinstance(error, OutOfMemoryError | ReadOnlyError) or str(error).startswith(
+            _SERVER_ERRORS
+        ):
+            raise interruption(f"{self.endpoint} failed: {error}") from error
+        return ResponseError(f"the {self.endpoint.side} answered: {error}")
 
     def select(self, database: int) -> bool:
         """Switch to a database, and return whether the server has it."""
@@ -149,6 +170,11 @@ class Server:
             for name, reply in zip(names, replies, strict=True)
             if reply == 0 or (on_error and reply != 1)
         ]
+
+    def evicts(self) -> bool:
+        """Return whether the selected database evicts keys when it is full."""
+        lines = self.call(b"INFO", b"memory").splitlines()
+        return b"maxmemory:0" not in lines and b"maxmemory_policy:noeviction" not in lines
 
     def libraries(self) -> dict[bytes, bytes]:
         """Return the code of each library of functions."""

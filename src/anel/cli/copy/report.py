@@ -15,7 +15,9 @@ _ERASE_LINE = "\r\x1b[K"
 
 
 def interruption(reason: str) -> CommandFailed:
-    return CommandFailed(f"{reason.rstrip('.')}. To continue, run the same command again.")
+    return CommandFailed(
+        f"{reason.rstrip('.')}. To continue, run the same command again before clients use the target."
+    )
 
 
 def _counted(count: int, noun: str) -> str:
@@ -74,6 +76,10 @@ class Report:
     @property
     def is_clean(self) -> bool:
         return not self._counts["differs"] and not self._counts["not copied"]
+
+    @property
+    def has_copied(self) -> bool:
+        return self._counts["copied"] > 0
 
     def summary(self) -> str:
         counts = self._counts

@@ -39,6 +39,8 @@ from anel.cli.copy.s3_settings import (
     canonical,
 )
 from anel.cli.failures import CommandFailed
+from anel.doors.aws.s3.errors import S3Error
+from anel.doors.aws.s3.public.policy import UnenforcedError, grants_in
 
 # Tells the next run that this one has enabled versioning only to write the histories.
 _SUSPEND_TAG = {"Key": "anel-copy", "Value": "suspend versioning when finished"}
@@ -81,6 +83,10 @@ def _bucket_pairs(
     wanted = {target.endpoint.part or name: name for name in source.buckets()}
     if source.endpoint.part and not wanted:
         raise CommandFailed(f"{source.endpoint} has no bucket {source.endpoint.part}")
+    if source.is_minio:
+        report.note(
+            "MinIO does not list a/b while an object a exists; such objects stay behind"
+        )
     present = set(target.buckets())
     for name in sorted(present - wanted.keys()):
         report.differs(f"bucket {name}", EXTRA)
@@ -112,11 +118,16 @@ class BucketCopy:
         self._target_has_conditions = True
         self._refused_classes: set[str] = set()
         self._objects_agree = True
+        self._has_public_objects = False
 
     def copy_objects(self) -> None:
         self._restore_suspension()
         self._copy_settings(s3_settings.FIRST)
         self._for_each_key("copying", self._copy_key, self._report.not_copied)
+        if self._has_public_objects:
+            self._report.applied(
+                f"{self._subject}, objects' ACLs", "public-read, as at the source"
+            )
         self._restore_suspension()
         self._copy_settings([VERSIONING])
 
@@ -161,19 +172,32 @@ class BucketCopy:
                     continue
                 if obstacle:
                     raise RefusalError(obstacle)
-                if "Grants" in wanted:
-                    raise RefusalError("only the ACL public-read can be copied")
-                if setting in (POLICY, s3_settings.ACL) and self._has_lost_block():
-                    raise RefusalError("the target lacks the source's public access block")
+                self._check_same_effect(setting, wanted)
                 setting.write(self._target.client, self._target.name, wanted)
             except (ClientError, RefusalError) as error:
                 self._report.not_copied(subject, reason_of(error))
             else:
                 self._report.applied(subject, _text(wanted))
 
-    def _has_lost_block(self) -> bool:
-        wanted, present = map(_blocked, self._documents(BLOCK))
-        return not wanted <= present
+    def _check_same_effect(self, setting: Setting, document: Json) -> None:
+        """Refuse a document that would mean something else at the target."""
+        source, target = self._source, self._target
+        if "Grants" in document:
+            raise RefusalError("only the ACL public-read can be copied")
+        if "Extensions" in document:
+            raise RefusalError(f"it has MinIO's own {', '.join(document['Extensions'])}")
+        if setting in (POLICY, s3_settings.ACL):
+            wanted, present = map(_blocked, self._documents(BLOCK))
+            if not wanted <= present:
+                raise RefusalError("the target lacks the source's public access block")
+        # A ring may store these without effect. Another server would enforce them.
+        if setting in (POLICY, s3_settings.ENCRYPTION) and source.is_anel() != target.is_anel():
+            if setting is not POLICY:
+                raise RefusalError("Anel does not encrypt buckets")
+            try:
+                grants_in(json.dumps(document).encode(), target.name)
+            except (UnenforcedError, S3Error) as error:
+                raise RefusalError(f"it has no effect in Anel, because of {error}") from error
 
     def _enable_versioning(self) -> None:
         with self._versioning_lock:
@@ -244,9 +268,7 @@ class BucketCopy:
                 problem = reason_of(error)
                 if status_of(error) == _FULL_STATUS or code_of(error) == "QuotaExceeded":
                     raise
-                if status_of(error) == 501 and not attempt:
-                    self._target_has_conditions = False
-                elif status_of(error) not in _TRANSIENT_STATUSES:
+                if status_of(error) not in _TRANSIENT_STATUSES:
                     break
         return problem
 
@@ -259,6 +281,10 @@ class BucketCopy:
             equal < len(present) and not self._replaces
         ):
             return
+        for version in wanted[equal:] if present[equal:] else ():
+            if not version.is_marker:
+                with self._source.open(version):
+                    pass  # Nothing is deleted unless its replacement can be read.
         self._enable_versioning()
         target = self._target
         if self._target_versioning:  # Otherwise the write itself replaces the object.
@@ -278,12 +304,21 @@ class BucketCopy:
 
     def _copy_version(self, version: Version, current_etag: str) -> str:
         """Write a version on top of the target's current one, and return its ETag."""
-        source, client = self._source, self._target.single_shot
-        where = {"Bucket": self._target.name, "Key": version.key}
         # The condition stops a write of an earlier attempt that arrives late.
         condition = {"IfMatch": current_etag} if current_etag else {"IfNoneMatch": "*"}
-        if not self._target_has_conditions:
-            condition = {}
+        if self._target_has_conditions:
+            try:
+                return self._upload(version, condition)
+            except ClientError as error:
+                if status_of(error) != 501:
+                    raise
+        etag = self._upload(version, {})
+        self._target_has_conditions = False
+        return etag
+
+    def _upload(self, version: Version, condition: Json) -> str:
+        source, client = self._source, self._target.single_shot
+        where = {"Bucket": self._target.name, "Key": version.key}
         part_bytes = s3_objects.PUT_BYTES_MAX
         with source.open(version, with_acl=version.is_current) as content:
             headers = self._headers_for(content)
@@ -304,7 +339,7 @@ class BucketCopy:
                 if code_of(error) != "InvalidStorageClass" or STORAGE_CLASS not in headers:
                     raise
                 self._refused_classes.add(headers[STORAGE_CLASS])  # The comparison names it.
-                return self._copy_version(version, current_etag)
+                return self._upload(version, condition)
         parts = []
         for number, start in enumerate(range(0, version.size, part_bytes), 1):
             span = range(start, min(start + part_bytes, version.size))
@@ -324,6 +359,7 @@ class BucketCopy:
             del headers[STORAGE_CLASS]
         if PUBLIC_READ in content.grants and not self._source_blocks_acls:
             headers["x-amz-acl"] = "public-read"
+            self._has_public_objects = True
         return headers
 
     @cached_property

@@ -6,7 +6,9 @@ from contextlib import closing, contextmanager, suppress
 from email.errors import HeaderParseError
 from email.header import decode_header, make_header
 from hashlib import sha256
+from heapq import merge
 from itertools import groupby
+from operator import itemgetter
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -78,7 +80,7 @@ class Content(NamedTuple):
     headers: dict[str, str]
     tags: dict[str, str]
     grants: list[str]
-    lock: dict[str, Any]
+    left_behind: Json
 
     def upload_headers(self) -> dict[str, str]:
         tagging = {"x-amz-tagging": urlencode(self.tags, quote_via=quote)} if self.tags else {}
@@ -91,7 +93,7 @@ class Content(NamedTuple):
             digest.update(data)
         headers = {name: _decoded(text) for name, text in self.headers.items()}
         facts = {"bytes": digest.digest(), "tags": self.tags, "ACL": self.grants}
-        return facts | {"object lock": self.lock} | headers
+        return facts | self.left_behind | headers
 
 
 class Bucket:
@@ -99,7 +101,11 @@ class Bucket:
         self.client, self.single_shot, self.name = server.client, server.single_shot, name
         self.is_minio = server.is_minio
         self._report = report
-        self._may_read_tags = False
+        self._shows_tag_count = server.is_minio
+
+    def is_anel(self) -> bool:
+        owner = optional(self.client.get_bucket_acl, Bucket=self.name).get("Owner", {})
+        return bool(owner.get("DisplayName") == "anel")
 
     def versioning(self) -> str:
         return str(VERSIONING.read(self.client, self.name).get("Status", ""))
@@ -140,15 +146,16 @@ class Bucket:
                 if name.startswith(_USER) or (name in _HEADERS and text not in ("", "STANDARD"))
             }
             tags, grants = [], []
-            # AWS hides the count from a reader who may not see tags, so ask at least once.
-            if response.get("TagCount") or not self._may_read_tags:
+            # Some servers omit the count, as does AWS for a reader who may not see tags.
+            if response.get("TagCount") or not self._shows_tag_count:
                 tags = optional(client.get_object_tagging, **where).get("TagSet", [])
-                self._may_read_tags = True
+                self._shows_tag_count |= "TagCount" in response
             if with_acl and not self.is_minio:  # MinIO has no ACLs.
                 grants = grants_of(optional(client.get_object_acl, **where))
             lock = {name: response[name] for name in response if name.startswith("ObjectLock")}
+            left_behind = {"object lock": lock, "hidden metadata": response.get("MissingMeta")}
             by_name = {tag["Key"]: tag["Value"] for tag in tags}
-            yield Content(Body(stream, self._report), headers, by_name, grants, lock)
+            yield Content(Body(stream, self._report), headers, by_name, grants, left_behind)
 
     def abort_uploads(self, key: str) -> None:
         listed = self.client.list_multipart_uploads(Bucket=self.name, Prefix=key)
@@ -197,10 +204,16 @@ def _in_order(page: Json) -> list[Json]:
     versions, markers = page.get("Versions", []), page.get("DeleteMarkers", [])
     by_kind = {b"Version": iter(versions), b"DeleteMarker": iter(markers)}
     entries = [next(by_kind[kind]) for kind in page["Order"]]
-    if len(list(groupby(page["Order"]))) == 2:
-        # The server may have put all markers apart, so only the times tell the order.
-        entries.sort(key=lambda entry: (entry["IsLatest"], entry["LastModified"]), reverse=True)
-    return entries
+    if len(list(groupby(page["Order"]))) != 2:
+        return entries
+    # The server may have put all markers apart, so only their times tell where they belong.
+    by_key: dict[str, dict[bool, list[Json]]] = {}
+    for entry in entries:
+        by_key.setdefault(entry["Key"], {}).setdefault("Size" in entry, []).append(entry)
+    age = itemgetter("IsLatest", "LastModified")
+    return [
+        e for kinds in by_key.values() for e in merge(*kinds.values(), key=age, reverse=True)
+    ]
 
 
 def _as_utf_8(header: str) -> str:

@@ -19,6 +19,9 @@ Json: TypeAlias = dict[str, Any]
 THREADS = 8  # Enough to hide round trips and fsyncs; boto3 then keeps one core busy.
 ATTEMPTS = 5
 _UNSUPPORTED = (405, 501)
+_MINIO_MEMBERS = re.compile(
+    rb"<(ExcludedPrefixes|ExcludeFolders|ExpiredObjectAllVersions|DelMarkerExpiration)>(?!false|</)"
+)
 _LISTED = re.compile(rb"<(Version|DeleteMarker)[ >]")
 
 
@@ -139,6 +142,8 @@ def _session() -> Any:
     session.events.register("provide-client-params.s3", _take_headers)
     session.events.register("before-call.s3", _add_headers)
     session.events.register("before-parse.s3.ListObjectVersions", _keep_order)
+    for operation in ("GetBucketVersioning", "GetBucketLifecycleConfiguration"):
+        session.events.register(f"before-parse.s3.{operation}", _name_extensions)
     return session
 
 
@@ -153,6 +158,12 @@ def _add_headers(params: Json, context: Json, model: Any, **_: object) -> None:
         # Older servers demand this checksum of a setting, and boto3 sends only CRC32.
         digest = md5(body.encode() if isinstance(body, str) else body, usedforsecurity=False)
         params["headers"]["Content-MD5"] = b64encode(digest.digest()).decode()
+
+
+def _name_extensions(response_dict: Json, customized_response_dict: Json, **_: object) -> None:
+    # boto3 drops the members that only MinIO has, which would change a setting's meaning.
+    if names := set(_MINIO_MEMBERS.findall(response_dict["body"])):
+        customized_response_dict["Extensions"] = sorted(name.decode() for name in names)
 
 
 def _keep_order(response_dict: Json, customized_response_dict: Json, **_: object) -> None:

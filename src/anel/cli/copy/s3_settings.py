@@ -53,11 +53,12 @@ TAGS = Setting("tags", "bucket_tagging", "Tagging")
 BLOCK = Setting("public access block", "public_access_block")
 POLICY = Setting("policy", "bucket_policy", "Policy")
 ACL = Setting("ACL", "bucket_acl")
+ENCRYPTION = Setting("encryption", "bucket_encryption")
 FIRST = (
     BLOCK,
     TAGS,
     Setting("ownership controls", "bucket_ownership_controls"),
-    Setting("encryption", "bucket_encryption"),
+    ENCRYPTION,
     Setting("CORS rules", "bucket_cors", "CORSConfiguration"),
 )
 # These would publish, announce or delete objects while they are copied and compared.

@@ -75,9 +75,9 @@ def fill(url):
 
 
 def fill_many(url, count, list_bytes):
-    """Write `count` keys, of which a third expire, and a list `backlog` into database 3."""
+    """Spread keys over databases 0 to 7, and put the list `backlog` into database 3."""
     random = Random(1)
-    forms = ["SET K V"] * 14 + ["HSET K a V b 2", "HSET K V 1", "RPUSH K V b c", "SADD K V b"]
+    forms = ["SET K V"] * 34 + ["HSET K a V b 2", "HSET K V 1", "RPUSH K V b c", "SADD K V b"]
     forms += ["ZADD K 0.1 V 2 b", "XADD K 1-1 f V"]
     with connect(url) as client, client.pipeline(transaction=False) as pipe:
         for n in range(count):
@@ -86,7 +86,7 @@ def fill_many(url, count, list_bytes):
             if n % 3 == 0:
                 pipe.pexpireat(f"key:{n}", LATER_MS + n)
             if n % 1000 == 0:
-                pipe.execute()
+                pipe.execute_command("SELECT", n // 1000 % 8).execute()
         pipe.execute()
     with connect(url, 3) as client:
         for _ in range(list_bytes // 100_000):
@@ -107,7 +107,7 @@ def snapshot(url):
 
 def _read(client, names):
     def ask(forms):
-        pipe = client.pipeline(transaction=False)
+        pipe = client.pipeline()
         for name, form in zip(names, forms, strict=True):
             pipe.execute_command(*(name if word == "K" else word for word in form.split()))
         return pipe.execute()

@@ -117,23 +117,24 @@ def fill(s3):
 def fill_many(s3, size_bytes):
     """Write the bucket `many`: a quarter is one multipart upload, and 128 keys have histories."""
     random = Random(1)
+    block = random.randbytes(100_003)  # Repeating it is far cheaper than drawing every byte.
+
+    def body(size):
+        return (random.randbytes(8) + block) * (size // len(block) + 1)
+
     s3.create_bucket(Bucket="many")
     set_versioning(s3, "many")
     for n in range(128):
         where = {"Bucket": "many", "Key": f"{n:03}/key"}
         for version in range(3):
-            s3.put_object(
-                **where, Body=random.randbytes(size_bytes // 512), Tagging=f"v={version}"
-            )
+            s3.put_object(**where, Body=body(size_bytes // 512), Tagging=f"v={version}")
             if n % 4 == version:
                 s3.delete_object(**where)
     where = {"Bucket": "many", "Key": "064/film"}
     where["UploadId"] = s3.create_multipart_upload(**where, Tagging="v=0")["UploadId"]
     parts = []
     for number in range(1, 5):
-        sent = s3.upload_part(
-            **where, PartNumber=number, Body=random.randbytes(size_bytes // 16)
-        )
+        sent = s3.upload_part(**where, PartNumber=number, Body=body(size_bytes // 16))
         parts.append({"PartNumber": number, "ETag": sent["ETag"]})
     s3.complete_multipart_upload(**where, MultipartUpload={"Parts": parts})
 
