@@ -190,9 +190,8 @@ class _ParityWriter:
         self, store: RocksStore, live: Path, loop: asyncio.AbstractEventLoop, thread: SyncThread
     ) -> None:
         self._store, self._live, self._loop, self._thread = store, live, loop, thread
-        self._complete_at_ns = (
-            0  # The folder's time of modification when no table lacked parity.
-        )
+        # The folder's time of modification when no table lacked parity.
+        self._complete_at_ns = 0
         self._has_room, self._has_warned, self._is_stopped = True, False, False
         self._wait(None)
 

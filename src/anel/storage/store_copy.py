@@ -159,7 +159,8 @@ class StoreCopy:
                 rows = family.iter(options)
                 rows.seek(start)
                 while rows.valid():
-                    yield (last := rows.key()), rows.value()
+                    yield (key := rows.key()), rows.value()
+                    last = key
                     rows.next()
                 rows.status()  # Raises where it ended at a corrupt block or an absent table.
                 return

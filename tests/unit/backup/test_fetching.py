@@ -2,7 +2,7 @@
 
 import re
 import tempfile
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
 from random import Random
 
@@ -21,9 +21,9 @@ from anel.data.schema.schema import REDIS_TABLE_ID, encode
 from anel.doors.kit.backups.objects import Wanted
 from anel.doors.resp.databases import DATABASES
 from anel.doors.resp.layout import string_row
-from anel.errors import CommandFailed
+from anel.errors import CommandFailed, CorruptData
 from tests.kit.targets import chunk, name_of
-from tests.unit.backup.test_backup_set import PLAIN, put, schema
+from tests.unit.backup.test_backup_set import PLAIN, prefix, put, schema
 from tests.unit.backup.test_salvage import ROWS, Node, fresh, read
 
 CHUNK_BYTES = 16 << 10
@@ -33,7 +33,7 @@ def send(node, top):
     """Back a node up into `top`/target, in small chunks, and return those chunks."""
     backup(str(node.home), None, str(folder := top / "backup"), as_json=True)
     files, chunks = {}, {}
-    for path in filter(Path.is_file, folder.rglob("*")):
+    for path in filter(Path.is_file, folder.rglob("[!.]*")):
         data = path.read_bytes()
         pieces = [data[at : at + CHUNK_BYTES] for at in range(0, len(data), CHUNK_BYTES)]
         files[str(path.relative_to(folder))] = list(map(chunk, pieces))
@@ -90,3 +90,18 @@ def test_a_bad_chunk_is_refused_with_a_command_that_saves_the_rest(
     rows = read(tmp_path / "saved")[0]
     assert rows.items() < (ROWS | {b"new": fresh(0)}).items()
     assert len(rows) > 200
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_a_bad_chunk_fails_a_read_on_demand_only_without_other_copies(tmp_path, members):
+    for number in range(members):
+        chunks = send(Node(tmp_path, number, members), tmp_path)
+    first = ROWS[min(ROWS, key=lambda key: prefix(PLAIN, key))]
+    (tmp_path / "target" / name_of(next(it for it in chunks if first[50:80] in it))).unlink()
+    with (
+        local_backup(str(tmp_path / "target"), on_demand=True) as local,
+        closing(BackupSet(local.folder, local.fetch)) as found,
+        pytest.raises(CorruptData) if members == 1 else nullcontext(),
+    ):
+        assert len(list(found.records(PLAIN))) == len(ROWS)
+        assert found.passed_over

@@ -1,5 +1,6 @@
 """`anel salvage` on real stores: which of them it reads, what it says, and what it refuses."""
 
+import errno
 import math
 import shutil
 from contextlib import closing
@@ -184,6 +185,23 @@ def test_sound_parity_rebuilds_one_stripe_of_a_table(node, places, in_parity, is
     assert (answer["is_whole"], answer["is_installed"]) == (is_whole, bool(places))
     assert files_in(Path(answer.get("set_aside", node.live))) == original
     assert node.rows() == ROWS if is_whole else node.rows().items() < ROWS.items()
+
+
+def test_an_unreadable_table_does_not_keep_older_ones_from_their_parity(
+    node, monkeypatch, caplog
+):
+    *older, newest = sorted(node.live.glob("db/*.sst"))
+
+    def open_file(path, *given, sound=Path.open, **options):
+        if path == newest:
+            raise OSError(errno.EIO, "Input/output error")
+        return sound(path, *given, **options)
+
+    monkeypatch.setattr(Path, "open", open_file)
+    update_parity(node.live, math.inf, lambda: True)
+    assert newest.name in caplog.text
+    assert (node.live / "parity" / older[0].stem).stat().st_size > STRIPE_BYTES
+    assert update_parity(node.live, math.inf, lambda: False)
 
 
 def test_rows_beyond_those_that_are_named_stay_lost_and_are_counted(node, monkeypatch):

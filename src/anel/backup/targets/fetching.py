@@ -137,7 +137,8 @@ class _Copy:
         self._refuse_fault(_FETCH_ALL)
 
     def fetch_bytes(self, file: Path, needed: slice) -> bool:
-        if (path := file.relative_to(self._folder).as_posix()) not in self._entry.files:
+        """Implement `Fetch`. A bad chunk stays zeros, so that other copies can stand in."""
+        if not self._entry.files.get(path := file.relative_to(self._folder).as_posix()):
             return False  # A part file that its node had lost, which its reader reports.
         pieces = list(self._entry.pieces_of(path))
         start, end, _ = needed.indices(self._size_of(path))
@@ -150,7 +151,9 @@ class _Copy:
                 self._create(path)
                 size_bytes = sum(each.chunk.size for each in absent)
                 Step("fetching").run(self._fetch_piece, absent, size_bytes)
-            self._refuse_fault(_FETCH_ALL)
+            if self._fault:
+                tell(f"if no other copy has its rows, {_FETCH_ALL}")
+                self._fault = ""
             self._fetched.update(absent)
         return bool(absent)
 

@@ -11,6 +11,7 @@ Source: decision 0146.
 """
 
 import errno
+import logging
 import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -25,6 +26,9 @@ from anel.system.files import sync_file
 PARITY = "parity"
 STRIPE_BYTES = 16 * KIB  # Four sectors or a page of flash, and 0.2 % of a full table.
 _CRC_BYTES = 4
+_WRITING_S_MAX = 600  # No flush or compaction leaves its table untouched for so long.
+
+_log = logging.getLogger("anel.storage")
 
 
 def update_parity(live: Path, written_before_s: float, may_write: Callable[[], bool]) -> bool:
@@ -39,34 +43,43 @@ def update_parity(live: Path, written_before_s: float, may_write: Callable[[], b
         if not may_write():
             break
         with suppress(FileNotFoundError):  # A compaction has replaced it.
-            if (table := live / "db" / name).stat().st_mtime < written_before_s:
-                _write_parity(table, folder / table.stem)
+            table = live / "db" / name
+            overdue_s = written_before_s - table.stat().st_mtime
+            if overdue_s > 0 and (parity := _parity_of(table, overdue_s)) is not None:
+                check_inodes(folder)
+                (new := folder / f"{table.stem}.new").write_bytes(parity)
+                sync_file(new)
+                new.replace(folder / table.stem)
     return not lacking
 
 
-def _write_parity(table: Path, target: Path) -> None:
+def _parity_of(table: Path, overdue_s: float) -> bytes | None:
+    """Return None while RocksDB is writing a table, and b"" if the table is damaged already."""
     xor, crcs, end = 0, [], b""
-    with table.open("rb") as file:
-        while stripe := file.read(STRIPE_BYTES):
-            xor ^= int.from_bytes(stripe, "little")
-            crcs.append(_crc(stripe))
-            end = end[-len(MAGIC) :] + stripe[-len(MAGIC) :]
-    if end.endswith(MAGIC):  # Otherwise RocksDB is still writing it.
-        check_inodes(target.parent)
-        new = target.with_suffix(".new")
-        new.write_bytes(xor.to_bytes(STRIPE_BYTES, "little") + b"".join(crcs))
-        sync_file(new)
-        new.replace(target)
+    try:
+        with table.open("rb") as file:
+            while stripe := file.read(STRIPE_BYTES):
+                xor ^= int.from_bytes(stripe, "little")
+                crcs.append(_crc(stripe))
+                end = end[-len(MAGIC) :] + stripe[-len(MAGIC) :]
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+    else:
+        if end.endswith(MAGIC):
+            return xor.to_bytes(STRIPE_BYTES, "little") + b"".join(crcs)
+        if overdue_s < _WRITING_S_MAX:
+            return None
+    _log.warning("%s gets no parity, because it cannot be read to its end", table)
+    return b""
 
 
 def rebuilt(table: Path) -> bytes | None:
     """Return a table's original bytes, if exactly one stripe is bad and its parity is sound."""
     if not (path := table.parent.with_name(PARITY) / table.stem).exists():
         return None
-    parity, stripes = (
-        b"".join(read_blocks(path, STRIPE_BYTES)),
-        list(read_blocks(table, STRIPE_BYTES)),
-    )
+    parity = b"".join(read_blocks(path, STRIPE_BYTES))
+    stripes = list(read_blocks(table, STRIPE_BYTES))
     crcs = [parity[at : at + _CRC_BYTES] for at in range(STRIPE_BYTES, len(parity), _CRC_BYTES)]
     if len(crcs) != len(stripes):
         return None
