@@ -45,7 +45,7 @@ class DeclaredBucket(_Table, frozen=True):
     """
 
     limit: int | str = 0
-    public: bool | list[str] | None = None
+    public: bool | list[Annotated[str, msgspec.Meta(min_length=1)]] | None = None
     versioning: bool | None = None
     expire_days: int | dict[str, int] | None = None
     expire_versions_days: int | None = None

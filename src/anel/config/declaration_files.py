@@ -30,7 +30,6 @@ from anel.printable import decode_text
 _BUCKET_OPTION = re.compile(
     r"(public|versioning)|(expire_(?:versions_)?days)=([0-9]{1,9})|limit=(.+)"
 )
-_TABLE = re.compile(r"[\w.-]{3,255}( *: *[^:\s]+){1,2}", re.ASCII)
 
 
 def read_declaration(settings: Declare) -> Declaration:
@@ -104,10 +103,11 @@ def _add_names(part: Declaration, details: dict[str, Any]) -> None:
                 f"{KAFKA_TOPIC_PARTITIONS_MAX} partitions"
             )
         add("kafka_topic", name, DeclaredKafkaTopic(int(count or 0)), has_details=bool(colon))
-    for name, *keys in listed_tables(part):
+    for text in part.dynamodb_tables:
+        name, *keys = text.split(":")
         if not 1 <= len(keys) <= 2:
             raise ConfigurationError(
-                f"declare.dynamodb_tables has {':'.join([name, *keys])!r}; accepted: "
+                f"declare.dynamodb_tables has {text!r}; accepted: "
                 "NAME:PARTITION_KEY or NAME:PARTITION_KEY:SORT_KEY"
             )
         add("dynamodb_table", name, _table_with(keys), has_details=True)
@@ -126,22 +126,6 @@ def _bucket_with(text: str, options: list[str]) -> DeclaredBucket:
             {switch: True} if switch else {period: int(days)} if period else {"limit": limit}
         )
     return DeclaredBucket(**given)
-
-
-def listed_tables(part: Declaration) -> list[list[str]]:
-    """Return the name and the keys of each table in `dynamodb_tables`.
-
-    A key's name may hold any character. So lines are taken for tables, and spaces are dropped, only
-    if every line then is a valid table.
-    """
-    tables = []
-    for text in part.dynamodb_tables:
-        lines = list(filter(None, map(str.strip, text.splitlines())))
-        if lines and all(map(_TABLE.fullmatch, lines)):
-            tables += [line.replace(" ", "").split(":") for line in lines]
-        else:
-            tables.append(text.split(":"))
-    return tables
 
 
 def _table_with(keys: list[str]) -> dict[str, Any]:

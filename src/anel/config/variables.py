@@ -18,7 +18,7 @@ _TRUTHS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(
 _SIZE_SETTING = re.compile(r"_bytes(_|$)")
 # Those of commands and of deploy/, and those that Kubernetes sets for a service named anel or anel-*.
 _OF_OTHERS = re.compile(
-    r"ANEL_(USER|PASSWORD_FILE|IMAGE|PROXY_\w+|(\w+_)?(SERVICE_(HOST|PORT\w*)|PORT_\d\w+))"
+    r"ANEL_(USER|PASSWORD_FILE|IMAGE|(PROXY|SOURCE|TARGET)_\w+|(\w+_)?(SERVICE_(HOST|PORT\w*)|PORT_\d\w+))"
 )
 
 
@@ -33,7 +33,7 @@ def value_in(text: str, path: str, wanted: Any) -> object:
         ValueError: It is not a number. The message says what is accepted.
     """
     word = text.strip().lower()
-    # A line break may be part of a DynamoDB key's name: see `listed_tables`.
+    # A line break may be part of a DynamoDB key's name, and so only gets a warning.
     separator = "," if path == "declare.dynamodb_tables" else "[,\n]"
     items = [part.strip() for part in re.split(separator, text) if part.strip()]
     try:

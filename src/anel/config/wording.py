@@ -1,5 +1,7 @@
 """Helpers that phrase the error messages about a node's settings."""
 
+import re
+
 _TYPES = {
     "int": "a whole number",
     "float": "a number",
@@ -20,6 +22,7 @@ def did_you_mean(name: str, known: list[str], likeness: float = 0.6) -> str:
 
 def in_plain_words(text: str) -> str:
     """Reword a message of msgspec: "Expected `int`" becomes "expected a whole number"."""
+    text = re.sub(r"`\w+( \| \w+)+`", lambda union: union[0].replace(" | ", "` or `"), text)
     for word, meaning in _TYPES.items():
         text = text.replace(f"`{word}`", meaning)
     return text[0].lower() + text[1:]

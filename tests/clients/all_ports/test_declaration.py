@@ -367,7 +367,7 @@ def test_an_edited_declaration_changes_nothing_until_its_commands_are_run(tmp_pa
             ("max_receives = 3", "max_receives = 4"),
             ("Delivery = true", "Delivery = false"),
             ('["lamp"]', '["chair"]'),
-            ("colour text,", "colour text, watts int,"),
+            ("colour text,", "colour text MASKED WITH DEFAULT, watts int,"),
             ("'a;b'", "'c' AND default_time_to_live = 60"),
             ("carts:user:item", "carts:user"),
         ):
@@ -393,6 +393,12 @@ def test_an_edited_declaration_changes_nothing_until_its_commands_are_run(tmp_pa
             assert {"VersionId", "Expiration"} <= s3.put_object(Bucket="photos", Key="b").keys()
             assert "Expiration" not in s3.put_object(Bucket="media", Key="tmp/b")
             assert s3.get_bucket_versioning(Bucket="media")["Status"] == "Suspended"
+            s3.put_bucket_acl(Bucket="photos", ACL="public-read")
+            assert "IgnorePublicAcls=true" in differences(node, "bucket photos")[0]
+            s3.put_public_access_block(
+                Bucket="photos", PublicAccessBlockConfiguration={"IgnorePublicAcls": True}
+            )
+        assert list(node.server.node.schema.table("shop", "lamps").masks) == ["colour"]
         limit, table = differences(node)
         assert "`anel limit bucket media 1536MiB`" in limit
         assert "KeySchema is 'user' (S) + 'item' (S), not 'user' (S)" in table

@@ -6,7 +6,7 @@ import pytest
 
 from anel.cli.machine.doubts import standalone_doubts
 from anel.config import check
-from anel.config.declaration_files import listed_tables
+from anel.config.declaration_files import read_declaration
 from anel.errors import ConfigurationError
 from anel.runtime.standalone.variables import read_standalone
 
@@ -51,17 +51,25 @@ def test_an_unclear_size_is_refused(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "tables", "is_doubted"),
+    ("text", "keys"),
     [
-        ("orders:id\nusers: id\n", [["orders", "id"], ["users", "id"]], False),
-        ("orders:id:S", [["orders", "id", "S"]], True),
-        ("orders:id users:id", [["orders", "id users", "id"]], True),
-        ("orders:id\nusers", [["orders", "id\nusers"]], True),
+        ("orders:id\nusers:id\n", ["id\nusers", "id"]),
+        ("orders: id", [" id"]),
+        ("orders:id:S", ["id", "S"]),
     ],
 )
-def test_a_list_of_tables_that_release_0_7_accepted_is_never_refused(text, tables, is_doubted):
-    standalone, doubts = read(ANEL_DECLARE_DYNAMODB_TABLES=text)
-    assert (listed_tables(standalone.config.declare), bool(doubts)) == (tables, is_doubted)
+def test_a_table_keeps_the_keys_that_release_0_7_read_and_gets_a_warning(text, keys):
+    standalone, (doubt,) = read(ANEL_DECLARE_DYNAMODB_TABLES=text)
+    (table,) = read_declaration(standalone.config.declare).dynamodb_table.values()
+    assert [each["AttributeName"] for each in table["KeySchema"]] == keys
+    assert doubt.startswith("ANEL_DECLARE_DYNAMODB_TABLES gives the table orders a key named")
+
+
+def test_all_origins_get_a_warning_only_on_a_port_without_a_login():
+    assert read(ANEL_AWS_CORS_ORIGINS="*")[1] == []
+    assert (
+        "any web site" in read(ANEL_AWS_CORS_ORIGINS="*", ANEL_INSECURE_OPEN_PORTS="aws")[1][0]
+    )
 
 
 @pytest.mark.parametrize("text", ["hunter2\n", " hunter2", '"hunter2"'])

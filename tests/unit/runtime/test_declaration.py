@@ -36,6 +36,8 @@ def config_of(tmp_path):
         ('buckets = ["abc:pubic"]', "has 'abc:pubic'; accepted: NAME, and then any of :public"),
         ('buckets = ["abc:public"]\nbucket.abc = {}', "abc is declared twice"),
         ('bucket.abc.public = ["a*b"]', "abc: public takes prefixes"),
+        ('bucket.abc.public = [""]', "abc.public.*length"),
+        ('bucket.abc.expire_days = "9"', "expected a whole number or a table"),
         ("bucket.abc.expire_days = -1", "bucket abc: .*Days"),
         ('bucket.abc.cors = ["http://shop/"]', "abc.cors has 'http://shop/'"),
         (

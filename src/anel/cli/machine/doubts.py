@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from anel.config import NodeConfig, variable_of
-from anel.config.declaration_files import listed_tables
 from anel.config.loading import setting_paths
 from anel.config.variables import doubts_about, unknown_variables
 from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD, SECRET
@@ -47,11 +46,19 @@ def _doubts(
     for path, kind in paths.items():
         if kind is str and path not in _FREE_TEXTS:
             yield from doubts_about(variable_of(path), variables.get(variable_of(path), ""))
-    for table, *keys in listed_tables(config.declare):
+    needs_login = config.passwords == "required" and "aws" not in config.insecure_open_ports
+    if not needs_login and any(
+        it == "*" or it.endswith("//*") for it in config.aws.cors_origins
+    ):
+        yield (
+            "aws.cors_origins allows every origin, and the AWS port needs no login: any web site "
+            "can read and delete all objects through its visitors' browsers"
+        )
+    for table, *keys in (text.split(":") for text in config.declare.dynamodb_tables):
         for key in keys:
             if key in ("S", "N", "B", "HASH", "RANGE") or key.split() != [key] or ";" in key:
                 yield (
                     f"{variable_of('declare.dynamodb_tables')} gives the table {table} a key named "
-                    f"{key!r}. The form is NAME:PARTITION_KEY:SORT_KEY, without types, and commas "
+                    f"{key!r}. The form is NAME:PARTITION_KEY:SORT_KEY, without types or spaces, and commas "
                     "separate tables"
                 )

@@ -22,6 +22,7 @@ from anel.doors.aws.s3.settings import set_versioning
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.door import Difference
 from anel.doors.kit.objects.records import (
+    ACL,
     ENABLED,
     POLICY,
     PRIVATE,
@@ -108,10 +109,19 @@ class WantedBucket:
     async def compare(self, door: AwsDoor) -> list[Difference] | None:
         if (bucket := await self._find(door.objects)) is None:
             return None
-        return [
+        found = [
             Difference(text, partial(self._apply, door.objects, kind))
             for kind, text in self._differences(bucket)
         ]
+        public = bucket.public or PRIVATE
+        opens_objects = public.honours_acls and self._declared.public is not True
+        if self._declared.public is not None and (
+            opens_objects or (ACL in bucket.documents and public.listings)
+        ):
+            block = "--public-access-block-configuration IgnorePublicAcls=true"
+            command = f"aws s3api put-public-access-block --bucket {self._name} {block}"
+            found.append(Difference("it honours public ACLs", f"run `{command}`"))
+        return found
 
     def _differences(self, bucket: Bucket) -> Iterator[tuple[str, str]]:
         """Yield the kind of each document whose effect differs, and what the bucket has instead."""
@@ -124,7 +134,7 @@ class WantedBucket:
         # Versions come first, so that they protect the objects from a new lifecycle rule.
         if declared.versioning not in (None, bucket.versioning == ENABLED):
             yield _VERSIONING, f"it keeps {'no ' if declared.versioning else ''}versions"
-        public = bucket.public or PRIVATE
+        public = access.policy_grants(bucket) if bucket.public else PRIVATE
         is_same = {*public.keys} == {*(self._public or PRIVATE).keys} and not public.listings
         if is_declared(POLICY, declared.public) and not is_same:
             shown = " and ".join(public.described())
@@ -134,7 +144,13 @@ class WantedBucket:
             is_declared(_LIFECYCLE, declared.expire_days, declared.expire_versions_days)
             and not is_same
         ):
-            yield _LIFECYCLE, f"it has {'other' if bucket.rules else 'no'} lifecycle rules"
+            danger = " (the declared ones would also delete existing objects)" * bool(
+                self._rules
+            )
+            yield (
+                _LIFECYCLE,
+                f"it has {'other' if bucket.rules else 'no'} lifecycle rules{danger}",
+            )
         rules = _with_ids(cors.rules_of(bucket))
         if is_declared(_CORS, declared.cors) and rules != self._cors:
             yield _CORS, f"it has {'other' if rules else 'no'} CORS rules"

@@ -19,6 +19,7 @@ from anel.doors.cql.statements.ddl.keyspaces import replication_in
 from anel.doors.cql.statements.ddl.schema_plan import full_name
 from anel.doors.cql.statements.ddl.table_options import SERIAL, check_options
 from anel.doors.cql.statements.ddl.tables import columns_in
+from anel.doors.cql.statements.masks import masks_of
 from anel.doors.cql.statements.planner import plan
 from anel.doors.kit.changes.tables import CHANGE_TOPIC, cql_stream
 from anel.doors.kit.declared import changed_values
@@ -136,11 +137,15 @@ def _table_differences(
         yield Difference("it has another primary key", anew)
         return
     present = {each.name: each for each in table.columns}
+    masks = masks_of(tree.columns, table.keyspace, table.name, door)
     for column in tree.columns:
         if (found := present.get(column.name)) is None:
             yield altered(f"it lacks the column {column.name}", syntax.AddColumns((column,)))
         elif found not in columns:
             yield Difference(f"its column {found.name} is a {found.kind} {found.type}", anew)
+        elif column.mask and masks[column.name] != table.masks.get(column.name):
+            text = f"its column {column.name} lacks the declared mask"
+            yield altered(text, syntax.AlterMask(column.name, column.mask))
     options = table.options | {
         SERIAL: table.serial,
         CHANGE_TOPIC: cql_stream(table) is not None,
