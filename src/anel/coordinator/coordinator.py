@@ -19,7 +19,7 @@ from anel.coordinator.batch import (
 )
 from anel.coordinator.credit import Credit
 from anel.coordinator.index_page import IndexPage, IndexScan
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.coordinator.page import Extent, PageDone, PageOperation, read_own_page
 from anel.coordinator.permits import Permits
 from anel.coordinator.ports import RingPort, SchemaPort
@@ -52,7 +52,6 @@ from anel.data.mutation import (
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.timestamp import HybridClock
 from anel.derived.hot_keys import HotKeys
-from anel.derived.index_search import Lookup
 from anel.env import Callback, Env, NodeId
 from anel.errors import NoSpace, Overloaded, UnknownTable
 from anel.internode.messages import Origin, Status
@@ -368,31 +367,14 @@ class Coordinator:
         else:
             ReadOperation(services, keyspace, table, level, key, permit).start()
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: PageDone,
-        *,
-        backward: bool = False,
-        records_max: int = RANGE_RECORDS_MAX,
-        lookup: Lookup | None = None,
-    ) -> None:
-        """Read one page of rows with start <= store key < end.
+    def read_page(self, query: PageQuery, done: PageDone) -> None:
+        """Read one page of rows.
 
         A page never spans two replica sets, so it may be short or empty although more follows;
         only `MergedPage.resume` marks the end. It includes expired rows, and deleted ones unless
         they lie in a gap. Partition and range tombstones are applied to the rows and not returned.
-
-        Args:
-            start: Begins with the table's id; the id alone is the start of the table.
-            end: `end_of` returns the end of the table.
-            backward: Read in descending order. The next page then ends at `resume`.
-            records_max: The limit for each replica, capped at RANGE_RECORDS_MAX; 0 means the cap.
-            lookup: Read only the rows found in an index, of which a few may no longer match.
         """
+        table, start, end, level, records_max, backward, lookup = query
         services = self.services
         if (permit := services.permits.admit("pages", done)) is None:
             return
@@ -436,11 +418,11 @@ class Coordinator:
                 )
                 return
 
-            def end(page: MergedPage | Failure) -> None:
+            def finish(page: MergedPage | Failure) -> None:
                 permit(page)
                 slot.leave()
 
-            operation(services, keyspace, table, level, extent, end).start()
+            operation(services, keyspace, table, level, extent, finish).start()
 
         self._scans.enter(begin)
 

@@ -13,6 +13,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from anel.data import row
+from anel.data.consistency import ConsistencyLevel
 from anel.data.covers import Covers, newest_over
 from anel.data.mutation import (
     FIRST_ROW_KIND,
@@ -22,10 +23,32 @@ from anel.data.mutation import (
     prefix_of_key,
 )
 from anel.data.purging import purged
+from anel.data.schema.schema import Table
+from anel.derived.index_search import Lookup
 from anel.env import NodeId
 from anel.limits import MUTATION_RECORDS_MAX
 from anel.storage.gaps import is_deleted_row
 from anel.storage.store import Record
+
+
+class PageQuery(NamedTuple):
+    """A request for one page of a table's rows, with start <= store key < end.
+
+    Attributes:
+        start: Begins with the table's id; the id alone is the start of the table.
+        end: `end_of` returns the end of the table.
+        records_max: The limit for each replica, capped at RANGE_RECORDS_MAX; 0 means the cap.
+        backward: Read in descending order. The next page then ends at `MergedPage.resume`.
+        lookup: Read only the rows found in an index, of which a few may have stopped matching.
+    """
+
+    table: Table
+    start: bytes
+    end: bytes
+    level: ConsistencyLevel
+    records_max: int = 0
+    backward: bool = False
+    lookup: Lookup | None = None
 
 
 class MergedPage(NamedTuple):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, TypeAlias
 
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import KEY_TABLE, PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table
@@ -146,18 +147,11 @@ class WatchedServer(FaultyServer):
                 recording.of_read(key, done),
             )
 
-        def watched_read_page(
-            table: Table,
-            start: bytes,
-            end: bytes,
-            level: ConsistencyLevel,
-            done: Done,
-            **bounds: Any,
-        ) -> None:
-            keys = keys_in(start) if _is_one_partition(start, end) else ()
+        def watched_read_page(query: PageQuery, done: Done) -> None:
+            keys = keys_in(query.start) if _is_one_partition(query.start, query.end) else ()
             self._run(
-                Request(door, "read", keys, level),
-                lambda taken: read_page(table, start, end, level, taken, **bounds),
+                Request(door, "read", keys, query.level),
+                lambda taken: read_page(query, taken),
                 done,
             )
 

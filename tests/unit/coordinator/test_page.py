@@ -6,7 +6,7 @@ import pytest
 
 from anel.coordinator import merged_page
 from anel.coordinator.coordinator import end_of
-from anel.coordinator.merged_page import MergedPage, PageReply
+from anel.coordinator.merged_page import MergedPage, PageQuery, PageReply
 from anel.coordinator.page import Extent
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import (
@@ -39,13 +39,8 @@ def page(
     """Start reading one page at node 0."""
     outcome: list[MergedPage | AnelError] = []
     cluster.nodes[0].coordinator.read_page(
-        TABLE,
-        start,
-        end,
-        level,
+        PageQuery(TABLE, start, end, level, backward=backward, records_max=records_max),
         outcome.append,
-        backward=backward,
-        records_max=records_max,
     )
     return outcome
 

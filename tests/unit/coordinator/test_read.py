@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import (
     PARTITION_DELETION,
@@ -147,7 +148,7 @@ def test_a_large_answer_that_finds_no_room_is_sent_once_there_is_some(
     if by_page:
         prefix = cluster.prefix(b"cart")
         reader = cluster.nodes[0].coordinator
-        reader.read_page(TABLE, prefix, prefix + b"\xff", QUORUM, outcome.append)
+        reader.read_page(PageQuery(TABLE, prefix, prefix + b"\xff", QUORUM), outcome.append)
     else:
         outcome = cluster.nodes[0].get()
     cluster.advance(500)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from anel.coordinator.coordinator import end_of
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.coordinator.replica import ScanTurns
 from anel.data.consistency import ConsistencyLevel
 from anel.limits import SCAN_PAGES_MAX, SLICE_NS_MAX
@@ -51,7 +51,7 @@ def test_a_node_asks_for_few_pages_of_scans_at_once() -> None:
         made.hold(0, peer)
     for _ in range(5 * SCAN_PAGES_MAX):
         coordinator.read_page(
-            TABLE, TABLE.id, end_of(TABLE.id), ConsistencyLevel.ALL, answers.append
+            PageQuery(TABLE, TABLE.id, end_of(TABLE.id), ConsistencyLevel.ALL), answers.append
         )
     made.run()
     assert made.nodes[1].replica.pages == made.nodes[2].replica.pages == 0

@@ -1,6 +1,7 @@
 """TRUNCATE: everything issued before is gone, nothing issued after, or the client is told."""
 
 from anel.coordinator.fence import FENCE_MS, Stage, TruncateReply, TruncateStep
+from anel.coordinator.merged_page import PageQuery
 from anel.coordinator.services import RETRY_MS
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import AnelError, NotReady, Overloaded, Unavailable, WriteTimeout
@@ -140,7 +141,7 @@ def test_reads_wait_too_so_that_no_repair_brings_a_row_back() -> None:
     read = cluster.nodes[1].get()
     page: list[object] = []
     cluster.nodes[1].coordinator.read_page(
-        TABLE, TABLE.id, TABLE.id + b"\xff" * 20, ONE, page.append
+        PageQuery(TABLE, TABLE.id, TABLE.id + b"\xff" * 20, ONE), page.append
     )
     cluster.run()
     assert read == []

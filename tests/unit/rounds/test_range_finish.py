@@ -3,7 +3,7 @@
 import pytest
 
 from anel.coordinator.coordinator import end_of
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import ReadTimeout, Unavailable
 from anel.internode.messages import MessageType
@@ -29,7 +29,7 @@ def page(
 
     table = SERIAL_TABLE
     made.nodes[number].coordinator.read_page(
-        table, table.id, end_of(table.id), level, done, backward=backward
+        PageQuery(table, table.id, end_of(table.id), level, backward=backward), done
     )
     return found
 

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from anel.backup import runs
 from anel.backup.node.loading import Loader, check_key, check_record
 from anel.backup.unfinished import runs_in, unfinished_in
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.element_lives import head_suffix
@@ -52,7 +52,7 @@ from anel.doors.kit.peer_calls import SELF
 from anel.doors.kit.ring import call
 from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, UnknownTable
 from anel.flow import gather
-from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
+from anel.limits import PROGRAM_ROWS_MAX
 from anel.node.node import Node
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
@@ -217,8 +217,8 @@ class Restoring:
         return Page(records, page.resume and page.resume[TABLE_SIZE:])
 
     async def _page(self, table: Table, start: bytes, end: bytes) -> MergedPage:
-        read = partial(self._node.coordinator.read_page, records_max=RANGE_RECORDS_MAX)
-        return await call(partial(read, table, start, end, ConsistencyLevel.QUORUM))
+        query = PageQuery(table, start, end, ConsistencyLevel.QUORUM)
+        return await call(partial(self._node.coordinator.read_page, query))
 
     def _held(self, table: Table, page: MergedPage) -> list[Record]:
         now_ms = self._node.coordinator.now_ms()

@@ -13,7 +13,7 @@ from anel.derived.index_search import Lookup
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.derived.table_size import TableSize
 from anel.derived.vectors import Neighbours, VectorQuery
-from anel.doors.kit.backend import Backend, Page
+from anel.doors.kit.backend import Backend, Page, PageQuery
 from anel.doors.kit.backend import Table as DoorTable
 from anel.env import Address, Callback, NodeId
 from anel.errors import AnelError
@@ -90,23 +90,8 @@ class RowSource(Protocol):
     ) -> None:
         """Read the merged row under a store key, b"" when there is none."""
 
-    def read_page(
-        self,
-        table: DoorTable,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        """Read up to `records_max` rows with start <= store key < end, forward or backward.
-
-        When reading backward, the page's `resume` is the exclusive end of the next page. With a
-        `lookup`, only rows listed in the index are read; some of them may not match any more.
-        """
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        """Read a page, which may be short or empty: only `Page.resume` marks the end."""
 
 
 class CqlBackend(Backend, Protocol):

@@ -14,9 +14,8 @@ from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key
 from anel.data.packed_hashes import unpacked_rows
-from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import RowSource
-from anel.doors.kit.backend import Page, Table
+from anel.doors.kit.backend import Page, PageQuery, Table
 from anel.errors import AnelError
 from anel.storage.store import Record
 
@@ -45,25 +44,12 @@ class HashRows:
 
         self._read_head(table, key, level, on_head, done)
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        del lookup  # The table has no indexes.
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        table, start, end, level, records_max, backward, _ = query
 
         def read(low: bytes, head: Record) -> None:
             take = guarded(partial(on_page, low, head), done)
-            self._source.read_page(
-                table, low, end, level, take, records_max=records_max, backward=backward
-            )
+            self._source.read_page(query._replace(start=low), take)
 
         def on_page(low: bytes, head: Record, page: Page | AnelError) -> None:
             if isinstance(page, AnelError):

@@ -4,9 +4,8 @@ from collections.abc import Callable
 
 from anel.coordinator.fault import guarded
 from anel.data.consistency import ConsistencyLevel
-from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import RowSource
-from anel.doors.kit.backend import Page, Table
+from anel.doors.kit.backend import Page, PageQuery, Table
 from anel.errors import AnelError
 
 
@@ -29,19 +28,7 @@ class RowView:
 
         self._source.read_row(table, key, level, guarded(take, done))
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        del lookup  # These tables have no indexes that CQL can use.
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
 
         def take(page: Page | AnelError) -> None:
             if isinstance(page, AnelError):
@@ -50,12 +37,4 @@ class RowView:
             rows = [(key, shown) for key, raw in page.rows if (shown := self._show(raw))]
             done(Page(rows, page.resume))
 
-        self._source.read_page(
-            table,
-            start,
-            end,
-            level,
-            guarded(take, done),
-            records_max=records_max,
-            backward=backward,
-        )
+        self._source.read_page(query, guarded(take, done))

@@ -17,10 +17,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import after
-from anel.derived.index_search import Lookup
 from anel.doors.cql.backend import RowSource
 from anel.doors.cql.conditional.payload import READ, decode_answer
-from anel.doors.kit.backend import Page
+from anel.doors.kit.backend import Page, PageQuery
 from anel.doors.kit.backend import Table as DoorTable
 from anel.errors import AnelError
 from anel.programs.port import ProgramRunnerPort
@@ -82,31 +81,11 @@ class SerialRows:
         commit_level = _READS.get(level, level)
         self._port.run(_known(table), program, rounds, commit_level, guarded(take, done))
 
-    def read_page(
-        self,
-        table: DoorTable,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        level = self._level_of(table, level)
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        level = self._level_of(query.table, query.level)
 
         def read() -> None:
-            self._source.read_page(
-                table,
-                start,
-                end,
-                _READS.get(level, level),
-                done,
-                records_max=records_max,
-                backward=backward,
-                lookup=lookup,
-            )
+            self._source.read_page(query._replace(level=_READS.get(level, level)), done)
 
         def finished(failure: AnelError | None) -> None:
             if failure is None:
@@ -115,11 +94,11 @@ class SerialRows:
                 done(failure)
 
         rounds = _ROUNDS.get(level)
-        prefix = prefix_of_key(start) if len(start) > PREFIX_HEAD_SIZE else b""
-        if rounds is None or not prefix or end > after(prefix):
+        prefix = prefix_of_key(query.start) if len(query.start) > PREFIX_HEAD_SIZE else b""
+        if rounds is None or not prefix or query.end > after(prefix):
             read()
         else:
-            self._port.finish_pending(_known(table), prefix, rounds, finished)
+            self._port.finish_pending(_known(query.table), prefix, rounds, finished)
 
     def _level_of(self, table: DoorTable, level: ConsistencyLevel) -> ConsistencyLevel:
         if _known(table).is_serial:

@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from anel.coordinator.merged_page import MergedPage as Page
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index, Keyspace, Table
-from anel.derived.index_search import Lookup
 from anel.derived.limited import LimitedTable
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.derived.tally import Keys, Tally
@@ -27,7 +27,7 @@ from anel.programs.port import ProgramRunnerPort
 from anel.programs.transactions.coordinator import Transactions
 from anel.security.logins import Logins
 
-__all__ = ["Backend", "NodePlace", "Page", "Table"]
+__all__ = ["Backend", "NodePlace", "Page", "PageQuery", "Table"]
 
 
 class NodePlace(NamedTuple):
@@ -113,24 +113,8 @@ class Backend(Protocol):
     def get_unverified(self, key: bytes, /) -> bytes | None:
         """Return this node's own copy of a row; the caller must verify its checksum."""
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        """Read at most `records_max` rows with start <= store key < end, in key order.
-
-        A page may be short or empty although more rows follow; only `Page.resume` marks the end.
-        When reading backward, `resume` is the exclusive end of the next page. With a `lookup`
-        only the rows in that index are read, and some of them may not match any more.
-        """
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        """Read a page, which may be short or empty: only `Page.resume` marks the end."""
 
     def read_sorted(
         self,

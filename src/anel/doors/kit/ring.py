@@ -12,7 +12,7 @@ from anel.data.schema.schema import Schema, Stamp, TableDefinition
 from anel.data.size_limits import LimitChange, was_ever_limited
 from anel.derived.limited import Limited
 from anel.derived.sorted_index import SortedPage, SortedRange
-from anel.doors.kit.backend import Backend, Page, Table
+from anel.doors.kit.backend import Backend, Page, PageQuery, Table
 from anel.doors.kit.schema_port import Change
 from anel.env import Callback
 from anel.errors import (
@@ -108,8 +108,8 @@ class Ring:
 
         Without `rows_max` the page has as many rows as a replica sends at once.
         """
-        read = partial(self.backend.read_page, records_max=rows_max, backward=backward)
-        return await call(partial(read, table, start, end, level))
+        query = PageQuery(table, start, end, level, rows_max, backward)
+        return await call(partial(self.backend.read_page, query))
 
     def scan(
         self,

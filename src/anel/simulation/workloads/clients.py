@@ -6,7 +6,7 @@ guarantees are checked afterwards, from the History.
 """
 
 from anel.coordinator.coordinator import end_of
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel, required
 from anel.errors import AnelError, Overloaded, RequestFailed, Unavailable
@@ -237,7 +237,10 @@ class Clients:
                 return  # Answered synchronously: the loop below continues, without recursion.
             while wanted:
                 node.coordinator.read_page(
-                    table, wanted[0], end_of(table.id), level, take, records_max=PAGE_RECORDS
+                    PageQuery(
+                        table, wanted[0], end_of(table.id), level, records_max=PAGE_RECORDS
+                    ),
+                    take,
                 )
                 wanted.pop(0)
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 import pytest
 from msgspec import structs
 
-from anel.coordinator.merged_page import MergedPage
+from anel.coordinator.merged_page import MergedPage, PageQuery
 from anel.data import row
 from anel.data.clustering import encode_bytes
 from anel.data.consistency import ConsistencyLevel
@@ -169,20 +169,10 @@ class Ring:
     ) -> None:
         done(self.answer)
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-    ) -> None:
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
         answer = self.answer
         if isinstance(answer, bytes):
-            done(MergedPage([(start, answer)], b"next"))
+            done(MergedPage([(query.start, answer)], b"next"))
         else:
             done(answer)
 
@@ -194,7 +184,9 @@ def answers(answer: bytes | AnelError) -> tuple[bytes | AnelError, Page | AnelEr
     pages: list[Page | AnelError] = []
     assert TABLE is not None
     rows.read_row(TABLE, b"k", ConsistencyLevel.ONE, row_answers.append)
-    rows.read_page(TABLE, b"k", b"l", ConsistencyLevel.ONE, pages.append, records_max=5)
+    rows.read_page(
+        PageQuery(TABLE, b"k", b"l", ConsistencyLevel.ONE, records_max=5), pages.append
+    )
     return row_answers[0], pages[0]
 
 

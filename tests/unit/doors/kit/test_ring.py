@@ -63,7 +63,7 @@ def test_a_scan_reads_past_empty_pages_skips_and_lets_others_run():
     posted, found = [], []
     ring = Ring(
         SimpleNamespace(
-            read_page=lambda table, start, end, level, done, **_: done(pages[start]),
+            read_page=lambda query, done: done(pages[query.start]),
             post=posted.append,
         )
     )

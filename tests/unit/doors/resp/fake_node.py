@@ -10,6 +10,7 @@ from types import SimpleNamespace
 from typing import NamedTuple
 
 from anel.config import Passwords, Resp
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, decode, merge_record
 from anel.data.schema import keyspace as schema
@@ -187,21 +188,13 @@ class FakeNode:
         self.levels.append(("read", level))
         self.do(lambda: done(self.failure or self.rows.get(key, b"")))
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-    ) -> None:
-        assert start.startswith(table.id)
-        assert not backward
-        self.levels.append(("page", level))
-        self.do(lambda: done(self.failure or self._page(start, end, records_max)))
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        assert query.start.startswith(query.table.id)
+        assert not query.backward
+        self.levels.append(("page", query.level))
+        self.do(
+            lambda: done(self.failure or self._page(query.start, query.end, query.records_max))
+        )
 
     def _page(self, start: bytes, end: bytes, records_max: int) -> FakePage:
         at = bisect_left(self.sorted_keys, start)

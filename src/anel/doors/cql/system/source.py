@@ -11,9 +11,8 @@ from functools import partial
 from typing import NamedTuple
 
 from anel.data.consistency import ConsistencyLevel
-from anel.derived.index_search import Lookup
 from anel.doors.cql.system.system_table import Record
-from anel.doors.kit.backend import Page, Table
+from anel.doors.kit.backend import Page, PageQuery, Table
 from anel.doors.kit.ring import spawn
 from anel.errors import AnelError
 from anel.flow import Scheduler, next_turn
@@ -64,21 +63,14 @@ class SystemSource:
 
         spawn(read, done)
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
         """Read rows with start <= store key < end, in key order or backward."""
-        del lookup  # They have no indexes.
-        spawn(partial(self._read, start, end, records_max, backward=backward), done)
+        spawn(
+            partial(
+                self._read, query.start, query.end, query.records_max, backward=query.backward
+            ),
+            done,
+        )
 
     async def _read(self, start: bytes, end: bytes, rows_max: int, *, backward: bool) -> Page:
         chunks = self._chunks()

@@ -8,10 +8,9 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from anel.coordinator.merged_page import overlaid_rows
+from anel.coordinator.merged_page import PageQuery, overlaid_rows
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import decode, merge_record, prefix_of_key
-from anel.derived.index_search import Lookup
 from anel.doors.cql.call import Call, Outcome, Plan, Rows, Value
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
@@ -88,21 +87,17 @@ class RowsNode(FakeNode):
         self.answer(lambda: done(self.failure or found))
 
     def read_page(  # type: ignore[override]  # The fake node's does nothing.
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
+        self, query: PageQuery, done: Callable[[Page | AnelError], None]
     ) -> None:
-        assert lookup is None
-        assert start.startswith(table.id)
-        self.asked.append(("page", level, records_max))
-        page = self._page(start, end, min(records_max, self.page_records_max), backward)
+        assert query.lookup is None
+        assert query.start.startswith(query.table.id)
+        self.asked.append(("page", query.level, query.records_max))
+        page = self._page(
+            query.start,
+            query.end,
+            min(query.records_max, self.page_records_max),
+            query.backward,
+        )
         self.answer(lambda: done(self.failure or page))
 
     def _page(self, start: bytes, end: bytes, count: int, backward: bool) -> MemoryPage:

@@ -2,6 +2,7 @@
 
 from typing import cast
 
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key
 from anel.data.row import decode, live
@@ -132,13 +133,15 @@ class Reading:
         """Read a page of a table."""
         pages: list[Page | AnelError] = []
         self.source(name).read_page(
-            self.shape(name).table,
-            start,
-            end,
-            ConsistencyLevel.ONE,
+            PageQuery(
+                self.shape(name).table,
+                start,
+                end,
+                ConsistencyLevel.ONE,
+                records_max=records_max,
+                backward=backward,
+            ),
             pages.append,
-            records_max=records_max,
-            backward=backward,
         )
         while not pages:
             self.node.run_posted()

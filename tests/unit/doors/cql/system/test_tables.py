@@ -3,6 +3,7 @@
 import msgspec
 import pytest
 
+from anel.coordinator.merged_page import PageQuery
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import simple
 from anel.data.row import SIMPLE
@@ -84,13 +85,10 @@ def test_a_partition_is_read_without_making_the_others(reading: Reading) -> None
     shape = reading.shape("system.local")
     for backward in (False, True):
         table.read_page(
-            shape.table,
-            b"b",
-            b"c",
-            ConsistencyLevel.ONE,
+            PageQuery(
+                shape.table, b"b", b"c", ConsistencyLevel.ONE, records_max=9, backward=backward
+            ),
             pages.append,
-            records_max=9,
-            backward=backward,
         )
     assert made == [b"b", b"b"]
     rows = [(b"b1", b"one"), (b"b2", b"two")]

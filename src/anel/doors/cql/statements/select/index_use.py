@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from anel.data.clustering import encode_bytes
-from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Index
 from anel.data.schema.table_shape import TableShape, after
 from anel.derived.folding import folded
@@ -20,8 +19,7 @@ from anel.doors.cql.call import Call
 from anel.doors.cql.functions.context import Context
 from anel.doors.cql.statements.ddl.indexes import is_sai
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
-from anel.doors.kit.backend import Page
-from anel.doors.kit.backend import Table as DoorTable
+from anel.doors.kit.backend import Page, PageQuery
 from anel.errors import AnelError, InvalidRequest
 from anel.registry import index_class
 
@@ -217,20 +215,7 @@ class IndexedRows:
         self._source = source
         self._lookup = lookup
 
-    def read_page(
-        self,
-        table: DoorTable,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        assert lookup is None
-        assert not backward
-        self._source.read_page(
-            table, start, end, level, done, records_max=records_max, lookup=self._lookup
-        )
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        assert query.lookup is None
+        assert not query.backward
+        self._source.read_page(query._replace(lookup=self._lookup), done)

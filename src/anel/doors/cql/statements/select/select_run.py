@@ -32,7 +32,7 @@ from anel.doors.cql.statements.select.paging import (
 )
 from anel.doors.cql.statements.select.row_reader import RowReader
 from anel.doors.cql.statements.select.row_sinks import RowView, Sink
-from anel.doors.kit.backend import Page
+from anel.doors.kit.backend import Page, PageQuery
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest
 from anel.limits import (
@@ -307,13 +307,15 @@ class SelectRun:
             job.source.read_row(job.shape.table, piece.start, level, done)
             return
         job.source.read_page(
-            job.shape.table,
-            piece.start,
-            piece.end,
-            level,
+            PageQuery(
+                job.shape.table,
+                piece.start,
+                piece.end,
+                level,
+                records_max=self._records_wanted(),
+                backward=job.backward,
+            ),
             done,
-            records_max=self._records_wanted(),
-            backward=job.backward,
         )
 
     def _records_wanted(self) -> int:

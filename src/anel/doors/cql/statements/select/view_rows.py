@@ -15,7 +15,6 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE, prefix_of_key
 from anel.data.schema.keyspace import Table, View, ViewCondition
 from anel.data.schema.table_shape import TableShape, after
-from anel.derived.index_search import Lookup
 from anel.derived.sorted_index import SortedPage, SortedRange, position_of
 from anel.derived.view_keys import ViewKeys
 from anel.doors.cql.call import Call
@@ -24,7 +23,7 @@ from anel.doors.cql.serial_rows import scan_level
 from anel.doors.cql.statements.select.filters import make_filter
 from anel.doors.cql.statements.select.relations import Restriction
 from anel.doors.cql.statements.select.row_sinks import RowView
-from anel.doors.kit.backend import Page
+from anel.doors.kit.backend import Page, PageQuery
 from anel.errors import AnelError
 
 
@@ -86,21 +85,10 @@ class ViewRows:
             else:
                 done(page.rows[0][1] if page.rows else b"")
 
-        self.read_page(table, key, key + b"\0", level, take, records_max=1)
+        self.read_page(PageQuery(table, key, key + b"\0", level, records_max=1), take)
 
-    def read_page(
-        self,
-        table: Table,
-        start: bytes,
-        end: bytes,
-        level: ConsistencyLevel,
-        done: Callable[[Page | AnelError], None],
-        *,
-        records_max: int,
-        backward: bool = False,
-        lookup: Lookup | None = None,
-    ) -> None:
-        del lookup  # A view has no indexes.
+    def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
+        table, start, end, level, records_max, backward, _ = query
         view = self._view
         if start >= end:
             done(Page([], None))
