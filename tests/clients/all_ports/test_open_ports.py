@@ -351,6 +351,27 @@ def test_only_verified_signatures_and_health_checks_work_under_any_name(node, ot
             assert send("GET", url).status == status
 
 
+def test_a_bucket_in_an_unlisted_name_never_leads_to_another_bucket(node):
+    with node.clients.aws("s3") as s3:
+        s3.create_bucket(Bucket="files")
+        for method in ("GET", "PUT", "DELETE"):
+            assert b"host_names" in signed(node, "aws", method, f"/private/{SECRET}").body
+        assert signed(node, "aws", "GET", "/files?list-type=2").status == 200
+        s3.delete_bucket(Bucket="files")
+    assert signed(node, "aws", "GET", f"/private/{SECRET}").status == 200
+
+
+def test_a_default_user_without_a_password_keeps_its_rules_on_an_open_port(node):
+    with redis.Redis("127.0.0.1", node.ports["resp"], password=PASSWORD) as admin:
+        admin.execute_command("ACL", "SETUSER", "default", "nopass")
+        try:
+            with redis_guest(node) as client:
+                assert client.acl_whoami() == "default"
+                assert client.eval("return 1", 0) == 1
+        finally:
+            admin.execute_command("ACL", "SETUSER", "default", "resetpass", f">{PASSWORD}")
+
+
 def test_the_console_moves_objects_only_with_the_roles_rights_and_never_as_pages(node):
     node.cql.execute(f"CREATE ROLE reader WITH LOGIN = true AND PASSWORD = '{PASSWORD}'")
 

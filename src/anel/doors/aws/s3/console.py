@@ -66,7 +66,7 @@ _OF_FOLDERS = {_SIZE: "Total size", _ALL_VERSIONS: "All versions"}
 _FOLDERS_MAX = 16  # In a path; more are joined, since a query has few fields.
 _OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject"}
 _REQUEST_HEADERS = (
-    *("content-length", "content-type", "x-amz-content-sha256"),
+    *("content-length", "content-md5", "content-type", "x-amz-content-sha256"),
     *("if-match", "if-none-match", "if-range", "range"),
 )
 _RESPONSE_HEADERS = ("Accept-Ranges", "Content-Range", "ETag", "Last-Modified")

@@ -20,7 +20,7 @@ from anel.doors.aws.s3.routes import LIST_BUCKETS, POST_OBJECT, PREFLIGHT, route
 from anel.doors.aws.service import ACCOUNT
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.http import Request, Response
-from anel.doors.kit.objects.records import BUCKET_NAME, ObjectError
+from anel.doors.kit.objects.records import BUCKET_NAME, Bucket, ObjectError
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.origin import Gate, refusal_of_origin
 from anel.printable import printable
@@ -37,7 +37,16 @@ _ORIGIN = re.compile(r"[a-z]++://[^/?#]++")
 _OTHER_PATHS = (f"/{ACCOUNT}/", "/2015-03-31/functions")  # Of queues and of functions.
 _ABOUT = {"NoSuchBucket": ("BucketName", "Bucket"), "NoSuchKey": ("Key", "Key")}
 _NOT_FOR_PAGES = (Permission.CREATE, Permission.ALTER, Permission.DROP)
-_OF_LISTINGS = ("list-type", "versions", "uploads", "delimiter", "encoding-type", "max-keys")
+_OF_LISTINGS = (
+    "list-type",
+    "versions",
+    "uploads",
+    "delimiter",
+    "encoding-type",
+    "max-keys",
+    "marker",
+)
+_BUCKET_AND_DOT_CHARS_MAX = 64
 _MINIO_ADMIN = re.compile(r"/minio/admin/v[0-9]++/")
 _UNSERVED = ("NoSuchBucket", "MethodNotAllowed", "NotImplemented")
 _NO_MINIO_ADMIN = (
@@ -118,7 +127,9 @@ class S3Exchange:
         principal, chunks = self._anonymous, None
         if principal is None:
             principal = await signing.request_signer(logins, request, headers, virtual_bucket)
-            if wrong_host and principal is NOBODY:
+            if wrong_host and (
+                principal is NOBODY or await self._names_other_bucket(request, bucket)
+            ):
                 raise S3Error("AccessDenied", wrong_host)
             if is_signed(request) and headers.get("x-amz-content-sha256") in SIGNED_CHUNKS:
                 chunks = logins.signatures.chunk_signatures(request)
@@ -156,6 +167,25 @@ class S3Exchange:
                 ("Content-Range", f"bytes */{error.fields.get('ActualObjectSize', 0)}")
             )
         return xml.response("Error", document, *self._headers)._replace(status=status)
+
+    async def _names_other_bucket(self, request: Request, bucket: str) -> bool:
+        """Return whether an unlisted Host begins with a bucket other than the one in the path.
+
+        The path may then be a key of that bucket, and the request would act on the wrong one.
+        """
+        host = request.headers["host"].lower()[:_BUCKET_AND_DOT_CHARS_MAX]
+        for name in [host[:at] for at, char in enumerate(host) if char == "."]:
+            if name != bucket and BUCKET_NAME.fullmatch(name) and await self._find(name):
+                return True
+        return False
+
+    async def _find(self, bucket: str) -> Bucket | None:
+        try:
+            return await self._store.get_bucket(bucket) if self._store.is_in_use else None
+        except ObjectError as error:
+            if error.reason != "NoSuchBucket":
+                raise
+            return None
 
     async def _admit_form(self, request: Request, bucket: str, reader: Reader) -> Principal:
         """Read the fields before a form's file, which take the place of headers."""
@@ -214,12 +244,8 @@ class S3Exchange:
         """
         rules = cors.shared_rules(self._cors_origins)
         if BUCKET_NAME.fullmatch(bucket):
-            try:
-                if self._store.is_in_use:
-                    rules = cors.rules_of(await self._store.get_bucket(bucket)) + rules
-            except ObjectError as error:
-                if error.reason != "NoSuchBucket":
-                    raise
+            if found := await self._find(bucket):
+                rules = cors.rules_of(found) + rules
             if granted := cors.grant(rules, page, method, header_names):
                 return granted
         raise S3Error(

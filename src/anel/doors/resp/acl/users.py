@@ -62,7 +62,12 @@ class AclUsers:
 
     def first(self) -> Principal | None:
         """Return the principal of a new connection, or None if it must log in."""
-        return self.logins.without_login("resp") or self.without_password(DEFAULT_USER)
+        logins = self.logins
+        return (
+            logins.at_first
+            or self.without_password(DEFAULT_USER)
+            or logins.without_login("resp")
+        )
 
     def without_password(self, name: str) -> Principal | None:
         """Return the principal for a name that needs no password, or None if it needs one."""
