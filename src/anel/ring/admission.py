@@ -16,6 +16,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import msgspec
 
+from anel import manual
 from anel.env import Address, Env, NodeId
 from anel.errors import ConfigurationError, CorruptData, UnknownFormat
 from anel.flow import Flow, Signal, pause
@@ -28,7 +29,7 @@ from anel.ring.change_messages import Join, Joined, Verdict
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Pull, Pulled, Ring
 from anel.ring.ring_view import RING_ID_SIZE, Member, RingView, decode, ring_view
-from anel.storage.folder import HOW_TO, LOST
+from anel.storage.folder import LOST
 from anel.storage.store import Store, synced
 
 _log = logging.getLogger("anel.ring")
@@ -43,7 +44,7 @@ SAY_EVERY_NS = 10_000_000_000
 FORGOTTEN = (
     "the damaged store held the ring's view, and no member has connected yet; they will when "
     "they are up. If this node ran alone, keep its folder, stop it and run `anel salvage`; see "
-    f"{HOW_TO}"
+    f"{manual.DAMAGE}"
 )
 
 Outcome: TypeAlias = ConfigurationError | str | None

@@ -16,7 +16,7 @@ from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING
 
-from anel import __version__
+from anel import __version__, manual
 from anel.backup.node.backup_service import BackupService
 from anel.backup.node.checkpoint_files import DiskCheckpoints
 from anel.config import FunctionConfig, NodeConfig, parse_address
@@ -73,7 +73,7 @@ from anel.runtime.usage import usage
 from anel.security.encryption import EncryptionKeys
 from anel.security.guests import Guest, open_port_warnings
 from anel.security.logins import Logins
-from anel.storage.folder import HOW_TO, aside_in
+from anel.storage.folder import aside_in
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
 from anel.system.sockets import HAS_UNIX_SOCKETS
@@ -364,7 +364,7 @@ class NodeServer:
             log.error(
                 "keep %s: if no other node can refill this one, `anel salvage` recovers its "
                 "data from there; see %s",
-                *(aside, HOW_TO),
+                *(aside, manual.DAMAGE),
             )
         doors = tuple(
             (name, address_text(self.reached[name])) for name in DOORS if name in self.addresses

@@ -38,7 +38,6 @@ _FIRST_FORMAT = 1
 _NOTE = "DAMAGED"
 _FORMAT_TEXT = "anel store format "
 
-HOW_TO = "docs/howto/recover-from-damage.md"
 LOST = "the store was lost"  # Then the store that is set aside is a new, empty one.
 _ASIDE = re.compile(r"; set aside in (.*damaged-\d+)")  # Earlier releases write this too.
 

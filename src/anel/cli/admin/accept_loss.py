@@ -1,9 +1,10 @@
 """`anel accept-loss`: lets a damaged or passed node go on without the rows that only it had."""
 
+from anel import manual
 from anel.cli.admin.status import gather, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.screen import emit
-from anel.storage.folder import HOW_TO, aside_in
+from anel.storage.folder import aside_in
 from anel.supervisors.data_folder import DataFolder
 
 
@@ -36,7 +37,7 @@ def accept_loss(
     if aside and not yes:
         click.echo(
             "The node would go on WITHOUT ANY of the data in that store. Try `anel salvage` "
-            f"first, which recovers all that can be read; see {HOW_TO}",
+            f"first, which recovers all that can be read; see {manual.DAMAGE}",
             err=True,
         )
     if not yes:

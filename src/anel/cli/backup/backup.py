@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from anel import manual
 from anel.backup.losses import loss_warning, losses_for_manifest, losses_of
 from anel.backup.manifest import (
     MANIFEST,
@@ -58,7 +59,7 @@ from anel.runtime.identity import STORE, has_left
 from anel.runtime.net.local_socket import ask
 from anel.runtime.process_settings import process_folders
 from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
-from anel.storage.folder import HOW_TO, write_durably
+from anel.storage.folder import write_durably
 from anel.storage.parts.copies import PARTS, damage_text, link_listed, link_parts
 from anel.storage.store_copy import StoreCopy
 from anel.supervisors.data_folder import DataFolder
@@ -70,7 +71,7 @@ _PROBE_S = 3.0
 _OLDER = "some nodes run an earlier release"
 _FULL = "a node's disk has no room for a checkpoint"
 _OTHERS = "the ring has other nodes too"
-_AFTER_DAMAGE = f"keep your earlier backups, and see `anel salvage` in {HOW_TO}"
+_AFTER_DAMAGE = f"keep your earlier backups, and see `anel salvage` in {manual.DAMAGE}"
 
 Manifests = dict[str, dict[str, Any]]
 

@@ -9,12 +9,12 @@ from anel.data.dynamodb_rows import is_dynamodb_table
 from anel.data.schema.keyspace import View
 from anel.data.schema.table_shape import TableShape, shape_of
 from anel.doors.cql.backend import CqlBackend, RowSource
-from anel.doors.cql.dynamodb_data import without_bookkeeping
+from anel.doors.cql.foreign.dynamodb_data import without_bookkeeping
+from anel.doors.cql.foreign.hash_rows import HashRows
+from anel.doors.cql.foreign.redis_data import is_redis_data, shown
+from anel.doors.cql.foreign.row_view import RowView
 from anel.doors.cql.functions.context import Context
-from anel.doors.cql.hash_rows import HashRows
 from anel.doors.cql.prepared import StatementCache
-from anel.doors.cql.redis_data import is_redis_data, shown
-from anel.doors.cql.row_view import RowView
 from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.cql.tracing import Traces
 from anel.doors.kit.changes.relay import Relay

@@ -118,11 +118,6 @@ def position(number: int) -> bytes:
     return _U64.pack(number + MIDDLE)
 
 
-def number_of(written: bytes) -> int:
-    """Decode a position or place that `position` encoded."""
-    return int(_U64.unpack(written)[0]) - MIDDLE
-
-
 def ordered(score: float) -> bytes:
     """Encode a score so that byte order matches numeric order; -0 becomes 0."""
     if score < 0:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
 from pathlib import Path
 
-from anel import __version__
+from anel import __version__, manual
 from anel.backup.losses import LOSSES, losses_in, note_loss
 from anel.backup.node.restore_service import Restoring
 from anel.data.consistency import ConsistencyLevel
@@ -89,7 +89,7 @@ from anel.security.changes import assign_owner
 from anel.security.guests import open_port_warnings
 from anel.security.permissions import keyspace_path
 from anel.security.roles import OWNER
-from anel.storage.folder import HOW_TO, aside_in, stores_aside
+from anel.storage.folder import aside_in, stores_aside
 
 log = logging.getLogger("anel.server")
 
@@ -441,7 +441,7 @@ class NodeAdmin:
             if self._start_empty is None:
                 raise InvalidRequest(
                     "this node has lost its ring with its store, and cannot tell whether it had "
-                    f"peers: start them, or see {HOW_TO}"
+                    f"peers: start them, or see {manual.DAMAGE}"
                 )
             self._note_loss("its whole store")
             self._start_empty()
@@ -652,7 +652,7 @@ def _aftermath(node: Node, data: Path) -> Iterator[str]:
     if stores := list(map(str, stores_aside(data / STORE).values())):
         yield f"node {short(node.settings.node)} has set aside {', '.join(stores)}"
     if losses or stores:
-        yield f"before you delete anything, read about `anel salvage` in {HOW_TO}"
+        yield f"before you delete anything, read about `anel salvage` in {manual.DAMAGE}"
 
 
 def _is_agreed(keyspace: Keyspace) -> bool:

@@ -14,8 +14,8 @@ from anel.data.row import Entry, Kind
 from anel.data.schema.built_in import redis_schema
 from anel.data.schema.schema import REDIS, REDIS_TABLE_ID
 from anel.data.token import murmur3_token
-from anel.doors.cql.redis_data import check_write, is_redis_data, shown
-from anel.doors.cql.row_view import RowView
+from anel.doors.cql.foreign.redis_data import check_write, is_redis_data, shown
+from anel.doors.cql.foreign.row_view import RowView
 from anel.doors.kit.backend import Page, Table
 from anel.doors.resp.layout import (
     deletion_row,

@@ -7,12 +7,12 @@ import pytest
 
 from anel.data import row
 from anel.doors.resp.element_rows import (
+    MIDDLE,
     Element,
     State,
     element_of,
     element_row,
     life_start,
-    number_of,
     ordered,
     position,
 )
@@ -49,4 +49,4 @@ def test_scores_and_positions_order_as_numbers() -> None:
     assert ordered(-0.0) == ordered(0.0)
     numbers = [-(1 << 40), -256, -1, 0, 1, 255, 1 << 40]
     assert numbers == sorted(numbers, key=position)
-    assert [number_of(position(number)) for number in numbers] == numbers
+    assert [int.from_bytes(position(number)) - MIDDLE for number in numbers] == numbers

@@ -30,7 +30,7 @@ from anel.doors.cql.conditional.payload import (
     Payload,
     Wanted,
 )
-from anel.doors.cql.redis_data import shown
+from anel.doors.cql.foreign.redis_data import shown
 from anel.doors.cql.statements.select.cell_values import unpack_elements, value_of_cells
 from anel.programs.program import Moment
 

@@ -2,7 +2,7 @@
 
 from anel.doors.cql.call import VOID, Call, Plan, Result
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.dynamodb_data import refuse_changes
+from anel.doors.cql.foreign.dynamodb_data import refuse_changes
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.syntax import Unbuilt
 from anel.doors.cql.statements.ddl.definitions import Definition, plan_definition

@@ -11,7 +11,7 @@ from anel.data.mutation import Deletion, encode, encode_deletion
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import check_key_size
 from anel.doors.cql.catalog import Catalog
-from anel.doors.cql.redis_data import check_write, is_redis_data
+from anel.doors.cql.foreign.redis_data import check_write, is_redis_data
 from anel.errors import InvalidRequest
 from anel.limits import (
     CQL_WRITES_PER_SLICE,

@@ -38,7 +38,7 @@ from anel.doors.cql.conditional.payload import (
     Write,
     encode_payload,
 )
-from anel.doors.cql.redis_data import check_write, is_redis_data
+from anel.doors.cql.foreign.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing, check_indexed
 from anel.doors.kit.changes.tables import cql_stream

@@ -1,0 +1,1 @@
+"""The tables of other protocols, as CQL shows them."""
