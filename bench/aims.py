@@ -34,11 +34,6 @@ TABLES_GROWTH_MAX, TABLES_MB_MAX = 12, 150
 REST_PERCENT_MAX = 2  # Of one core.
 FILE_RATIO_MAX = 1 / 3  # To release 0.2.
 PEER_RATIOS = {(3, "SET"): 1.5, (3, "GET"): 2.5, (1, "SET"): 1.0, (1, "GET"): 1.0}  # By copies.
-EARLIER_RATIOS = {
-    "a BullMQ job": 4.0,
-    "SET": 1.0,
-    "GET": 1.0,
-}  # Per CPU second, to release 0.4.
 SCRIPT_RATIO = 0.6  # One-line scripts per CPU second, to the command that they call.
 LINES_SHARES_MAX = {  # Of the lines that release 0.3 executes.
     "SET": 0.85,
@@ -151,10 +146,6 @@ def footprint_aims(run: dict[str, Any]) -> Iterator[Aim]:
 
 def applications_aims(results: list[dict[str, Any]]) -> Iterator[Aim]:
     loads = {each["what"]: each for each in results}
-    for what, least in EARLIER_RATIOS.items():
-        if "earlier_cpu_us" in (each := loads.get(what, {})):
-            ratio = each["earlier_cpu_us"] / each["cpu_us"]
-            yield f"{what}: to release 0.4", f">= {least:.2f}", f"{ratio:.2f}", ratio >= least
     if loads:
         ratio = loads["INCR"]["cpu_us"] / loads["a one-line script"]["cpu_us"]
         what = "a one-line script: to its command"

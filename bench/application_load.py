@@ -1,11 +1,12 @@
-"""Runs the Python loads of `bench.applications`, with sixteen jobs or requests at once.
+"""Runs the Python loads of `bench.applications`.
 
-    echo 100 | python -m bench.application_load 'an RQ job' PORT
+    echo 100 | python -m bench.application_load 'an RQ job' PORT WORKERS
 
 It runs as many as each line of its input says, and then prints that line. Every result is checked.
 """
 
 import logging
+import multiprocessing
 import os
 import selectors
 import socket
@@ -21,7 +22,7 @@ from typing import TypeAlias
 from bench.collection_load import command
 from bench.load import REPLY_WAIT_S
 
-AT_ONCE = 16
+AT_ONCE = 16  # Jobs that are sent together, however many workers there are.
 NAME = f"bench{os.getpid()}"
 ONE_LINE = b"return redis.call('INCR', KEYS[1])"
 _WAIT_S = 120
@@ -30,8 +31,8 @@ Run: TypeAlias = Callable[[int], None]
 """Runs so many jobs or requests."""
 
 
-def _in_threads(work: Callable[[int], bool], count: int) -> None:
-    with ThreadPoolExecutor(AT_ONCE) as threads:
+def _in_threads(work: Callable[[int], bool], count: int, at_once: int) -> None:
+    with ThreadPoolExecutor(at_once) as threads:
         if not all(threads.map(work, range(count))):
             raise RuntimeError("a result is wrong")
 
@@ -41,7 +42,7 @@ def _add_one(number: int) -> int:
 
 
 @contextmanager
-def celery(port: int) -> Iterator[Run]:
+def celery(port: int, workers: int) -> Iterator[Run]:
     url = f"redis://127.0.0.1:{port}"
     app = import_module("celery").Celery(broker=url, backend=url)
     app.conf.task_default_queue = NAME
@@ -55,13 +56,27 @@ def celery(port: int) -> Iterator[Run]:
             if [each.get(timeout=_WAIT_S) - 1 for each in results] != list(numbers):
                 raise RuntimeError("a result is wrong")
 
-    # With a pool of threads the worker acknowledges only every two seconds.
-    with start_worker(app, pool="solo", perform_ping_check=False, loglevel="ERROR"):
+    forks = multiprocessing.get_context("fork")
+    ready = forks.Barrier(workers + 1, timeout=_WAIT_S)
+
+    def work() -> None:
+        # With a pool of threads a worker acknowledges only every two seconds.
+        with start_worker(app, pool="solo", perform_ping_check=False, loglevel="ERROR"):
+            ready.wait()
+            parent = multiprocessing.parent_process()
+            assert parent is not None
+            parent.join()  # So that no worker outlives a load that is killed.
+
+    with ExitStack() as stack:
+        for _ in range(workers):
+            (process := forks.Process(target=work)).start()
+            stack.callback(process.kill)
+        ready.wait()
         yield run
 
 
 @contextmanager
-def rq(port: int) -> Iterator[Run]:
+def rq(port: int, workers: int) -> Iterator[Run]:
     library, timeouts = import_module("rq"), import_module("rq.timeouts")
     connection = import_module("redis").Redis("127.0.0.1", port, socket_timeout=_WAIT_S)
     queue = library.Queue(NAME, connection=connection)
@@ -77,8 +92,8 @@ def rq(port: int) -> Iterator[Run]:
 
     def run(count: int) -> None:
         finished = queue.finished_job_registry.count + count
-        _in_threads(lambda number: bool(queue.enqueue("operator.neg", number)), count)
-        _in_threads(work, AT_ONCE)
+        _in_threads(lambda number: bool(queue.enqueue("operator.neg", number)), count, AT_ONCE)
+        _in_threads(work, workers, workers)
         if queue.finished_job_registry.count != finished:
             raise RuntimeError("not all jobs have finished")
 
@@ -86,22 +101,26 @@ def rq(port: int) -> Iterator[Run]:
 
 
 @contextmanager
-def rate_limiter(port: int) -> Iterator[Run]:
+def rate_limiter(port: int, clients: int) -> Iterator[Run]:
     """Hit the moving window of the library `limits`, which is a script, for 100 users."""
     limits = import_module("limits")
     storage = limits.storage.storage_from_string(f"redis://127.0.0.1:{port}")
     limiter = limits.strategies.MovingWindowRateLimiter(storage)
     limit = limits.parse("1000/minute")
-    yield partial(_in_threads, lambda number: limiter.hit(limit, NAME, str(number % 100)))
+    yield partial(
+        _in_threads, lambda number: limiter.hit(limit, NAME, str(number % 100)), at_once=clients
+    )
 
 
 @contextmanager
-def raw(request: Callable[[int], bytes], reply_head: bytes, port: int) -> Iterator[Run]:
+def raw(
+    request: Callable[[int], bytes], reply_head: bytes, port: int, clients: int
+) -> Iterator[Run]:
     """Keep one request in flight on each connection."""
     with ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
         connect = partial(socket.create_connection, ("127.0.0.1", port), REPLY_WAIT_S)
-        links = [stack.enter_context(connect()) for _ in range(AT_ONCE)]
+        links = [stack.enter_context(connect()) for _ in range(clients)]
         links[0].sendall(command(b"SCRIPT", b"LOAD", ONE_LINE))
         links[0].recv(256)
         for link in links:
@@ -115,15 +134,15 @@ def raw(request: Callable[[int], bytes], reply_head: bytes, port: int) -> Iterat
                 for key, _ in selector.select():
                     if not (reply := key.data.recv(256)).startswith(reply_head):
                         raise RuntimeError(f"a wrong reply: {reply!r}")
-                    if answered + AT_ONCE < count:
-                        key.data.sendall(request(answered + AT_ONCE))
+                    if answered + clients < count:
+                        key.data.sendall(request(answered + clients))
                     answered += 1
 
         yield run
 
 
 _DIGEST = sha1(ONE_LINE, usedforsecurity=False).hexdigest().encode()
-LOADS: dict[str, Callable[[int], AbstractContextManager[Run]]] = {
+LOADS: dict[str, Callable[[int, int], AbstractContextManager[Run]]] = {
     "a Celery task": celery,
     "an RQ job": rq,
     "a rate limiter's request": rate_limiter,
@@ -135,8 +154,8 @@ LOADS: dict[str, Callable[[int], AbstractContextManager[Run]]] = {
 
 
 def main() -> None:
-    what, port = sys.argv[1:]
-    with LOADS[what](int(port)) as run:
+    what, port, workers = sys.argv[1:]
+    with LOADS[what](int(port), int(workers)) as run:
         for count in sys.stdin:
             run(int(count))
             os.write(1, count.encode())  # Celery redirects sys.stdout.

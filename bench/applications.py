@@ -1,4 +1,4 @@
-"""What a job of a queue library costs the servers: this checkout, release 0.4 and redis-server.
+"""What a job of a queue library costs the servers: one node, three, and a redis-server that syncs.
 
 The three run side by side under the same load, which goes to each ring's leader. They take many
 short turns, since a shared machine's speed changes by more than they differ.
@@ -16,65 +16,69 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from bench.counted import unpack
 from bench.processes import cpu_s, with_children
+from bench.report import APPLICATION_SERVERS
 from bench.servers import ROOT, Server, metric, redis_server, ring
 
-RELEASE_0_4 = "7092583a"
 BULLMQ = "a BullMQ job"
-LOADS = {  # How many of each are run in one turn.
-    BULLMQ: 160,
-    "a Celery task": 32,
-    "an RQ job": 96,
-    "a rate limiter's request": 400,
-    "a one-line script": 600,
-    "INCR": 3_000,
-    "SET": 2_000,
-    "GET": 3_000,
+LOADS = {  # By name and number of workers or clients: how many are run in one turn.
+    (BULLMQ, 1): 48,
+    (BULLMQ, 16): 96,
+    ("a Celery task", 1): 32,
+    ("a Celery task", 16): 64,
+    ("an RQ job", 1): 24,
+    ("an RQ job", 16): 96,
+    ("a rate limiter's request", 16): 200,
+    ("a one-line script", 16): 400,
+    ("INCR", 16): 1_000,
+    ("SET", 16): 1_000,
+    ("GET", 16): 2_000,
 }
-_WARM_UP = 32
+_WARM_UP = 16
+_APPLY_S = 0.06  # Followers apply a turn's last entries with the next heartbeat.
 _SETTLE_S = 5  # A new ring may still move its leader.
 _LOAD_S_MAX = 600
 _CLIENTS = ROOT / "tests" / "clients"
 
 
 def applications(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Yield the server CPU of each load, with sixteen at once, as the mean of its turns."""
+    """Yield the server CPU of each load, as the mean of its turns."""
     libraries = folder / "libraries"
     loads = _install(libraries)
-    earlier = unpack(RELEASE_0_4, folder)
     with ExitStack() as stack:
-        servers = {"cpu_us": stack.enter_context(ring(folder, 3, replication=3))}
-        if earlier is not None:
-            release = ring(earlier.parent, 3, replication=3, checkout=earlier.parent)
-            servers["earlier_cpu_us"] = stack.enter_context(release)
-        if (peer := stack.enter_context(redis_server(folder))) is not None:
-            servers["peer_cpu_us"] = peer
+        servers = {
+            "one_cpu_us": stack.enter_context(ring(folder, 1, replication=1)),
+            "cpu_us": stack.enter_context(ring(folder, 3, replication=3)),
+        }
+        if (peer := stack.enter_context(redis_server(folder, fsync="always"))) is not None:
+            servers["synced_cpu_us"] = peer
         time.sleep(_SETTLE_S)
         turns = max(1, round(options.seconds * options.rounds))
-        for what in loads:
-            yield {"what": what} | _in_turns(servers, what, turns, libraries)
+        for what, workers in loads:
+            costs = _in_turns(servers, what, workers, turns, libraries)
+            yield {"what": what, "workers": workers} | costs
 
 
 def _in_turns(
-    servers: dict[str, Server], what: str, turns: int, libraries: Path
+    servers: dict[str, Server], what: str, workers: int, turns: int, libraries: Path
 ) -> dict[str, float]:
     """Return the CPU that one job costs all of each server's processes, Lua's included."""
-    used_s = dict.fromkeys(servers, 0.0)
+    used_s, count = dict.fromkeys(servers, 0.0), LOADS[what, workers]
     with ExitStack() as stack:
         runs = {
-            name: stack.enter_context(_load(each, what, libraries))
+            name: stack.enter_context(_load(each, what, workers, libraries))
             for name, each in servers.items()
         }
         for turn in range(turns):
             for name in sorted(servers, reverse=turn % 2 == 1):
                 before_s = cpu_s(with_children(servers[name].pids))
-                runs[name](LOADS[what])
+                runs[name](count)
+                time.sleep(_APPLY_S)
                 used_s[name] += cpu_s(with_children(servers[name].pids)) - before_s
-    return {name: each / (turns * LOADS[what]) * 1e6 for name, each in used_s.items()}
+    return {name: each / (turns * count) * 1e6 for name, each in used_s.items()}
 
 
-def _install(folder: Path) -> list[str]:
+def _install(folder: Path) -> list[tuple[str, int]]:
     """Install the libraries, and return the loads that can run."""
     pins = _CLIENTS / "libraries" / "requirements.txt"
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
@@ -82,7 +86,7 @@ def _install(folder: Path) -> list[str]:
     subprocess.run([*pip, "--target", str(folder), "-c", str(pins), *packages], check=True)
     if shutil.which("npm") is None:
         print("npm is not installed, so BullMQ is not measured")
-        return [what for what in LOADS if what != BULLMQ]
+        return [load for load in LOADS if load[0] != BULLMQ]
     for file in (*(_CLIENTS / "nodejs").glob("package*.json"), ROOT / "bench" / "bullmq.mjs"):
         shutil.copy(file, folder)
     npm = ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"]
@@ -91,13 +95,16 @@ def _install(folder: Path) -> list[str]:
 
 
 @contextmanager
-def _load(server: Server, what: str, libraries: Path) -> Iterator[Callable[[int], None]]:
+def _load(
+    server: Server, what: str, workers: int, libraries: Path
+) -> Iterator[Callable[[int], None]]:
     """Start a load and warm it up; yield a function that runs so many jobs."""
     command = [sys.executable, "-m", "bench.application_load", what]
     if what == BULLMQ:
         command = ["node", str(libraries / "bullmq.mjs")]
+    command += [str(_leaders_port(server)), str(workers)]
     with subprocess.Popen(
-        ["timeout", "--foreground", str(_LOAD_S_MAX), *command, str(_leaders_port(server))],
+        ["timeout", "--foreground", str(_LOAD_S_MAX), *command],
         cwd=ROOT,
         env=os.environ | {"PYTHONPATH": str(libraries)},
         stdin=subprocess.PIPE,
@@ -124,8 +131,9 @@ def _leaders_port(server: Server) -> int:
 
 
 def applications_line(result: dict[str, Any]) -> str:
-    names = {"earlier_cpu_us": "release 0.4", "peer_cpu_us": "redis-server"}
-    others = "".join(
-        f", {name} {result[key]:,.0f}" for key, name in names.items() if key in result
+    costs = (
+        f"{name} {result[key]:,.0f}"
+        for key, name in APPLICATION_SERVERS.items()
+        if key in result
     )
-    return f"{result['what']:26}{result['cpu_us']:8,.0f} us CPU{others}"
+    return f"{result['what']:26}{result['workers']:3}  us CPU: {', '.join(costs)}"

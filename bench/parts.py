@@ -41,7 +41,7 @@ def by_redis(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, An
                 stack.enter_context(ring(folder, copies, replication=copies, durability=each))
                 for each in DURABILITIES
             ]
-            peer = stack.enter_context(redis_server(folder, is_durable=True))
+            peer = stack.enter_context(redis_server(folder, fsync="everysec"))
             for server in (*rings, *([peer] if peer else [])):
                 fill(server, KEYS)
             for (connections, pipeline), operation in itertools.product(SHAPES, OPERATIONS):

@@ -17,6 +17,13 @@ HISTORY = ROOT / "bench" / "history.jsonl"
 PAGE = ROOT / "bench" / "README.md"
 SUMMARY_PAGE = ROOT / "docs" / "performance.md"
 HEADLINE_PAGE = ROOT / "README.md"
+QUEUES_PAGE = ROOT / "docs" / "howto" / "run-task-queues.md"
+APPLICATION_SERVERS = {
+    "one_cpu_us": "one node",
+    "cpu_us": "three nodes",
+    "synced_cpu_us": "redis-server that syncs",
+}
+QUEUES = {"a Celery task": "Celery", "an RQ job": "RQ", "a BullMQ job": "BullMQ"}
 ONE_NODE = "`anel up --nodes 1` to its first PONG"
 FIVE_NODES = "`anel up --nodes 5` to the first QUORUM write"
 PEER = "redis-server to its first PONG"
@@ -374,13 +381,27 @@ def collection_table(loads: list[dict[str, Any]]) -> str:
 
 
 def applications_table(results: list[dict[str, Any]]) -> str:
-    head = ["RF 3, 16 at once", "CPU us", "release 0.4", "redis-server, in memory"]
-    names = ("cpu_us", "earlier_cpu_us", "peer_cpu_us")
+    rows = [[each["what"], *_by_server(each, float)] for each in results]
+    return table(["CPU us", "workers or clients", *APPLICATION_SERVERS.values()], rows)
+
+
+def queues_table(results: list[dict[str, Any]]) -> str:
+    """Write how many jobs each second of the servers' CPU serves, to two digits."""
     rows = [
-        [each["what"], *(thousands(each[name]) if name in each else "-" for name in names)]
+        [QUEUES[each["what"]], *_by_server(each, lambda cpu_us: float(f"{1e6 / cpu_us:.2g}"))]
         for each in results
+        if each["what"] in QUEUES
     ]
-    return table(head, rows)
+    return table(
+        ["Jobs a second for each core", "workers", *APPLICATION_SERVERS.values()], rows
+    )
+
+
+def _by_server(result: dict[str, Any], figure: Callable[[float], float]) -> list[str]:
+    cells = (
+        thousands(figure(result[it])) if it in result else "-" for it in APPLICATION_SERVERS
+    )
+    return [str(result["workers"]), *cells]
 
 
 def pipelines_table(results: list[dict[str, Any]]) -> str:
@@ -573,6 +594,9 @@ def write_page(run: dict[str, Any]) -> None:
         for page, write in ((SUMMARY_PAGE, summary_table), (HEADLINE_PAGE, headline_table)):
             summary = f"{write(run['peers'])}\n\n{made(run['made']['peers'])}"
             _replace_part(page, SUMMARY_BEGIN, summary, SUMMARY_END)
+    if "applications" in run:
+        summary = f"{queues_table(run['applications'])}\n\n{made(run['made']['applications'])}"
+        _replace_part(QUEUES_PAGE, SUMMARY_BEGIN, summary, SUMMARY_END)
     _replace_part(PAGE, BEGIN, tables(run), END)
 
 

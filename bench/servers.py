@@ -318,13 +318,12 @@ def kafka_broker(folder: Path) -> Iterator[Server | None]:
 
 
 @contextlib.contextmanager
-def redis_server(folder: Path, *, is_durable: bool = False) -> Iterator[Server | None]:
+def redis_server(folder: Path, *, fsync: str = "") -> Iterator[Server | None]:
     """Run redis-server; yields None where it is not installed.
 
     Args:
         folder: Where it keeps what it keeps.
-        is_durable: It appends every write to a file and syncs that every second; else it keeps
-            nothing on disk.
+        fsync: Its `appendfsync`, `everysec` or `always`. By default it keeps nothing on disk.
     """
     program = shutil.which("redis-server")
     if program is None:
@@ -341,7 +340,7 @@ def redis_server(folder: Path, *, is_durable: bool = False) -> Iterator[Server |
         "",
         "--dir",
         str(folder),
-        *(("--appendonly", "yes", "--appendfsync", "everysec") if is_durable else ()),
+        *(("--appendonly", "yes", "--appendfsync", fsync) if fsync else ()),
     ]
     started = time.perf_counter()
     with running(command, folder / "redis.log") as child:

@@ -78,7 +78,7 @@ def by_collections(folder: Path, options: argparse.Namespace) -> Iterator[dict[s
                 own = folder_in(folder, size)
                 ours = ring(own, copies, replication=copies, durability=durability)
                 rings.append((stack.enter_context(ours), size))
-                if peer := stack.enter_context(redis_server(own, is_durable=True)):
+                if peer := stack.enter_context(redis_server(own, fsync="everysec")):
                     peers.append((peer, size))
             for server, size in rings + peers:
                 generate(replace(filling, addresses=server.addresses, keys=size))

@@ -1,7 +1,6 @@
 """Under test: Node.js clients (tests/clients/nodejs) do what their documentation shows."""
 
 import re
-import shutil
 import subprocess
 from pathlib import Path
 from urllib.request import urlopen
@@ -12,26 +11,20 @@ from anel.testing import cluster
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit import backlogs
 from tests.clients.kit.cql_target import CqlTarget
-from tests.clients.kit.installing import install
+from tests.clients.kit.installing import install_node
 from tests.clients.kit.task_queue import NODES, TaskQueue, check_every_task_ends
 from tests.process.kit.evidence import IS_LONG, by_length
 from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, started
 
 pytestmark = pytest.mark.node
 
-FOLDER = Path(__file__).parents[1] / "nodejs"
 SECONDS_MAX = 300
 
 
 @pytest.fixture(scope="module")
 def judge(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Install the driver from npm, as package-lock.json says, beside a copy of the judge."""
-    folder = tmp_path_factory.mktemp("nodejs")
-    for file in (*FOLDER.glob("*.mjs"), *FOLDER.glob("*.json")):
-        shutil.copy(file, folder)
-    options = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"]
-    install(["npm", "ci", *options], folder)
-    return folder / "judge.mjs"
+    return install_node(tmp_path_factory.mktemp("nodejs")) / "judge.mjs"
 
 
 def test_it_does_all_that_it_can(judge: Path, cql: CqlTarget, keyspace: str) -> None:

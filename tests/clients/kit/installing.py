@@ -1,5 +1,6 @@
 """Runs what takes packages from an index, again while the index fails for a moment."""
 
+import shutil
 import subprocess
 import sys
 import time
@@ -34,3 +35,13 @@ def install_python(requirements: Path, folder: Path) -> Path:
     options = ["--quiet", "--disable-pip-version-check", "--no-compile"]
     install([str(programs / "pip"), "install", *options, "-r", str(requirements)], folder)
     return programs
+
+
+def install_node(folder: Path) -> Path:
+    """Copy the programs for Node.js into a folder, install their locked packages, and return it."""
+    programs = Path(__file__).parents[1] / "nodejs"
+    for file in (*programs.glob("*.mjs"), *programs.glob("*.json")):
+        shutil.copy(file, folder)
+    options = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"]
+    install(["npm", "ci", *options], folder)
+    return folder

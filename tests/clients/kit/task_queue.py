@@ -59,7 +59,10 @@ def leader_of(ring: UpProcess) -> int:
     """Return a node that leads keys of database 0: it appends their writes to the log."""
 
     def counts() -> list[float]:
-        return [metric(ring, node, "anel_group_writes_total") for node in range(3)]
+        return [
+            metric(ring, node, "anel_group_writes_total")
+            for node in range(len(addresses(ring)))
+        ]
 
     def probe() -> list[int]:
         before = counts()
@@ -72,7 +75,7 @@ def leader_of(ring: UpProcess) -> int:
 
 
 class TaskQueue:
-    """A library's workers and senders, all connected to one node of a ring of three.
+    """A library's workers and senders, all connected to one node of a ring of one or three.
 
     Args:
         ring: ANEL_URLS names its nodes to the library, ANEL_URL the first of them.
@@ -95,7 +98,7 @@ class TaskQueue:
         self._send = send
         self._stack = ExitStack()
         self._senders: list[subprocess.Popen[bytes]] = []
-        self.home = (leader_of(ring) + 1) % 3
+        self.home = (leader_of(ring) + 1) % len(addresses(ring))
         self.sent = 0
         self.kills: Counter[str] = Counter()
         urls = [f"redis://{host}:{port}" for host, port in addresses(ring)]

@@ -4,16 +4,19 @@ python send.py celery_tasks 1 100 4: the tasks 1, 5, 9, and so on below 100.
 """
 
 import importlib
+import os
 import sys
 import time
 
 PATIENCE_S = 120
+PAUSE_S = int(os.environ.get("ANEL_SEND_PAUSE_MS", "0")) / 1000
 
 
 def main(module: str, *numbers: int) -> None:
     """Send each task until its library returns without an error."""
     send = importlib.import_module(module).send
     for number in range(*numbers):
+        time.sleep(PAUSE_S)
         until = time.monotonic() + PATIENCE_S
         while True:
             try:

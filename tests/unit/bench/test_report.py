@@ -201,3 +201,13 @@ def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
     assert "| Server CPU for a `SET` | 300 µs | 447 µs | - |" in headline
     assert "c0ffee" in headline
     assert missed(run) == ["SET, RF 3: to etcd"]
+
+
+def test_the_page_on_task_queues_gets_the_jobs_that_a_core_serves(run, page, monkeypatch):
+    monkeypatch.setattr(report, "QUEUES_PAGE", queues := page.with_name("queues.md"))
+    queues.write_text(report.SUMMARY_BEGIN + report.SUMMARY_END)
+    costs = {"workers": 16, "one_cpu_us": 3_000, "cpu_us": 12_345}
+    run["applications"] = [{"what": what} | costs for what in ("an RQ job", "INCR")]
+    report.write_page(kept(run))
+    assert "| an RQ job | 16 | 3,000 | 12,345 | - |" in page.read_text()
+    assert "| RQ | 16 | 330 | 81 | - |\n\nMeasured on commit c0ffee" in queues.read_text()
