@@ -18,7 +18,8 @@ from tests.promises.old_release import sources
 
 # What CI plays. A model gets one seed with many small thresholds.
 _SEEDS = {
-    "redis": range(len(SHAPES)),
+    # Seed 40 is one node whose transactions stay short enough to need no log.
+    "redis": [*range(len(SHAPES)), 40],
     "cql": [21],
     "dynamodb": [5],
     "kafka": [0],

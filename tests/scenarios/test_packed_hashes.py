@@ -27,6 +27,9 @@ class Ring(Doors):
     def __init__(self, *, is_mixed=False):
         super().__init__()
         self._cql = CqlClients(self.ring, ConsistencyLevel.QUORUM)
+        assert self.world.run(
+            5_000, lambda: all(self.groups(at).allows_new_forms() for at in range(3))
+        )
         if is_mixed:
             self.restart_at(PREVIOUS_LEVEL)
 

@@ -5,16 +5,19 @@ that has been down since this node started is assumed to have the feature level 
 had before. A node that joins takes that level from its seeds, because it serves before it has heard
 any gossip.
 
+Once a node has heard that every member runs 0.8, any leader may send it rows that 0.7 would misread.
+It records that for good, and links with no node of 0.7 from then on. An assumed level is not enough.
+
 A ring that release 0.1 or 0.2 has served also keeps some of that release's defaults. Its nodes
 gossip that, so nodes that join later keep them too.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from functools import partial
 
 import msgspec
 
 from anel.env import NodeId, short
+from anel.internode.releases import release_of
 from anel.membership.membership import Membership
 from anel.node.own_states import Feature
 from anel.ring.ring import Ring
@@ -22,6 +25,7 @@ from anel.storage.store import Store
 
 UPGRADED = "upgraded"  # A gossip entry. Between nodes: never change.
 _NAME = b"ring-history"  # On disk: never change.
+_NEW_FORMS = b"forms-of-0.8"  # Likewise.
 
 
 class _History(msgspec.Struct, frozen=True, array_like=True):
@@ -31,9 +35,7 @@ class _History(msgspec.Struct, frozen=True, array_like=True):
 
 def may_hold_new_forms(get_meta: Callable[[bytes], bytes | None]) -> bool:
     """Return whether a store, or its copy, may have rows that release 0.7 would misread."""
-    stored = get_meta(_NAME)
-    level = msgspec.msgpack.decode(stored, type=_History).level if stored else 0
-    return level >= Feature.RELEASE_0_8
+    return get_meta(_NEW_FORMS) is not None
 
 
 class RingHistory:
@@ -44,9 +46,8 @@ class RingHistory:
     ) -> None:
         self._own_level = own_level
         self._store = store
-        store.parts.is_allowed = self.allows_new_forms = partial(
-            self.all_support, Feature.RELEASE_0_8
-        )
+        store.parts.is_allowed = lambda: self.all_support(Feature.RELEASE_0_8)
+        self._has_new_forms = False
         self._membership = membership
         self._ring = ring
         self._history = _History(0, is_upgraded=False)
@@ -59,6 +60,7 @@ class RingHistory:
 
     def load(self, *, is_new: bool) -> None:
         """Read what was remembered; `is_new` says that the store belongs to no ring yet."""
+        self._has_new_forms = may_hold_new_forms(self._store.get_meta)
         stored = self._store.get_meta(_NAME)
         if stored is not None:
             self._history = msgspec.msgpack.decode(stored, type=_History)
@@ -85,6 +87,14 @@ class RingHistory:
         if self._updated_epoch != self._ring.epoch:
             self.update()
         return self._history.level >= feature
+
+    def allows_new_forms(self) -> bool:
+        """Return whether rows in the forms of release 0.8 may be written, and sent to other nodes."""
+        return self.all_support(Feature.RELEASE_0_8) and self._has_new_forms
+
+    def has_outgrown(self, release: str) -> bool:
+        """Return whether a node of some release could misread the ring's rows."""
+        return self._has_new_forms and () < release_of(release) < (0, 8)
 
     def obstacle_to(self, feature: Feature) -> str:
         """Name a member that keeps a feature's gate closed, and the remedy; "" if it is open.
@@ -131,7 +141,8 @@ class RingHistory:
         level, is_upgraded = self._own_level, history.is_upgraded
         if not self._ring.is_formed:
             return
-        for states in map(self._states_of, self._counted()):
+        heard = list(map(self._states_of, self._counted()))
+        for states in heard:
             if states is None:
                 level = min(level, history.level)
             else:
@@ -140,7 +151,10 @@ class RingHistory:
         if (level, is_upgraded) != (history.level, history.is_upgraded):
             self._keep(_History(level, is_upgraded))
         self._updated_epoch = self._ring.epoch
-        if level >= Feature.RELEASE_0_8:  # Any leader may now send rows that 0.7 would misread.
+        if not self._has_new_forms and level >= Feature.RELEASE_0_8 and None not in heard:
+            self._store.put_meta(_NEW_FORMS, b"\1")
+            self._has_new_forms = True
+        if self._has_new_forms:  # Each time, since a full disk may refuse it.
             self._store.parts.raise_format()
 
     def _keep(self, history: _History) -> None:

@@ -26,8 +26,9 @@ from anel.doors.kit.activity import Activity
 from anel.doors.kit.door import OpenDoor
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Address, NodeId, address_text, short
-from anel.errors import ConfigurationError, CorruptData
+from anel.errors import ConfigurationError, CorruptData, PeerRefused
 from anel.internode.handshake import Hello
+from anel.internode.releases import outgrown_advice
 from anel.node.node import Node
 from anel.registry import DOORS, INTERNODE
 from anel.runtime.admin.admin import NodeAdmin
@@ -484,6 +485,8 @@ class NodeServer:
         )
 
     def _admits(self, hello: Hello) -> bool:
+        if self.node.history.has_outgrown(hello.release):
+            raise PeerRefused(outgrown_advice(hello.name, hello.release, __version__))
         peer = NodeId(hello.node_id)
         return self.node.first_disks.admits(peer, hello.ring_id, hello.first_disks)
 

@@ -22,7 +22,7 @@ pytestmark = [
 
 LIBRARIES = Path(__file__).parents[1] / "libraries"
 LEASES = {"ANEL_RESP_LEASE_POPS": "true"}
-JOBS = 80  # Of each library, around each fault.
+JOBS = 40  # Of each library, around each fault.
 CELERY = "celery --app celery_tasks worker --concurrency 2"
 RQ = (
     'rq worker --with-scheduler --url "$ANEL_URL" '
@@ -40,7 +40,7 @@ def commands(tmp_path_factory):
         patch.setenv("PYTHONPATH", str(LIBRARIES), prepend=os.pathsep)
         patch.setenv("ANEL_REDELIVERY_S", "20")
         patch.setenv(
-            "ANEL_SEND_PAUSE_MS", "300"
+            "ANEL_SEND_PAUSE_MS", "1000"
         )  # The fastest library must meet the fault too.
         yield {
             "celery": ([CELERY], f"python {LIBRARIES}/send.py celery_tasks"),

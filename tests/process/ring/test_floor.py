@@ -238,3 +238,14 @@ def test_a_node_of_0_5_with_an_empty_disk_cannot_empty_a_new_ring(machines, tmp_
     ring[0].restart()
     assert ask(ring[0], "LRANGE", "list", 0, -1) == [b"element"]
     assert not any(log_lines(each, "store damaged") for each in ring)
+
+
+def test_a_node_of_0_7_cannot_join_a_ring_that_may_have_packed_hashes(machines, tmp_path):
+    founder, late, _ = machines
+    founder.configure(seeds=(), more=PATIENT)
+    start([founder], SOURCES)
+    late.configure(seeds=(founder,), more=PATIENT)
+    late.sources = sources(tmp_path, RELEASE_0_7)
+    late.launch()
+    wait_until(lambda: log_lines(late, "runs 0.7.0, which would misread the rows"))
+    assert states(founder) == ["up"]

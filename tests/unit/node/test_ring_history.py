@@ -3,6 +3,8 @@
 from anel.internode.messages import MessageType
 from anel.node import node, own_states, ring_history
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.world import World
 from tests.kit.groups import GroupRing
 
 
@@ -68,3 +70,22 @@ def test_a_node_that_joins_during_an_upgrade_keeps_to_the_features_of_the_ring(m
     new = joined(ring)
     assert not new.history.all_support(max(Feature))
     assert not new.history.is_upgraded
+
+
+def test_a_founder_outgrows_0_7_only_when_it_has_heard_all_members_and_then_for_good():
+    world = World(7)
+    ring = SimulatedRing(world, 2, replication=2)
+    ring.start(0)
+    world.run(3_000)
+    first = ring.machines[0]
+    assert first.node.history.all_support(max(Feature))  # It assumes so.
+    assert not first.node.history.allows_new_forms()
+    assert not first.node.history.has_outgrown("0.7.0")
+    ring.start(1)
+    assert world.run(10_000, first.node.history.allows_new_forms)
+    ring.machines[1].node.membership.update(level=PREVIOUS_LEVEL)
+    world.run(5_000)
+    ring.crash(0)
+    ring.start(0)
+    assert ring_history.may_hold_new_forms(first.store.get_meta)
+    assert [first.node.history.has_outgrown(it) for it in ("0.7.0", "0.8.0")] == [True, False]

@@ -172,6 +172,7 @@ class Transport:
         # Returns the epoch of the node's ring view if that lacks a given node, and otherwise 0.
         self.epoch_without: Callable[[NodeId], int] = lambda _: 0
         # Returns whether a peer knows the same first disks as the node (`anel.ring.first_disks`).
+        # It raises `PeerRefused` if the node has another objection.
         self.admits: Callable[[Hello], bool] = lambda _: True
         self.frames_sent = 0
         self.messages_sent = 0
