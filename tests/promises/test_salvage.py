@@ -6,7 +6,7 @@ import pytest
 
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.reading.copies import Copies, NodeCopy
-from anel.backup.salvaging import stores
+from anel.backup.salvaging import copying, stores
 from anel.cli.backup.salvage import SalvageOptions, run
 from anel.data.schema.schema import OWNERS
 from anel.doors.aws import salvaged as aws
@@ -20,7 +20,6 @@ from anel.doors.kit.changes.salvaged import SHARD
 from anel.doors.kit.objects.salvaged import OBJECTS
 from anel.doors.resp import salvaged as resp
 from anel.runtime.identity import node_of
-from anel.storage.damaged.family import DamagedFamily
 from anel.storage.store_copy import StoreCopy
 from tests.formats.make_samples import RELEASES, unpack
 from tests.process.kit.evidence import by_length
@@ -69,7 +68,7 @@ def test_a_node_serves_what_was_salvaged(sweep, seed):
 @pytest.mark.parametrize(
     ("owner", "method", "bug"),
     [
-        (DamagedFamily, "_judged", lambda _, key, older: older),
+        (copying._Copier, "_remove_doubtful", lambda _: None),
         (Mender, "report", lambda *_: None),
         (Remains, "remove", lambda *_: None),
     ],
