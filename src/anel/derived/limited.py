@@ -121,7 +121,8 @@ class Limited:
             return ""
         return (
             f"{self.kind} {self.name} refuses to grow until its deleted and expired data has left "
-            "the disks, which it would fill; write more slowly, or add space"
+            "a disk that it would fill; write more slowly, or add space to the node that has "
+            "the least (anel status)"
         )
 
     def _held(self) -> list[ExpiringSum]:
@@ -156,7 +157,7 @@ class Limited:
             return Refusal(self._text(self.remedy))
         if self.uploading_bytes + self.uploading_elsewhere > room_bytes:
             return Refusal(self._text("retry when other uploads have ended"), is_brief=True)
-        return Refusal(warning, is_brief=True) if (warning := self.garbage_warning) else None
+        return None
 
     def on_tick(self) -> None:
         self.pending_bytes = 0  # Some of those writes were never committed.
@@ -240,7 +241,7 @@ class LimitedTable:
         key = self._table + suffix
         if limited := self.by_name.get(self._name_of(prefix_of_key(key)[PREFIX_HEAD_SIZE:])):
             limited.count.on_change(key, old, new)
-            limited.obsolete_bytes += limited.count.size_of(key, old) or len(old)
+            limited.obsolete_bytes += limited.count.obsolete_bytes(key, old, new)
             if limited.pending_bytes:
                 stored_bytes = limited.count.size_of(key, new)
                 limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)

@@ -67,6 +67,11 @@ class LiveBytes(ABC):
         """Count the change of a record. Override this if rows expire, or depend on others."""
         self._add(key, self.size_of(key, new) - self.size_of(key, old), NEVER)
 
+    def obsolete_bytes(self, key: bytes, old: bytes, new: bytes) -> int:
+        """Return how much the change of a record leaves for a compaction or a sweep."""
+        del key, new
+        return len(old)
+
     def dead_bytes(self) -> int:
         """Return the size of the rows that wait for a purge. Override this if they keep values."""
         return 0

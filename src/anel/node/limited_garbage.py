@@ -47,7 +47,7 @@ class LimitedGarbage:
         for kind, fading in _FADING.items():
             self._growth[kind] = max(0, self._growth[kind] * fading + rise)
         for limited in all_limited:
-            limited.obsolete_bytes *= _FADING[limited.kind]
+            limited.obsolete_bytes = max(0, limited.obsolete_bytes * _FADING[limited.kind])
             dead_bytes = min(limited.count.dead_bytes(), used_bytes)
             recent_bytes = min(dead_bytes + limited.obsolete_bytes, self._growth[limited.kind])
             garbage_bytes = max(dead_bytes, recent_bytes)

@@ -69,11 +69,13 @@ class Intake:
 
         Raises:
             OverLimit: The body does not fit beside the bucket's objects.
-            Overloaded: Other uploads or deleted bytes have kept the room for too long.
+            Overloaded: Other uploads have kept the room for too long, or garbage crowds a disk.
         """
         limited, former, wanted = self._limited, self._reserved_bytes, size_bytes + _ROW_BYTES
         if limited is None or wanted <= former:
             return
+        if not former and (warning := limited.garbage_warning):
+            raise Overloaded(warning)
         backend, sleep = self._parts.backend, self._parts.ring.sleep
         for waits in range(_WAITS_MAX + 1):
             self._hold(wanted)

@@ -25,6 +25,13 @@ class _Sized(Record, frozen=True):
     size: int
 
 
+class _Written(_Sized, frozen=True):
+    """The first fields of an `Object`, which stay as long as its bytes do."""
+
+    etag: str
+    modified_ms: int
+
+
 class BucketBytes(LiveBytes):
     """Rows count too, so that a limit also stops empty objects. A copy counts like its source."""
 
@@ -45,3 +52,13 @@ class BucketBytes(LiveBytes):
             return 0
         sized = None if kind == UPLOAD else object_in(raw, _Sized, 0)
         return len(key) + len(raw) + (sized.size if sized else 0)
+
+    def obsolete_bytes(self, key: bytes, old: bytes, new: bytes) -> int:
+        old_bytes = self.size_of(key, old)
+        if kind_of(suffix_in(key)) not in (OBJECT, VERSION) or not self.size_of(key, new):
+            return old_bytes
+        written = object_in(new, _Written, 0)
+        if old_bytes and written == object_in(old, _Written, 0):  # New tags, or a new ACL.
+            return len(old)
+        # The object of a multipart upload takes over the bytes of the parts that are deleted with it.
+        return old_bytes - (written.size if written and "-" in written.etag else 0)

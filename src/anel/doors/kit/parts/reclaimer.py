@@ -109,8 +109,10 @@ class Reclaimer:
         self._wake()
 
     async def _run_round(self) -> None:
-        discarded, self._discarded = self._discarded, []
-        await self._delete(discarded, may_be_shared=False)
+        for _ in range(0, len(self._discarded), _DELETED_AT_ONCE):  # An error costs one batch.
+            batch = self._discarded[:_DELETED_AT_ONCE]
+            del self._discarded[:_DELETED_AT_ONCE]
+            await self._delete(batch, may_be_shared=False)
         if not self._waiting:
             return
         now_ns = self._backend.now_ns()

@@ -32,6 +32,7 @@ from anel.limits import (
 _SHARE = "led keys"  # Between nodes: never change.
 _SMALL_ROWS_MAX = 2_000  # Some 5 ms of a scan. Each KiB counts as another row.
 _POLL_MS = 100  # While a leader is counting.
+_GAPS_MAX = 20  # Polls that find leaves without a leader: time enough for an election.
 
 
 @dataclass(slots=True)
@@ -97,21 +98,24 @@ class KeyCounts:
 
     async def _ask_leaders(self) -> bool:
         """Add up the leaders' counts; return False unless they cover each leaf exactly once."""
-        backend, may_begin = self._backend, True
-        if not backend.all_nodes_support("RELEASE_0_8"):
+        backend, may_begin, gaps = self._backend, True, 0
+        if not (backend.uses_raft and backend.all_nodes_support("RELEASE_0_8")):
             return False
-        while True:  # Each leader counts at most once.
+        while True:  # A leader counts again only after a gap.
             asked_ns = backend.now_ns()
             answers = await self._calls.answers(_SHARE, may_begin)
             shares = {node: Share(*answer) for node, answer in answers.items() if answer}
             spans = sorted((it[0], it[1] + 1) for each in shares.values() for it in each.leaves)
             if [*(start for start, _ in spans), LEAVES] != [0, *(end for _, end in spans)]:
-                return False
-            if all(each.counts is not None for each in shares.values()):
+                may_begin, gaps = True, gaps + 1
+                if gaps > _GAPS_MAX or len(shares) <= len(backend.door_calls.live_peers()):
+                    return False
+            elif all(each.counts is not None for each in shares.values()):
                 self._add_up(shares)
                 self.counted_ns = self._began_ns = asked_ns
                 return True
-            may_begin = False
+            else:
+                may_begin = False
             await Ring(backend).sleep(_POLL_MS)
 
     def _add_up(self, shares: dict[NodeId, Share]) -> None:

@@ -58,6 +58,8 @@ class LedKeys:
         del peer
         backend, now_ms = self._backend, self._backend.now_ms()
         leaves = sorted(backend.led_leaves(REDIS_TABLE_ID))
+        if not leaves:
+            return Share([], {}, self._expired)
         # A tally does not see which rows CQL has deleted by range or by partition.
         has_tombstones = backend.has_tombstones(REDIS_TABLE_ID)
         if self._tally and (
@@ -65,8 +67,6 @@ class LedKeys:
         ):
             self._tally.close()
             self._tally = None
-        if not leaves:
-            return Share([], {}, self._expired)
         if self._tally is None:
             if has_tombstones or not may_begin:
                 return None

@@ -98,3 +98,24 @@ def test_a_body_of_unknown_size_ends_at_the_limit_unless_that_is_removed(site):
             site.run(intake.reserve(40 * MIB))
         set_limit(site, "b", 0)
         site.run(intake.reserve(80 * MIB))
+
+
+def test_only_replaced_bytes_are_garbage_which_stops_new_uploads_alone(site):
+    (limited,) = site.ring.node(0).size_limits.all()
+    data = bytes(50_000)
+    opened = site.run(site.store.create_upload("b", "key", Metadata()))
+    part = site.put_part("b", opened, 1, data)
+    site.run(site.store.complete_upload("b", "key", opened.id, [part], "etag-1"))
+    site.run(site.store.set_tags("b", "key", {"a": "b"}))
+    site.wait(SIZE_REPORT_MS)
+    assert limited.obsolete_bytes // len(data) == 0
+    site.put("b", "key", data)
+    site.wait(SIZE_REPORT_MS)
+    assert limited.obsolete_bytes // len(data) == 1
+    with site.stores[1].intake("b") as earlier:
+        site.run(earlier.reserve(0))
+        limited.crowds_disk = True
+        site.wait(3 * SIZE_REPORT_MS)
+        site.run(earlier.reserve(MIB))
+    with pytest.raises(Overloaded, match="deleted and expired data"):
+        site.run(site.stores[1].intake("b").reserve(0))

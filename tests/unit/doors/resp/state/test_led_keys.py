@@ -91,3 +91,15 @@ def test_a_count_that_nobody_asks_for_ends(monkeypatch):
     ring.ask(0, *(f"SET k{number} v" for number in range(10)))
     assert not ring.node(0).store.observers
     assert counts(ring) == ["db0:keys=11,expires=0"]
+
+
+def test_a_moment_without_a_leader_costs_no_scan(whole_scans, monkeypatch):
+    ring = Doors()
+    ring.ask(0, "SET k v")
+    assert counts(ring) == ["db0:keys=1,expires=0"]
+    monkeypatch.delattr(tally.Tally, "_count_page")
+    backend = ring.doors[0].backend
+    led_leaves, gaps = backend.led_leaves, [[], []]
+    backend.led_leaves = lambda table: gaps.pop() if gaps else led_leaves(table)
+    assert counts(ring) == ["db0:keys=1,expires=0"]
+    assert gaps == whole_scans == []
