@@ -5,6 +5,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable
+from operator import sub
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,6 +16,7 @@ from bench.servers import anel, metric, page
 WAIT_S = 4 * 3_600
 POLL_S = 0.5
 _RESTING_SHARE = 0.04  # Of a core for each node; an idle one takes about a third of that.
+_RESTING_BYTES_PER_S = 50_000  # On a busy machine, a job may get less CPU than that.
 _RESTING_POLLS = 3
 
 
@@ -109,12 +111,17 @@ class Meter:
     def rest(self) -> None:
         """Wait until the nodes have ended their background work."""
         pids = [node.pid for node in self.nodes()]
-        used_s: list[float] = []
-        most_s = _RESTING_SHARE * len(pids) * _RESTING_POLLS * POLL_S
+        samples: list[tuple[float, int]] = []
+        node_s = len(pids) * _RESTING_POLLS * POLL_S
 
         def is_resting() -> bool:
-            used_s.append(cpu_s(pids))
-            return len(used_s) > _RESTING_POLLS and used_s[-1] - used_s.pop(0) < most_s
+            samples.append((cpu_s(pids), io_bytes(pids, "rchar")))
+            if len(samples) <= _RESTING_POLLS:
+                return False
+            used_s, read = map(sub, samples[-1], samples.pop(0))
+            return bool(
+                used_s < _RESTING_SHARE * node_s and read < _RESTING_BYTES_PER_S * node_s
+            )
 
         wait_until(is_resting)
 

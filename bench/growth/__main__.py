@@ -11,7 +11,8 @@ import msgspec
 from bench.counted import unpack
 from bench.growth.events import EVENTS, Life, Result
 from bench.growth.shapes import SHAPES
-from bench.growth.verdict import cpu_s_per_million, faults, grown
+from bench.growth.verdict import grown
+from bench.meter import Cost
 from bench.processes import peak_mib
 from bench.servers import ROOT, ring
 
@@ -38,7 +39,7 @@ def main() -> int:
             return 2
         os.environ["PYTHONPATH"] = f"{_HOOKS}{os.pathsep}{sources}"
         failed = sum(
-            _play(Path(options.folder or scratch, shape).resolve(), shape, names, options.scale)
+            _play(Path(options.folder or scratch, shape).resolve(), shape, names, options)
             for shape in options.shapes
         )
     print(f"{failed} checks failed.")
@@ -58,15 +59,22 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--folder", help="keep the rings and the results here, and go on from them"
     )
+    parser.add_argument(
+        "--counters",
+        nargs="+",
+        choices=Cost._fields,
+        default=Cost._fields,
+        help="judge only these",
+    )
     return parser
 
 
-def _play(folder: Path, shape: str, names: list[str], scale: float) -> int:
+def _play(folder: Path, shape: str, names: list[str], options: argparse.Namespace) -> int:
     """Grow one ring from N to 10 N, print the results, and return how many checks have failed."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "purge").touch()
     os.utime(folder / "purge", (0, 0))
-    many = round(SHAPES[shape].LARGE * scale)
+    many = round(SHAPES[shape].LARGE * options.scale)
     few, failed, most_mib = many // 10, 0, 0.0
     saved = folder / "progress.json"
     progress = msgspec.json.decode(
@@ -88,22 +96,20 @@ def _play(folder: Path, shape: str, names: list[str], scale: float) -> int:
                     results[name] = life.play(name)
                     saved.write_bytes(msgspec.json.encode(progress))
                     most_mib = max(most_mib, *(peak_mib(it.pid) for it in life.meter.nodes()))
-                failed += _report(name, progress.results[few][name], results[name], many - few)
+                failed += _report(
+                    name, progress.results[few][name], results[name], options.counters
+                )
     print(f"A node's memory peaked at {most_mib:.0f} MiB, of {RESIDENT_MIB_MAX} allowed.\n")
     return failed + (most_mib >= RESIDENT_MIB_MAX)
 
 
-def _report(name: str, small: Result, result: Result, added: int) -> bool:
-    """Print a result, and return whether it has grown too much."""
-    has_failed, remark = bool(faults(EVENTS[name], small, result, added)), ""
-    if counters := grown(EVENTS[name], small, result):
-        remark = (
-            f"  {'FAILS' if has_failed else 'is linear'} in {', '.join(counters)}; "
-            f"{cpu_s_per_million(small, result, added):.1f} CPU s a million"
-        )
+def _report(name: str, small: Result, result: Result, judged: list[str]) -> bool:
+    """Print a result, and return whether one of some counters has grown too much."""
+    counters = [each for each in grown(EVENTS[name], small, result) if each in judged]
+    remark = f"  FAILS in {', '.join(counters)}" if counters else ""
     figures = "".join(f"{each:9.2f}" for each in result.cost)
     print(f"  {name:18}{figures}{result.stall_ms:9.0f}{remark}", flush=True)
-    return has_failed
+    return bool(counters)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The events of a ring's life. Each prepares itself up to its `yield`; the rest is measured."""
 
 import os
+import re
 import shutil
 import socket
 import sys
@@ -14,7 +15,7 @@ from redis import Redis
 
 from anel.limits import GROUP_LOG_MS
 from bench import cql_load
-from bench.growth.shapes import Shape
+from bench.growth.shapes import Keys, Shape
 from bench.meter import Cost, Meter, wait_until
 from bench.servers import START_WAIT_S, Server, page
 
@@ -36,6 +37,7 @@ class Life:
     def __init__(self, server: Server, folder: Path, shape: Shape, count: int) -> None:
         self._server, self._folder, self._shape = server, folder, shape
         self._target = folder / "target"
+        self._redis = Redis(*server.addresses[0], socket_timeout=START_WAIT_S)
         self._random = Random(count)
         self._count = count
         self._is_purged = False
@@ -138,18 +140,21 @@ class Life:
     def status(self) -> Iterator[None]:
         return self._reports(lambda: page(self._server.http[0], "/status"))
 
+    def _await_key_count(self) -> None:
+        """The leaders count their keys once, in the background, and then follow the writes."""
+        least = self._count // 2 if isinstance(self._shape, Keys) else 0
+        wait_until(lambda: sum(it["keys"] for it in self._databases()) >= least)
+
+    def _databases(self) -> list[dict[str, int]]:
+        return [it for name, it in self._redis.info().items() if re.fullmatch(r"db\d+", name)]
+
     def first_info(self) -> Iterator[None]:
-        """The leaders count their keys once, and then follow the writes."""
         yield
-        list(self._infos())
+        self._await_key_count()
 
     def info(self) -> Iterator[None]:
-        list(self._infos())
-        return self._infos()
-
-    def _infos(self) -> Iterator[None]:
-        with Redis(*self._server.addresses[0], socket_timeout=START_WAIT_S) as client:
-            yield from self._reports(client.info)
+        self._await_key_count()
+        return self._reports(self._databases)
 
     def first_backup(self) -> Iterator[None]:
         shutil.rmtree(self._target, ignore_errors=True)
@@ -215,24 +220,24 @@ class Event(NamedTuple):
 
     Attributes:
         is_small: It should cost what it changes. The others should be linear.
-        may_grow: The counters that the manual allows to be linear all the same, if that is cheap.
+        is_cached: It reads all rows, but at N mostly from the cache, so `read` is not judged.
     """
 
     steps: Callable[[Life], Iterator[None]]
     is_small: bool = True
-    may_grow: tuple[str, ...] = ()
+    is_cached: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
     "first-backup": Event(Life.first_backup, is_small=False),
     "second-backup": Event(Life.second_backup),
     "restore-one": Event(Life.restore_one),
-    "first-purge": Event(Life.first_purge, is_small=False),
+    "first-purge": Event(Life.first_purge, is_small=False, is_cached=True),
     "deletion": Event(Life.deletion),
     "emptying": Event(Life.emptying),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),
-    "first-info": Event(Life.first_info, is_small=False),
+    "first-info": Event(Life.first_info, is_small=False, is_cached=True),
     "info": Event(Life.info),
     "status": Event(Life.status),
     "restart": Event(Life.restart),

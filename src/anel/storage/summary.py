@@ -364,13 +364,12 @@ class TableSummary:
     def load_chunk(self, chunk: int, checkpoint: bytes) -> None:
         """Load a chunk of leaves from its last checkpoint."""
         leaf = chunk * CHUNK_LEAVES
-        # This flag is not stored, so the next purge must read these leaves.
-        self.purgeable.whole[leaf : leaf + CHUNK_LEAVES] = b"\1" * CHUNK_LEAVES
         for digest, records in _LEAF.iter_unpack(checkpoint):
             if records:
                 self.leaves[leaf] = int.from_bytes(digest, "big")
                 self.records[leaf] = records
                 self.rows += records
+                self.purgeable.whole[leaf] = 1  # Marks are not stored.
             leaf += 1
         for block in range(chunk * CHUNK_LEAVES >> BLOCK_SHIFT, leaf >> BLOCK_SHIFT):
             self._sum_block(block)
