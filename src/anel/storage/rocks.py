@@ -86,10 +86,8 @@ _MARKERS_MAX = 50
 _PAST_TABLES = b"\xff" * 32
 _PAST_FILE_STATES = after(FILE_STATE)
 _ALL_STATES = b"", b"\xff"
-_VALUE_STATES = (
-    b"",
-    after(META),
-)  # Log entries and pending changes keep rows' values for a while.
+# Log entries and pending changes, which keep rows' values for a while.
+_VALUE_STATES = b"", after(META)
 
 _log = logging.getLogger("anel.storage")
 
@@ -367,6 +365,8 @@ class RocksStore(RecordStore):
         if is_worth_compacting(self._states, ranges):
             for start, end in ranges:
                 self._compact(self._states, start, end)
+        elif self._guard.can_flush():
+            self._states.flush()  # This frees the commit log.
 
     def compact_keys(self, family: Rdict, keys: list[bytes]) -> None:
         """Compact the ranges that hold some keys, which drops their earlier values."""
@@ -397,7 +397,7 @@ class RocksStore(RecordStore):
         """Remove the deletion markers of a purged range. Runs in the compactor's thread."""
         began_ns = self._now_ns()
         self._compact(self.database, first, last, is_forced=True)
-        if first[:TABLE_SIZE] in self._derives:  # The purge has removed index entries too.
+        if first[:TABLE_SIZE] in self._derives:  # Scans of its indexes meet markers too.
             self._compact(self._states, *_entries_of(first[:TABLE_SIZE]))
         self.purged.rest(began_ns, self._now_ns())
 
@@ -580,6 +580,7 @@ class RocksStore(RecordStore):
         self._cache.put(key, value)
         if len(value) >= _BULK_BYTES_MIN:
             self.upkeep.note_bulk(len(value))
+            self.blobs.note_write(len(value))
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
         if records or not is_patient:
@@ -592,6 +593,7 @@ class RocksStore(RecordStore):
                 batch.put(key, value)
                 if len(value) >= _BULK_BYTES_MIN:
                     self.upkeep.note_bulk(len(value))
+                    self.blobs.note_write(len(value))
         self._add_states(batch, states)
         self._write(batch, patient=is_patient and not records)
         cache = self._cache.put

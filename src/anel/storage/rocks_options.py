@@ -29,7 +29,11 @@ LOGS_BYTES_MAX = 24 << 20  # Beyond this size of the commit logs, RocksDB flushe
 _TABLES_OPEN_MIN = 20  # RocksDB's lowest limit. It then opens two tables at the start, not 16.
 # Larger values go to blob files; otherwise each seek, in any table, would read some of them.
 # Compactions do not move them; `anel.storage.space.blob_collector` frees their garbage.
-BLOB_BYTES = 64 << 10
+# For smaller values, that costs more CPU than their compactions do (decision 0145).
+BLOB_BYTES = 32 << 10
+# A flush fits into one file. Compactions make blobs of earlier releases' values, and the collector
+# must have room for a whole file.
+_BLOB_FILE_BYTES = BUFFER_BYTES * 3 // 2
 STATES_FAMILY = "meta"  # On disk since format 1: never rename.
 FAMILIES = "default", STATES_FAMILY
 # A node's own logs are read up to the first broken record, because a power loss may tear
@@ -77,6 +81,7 @@ _FAMILY = """
   ttl=0
   enable_blob_files=true
   min_blob_size={blob_bytes}
+  blob_file_size={blob_file_bytes}
   blob_compression_type=kLZ4Compression
 [TableOptions/BlockBasedTable "{name}"]
   filter_policy=bloomfilter:10:false
@@ -148,6 +153,7 @@ def write_options(
                 map("=".join, compaction_options(name, compactions).items())
             ),
             blob_bytes=BLOB_BYTES,
+            blob_file_bytes=_BLOB_FILE_BYTES,
         )
         for name in FAMILIES
     )

@@ -8,6 +8,8 @@ import pytest
 
 from anel.limits import KIB, MIB
 from anel.storage.folder import size_of
+from anel.storage.rocks_options import BLOB_BYTES
+from anel.storage.space.guard import MOVING_BYTES
 from anel.storage.syncer import ImmediateSyncer
 from tests.process.kit.waiting import wait_until
 from tests.unit.storage.rows import END, TABLE, key_of, open_store, put
@@ -73,6 +75,18 @@ def test_little_garbage_stays_until_it_is_asked_for_and_then_only_its_file_moves
     assert (blobs.moved(), blobs.store.garbage_bytes(), blobs.rows()) == (9, 0, rows)
 
 
+def test_large_writes_set_the_pace_of_a_round_and_small_ones_do_not(blobs):
+    blobs.write([9])
+    steps = blobs.collect()
+    next(_ for _ in steps if blobs.moved())
+    blobs.write(range(200, 300))
+    next(steps)
+    assert blobs.moved() == 2
+    blobs.write([300, 301], VALUE_BYTES)
+    next(steps)
+    assert 7 <= blobs.moved() <= 8  # Six were read, perhaps with the dead one.
+
+
 def test_a_newer_value_in_another_file_does_not_move(blobs):
     blobs.write([5, 200], VALUE_BYTES)
     list(blobs.collect())
@@ -125,6 +139,19 @@ def test_a_round_that_a_crash_has_ended_loses_nothing_and_is_made_up_for(blobs):
     for _ in range(3):
         list(blobs.collect())
     assert (blobs.store.garbage_bytes(), blobs.rows()) == (0, rows)
+
+
+def test_values_of_earlier_releases_leave_their_tables_for_files_that_can_be_moved(blobs):
+    database, before = blobs.store.database, set(blobs.files())
+    database.set_options({"min_blob_size": str(64 * KIB), "disable_auto_compactions": "true"})
+    for first in range(200, 204):
+        blobs.write(range(first, 800, 4), 40 * KIB)
+    rows = blobs.rows()
+    database.set_options({"min_blob_size": str(BLOB_BYTES)})
+    database.compact_range(None, None)
+    sizes = [size_of(each) for each in set(blobs.files()) - before]
+    assert max(sizes) < MOVING_BYTES < sum(sizes)
+    assert blobs.rows() == rows
 
 
 def test_large_states_are_collected_too(blobs):

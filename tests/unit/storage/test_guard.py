@@ -90,13 +90,13 @@ def test_a_store_stops_before_its_disk_is_full_and_can_still_delete(disk, size_b
 def test_a_compaction_that_cannot_fit_waits_for_room(disk):
     random = Random(1)
     disk.leave_free(200 * MIB)
-    for number in range(400):
-        assert disk.takes(put(number, random.randbytes(40 * KIB)))
+    for number in range(800):
+        assert disk.takes(put(number, random.randbytes(20 * KIB)))  # Too small for blobs.
     disk.compacted_bytes()
     disk.store.close()
     disk.size_bytes += 16 * MIB - disk.free()
     disk.open()
-    disk.delete(range(400))
+    disk.delete(range(800))
     assert disk.store.erased_bytes() > 15 * MIB
     assert disk.compacted_bytes() > 15 * MIB
     disk.leave_free(64 * MIB)

@@ -22,6 +22,7 @@ from rocksdict import Rdict
 from anel.errors import Overloaded
 from anel.limits import MIB
 from anel.storage.rocks_files.blob_format import blob_records, read_blob
+from anel.storage.rocks_options import BLOB_BYTES
 from anel.storage.space.guard import MOVING_BYTES, SpaceGuard
 
 # A round begins when such a share of all large values is garbage, and takes the files that have
@@ -33,7 +34,11 @@ _GARBAGE_BYTES_MIN = 8 * MIB
 _BATCH_BYTES = 128 * MIB  # Moved before a compaction frees their files,
 _ROOM_SHARE = 1 / 8  # but no more than this share of the free space.
 _LEVEL_0_FILES_MAX = 8  # RocksDB refuses writes at 64.
-_REMEMBERED_MAX = 4_096  # Moved values: two batches of the smallest ones.
+_REMEMBERED_MAX = 8_192  # Moved values: two batches of the smallest ones.
+# A slice of upkeep alone cannot keep up with a busy writer. For each byte of large values that was
+# written, the next slice therefore reads so many, even if that takes longer,
+_PACE = 3
+_OWED_BYTES_MAX = 4 * MIB  # but no more than this: about 10 ms.
 _LOOK_NS = 2_000_000_000
 _REST_NS = 10_000_000_000  # After a round, since the next one lists all files again.
 
@@ -84,7 +89,7 @@ class BlobCollector:
         self._store, self._families, self._guard, self._folder = store, families, guard, folder
         self._share = _USUAL_SHARE
         self._steps: _Steps | None = None
-        self._due_ns = self._newest_file = self._left_files = 0
+        self._due_ns = self._newest_file = self._left_files = self._owed_bytes = 0
         # By hash: the newest file before a value moved. An interrupted round leaves equal copies,
         # and each would otherwise pass for the live one and make garbage of it, without end.
         self._moved_from: dict[int, int] = {}
@@ -95,8 +100,12 @@ class BlobCollector:
         self._share = min(self._share, _THOROUGH_SHARE if is_thorough else _COMPACTED_SHARE)
         self._due_ns = 0
 
+    def note_write(self, size_bytes: int) -> None:
+        if size_bytes >= BLOB_BYTES:
+            self._owed_bytes = min(self._owed_bytes + _PACE * size_bytes, _OWED_BYTES_MAX)
+
     def work(self, until_ns: int) -> bool:
-        """Collect until this time; return whether more is waiting.
+        """Collect until this time, and as much as writes demand; return whether more is waiting.
 
         Raises:
             Exception: Any error of RocksDB, which ends the round.
@@ -105,11 +114,11 @@ class BlobCollector:
             if self._steps is None:
                 if self._store.now_ns() < self._due_ns:
                     return False
-                self._steps = self._round()
+                self._steps, self._owed_bytes = self._round(), 0
             can_go_on = next(self._steps, None)
             if can_go_on is None:
                 self._steps = None
-            if not can_go_on or self._store.now_ns() >= until_ns:
+            if not can_go_on or (not self._owed_bytes and self._store.now_ns() >= until_ns):
                 break
         return self._steps is not None
 
@@ -197,7 +206,9 @@ class BlobCollector:
 
     def _move(self, family: Rdict, file: _BlobFile, key: bytes, hashed: int | None) -> None:
         """Write a key's value again, unless it has replaced the one in the file."""
-        if (value := family.get(key)) is None:
+        value = family.get(key)
+        self._owed_bytes = max(0, self._owed_bytes - max(len(value or b""), BLOB_BYTES))
+        if value is None:
             return
         present = hash128(key + value)
         if hashed in (None, present) and file.number > self._moved_from.get(present, 0):
