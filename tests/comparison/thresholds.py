@@ -229,6 +229,8 @@ THRESHOLDS: dict[str, tuple[int, ...]] = {
     "doors.kafka.pending_batches:KAFKA_TOPIC_PARTITIONS_MAX": (2,),
     "doors.kafka.logs.compaction:_READ_BYTES": (300,),
     "doors.kafka.logs.evaluator:_UPKEEP_DELAY_MS": (20,),
+    "doors.kafka.logs.linger:BUSY_PROGRAMS": (1,),
+    "doors.kafka.fetch_sessions:_QUIET_NS_EACH": (300_000_000,),  # As with many partitions.
     "doors.kafka.logs.log:_LARGE_BYTES": (200,),
     "doors.kafka.logs.parts:_PARTITION_PARTS": (2,),
 }

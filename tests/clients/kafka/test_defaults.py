@@ -29,7 +29,7 @@ def set_defaults(ring, wire, other_wire, monkeypatch):
 
     def apply():
         for broker, config in zip(brokers, configs, strict=True):
-            monkeypatch.setattr(broker.topics, "defaults", _defaults_of(config))
+            monkeypatch.setattr(broker.topics, "_defaults", _defaults_of(config))
         return brokers[0]
 
     return apply
@@ -89,4 +89,18 @@ def test_beside_the_last_release_defaults_become_the_topics_own(
     wire, set_defaults, monkeypatch
 ):
     monkeypatch.setattr(type(set_defaults().backend), "all_nodes_support", lambda *_: False)
-    assert setting(wire, wire.create()) == ("-1", OWN)
+    name = wire.create()
+    assert setting(wire, name) == ("-1", OWN)
+    alter(wire, ALTER_CONFIGS, name)
+    assert setting(wire, name) == ("-1", OWN)
+
+
+def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
+    wire, other_wire, set_defaults
+):
+    first, second = (wire.create(retention_ms=-1) for _ in range(2))
+    set_defaults()
+    alter(wire, ALTER_CONFIGS, first)
+    alter(other_wire, ALTER_CONFIGS, second)
+    assert setting(wire, first) == ("-1", OF_BROKER)
+    assert setting(wire, second) == ("604800000", OF_KAFKA)

@@ -478,14 +478,14 @@ class Topic(ModelledClient):
             offsets = following
 
     def _follow(self):
-        """A consumer with a session waits at one node for what is produced through others."""
+        """A consumer waits at one node for what is produced through others."""
         yield from self._list_offset()
         offsets = {index: log.end() for index, log in enumerate(self._logs)}
         node, version = self.random.randrange(self.run.kind.nodes), self._version(7, 18)
-        changed, session_id = dict(offsets), 0
+        changed, session_id, has_session = dict(offsets), 0, self.chance(0.5)
         for epoch, _ in enumerate(self.polling("the records that a consumer follows")):
             fields = self._asking(changed, False, version) | {"min_bytes": 1, "max_wait_ms": 30}
-            fields |= {"session_id": session_id, "session_epoch": epoch}
+            fields |= {"session_id": session_id, "session_epoch": epoch if has_session else -1}
             [found] = self.exchange(node, [Request(FETCH, version, fields)])
             self.require(
                 not any([*_codes(found), found["session_error_code"]]), "Fetch is valid", found

@@ -244,7 +244,9 @@ async def _alter(
             raise KafkaError(Code.INVALID_REQUEST, "a setting's value must not be null")
 
         def change(topic: Topic) -> Topic:
-            return topic.with_settings(checked_settings(edit(topic, configs)))
+            return call.broker.topics.with_settings(
+                topic, checked_settings(edit(topic, configs))
+            )
 
         name = _topic_name(resource)
         await call.broker.topics.change(name, change, is_dry_run=request["validate_only"])

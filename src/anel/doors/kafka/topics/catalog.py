@@ -70,7 +70,7 @@ class Catalog:
         tables: TableTopics,
         config: Kafka,
     ) -> None:
-        self.defaults = _defaults_of(config)
+        self._defaults = _defaults_of(config)
         self._tables = tables
         self._ring = ring
         self._news = news
@@ -142,11 +142,25 @@ class Catalog:
 
     def draft(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
         """Return the topic that `create` would store, without an id."""
-        topic = Topic(name, bytes(16), partitions)
+        return self._inherit(Topic(name, bytes(16), partitions), self._defaults, settings)
+
+    def with_settings(self, topic: Topic, own: dict[str, str]) -> Topic:
+        """Return a topic with other settings of its own.
+
+        If the topic gives up its own retention, it gets the longer of its default and this node's.
+        """
+        changed, name = topic.with_settings(own), "retention.ms"
+        if name in topic.own_settings and name not in own:
+            shown_ms = int(self.draft("", 0, {}).setting(name))
+            if shown_ms == -1 or 0 <= int(changed.setting(name)) < shown_ms:
+                return self._inherit(topic, {name: str(shown_ms)}, own)
+        return changed
+
+    def _inherit(self, topic: Topic, defaults: dict[str, str], own: dict[str, str]) -> Topic:
         if self._ring.backend.all_nodes_support("RELEASE_0_8"):
-            return replace(topic, defaults=self.defaults).with_settings(settings)
+            return replace(topic, defaults=topic.defaults | defaults).with_settings(own)
         # A node of 0.7 drops `Topic.defaults`, so each of its swaps of the topic would fail.
-        return topic.with_settings(self.defaults | settings)
+        return topic.with_settings(defaults | own)
 
     async def create(self, name: str, partitions: int, settings: dict[str, str]) -> Topic:
         """Create a topic from a valid name and valid settings."""

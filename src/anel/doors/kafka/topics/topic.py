@@ -106,7 +106,7 @@ class Topic(msgspec.Struct, frozen=True, array_like=True, dict=True):
         settings: The topic's own settings and the inherited ones; release 0.7 obeys them all.
         version: Increases with every change.
         defaults: The defaults of the node that created the topic, where they are not Kafka's.
-            They never change, so no other node's settings can shorten the topic's retention.
+            No other node's settings can thus shorten the topic's retention.
         inherited: The names of the settings that come from `defaults`.
     """
 
