@@ -24,7 +24,8 @@ _INT_MAX = (1 << 31) - 1
 _BOUNDS = ("high_watermark", "last_stable_offset", "log_start_offset")
 # News can be lost, so a consumer also reads about 200 quiet partitions a second, and each at least
 # as often as `Watches` notices such a loss.
-_QUIET_NS_EACH, _QUIET_NS_MAX = 5_000_000, 5_000_000_000
+_QUIET_NS_EACH = 5_000_000
+_QUIET_NS_MAX = 5_000_000_000
 
 
 @dataclass(slots=True, eq=False)
