@@ -1,4 +1,4 @@
-"""The appends to a busy log share programs, and a producer that sends one at a time never waits."""
+"""The appends to a busy log share programs, and a lone producer never waits."""
 
 from functools import partial
 
@@ -57,4 +57,12 @@ def test_steady_producers_share_one_program_and_wait_for_a_bounded_time(monkeypa
 
 @pytest.mark.parametrize(("producers", "batches"), [(1, BATCHES), (5, 3)])
 def test_a_lone_producer_and_a_short_burst_never_wait(producers, batches):
-    assert set(play(producers, batches)[1]) == {0}
+    assert not any(play(producers, batches)[1])
+
+
+def test_overlapping_appends_of_one_connection_never_wait(monkeypatch):
+    append = Appends.append
+    monkeypatch.setattr(Appends, "append", lambda *given: append(*given[:-1], "one connection"))
+    sizes, waits_ms = play(5)
+    assert max(sizes) > 1
+    assert not any(waits_ms)

@@ -180,7 +180,7 @@ class _Part:
 
     def start(self, call: Call) -> None:
         if self._command is not None:
-            self.ended = call.broker.appends.append(self.key, self._command)
+            self.ended = call.broker.appends.append(self.key, self._command, call.client)
 
     def retry_code(self, call: Call) -> Code:
         return _RETRIABLE if call.cluster().leader(self.key).is_up else _MOVED

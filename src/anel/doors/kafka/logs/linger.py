@@ -16,7 +16,7 @@ from anel.doors.kit.key_batcher import Request
 from anel.flow import Signal
 from anel.limits import KAFKA_PARTITIONS_MAX, KEY_BATCH_BYTES_MAX, KEY_BATCH_REQUESTS_MAX
 
-# So many programs in a row must have overlapping appends before a log waits, and a wait in vain
+# So many programs in a row must have several producers before a log waits, and a wait in vain
 # takes as many off the count. Short bursts thus never wait, and distant producers seldom.
 BUSY_PROGRAMS = 8
 _COUNTED_MAX = 3 * BUSY_PROGRAMS
@@ -40,11 +40,12 @@ class Linger:
             if _is_enough(queue, in_flight):
                 ended.fire(None)
 
+    def on_lone_producer(self, key: bytes) -> None:
+        self._busy_programs.pop(key, None)
+
     async def wait(self, key: bytes, queue: _Queue, in_flight: int, took_ns: int) -> None:
         """Wait until the queue has as many appends as were in flight when a program ended."""
         busy_programs = self._busy_programs.pop(key, 0) + 1
-        if in_flight == 1:
-            return
         if busy_programs >= BUSY_PROGRAMS and not _is_enough(queue, in_flight):
             halfway = (len(queue) + in_flight) / 2
             ended: Signal[None] = Signal()
