@@ -18,7 +18,7 @@ from anel.derived.counting import ExpiringSum, observe, observers_of, stop_obser
 from anel.env import Callback, Env
 from anel.errors import CorruptData
 from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_BYTES_MAX, TALLY_TIMES_MAX
-from anel.storage.store import Store
+from anel.storage.store import Record, Store
 
 _PAGE = 256  # Rows counted in one turn: about a millisecond.
 _TURN_MS = 1
@@ -34,6 +34,8 @@ class Keys(NamedTuple):
             `inf`; None if the row is not a key, or is deleted.
         past: Returns the least suffix that a key after a given row can have.
         group_of: Returns the sum in which a key's row counts, or None to leave it out.
+        sift: A shortcut for a page of records. Returns a group, and the records that are not known
+            to be keys of that group without an expiry.
     """
 
     start: bytes
@@ -41,6 +43,7 @@ class Keys(NamedTuple):
     expiry_of: Callable[[bytes, bytes], float | None]
     past: Callable[[bytes], bytes]
     group_of: Callable[[bytes], int | None] = lambda _: 0
+    sift: Callable[[list[Record]], tuple[int, list[Record]]] = lambda records: (0, records)
 
 
 class Tally:
@@ -52,7 +55,7 @@ class Tally:
 
     Attributes:
         sums: By `Keys.group_of`.
-        newest: The greatest timestamp of the rows that went into the count.
+        newest: The greatest timestamp of the rows that went into the count one by one.
     """
 
     def __init__(
@@ -142,7 +145,9 @@ class Tally:
             self.close()
             return
         self._changes_max += len(records)
-        for key, value in records:
+        group, others = keys.sift(records)
+        self.sums[group].add(len(records) - len(others), inf)
+        for key, value in others:
             suffix = key[len(prefix) :]
             self._add(suffix, keys.expiry_of(suffix, value), 1)
             self.newest = max(self.newest, stamp_of(value))

@@ -21,9 +21,8 @@ from anel.storage.store import Store
 # How long changes count as recent: about the time of a compaction, and that of the sweeper.
 _HALF_LIVES_MS = {Limitable.DATABASE: 60_000, Limitable.BUCKET: PART_LEASE_MS + FILE_UNNAMED_MS}
 _FADING = {kind: 0.5 ** (SIZE_REPORT_MS / ms) for kind, ms in _HALF_LIVES_MS.items()}
-_HURRY_SHARE = (
-    1 / 4
-)  # Of the room: so much garbage starts a purge, which takes some ten seconds.
+# Of the room: so much garbage starts a purge, which takes some ten seconds.
+_HURRY_SHARE = 1 / 4
 
 
 class LimitedGarbage:

@@ -41,7 +41,7 @@ TABLE = "data"
 
 # All of this is on disk since format 1.
 NO_ELEMENT = b"\0\0"  # The empty element, as `encode_bytes` writes it.
-_HEAD_END = b"\0\0" + NO_ELEMENT
+HEAD_END = b"\0\0" + NO_ELEMENT
 _BRACE = ord("{")
 KEY_HASH_SIZE = 6  # On disk; and in cursors, which have 53 bits.
 SHORT_KEY_BYTES = 1024  # Keys up to this size are well within every limit.
@@ -122,7 +122,7 @@ def place(table: bytes, key: bytes) -> tuple[bytes, bytes]:
     """
     if _BRACE in key or 0 in key or len(key) > SHORT_KEY_BYTES:
         return _place_with_care(table, key)
-    return prefix_of(table, murmur3_token(key), key), ROW + key + _HEAD_END
+    return prefix_of(table, murmur3_token(key), key), ROW + key + HEAD_END
 
 
 def _place_with_care(table: bytes, key: bytes) -> tuple[bytes, bytes]:
@@ -140,7 +140,7 @@ def suffix_of(key: bytes) -> bytes:
     """Return the suffix of the store key of a key's head row."""
     if 0 in key:
         return ROW + encode_bytes(key) + NO_ELEMENT
-    return ROW + key + _HEAD_END
+    return ROW + key + HEAD_END
 
 
 def ordered_key(key: bytes) -> bytes:

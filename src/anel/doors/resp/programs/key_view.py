@@ -27,6 +27,7 @@ from anel.derived.due_index import DOOR_DUE, due_cell
 from anel.derived.tally import Keys
 from anel.doors.resp.element_rows import escaped
 from anel.doors.resp.layout import (
+    HEAD_END,
     KEY_HASH_SIZE,
     NO_ELEMENT,
     Head,
@@ -58,7 +59,6 @@ _VERSION = Struct(">Q?")
 _ABSENT_STAMP = 0
 _AT_ONCE = 16
 _NONE: Mapping[int, int] = {}
-_HEAD_END = b"\0\0" + NO_ELEMENT
 _PAST_ROWS = ROW + b"\xff" * (KEY_HASH_SIZE + 1)
 
 
@@ -512,12 +512,12 @@ def _tag_in(rows: Mapping[bytes, bytes]) -> bytes:
 
 def is_head(suffix: bytes) -> bool:
     """Return whether a row of a key is its head, and not one of its elements."""
-    return suffix.endswith(_HEAD_END)
+    return suffix.endswith(HEAD_END)
 
 
 def expiry_of_key(suffix: bytes, raw: bytes) -> float | None:
     """Implement `Keys.expiry_of`."""
-    if not raw or not suffix.endswith(_HEAD_END):
+    if not raw or not suffix.endswith(HEAD_END):
         return None
     if plain_value(raw) is not None:  # Nearly every SET.
         return inf

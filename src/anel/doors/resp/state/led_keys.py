@@ -16,13 +16,15 @@ from anel.derived.counting import NEVER
 from anel.derived.tally import Keys, Tally
 from anel.doors.kit.backend import Backend
 from anel.doors.resp.databases import SINGLE, Database, database_of
-from anel.doors.resp.layout import LEASES
+from anel.doors.resp.layout import HEAD_END, LEASES, plain_value
 from anel.doors.resp.programs.key_view import expiry_of_key
 from anel.env import NodeId
+from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds
 
 _EXPIRY_STEP_MS = 1_000  # Expiries are rounded up, since each distinct time takes memory.
 _PAST_ALL = b"\xff" * 10  # After every token and key size.
+_BRACE = ord("{")  # The tags of the databases that are one partition begin with it.
 
 Leaves: TypeAlias = list[tuple[int, int]]  # Spans, each with its first and its last leaf.
 
@@ -48,9 +50,7 @@ class LedKeys:
         self._backend, self._databases = backend, databases
         self._leaves: Leaves = []
         self._tally: Tally | None = None
-        self._has_answered = (
-            False  # Before that, a tally also holds keys that expired long ago.
-        )
+        self._has_answered = False  # Until then, a tally also holds long-expired keys.
         self._expired = 0
 
     def share(self, peer: NodeId, may_begin: bool) -> Share | None:
@@ -95,7 +95,31 @@ class LedKeys:
             bounds.append(leaf_bounds(REDIS_TABLE_ID, first)[0][TABLE_SIZE:])
             bounds.append(leaf_bounds(REDIS_TABLE_ID, last)[1][TABLE_SIZE:] or _PAST_ALL)
         number_of = partial(self._number_of, bounds)
-        return Keys(bounds[0], bounds[-1], _rounded_expiry, partial(_past, bounds), number_of)
+        past, sift = partial(_past, bounds), partial(self._sift, bounds)
+        return Keys(bounds[0], bounds[-1], _rounded_expiry, past, number_of, sift)
+
+    def _sift(self, bounds: list[bytes], records: list[Record]) -> tuple[int, list[Record]]:
+        """Implement `Keys.sift` for plain strings, which are most keys of most large stores."""
+        if not records:
+            return 0, records
+        first, last = records[0][0], records[-1][0]
+        number = self._number_of(bounds, first[TABLE_SIZE:])
+        if (
+            number is None
+            or last[TABLE_SIZE:] >= bounds[bisect_right(bounds, first[TABLE_SIZE:])]
+        ):
+            return 0, records
+        is_spread = self._databases[number].tag is None
+        if not (is_spread or last.startswith(prefix_of_key(first))):
+            return 0, records
+        return number, [
+            (key, raw)
+            for key, raw in records
+            if plain_value(raw) is None
+            or not key.endswith(HEAD_END)
+            or key.find(LEASES) >= 0
+            or (is_spread and key[PREFIX_HEAD_SIZE] == _BRACE)
+        ]
 
     def _number_of(self, bounds: list[bytes], suffix: bytes) -> int | None:
         key = REDIS_TABLE_ID + suffix

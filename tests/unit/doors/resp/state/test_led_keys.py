@@ -54,6 +54,25 @@ def test_the_counts_follow_writes_and_expiry(nodes, copies, whole_scans, monkeyp
     assert not whole_scans
 
 
+@pytest.mark.parametrize("page_rows", [7, 256])
+def test_pages_of_plain_strings_count_in_their_own_databases(
+    page_rows, whole_scans, monkeypatch
+):
+    monkeypatch.setattr(tally, "_PAGE", page_rows)
+    ring = Doors(copies=1 if page_rows == 7 else 3)
+    strings = " ".join(f"k{number} v" for number in range(200))
+    for number in (0, 1, 2):
+        ring.ask(
+            ring.connect(0, number),
+            f"MSET {strings} {{}} v",
+            "EXPIRE k1 99",
+            "DEL k2",
+            "SADD s a b",
+        )
+    assert counts(ring) == [f"db{number}:keys=201,expires=1" for number in (0, 1, 2)]
+    assert not whole_scans
+
+
 def test_a_second_info_reads_no_rows_and_knows_what_has_expired(whole_scans, monkeypatch):
     ring = Doors()
     ring.ask(0, "SET a v EX 3", "SET b v EX 100", "SET c v", "SET d v PX 1")
