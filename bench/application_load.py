@@ -56,6 +56,8 @@ def celery(port: int, workers: int) -> Iterator[Run]:
             if [each.get(timeout=_WAIT_S) - 1 for each in results] != list(numbers):
                 raise RuntimeError("a result is wrong")
 
+    for module in ("celery.backends.redis", "celery.worker.consumer", "kombu.transport.redis"):
+        import_module(module)  # Once, instead of in each worker.
     forks = multiprocessing.get_context("fork")
     ready = forks.Barrier(workers + 1, timeout=_WAIT_S)
 
