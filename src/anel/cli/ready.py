@@ -18,7 +18,7 @@ def ready(data: str) -> int:
 
     It asks through their folders, so it needs no address, login or certificate.
     """
-    folder = data
+    folder, reason = data, ""
     try:
         others = [
             f"{data}/{it}"

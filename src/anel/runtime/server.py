@@ -621,7 +621,8 @@ class NodeServer:
     def _take_order(self, line: bytes, answer: Callable[[bytes], None]) -> bool:
         assert self._readiness is not None
         assert self._checkpoints is not None
-        takers = self._readiness, self._checkpoints, self._creator and self._creator.comparison
+        comparison = self._creator.comparison if self._creator else None
+        takers = self._readiness, self._checkpoints, comparison
         return any(each.take_order(line, answer) for each in takers if each is not None)
 
     async def function_runner(self, functions: Iterable[FunctionConfig]) -> "Runner":

@@ -37,10 +37,11 @@ def examine(path: Path | None, variables: dict[str, str]) -> Iterator[Finding]:
         if path is None:
             standalone = read_standalone(variables)
             config, doubts = standalone.config, standalone_doubts(standalone, variables)
+            has_own_keys = standalone.has_own_keys
         else:
-            config = load(path, variables)
+            config, has_own_keys = load(path, variables), False
             doubts = doubts_beside_file(config, variables, path)
-        if path is not None or not standalone.has_own_keys:
+        if not has_own_keys:
             read_encryption_keys(config.encryption_keys)
         config = msgspec.structs.replace(config, processes=count_processes(config))
         yield _settings(path or "the variables of a standalone node", config.tls)

@@ -126,7 +126,7 @@ def _privacy(config: NodeConfig) -> Iterator[Finding]:
         return os.path.isdir(path) and all(each.stat().st_mode & stat.S_IXOTH for each in way)
 
     data = Path(config.data)
-    folders = {
+    folders: dict[Path, tuple[str, ...]] = {
         data.parent if os.path.exists(data.parent / "ring.json") else data: _DATA_PATTERNS
     }
     if config.backup.is_folder:
