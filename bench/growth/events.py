@@ -21,6 +21,8 @@ from bench.servers import START_WAIT_S, Server, page
 
 DELETED = 10
 REPORTS = 20  # One would be lost in the work of an idle ring.
+# An equal node would get the one large partition only by chance. This one gets nearly all ranges.
+_ADD = ["add", "--capacity", "3"]
 _RESTORED = 0  # The number of a thing that no other event changes.
 
 
@@ -197,7 +199,7 @@ class Life:
 
     def _resize(self, count: int) -> None:
         if (present := len(self.meter.nodes())) != count:
-            self.meter.run(*(["add"] if present < count else ["leave", self._last_node()]))
+            self.meter.run(*(_ADD if present < count else ["leave", self._last_node()]))
             self.meter.settle(count)
 
     def join(self) -> Iterator[None]:
@@ -220,24 +222,22 @@ class Event(NamedTuple):
 
     Attributes:
         is_small: It should cost what it changes. The others should be linear.
-        is_cached: It reads all rows, but at N mostly from the cache, so `read` is not judged.
     """
 
     steps: Callable[[Life], Iterator[None]]
     is_small: bool = True
-    is_cached: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
     "first-backup": Event(Life.first_backup, is_small=False),
     "second-backup": Event(Life.second_backup),
     "restore-one": Event(Life.restore_one),
-    "first-purge": Event(Life.first_purge, is_small=False, is_cached=True),
+    "first-purge": Event(Life.first_purge, is_small=False),
     "deletion": Event(Life.deletion),
     "emptying": Event(Life.emptying),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),
-    "first-info": Event(Life.first_info, is_small=False, is_cached=True),
+    "first-info": Event(Life.first_info, is_small=False),
     "info": Event(Life.info),
     "status": Event(Life.status),
     "restart": Event(Life.restart),

@@ -13,7 +13,5 @@ def grown(event: Event, small: Result, large: Result) -> list[str]:
     ratio = SMALL_RATIO_MAX if event.is_small else LINEAR_RATIO_MAX
     counters = zip(Cost._fields, small.cost, large.cost, NOISE, strict=True)
     return [
-        name
-        for name, before, after, noise in counters
-        if after > ratio * max(before, noise) and not (event.is_cached and name == "read")
+        name for name, before, after, noise in counters if after > ratio * max(before, noise)
     ]

@@ -25,6 +25,7 @@ from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
+from anel.storage.space.marks_file import load_marks, save_marks
 
 log = logging.getLogger("anel.server")
 
@@ -126,6 +127,7 @@ class OwnStore:
             buffers_log=True,
             cache_bytes=self._config.limits.cache_bytes,
         )
+        load_marks(folder / STORE / "live", map(store.summary, store.tables()))
         store.blobs.quota_bytes = self._config.disk_quota_bytes
         self.log_buffer = store.log_buffer
         note_store(folder, identity)
@@ -180,6 +182,8 @@ class OwnStore:
         else:
             store.close(flush=flush)
             if flush and parity is not None:
+                live = Path(self._config.data) / STORE / "live"
+                save_marks(live, map(store.summary, store.tables()))
                 parity.finish()
 
 

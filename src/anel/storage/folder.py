@@ -8,6 +8,7 @@
     live/db/        RocksDB
     live/parts/     the large parts of objects, files and logs (anel.storage.parts.folder)
     live/parity/    lets a salvage repair a table (anel.storage.rocks_files.parity)
+    live/purge-marks-1    only while the node is stopped (anel.storage.space.marks_file)
     live/synced     how far the last fsync reached (anel.storage.ledger)
     live/logs/      while RocksDB opens: its commit logs as they were found
     live/DAMAGED    exists after a process found damage, and describes it

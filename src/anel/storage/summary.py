@@ -369,7 +369,7 @@ class TableSummary:
                 self.leaves[leaf] = int.from_bytes(digest, "big")
                 self.records[leaf] = records
                 self.rows += records
-                self.purgeable.whole[leaf] = 1  # Marks are not stored.
+                self.purgeable.whole[leaf] = 1  # Until saved marks are loaded.
             leaf += 1
         for block in range(chunk * CHUNK_LEAVES >> BLOCK_SHIFT, leaf >> BLOCK_SHIFT):
             self._sum_block(block)

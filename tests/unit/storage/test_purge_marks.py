@@ -12,6 +12,7 @@ from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffi
 from anel.storage import purge
 from anel.storage.due_tombstones import DueTombstones
 from anel.storage.memory import MemoryStore
+from anel.storage.space.marks_file import NAME, load_marks, save_marks
 from anel.storage.space.purge_marks import PurgeMarks
 from anel.storage.summary import after, leaf_of
 
@@ -48,6 +49,12 @@ class Store(MemoryStore):
         while steps.go_on(0):
             between_steps()
         return steps.removed, self.read
+
+    def unmarked_copy(self):
+        copy = Store()
+        copy.expect_tombstones(TABLE)
+        copy.write_rows({key: (b"", value) for key, value in self.contents()}, ())
+        return copy
 
     def contents(self):
         return self.page(TABLE, after(TABLE), 1 << 30, 1 << 30).records
@@ -111,6 +118,26 @@ def small_sections(monkeypatch):
     monkeypatch.setattr(purge, "_SECTION_PAGES", 2)
 
 
+@pytest.mark.parametrize("mishap", ["", "write", "damage", "unfinished purge"])
+def test_saved_marks_are_taken_only_where_they_still_hold(small_sections, tmp_path, mishap):
+    store = Store()
+    store.put(*(string(number, 1) for number in range(40)), *a_list(50, 1, 9, end_ms=9))
+    store.purged(2)
+    store.put(deletion(11, 3))
+    if mishap == "unfinished purge":
+        steps = store.purge({TABLE: KEY_EXPIRY}, 5)
+        assert (steps.go_on(0), steps.go_on(0), steps.removed) == (True, True, 0)
+    save_marks(tmp_path, [store.summary(TABLE)])
+    if mishap == "write":
+        store.put(deletion(30, 4))
+    if mishap == "damage":
+        (tmp_path / NAME).write_bytes((tmp_path / NAME).read_bytes()[:-4] + bytes(4))
+    restarted = store.unmarked_copy()
+    load_marks(tmp_path, [restarted.summary(TABLE)])
+    assert restarted.purged(5) == (1 + (mishap == "write"), 50 if mishap else 4)
+    assert restarted.purged(9_000)[0] == 10
+
+
 def test_a_queue_does_not_gather_sections(small_sections):
     store = Store()
     for number in range(400):
@@ -166,9 +193,7 @@ def leaves_garbage(seed):
         store.purged(now - random.randrange(9_000), lambda: random.random() < 0.1 and write())
         for _ in range(random.randrange(8)):
             write()
-        copy, instant = Store(), now - random.randrange(9_000)
-        copy.expect_tombstones(TABLE)
-        copy.write_rows({key: (b"", value) for key, value in store.contents()}, ())
+        copy, instant = store.unmarked_copy(), now - random.randrange(9_000)
         copy.purged(instant)
         store.purged(instant)
         if store.contents() != copy.contents():

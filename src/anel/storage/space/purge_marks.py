@@ -4,8 +4,8 @@ A write that may leave garbage marks its leaf. The purge that reads the leaf rep
 instant at which the first of the remaining records is due, such as the earliest expiry.
 
 A partition lies in one leaf, however large it is. A purge therefore cuts a large leaf into *sections*
-as it reads, and from then on each section has its own mark and instant. None of this is stored:
-after a start, all leaves are marked.
+as it reads, and from then on each section has its own mark and instant. After a crash all leaves
+are marked; a clean stop saves the marks (`marks_file`).
 
 Source: CORRECTNESS 8; decision 0147.
 """
@@ -14,6 +14,7 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from itertools import compress
 from operator import attrgetter
+from typing import NamedTuple
 
 from anel.data import row
 from anel.data.mutation import FIRST_ROW_KIND
@@ -44,6 +45,16 @@ class Section:
     head: tuple[bytes, bytes] | None = None
 
 
+class SavedMarks(NamedTuple):
+    """The attributes of `PurgeMarks`."""
+
+    whole: bytearray
+    plain: bytes
+    due: dict[int, int]
+    sections: dict[int, list[Section]]
+    sizes: dict[int, tuple[int, int]]
+
+
 class PurgeMarks:
     """The marks of one table.
 
@@ -59,6 +70,16 @@ class PurgeMarks:
         self._sections: dict[int, list[Section]] = {}
         # By leaf: how many records and sections it had after it was last read whole.
         self._sizes: dict[int, tuple[int, int]] = {}
+        self._unfinished: dict[int, None] = {}  # Between `begin` and `end`.
+
+    def saved(self) -> SavedMarks:
+        whole = self.whole.copy()
+        for leaf in self._unfinished:
+            whole[leaf] = 1
+        return SavedMarks(whole, self.plain, self._due, self._sections, self._sizes)
+
+    def restore(self, saved: SavedMarks) -> None:
+        self.whole, self.plain, self._due, self._sections, self._sizes = saved
 
     def note(self, leaf: int, key: bytes, old: bytes, new: bytes) -> None:
         """Mark the place of a write if it may leave garbage; b"" stands for no record."""
@@ -102,11 +123,12 @@ class PurgeMarks:
         if self.whole[leaf] or not (fits and 0 < len(sections) <= 2 * cut_sections):
             sections = self._sections[leaf] = [Section(start)]
             self._sizes.pop(leaf, None)
-        self.whole[leaf] = 0
+        self.whole[leaf], self._unfinished[leaf] = 0, None
         return sections
 
     def end(self, leaf: int, records: int) -> None:
         """Note that a purge has finished a leaf, which has so many records left."""
+        del self._unfinished[leaf]
         sections = self._sections[leaf]
         self._due[leaf] = min(section.due for section in sections)
         if self._due[leaf] == NEVER_DUE:
