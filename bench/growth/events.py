@@ -53,9 +53,8 @@ class Life:
         print(f"{count:,} of {goal:,} are written", file=sys.stderr)
         if count == goal:
             shutil.rmtree(self._target, ignore_errors=True)
-            time.sleep(
-                2 * GROUP_LOG_MS / 1000
-            )  # Some of the work for these writes comes later.
+            # Some of the work for these writes comes later.
+            time.sleep(2 * GROUP_LOG_MS / 1000)
         return count
 
     def play(self, name: str) -> Result:

@@ -32,12 +32,8 @@ from anel.limits import (
 )
 from anel.registry import INTERNODE, base_ports
 
-OPENABLE_DOORS = (
-    "resp",
-    "kafka",
-    "cql",
-    "aws",
-)  # The HTTP port serves the data of all of them.
+# Not the HTTP port, which serves the data of all protocols.
+OPENABLE_DOORS = ("resp", "kafka", "cql", "aws")
 
 
 def check_together(config: NodeConfig, *, is_standalone: bool = False) -> None:

@@ -25,9 +25,8 @@ def save_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
         _content_id(it): it.purgeable.saved() for it in summaries if it.is_complete and it.rows
     }
     try:
-        (folder / NAME).write_bytes(
-            compress(msgspec.msgpack.encode(marks), 1)
-        )  # With a checksum.
+        packed = compress(msgspec.msgpack.encode(marks), 1)  # That adds a checksum.
+        (folder / NAME).write_bytes(packed)
     except (OSError, OverflowError) as failure:
         _log.info(
             "the next purge will read all rows, since its marks were not saved: %s", failure

@@ -137,6 +137,9 @@ class FakeNode:
     def liveness(self) -> dict[NodeId, bool]:
         return {place.node: place.is_up for place in self.places("resp")}
 
+    def allows_new_forms(self) -> bool:
+        return not self.is_beside_old
+
     def all_nodes_support(self, feature: str) -> bool:
         return not self.is_beside_old
 

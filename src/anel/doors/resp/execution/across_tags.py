@@ -63,7 +63,7 @@ async def _attempt(
 ) -> Decision:
     # A script without keys runs before any leader has supplied the time.
     rows = FetchedRows(keys, backend.now(), 0 if keys else backend.now_ms())
-    rows.allows_new_forms = backend.all_nodes_support("RELEASE_0_8")
+    rows.allows_new_forms = backend.allows_new_forms()
     began_ns = None
     while True:
         if rows.lacks_listing:
