@@ -223,7 +223,7 @@ def _next_steps(answer: dict[str, Any]) -> Iterator[str]:
         command = f"anel restore {answer['backup']} --roles" + " --partial" * bool(
             answer["losses"]
         )
-        yield f"next: start an empty ring in another folder, and run `{command}`"
+        yield f"next: move the old folders aside, start an empty ring, and run `{command}`"
     else:
         yield (
             f"next: salvage the other machines too, and put {answer['backup']} and their results "

@@ -22,7 +22,7 @@ from anel.node.disk_space import Level, Purgeable
 from anel.node.health.vitals import HEALTHY, Disk, Vitals
 from anel.node.own_states import Feature
 from anel.node.parts import NodeParts
-from anel.printable import duration_text, percent_text
+from anel.printable import bytes_text, duration_text, percent_text
 from anel.storage.folder import aside_in
 
 OVERLOAD = "overload"  # The state in which a node gossips it. Between nodes: never change.
@@ -166,6 +166,7 @@ def stranded_stores(evidence: Evidence) -> Iterator[Finding]:
             f"keep all folders, and recover their data with `anel salvage`, as {manual.DAMAGE} shows. "
             f"Only if that fails, accept the loss (`anel accept-loss`{anew}) and restore a backup",
             is_problem=True,
+            page=manual.DAMAGE,
         )
 
 
@@ -211,7 +212,11 @@ def lack_of_space(evidence: Evidence) -> Iterator[Finding]:
     if refused := max((share_without_room(node, each) for each in replications), default=0):
         text += ": writes that add data are refused"
         failure = f"writes that add data are refused for {keys_text(refused)}"
-    remedy = "delete data, add a node, or give the nodes more disk space"
+    remedy = "delete data (`anel top` lists the largest), add a node, or give the nodes more disk space"
+    if quota_bytes := node.settings.disk_quota_bytes:
+        remedy += (
+            f". `disk_quota_bytes` allows {bytes_text(quota_bytes)}, including the headroom"
+        )
     if away := node.membership.dead:
         tables = " of plain tables" if node.passing.purgeable() is Purgeable.SERIAL else ""
         remedy = (
