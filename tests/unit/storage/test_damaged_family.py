@@ -72,7 +72,7 @@ def test_what_is_read_is_current_and_what_is_not_is_in_a_hole(aged, tmp_path, se
             file.write_bytes(data[: at if draw.random() < 0.15 else None])
     with closing(Views(live, tmp_path / "scratch", None)) as views:
         family = DamagedFamily(views, RECORDS)
-        found = {key: value for key, value in family.scan() if key not in family.doubtful}
+        found = {key: value for key, value in family.scan() if not family.is_doubtful(key)}
         assert not views.behind or files[0].suffix == ".log"
         if not views.behind:
             assert found.items() <= truth.items()
