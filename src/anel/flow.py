@@ -84,11 +84,14 @@ class Flow:
         self._steps: Coroutine[Signal[Any], None, None] | None = None
         self._when_done = when_done
         self.done = self._is_stepping = False
+        # A waiting flow refers to itself. Otherwise the collector, on closing an inner coroutine
+        # of an abandoned flow, would free the flow meanwhile, and so raise a ValueError in it.
+        self._waiting: Flow | None = None
         env.post(self._step)
 
     def close(self) -> None:
         """Stop the flow. If this call comes from within its own step, it stops after that step."""
-        self.done = True
+        self.done, self._waiting = True, None
         if self._steps is not None and not self._is_stepping:
             self._steps.close()
 
@@ -97,7 +100,7 @@ class Flow:
             return
         if self._steps is None:
             self._steps = self._begin()
-        self._is_stepping = True
+        self._is_stepping, self._waiting = True, None
         try:
             signal = self._steps.send(None)
         except StopIteration:
@@ -110,6 +113,7 @@ class Flow:
         if self._is_closed():
             self._steps.close()
         else:
+            self._waiting = self
             signal.when_fired(lambda: self._env.post(self._step))
 
     def _is_closed(self) -> bool:  # A method, or mypy would assume that `done` is still False.

@@ -2,8 +2,9 @@
 
 import gc
 from functools import partial
+from types import SimpleNamespace
 
-from anel.flow import Flow, gather, pause
+from anel.flow import Flow, Signal, gather, pause
 from anel.simulation.world import World
 from tests.kit.nodes import BareNode
 
@@ -17,6 +18,26 @@ def test_a_flow_whose_world_ended_before_its_first_step_leaves_nothing_behind() 
     Flow(BareNode(World(1), 0).env, steps)
     gc.collect()  # Steps that nobody takes would be a warning, and so an error.
     assert begun == []
+
+
+def test_an_abandoned_flow_is_collected_without_an_error() -> None:
+    endings = []
+
+    async def wait() -> None:
+        await Signal()
+
+    async def steps() -> None:
+        try:
+            await inner.pop()
+        except BaseException as ending:
+            endings.append(type(ending))
+            raise
+
+    gc.collect()
+    inner = [wait()]  # It is older than the flow, so the collector closes it first.
+    Flow(SimpleNamespace(post=lambda step: step()), steps)
+    gc.collect()
+    assert endings == [GeneratorExit]
 
 
 def test_a_flow_that_is_closed_takes_no_step() -> None:
