@@ -52,7 +52,7 @@ from anel.doors.kit.peer_calls import SELF
 from anel.doors.kit.ring import call
 from anel.errors import InvalidRequest, NotReady, NotSupported, Unconfirmed, UnknownTable
 from anel.flow import gather
-from anel.limits import PROGRAM_ROWS_MAX
+from anel.limits import PROGRAM_ROWS_MAX, RANGE_RECORDS_MAX
 from anel.node.node import Node
 from anel.programs.claims import Swap, Swapped
 from anel.programs.program import Language, Program
@@ -217,7 +217,7 @@ class Restoring:
         return Page(records, page.resume and page.resume[TABLE_SIZE:])
 
     async def _page(self, table: Table, start: bytes, end: bytes) -> MergedPage:
-        query = PageQuery(table, start, end, ConsistencyLevel.QUORUM)
+        query = PageQuery(table, start, end, ConsistencyLevel.QUORUM, RANGE_RECORDS_MAX)
         return await call(partial(self._node.coordinator.read_page, query))
 
     def _held(self, table: Table, page: MergedPage) -> list[Record]:
