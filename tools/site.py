@@ -85,7 +85,7 @@ def relinked(page: Path, places: dict[Path, str], root: Path) -> str:
 
 
 def respaced(text: str) -> str:
-    """Give CommonMark the blank lines and the indents of four that Python-Markdown needs."""
+    """Add the blank lines and the four-space indents that Python-Markdown needs."""
     lines = text.splitlines()
     for block in reversed(MarkdownIt().enable("table").parse(text)):
         first, end = block.map or (0, 0)

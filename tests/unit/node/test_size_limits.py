@@ -294,7 +294,7 @@ def test_a_limit_needs_alter_which_allows_no_other_setting(
 
 
 def small_disks(node):
-    """Give a node a disk with room for about five times the limit."""
+    """Size a node's disk to hold about five times the limit."""
     store = node.store
 
     def used_bytes():

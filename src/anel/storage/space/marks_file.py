@@ -34,7 +34,7 @@ def save_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
 
 
 def load_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
-    """Give a store that has just been opened its marks, and remove the file."""
+    """Load the saved marks into a newly opened store, and remove the file."""
     try:
         packed = (folder / NAME).read_bytes()
         (folder / NAME).unlink()

@@ -70,7 +70,7 @@ def minio():
 
 @contextmanager
 def standalone():
-    """Give the URLs of Redis and of S3."""
+    """Yield the URLs of Redis and of S3."""
     doors = ("RESP", "AWS", "HTTP", "CQL", "KAFKA", "INTERNODE")
     with _free_ports(len(doors)) as ports:
         settings = {
