@@ -125,10 +125,20 @@ class Life:
         yield
         self._cql("TRUNCATE bench.bench")
 
-    def sweep(self) -> Iterator[None]:
-        yield
-        (order := self._folder / "sweep").touch()
+    def _sweep(self, *, is_hurried: bool) -> None:
+        (draft := self._folder / "order").write_text("hurry" * is_hurried)
+        order = draft.rename(self._folder / "sweep")
         wait_until(lambda: not order.exists())
+
+    def hurried_sweep(self) -> Iterator[None]:
+        yield
+        self._sweep(is_hurried=True)
+
+    def sweep(self) -> Iterator[None]:
+        self._sweep(is_hurried=True)  # The load has earned that one.
+        self._shape.put(self._some(self._shape.FEW))
+        yield
+        self._sweep(is_hurried=False)
 
     def _reports(self, ask: Callable[[], object]) -> Iterator[None]:
         yield
@@ -234,6 +244,7 @@ EVENTS = {  # In the order in which they are played.
     "first-purge": Event(Life.first_purge, is_small=False),
     "deletion": Event(Life.deletion),
     "emptying": Event(Life.emptying),
+    "hurried-sweep": Event(Life.hurried_sweep, is_small=False),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),
     "first-info": Event(Life.first_info, is_small=False),

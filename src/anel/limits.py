@@ -206,7 +206,7 @@ FILE_STALL_MS_MAX = 60 * 60_000  # A download that stalls for longer gives up it
 PART_LEASE_MS = 2 * 60_000  # To name a version after its last write; it outlasts all retries.
 FILE_UNNAMED_MS = 3 * 60_000  # From a version's mark to its deletion; more than the line above.
 FILE_SWEEP_PERIOD_MS = 20_000  # The least pause between sweeps, which read all names and lists,
-FILE_SWEEP_PERIOD_MS_MAX = 15 * 60_000  # and the longest.
+FILE_SWEEP_PERIOD_MS_MAX = 15 * 60_000  # and the longest while one is due.
 FILES_SWEPT_PARTS_MAX = 100_000  # Of versions swept in one batch: 40 MB of memory at most.
 # With ten million versions in use, a sweep misses 7% of the others.
 VERSION_FILTER_BYTES = 8 * MIB

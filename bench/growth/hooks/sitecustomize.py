@@ -1,10 +1,11 @@
 """Puts a node's periodic jobs under the benchmark's control, so that each is measured alone.
 
-Python runs this file at its start if the folder is on PYTHONPATH. The scrub is turned off. The folder
-that GROWTH_ORDERS names has these files::
+Python runs this file at its start if the folder is on PYTHONPATH. The scrub is turned off, and so are
+the sweeps that only time makes due. The folder that GROWTH_ORDERS names has these files::
 
     purge    a purge runs when this was touched
-    sweep    a sweep of the objects' parts runs while this exists, and removes it
+    sweep    the sweeper of the objects' parts takes a turn and removes this; if it has any text,
+             the sweep is hurried as by `anel reclaim`
     stalls   the CPU milliseconds of each long turn of a node's event loop
 """
 
@@ -38,10 +39,19 @@ def _install(orders: Path) -> None:
                     print(used_ms, file=stalls)
             backend.set_timer(_TICK_MS, lambda: tick(now_s))
 
+        def is_due() -> bool:
+            if (pace := getattr(sweeper, "_pace", None)) is None:
+                return True  # Release 0.7 sweeps at every turn.
+            pace._asked_ms = backend.now_ms()
+            return bool(pace.claim_sweep())
+
         async def sweep() -> None:
-            if (orders / "sweep").exists() and is_first_alive(backend):
-                await sweeper.sweep()
-                (orders / "sweep").unlink()
+            if not is_first_alive(backend):
+                is_due()  # That passes its credit on.
+            elif (order := orders / "sweep").exists():
+                if is_due() or order.read_text():
+                    await sweeper.sweep()
+                order.unlink()
 
         def look(_: object = None) -> None:
             backend.set_timer(_ORDERS_MS, lambda: spawn(sweep, look))

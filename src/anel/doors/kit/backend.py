@@ -148,6 +148,9 @@ class Backend(Protocol):
     def has_tombstones(self, table: bytes) -> bool:
         """Return whether this node's copy of a table may have range or partition tombstones."""
 
+    def count_rows(self, table: bytes) -> int:
+        """Return how many rows this node stores of a table, deleted ones included."""
+
     def start_tally(self, table: bytes, keys: Keys) -> Tally:
         """Begin to count keys in this node's copy of a table, for as long as that is renewed."""
 

@@ -14,7 +14,7 @@ from anel.derived.limited import Limited
 from anel.derived.sorted_index import SortedPage, SortedRange
 from anel.doors.kit.backend import Backend, Page, PageQuery, Table
 from anel.doors.kit.schema_port import Change
-from anel.env import Callback
+from anel.env import Callback, NodeId
 from anel.errors import (
     AlreadyExists,
     AnelError,
@@ -267,10 +267,13 @@ def limited_of(backend: Backend, table: bytes, name: str) -> Limited | None:
     return None if limits is None else limits.named(name)
 
 
+def first_alive(backend: Backend) -> NodeId | None:
+    """Return the live node with the lowest id, which does the ring's chores."""
+    return min((node for node, is_up in backend.liveness().items() if is_up), default=None)
+
+
 def is_first_alive(backend: Backend) -> bool:
-    """Return whether this is the live node with the lowest id, which does the ring's chores."""
-    alive = (node for node, is_up in backend.liveness().items() if is_up)
-    return min(alive, default=None) == backend.node
+    return first_alive(backend) == backend.node
 
 
 def spawn(

@@ -83,6 +83,9 @@ class DoorBackend:
     def has_tombstones(self, table: bytes) -> bool:
         return self._node.store.has_tombstones(table)
 
+    def count_rows(self, table: bytes) -> int:
+        return self._node.store.summary(table).rows
+
     def start_tally(self, table: bytes, keys: Keys) -> Tally:
         return Tally(self._node.env, self._node.store, table, keys, is_lasting=False)
 

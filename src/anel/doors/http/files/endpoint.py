@@ -37,6 +37,7 @@ from anel.doors.kit.body import Source
 from anel.doors.kit.http import Request, Response
 from anel.doors.kit.objects.torrents import Shared, stored_info
 from anel.doors.kit.origin import refusal_of_origin
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.reader import PartReader
 from anel.doors.kit.parts.store import http_urls
 from anel.errors import InvalidRequest
@@ -161,14 +162,19 @@ class FileEndpoint:
             return _unmet()
         upload = Upload(store, incoming)
         incoming.begin(upload)
-        await upload.stored()
-        if refusal := content_refusal(headers, upload.etag):
-            raise InvalidRequest(f"{refusal}; nothing was stored")
-        info_hash = await upload.add_torrent(path)
-        now_ms = store.backend.now_ms()
-        file = File(upload.size, upload.etag, media_type, now_ms, upload.version, info_hash)
-        change = Change(file_cells(file), guard.matching, guard.absent, upload.not_after_ms)
-        is_done, former = await store.change(path, change)
+        is_done = False
+        try:
+            await upload.stored()
+            if refusal := content_refusal(headers, upload.etag):
+                raise InvalidRequest(f"{refusal}; nothing was stored")
+            info_hash = await upload.add_torrent(path)
+            now_ms = store.backend.now_ms()
+            file = File(upload.size, upload.etag, media_type, now_ms, upload.version, info_hash)
+            change = Change(file_cells(file), guard.matching, guard.absent, upload.not_after_ms)
+            is_done, former = await store.change(path, change)
+        finally:
+            if not is_done:
+                pace_of(store).note_garbage(upload.size)
         if not is_done:
             return _unmet()
         return Response(b"", status=204 if former else 201, headers=(("ETag", tag_of(file)),))

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from anel.data.schema.schema import FILES
 from anel.doors.http.files.naming import Change, encode, read_answer
 from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.store import PartStore, VersionFilter
 from anel.errors import NotReady
 from anel.files.rows import NAMES, ONLY_ROW, TABLES, File, prefix_of, read_file
@@ -37,7 +38,10 @@ class FileStore(PartStore):
 
     async def change(self, path: str, change: Change) -> tuple[bool, File | None]:
         """Apply a change to a path; return whether it applied, and the path's previous file."""
-        return await self._run(path, encode(change))
+        is_done, former = await self._run(path, encode(change))
+        if is_done and former is not None:
+            pace_of(self).note_garbage(former.size)
+        return is_done, former
 
     async def versions_in_use(self) -> VersionFilter:
         """Return a filter of the file versions that some path still refers to."""

@@ -17,6 +17,7 @@ from anel.derived.limited import Limited
 from anel.doors.kit.body import Incoming
 from anel.doors.kit.objects.history import RECLAIMED_BYTES_MIN
 from anel.doors.kit.objects.records import Content, ObjectError
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.reclaimer import reclaimer_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.parts.writer import PartWriter
@@ -57,12 +58,14 @@ class Intake:
             return
         if self._limited is not None:
             self._limited.obsolete_bytes += stored.size
-        if not self._may_be_committed and stored.size >= RECLAIMED_BYTES_MIN:
-            discard = partial(reclaimer_of(self._parts).discard, stored.version)
-            if self._writer is None:
-                discard()
-            else:
-                self._writer.abandon(discard)
+        if self._may_be_committed or stored.size < RECLAIMED_BYTES_MIN:
+            pace_of(self._parts).note_garbage(stored.size)
+            return
+        discard = partial(reclaimer_of(self._parts).discard, stored.version)
+        if self._writer is None:
+            discard()
+        else:
+            self._writer.abandon(discard)
 
     async def reserve(self, size_bytes: int) -> None:
         """Wait until the bucket has room for a body of this size, beside the other uploads.

@@ -542,7 +542,7 @@ class ObjectStore:
 
     async def run(self, partition: bytes, command: Command, answer: type[T]) -> T:
         """Run a command on one partition, and decode its answer."""
-        if not (isinstance(command, commands.Removal) and self._reclaimer.is_enabled):
+        if not isinstance(command, commands.Removal):
             return read_answer(await self._run(partition, command), answer)
         raw, versions = read_answer(
             await self._run(partition, commands.Reclaiming(command)), tuple[Raw, list[bytes]]

@@ -16,6 +16,7 @@ The version of a refused upload never had a reference. Nobody can read or share 
 step applies.
 
 All this is kept in memory only. Whatever a restart or an error leaves undone, the sweeper finds.
+The versions that are left to it count towards its next sweep (`anel.doors.kit.parts.pace`).
 
 Source: CORRECTNESS 29; decision 0082.
 """
@@ -26,6 +27,7 @@ import msgspec
 
 from anel.coordinator.fault import log
 from anel.doors.kit.parts.downloads import Downloads, Reading
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import spawn
 from anel.env import NodeId
@@ -33,6 +35,7 @@ from anel.errors import AnelError
 from anel.files.rows import (
     LISTS,
     MARK_NUMBER,
+    PART_BYTES,
     cells_of,
     is_as_uploaded,
     list_range,
@@ -66,6 +69,7 @@ class Reclaimer:
         self._waiting: dict[bytes, int] = {}  # Since when each version is given up, in ns.
         self._discarded: list[bytes] = []
         self._is_running = False
+        self._pace = pace_of(store)
         self.downloads = Downloads(store.backend)
         self.deleted = 0
 
@@ -74,24 +78,20 @@ class Reclaimer:
         del peer
         return msgspec.msgpack.encode(self.downloads.reading(_decode_question(question)))
 
-    @property
-    def is_enabled(self) -> bool:
-        """Whether versions may be given up to it.
-
-        Without fsync, a power loss could bring an object back after its parts were deleted.
-        """
-        return self._backend.waits_for_fsync
-
     def take(self, versions: list[bytes]) -> None:
         """Take versions that have each lost a reference by a committed program."""
-        room = _WAITING_MAX - len(self._waiting)  # The others are left to the sweeper.
+        room = _WAITING_MAX - len(self._waiting)
+        # The program may also have removed a tiny object, whose version it does not report.
+        self._pace.note_garbage(PART_BYTES * len(versions[room:]))
         self._waiting |= dict.fromkeys(versions[:room], self._backend.now_ns())
         self._wake()
 
     def discard(self, version: bytes) -> None:
         """Take a version that has never had a reference, and can get none."""
-        if len(self._discarded) < _WAITING_MAX:  # The others are left to the sweeper.
+        if len(self._discarded) < _WAITING_MAX:
             self._discarded.append(version)
+        else:
+            self._pace.note_garbage(PART_BYTES)
         self._wake()
 
     def _wake(self) -> None:
@@ -105,6 +105,7 @@ class Reclaimer:
     def _on_round(self, error: AnelError | None) -> None:
         if error is not None:
             log.warning("the parts of unused objects are left to the sweeper: %s", error)
+            self._pace.note_garbage(PART_BYTES * _DELETED_AT_ONCE)
         self._is_running = False
         self._wake()
 
@@ -117,12 +118,21 @@ class Reclaimer:
             return
         now_ns = self._backend.now_ns()
         asked = dict(islice(self._waiting.items(), _ASKED_MAX))
-        unread = await self._unread({each: now_ns - at_ns for each, at_ns in asked.items()})
+        # Without fsync, a power loss could bring an object back after its parts were deleted.
+        may_delete = self._backend.waits_for_fsync
+        ages_ns = {version: now_ns - at_ns for version, at_ns in asked.items()}
+        unread = await self._unread(ages_ns) if may_delete else {}
+        kept = []
         for version, at_ns in asked.items():
             del self._waiting[version]
-            if version not in unread and now_ns - at_ns < _PATIENCE_MS * 1_000_000:
+            if version in unread:
+                continue
+            if may_delete and ages_ns[version] < _PATIENCE_MS * 1_000_000:
                 self._waiting[version] = at_ns
+            else:
+                kept.append(version)
         await self._delete(list(unread), may_be_shared=True)
+        await self._store.for_each(kept, self._leave)
 
     async def _unread(self, ages_ns: dict[bytes, int]) -> dict[bytes, int]:
         """Return the versions that no live node reads or is about to read."""
@@ -146,7 +156,11 @@ class Reclaimer:
         lists: dict[bytes, dict[int, bytes]] = {}
 
         async def read(version: bytes) -> None:
-            lists[version] = await self._unshared_parts(version, may_be_shared=may_be_shared)
+            parts, is_unshared = await self._read_list(version)
+            if is_unshared or not may_be_shared:
+                lists[version] = parts
+            else:
+                self._pace.note_garbage(PART_BYTES * len(parts))
 
         async def delete_list(version: bytes) -> None:
             stamps = {number: uploaded_at(key) for number, key in lists[version].items()}
@@ -160,19 +174,22 @@ class Reclaimer:
             await store.for_each(keys, lambda key: store.delete_part(key, uploaded_at(key)))
             await store.for_each(lists, delete_list)
 
-    async def _unshared_parts(self, version: bytes, *, may_be_shared: bool) -> dict[int, bytes]:
-        """Return the keys of a version's parts by number; none if it may have another reference."""
+    async def _leave(self, version: bytes) -> None:
+        parts, _ = await self._read_list(version)
+        self._pace.note_garbage(PART_BYTES * len(parts))
+
+    async def _read_list(self, version: bytes) -> tuple[dict[int, bytes], bool]:
+        """Return the keys of a version's parts by number, and whether only its upload wrote it."""
         table = self._store.table(LISTS)
         if table is None:
-            return {}
+            return {}, True
         prefix = prefix_of(table, version)
         parts: dict[int, bytes] = {}
+        is_unshared = True
         async for page in self._store.ring.scan(table, *list_range(prefix, MARK_NUMBER)):
-            live = (raw for _, raw in page.rows if cells_of(raw, 0))
-            if may_be_shared and not all(map(is_as_uploaded, live)):
-                return {}
+            is_unshared &= all(is_as_uploaded(raw) for _, raw in page.rows if cells_of(raw, 0))
             parts |= {n: part.digest for n, part in read_list(prefix, page.rows, 0).items()}
-        return parts
+        return parts, is_unshared
 
 
 def reclaimer_of(store: PartStore) -> Reclaimer:

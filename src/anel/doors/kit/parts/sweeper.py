@@ -13,7 +13,8 @@ marked only if that lease had ended before the scan, and any later write voids t
 between mark and deletion is longer than a lease, so a request that has read a reference has the
 time to renew it (`anel.doors.kit.parts.lease`).
 
-Most objects' parts are gone before a sweep meets them (`anel.doors.kit.parts.reclaimer`).
+Most objects' parts are gone before a sweep meets them (`anel.doors.kit.parts.reclaimer`). A sweep
+reads all names and lists, so it waits until that is worth it (`anel.doors.kit.parts.pace`).
 
 Files share equal parts. A writer lists each part before it stores it, and always stores it again.
 So a part that comes into use meanwhile is either seen by the second pass, or is younger than its
@@ -37,6 +38,7 @@ from anel.data.mutation import (
     suffix_in,
 )
 from anel.data.schema.schema import FILES
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import is_first_alive, spawn
 from anel.env import Timer
@@ -64,8 +66,7 @@ from anel.storage.summary import after
 
 MARK = list_suffix(MARK_NUMBER)
 _RENEWAL = list_suffix(RENEWAL_NUMBER)
-# A pause is so many times as long as the sweep before it, if that found garbage or none.
-_BUSY_PAUSE, _IDLE_PAUSE = 10, 50
+_PAUSE_FACTOR = 10  # A pause is at least so many times as long as the sweep before it.
 
 
 @dataclass(slots=True)
@@ -102,7 +103,10 @@ class _Unused:
 
 
 class Sweeper:
-    """Sweeps a keyspace's parts periodically, while this is the live node with the lowest id.
+    """Sweeps a keyspace's parts when that is due, while this is the live node with the lowest id.
+
+    If that sweep finds unused versions, two more follow: one marks those whose lease was still
+    running, and one deletes them.
 
     Args:
         in_use: Scans the owner's rows for the versions that they refer to.
@@ -119,38 +123,48 @@ class Sweeper:
         self._in_use = in_use
         self._age_ms = age_ms
         self._timer: Timer | None = None  # None while it sweeps.
-        self._has_garbage = False
+        self._pace = pace_of(store)
+        self._waits_ms: list[int] = []  # Before each of the planned sweeps.
+        self._ended_ms = 0
 
     def start(self, pause_ms: int = FILE_SWEEP_PERIOD_MS) -> None:
         self._timer = self._store.backend.set_timer(pause_ms, self._on_timer)
 
     def hurry(self) -> None:
         """Start the next sweep now. Leases and ages stay as they are."""
+        self._pace.hurry()
         if self._timer is not None:
             self._timer.cancel()
             self.start(0)
 
     def _on_timer(self) -> None:
         backend, self._timer = self._store.backend, None
-        if is_first_alive(backend) and self._store.table(LISTS):
+        if self._pace.claim_sweep():
+            self._waits_ms = [0, self._store.lease_ms, self._age_ms]
+        if not (is_first_alive(backend) and self._store.table(LISTS)):
+            self._waits_ms.clear()
+        if self._waits_ms and abs(backend.now_ms() - self._ended_ms) >= self._waits_ms[0]:
             spawn(self.sweep, partial(self._on_swept, backend.now_ns()))
         else:
             self.start()
 
-    def _on_swept(self, began_ns: int, error: AnelError | None) -> None:
-        if error is not None:
+    def _on_swept(self, began_ns: int, has_found: bool | AnelError) -> None:
+        backend = self._store.backend
+        if isinstance(has_found, AnelError):
             log.warning(
-                "%s was not swept, which is tried again: %s", self._store.keyspace, error
+                "%s was not swept, which is tried again: %s", self._store.keyspace, has_found
             )
-        took_ms = (self._store.backend.now_ns() - began_ns) // 1_000_000
-        pause_ms = took_ms * (_BUSY_PAUSE if self._has_garbage else _IDLE_PAUSE)
+        else:
+            self._waits_ms = self._waits_ms[1:] if has_found else []
+            self._ended_ms = backend.now_ms()
+        pause_ms = _PAUSE_FACTOR * (backend.now_ns() - began_ns) // 1_000_000
         self.start(min(max(pause_ms, FILE_SWEEP_PERIOD_MS), FILE_SWEEP_PERIOD_MS_MAX))
 
-    async def sweep(self) -> None:
-        """Run one sweep, over a batch of unused versions at a time."""
+    async def sweep(self) -> bool:
+        """Run one sweep, a batch of unused versions at a time; return whether it found any."""
         store = self._store
         if (lists := store.table(LISTS)) is None:
-            return
+            return False
         began_ms = store.backend.now_ms()
         in_use = await self._in_use()
         batch: dict[bytes, _Unused] = {}
@@ -165,8 +179,8 @@ class Sweeper:
                     batch, count = {}, 0
                 batch.setdefault(version, _Unused()).add(key, raw)
                 count += 1
-        self._has_garbage = bool(batch)
         await self._settle(batch, began_ms)
+        return bool(batch)
 
     async def _settle(self, batch: dict[bytes, _Unused], began_ms: int) -> None:
         """Mark the versions whose lease has ended, and delete those whose mark is old enough."""
