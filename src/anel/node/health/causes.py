@@ -45,6 +45,7 @@ class Finding(NamedTuple):
         absent: The nodes that count in no quorum because of it. The verdict works out which keys
             that stops, or leaves without a spare copy.
         lacking: The nodes that count in no quorum of serial tables, but serve plain ones.
+        doubtful: The nodes that may be down. They are no spare copy, but no key fails for them yet.
         failure: What else fails because of it, and for which share; then the ring is failing.
         is_problem: Something does not work although the nodes are up, so `anel status` exits with 1.
         stops_service: This node fails `/readyz` until an operator has acted.
@@ -61,6 +62,7 @@ class Finding(NamedTuple):
     splits_ring: bool = False
     lacking: Sequence[NodeId] = ()
     page: str = ""
+    doubtful: Sequence[NodeId] = ()
 
 
 class Evidence(NamedTuple):
@@ -493,6 +495,7 @@ def silent_nodes(evidence: Evidence) -> Iterator[Finding]:
         yield Finding(
             f"{_name(node)} does not answer",
             f"check that {_name(node)} runs and can be reached",
+            doubtful=[node],
         )
 
 

@@ -124,23 +124,32 @@ class Health:
         node = self._node
         if not node.ring.is_formed:
             return State.FAILING, findings[0].failure
-        keyspaces: dict[tuple[Replication, tuple[NodeId, ...]], list[str]] = {}
-        for keyspace in filter(may_hold_rows, node.schema.keyspaces()):
-            absent = _absent(findings, is_serial=_has_serial_table(keyspace))
-            keyspaces.setdefault((keyspace.replication, absent), []).append(keyspace.name)
-        margins = [
-            (Availability(node.ring.token_map, each, node.settings.node).margin(absent), names)
-            for (each, absent), names in keyspaces.items()
-        ]
+        margins = self._margins(findings)
         failures = [finding.failure for finding in findings if finding.failure]
         if lost := _worst(margins, lambda margin: margin.lost):
             failures.insert(0, f"requests that need a majority of the copies fail for {lost}")
         if failures:
             return State.FAILING, "; ".join(failures)
-        if at_stake := _worst(margins, lambda margin: margin.at_stake):
+        if doubtful := [each for finding in findings for each in finding.doubtful]:
+            margins = self._margins(findings, doubtful)
+        if at_stake := _worst(margins, lambda margin: max(margin.lost, margin.at_stake)):
             return State.AT_RISK, f"one more failure could stop {at_stake}"
         reason = findings[0].text.partition(": ")[0]  # Without its details.
         return State.AT_RISK, f"all keys still have a spare copy, but {reason}"
+
+    def _margins(
+        self, findings: Sequence[Finding], also_absent: Sequence[NodeId] = ()
+    ) -> list[tuple[Margin, list[str]]]:
+        """Return the margins of all keyspaces, each with the names of those that share it."""
+        node = self._node
+        keyspaces: dict[tuple[Replication, tuple[NodeId, ...]], list[str]] = {}
+        for keyspace in filter(may_hold_rows, node.schema.keyspaces()):
+            absent = (*_absent(findings, is_serial=_has_serial_table(keyspace)), *also_absent)
+            keyspaces.setdefault((keyspace.replication, absent), []).append(keyspace.name)
+        return [
+            (Availability(node.ring.token_map, each, node.settings.node).margin(absent), names)
+            for (each, absent), names in keyspaces.items()
+        ]
 
 
 def _absent(findings: Sequence[Finding], *, is_serial: bool) -> tuple[NodeId, ...]:

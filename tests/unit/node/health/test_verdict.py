@@ -52,6 +52,18 @@ def test_with_each_dead_node_the_verdict_gets_graver_and_says_since_when():
     becomes(ring, State.WELL)
 
 
+def test_a_node_that_is_only_suspected_is_no_spare_copy_and_fails_no_key():
+    ring = ObservedRing()
+    becomes(ring, State.WELL)
+    ring.ring.crash(2)
+    health = ring.node(0).health
+    assert ring.world.run(WAIT_MS, lambda: bool(health.findings()))
+    verdict = health.verdict()
+    assert "does not answer" in verdict.findings[0].text
+    assert (verdict.state, verdict.absent) == (State.AT_RISK, ())
+    assert verdict.effect == "one more failure could stop all keys"
+
+
 def test_a_disk_that_hangs_is_noticed_and_is_seen_to_return_without_any_client():
     ring = ObservedRing()
     ring.ring.hang_disk(1)
