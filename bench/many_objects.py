@@ -234,7 +234,7 @@ def files(folder: Path, options: argparse.Namespace) -> bool:
         )
     count = sum(name.endswith(".part") for *_, names in os.walk(full) for name in names)
     with kept_ring(folder / "empty", 1) as empty, kept_ring(full, 1) as server:
-        time.sleep(SETTLING_S)  # After a start, the node audits its files and sweeps its lists.
+        time.sleep(SETTLING_S)  # After a start, the node audits its files.
         for name, node in (("no", empty), (f"{count:,}", server)):
             print(
                 f"with {name} files a node starts in {node.ready_s:.1f} s, and has used "

@@ -351,7 +351,8 @@ class DiskSpace:
         self.refresh()
 
     @property
-    def _is_pressing(self) -> bool:
+    def is_pressing(self) -> bool:
+        """Whether garbage should go now, even if that costs much for each byte."""
         return self.is_short() or self.is_hurried or bool(self._room.full or self._ordered_at)
 
     async def _run(self) -> None:
@@ -359,7 +360,7 @@ class DiskSpace:
         while True:
             await pause(self._env, _SHORT_SCAN_MS)
             waited_ms += _SHORT_SCAN_MS
-            if waited_ms < (least_ms // 10 if self._is_pressing else max(least_ms, _SCAN_MS)):
+            if waited_ms < (least_ms // 10 if self.is_pressing else max(least_ms, _SCAN_MS)):
                 continue
             self._note_trend()
             scan = GarbageScan(self._services)
@@ -379,7 +380,7 @@ class DiskSpace:
 
     async def _collect(self, scan: GarbageScan) -> None:
         """Ask for a purge if it is worth it, and compact once much was removed."""
-        is_pressing = self._is_pressing
+        is_pressing = self.is_pressing
         if self._ordered_at > self._env.wall_us():  # The clock was set back.
             self.reclaim()
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)

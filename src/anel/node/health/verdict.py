@@ -132,7 +132,7 @@ class Health:
             return State.FAILING, "; ".join(failures)
         if doubtful := [each for finding in findings for each in finding.doubtful]:
             margins = self._margins(findings, doubtful)
-        if at_stake := _worst(margins, lambda margin: max(margin.lost, margin.at_stake)):
+        if at_stake := _worst(margins, lambda margin: margin.lost + margin.at_stake):
             return State.AT_RISK, f"one more failure could stop {at_stake}"
         reason = findings[0].text.partition(": ")[0]  # Without its details.
         return State.AT_RISK, f"all keys still have a spare copy, but {reason}"

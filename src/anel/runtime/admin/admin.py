@@ -175,8 +175,9 @@ class NodeAdmin:
         node.when_ready(lambda: DroppedStreams(backend).start())
 
     def _sweep(self, store: PartStore, in_use: Callable[[], Awaitable[VersionFilter]]) -> None:
-        sweeper = Sweeper(store, in_use)
-        self._node.disk_space.when_urgent.append(sweeper.hurry)
+        disk_space = self._node.disk_space
+        sweeper = Sweeper(store, in_use, is_space_needed=lambda: disk_space.is_pressing)
+        disk_space.when_urgent.append(sweeper.hurry)
         self._node.when_ready(sweeper.start)
 
     @property

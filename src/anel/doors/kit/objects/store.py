@@ -60,6 +60,7 @@ from anel.doors.kit.objects.rows import (
     upload_row,
 )
 from anel.doors.kit.parts.lease import Lease
+from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.reader import PartReader
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
@@ -152,8 +153,11 @@ class ObjectStore:
         watches = await gather(self.backend, [partial(watch, shard) for shard in shards])
         if (await self.list_versions(name, limit=1)).entries:
             raise not_empty()
+        uploads = await self.list_uploads(name, limit=1)
         drops = zip(shards, map(commands.Drop, watches), strict=True)
         await self._transact((CATALOG, commands.Unregister(name)), *drops)
+        if uploads.entries:
+            pace_of(self.parts).hurry()  # The transaction does not report their parts.
 
     async def configure(
         self,

@@ -4,7 +4,7 @@ Requests that may leave garbage earn *credit*, in rows. All nodes pass theirs to
 and a sweep is due once the credit equals the keyspace's rows. So sweeping costs a bounded amount for
 each such request, however many objects lie still.
 
-Nobody reports what a crash or a restore leaves behind. For that a sweep is also due periodically,
+Nobody reports what a crash, a timeout or a restore leaves behind. For that a sweep is also due periodically,
 so seldom that it reads at a fixed mean rate, like the scrub.
 
 None of this decides what a sweep may delete.
@@ -15,12 +15,13 @@ Source: decision 0082.
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import first_alive
 from anel.env import NodeId
+from anel.files.rows import PART_BYTES
 from anel.limits import FILE_SWEEP_PERIOD_MS, KIB
 
 _CALLS = "sweeper of {}"  # Between nodes: never change.
 _CREDIT_SIZE = 8
 _CREDIT_MAX = 1 << 62
-# A request may have left a tiny version. Their rows then reach at most a quarter of all.
+# A request may have left a tiny version, whose two rows cost more than its bytes.
 _ROWS_PER_REQUEST = 8
 # Sweeping the rows that a MiB earns costs about as much CPU as its upload did.
 _BYTES_PER_ROW = 4 * KIB
@@ -45,16 +46,22 @@ class Pace:
         """Count a request that may have left so many bytes to the sweeper."""
         self._earn(_ROWS_PER_REQUEST + size_bytes // _BYTES_PER_ROW)
 
+    def note_parts(self, count: int) -> None:
+        """Do the same for parts, each of which counts as a full one."""
+        self.note_garbage(count * PART_BYTES)
+
     def hurry(self) -> None:
         """Make a sweep due, whatever it costs."""
         self._earn(_CREDIT_MAX)
 
-    def claim_sweep(self) -> bool:
+    def claim_sweep(self, *, is_space_needed: bool = False) -> bool:
         """Return whether this node should sweep now, and spend its credit if so.
 
-        A node that does not sweep passes its credit on.
+        A node that does not sweep passes its credit on. While space is needed, any credit is enough.
         """
         backend = self._backend
+        if is_space_needed and self._credit:
+            self.hurry()
         before_ms, self._asked_ms = self._asked_ms, backend.now_ms()
         if (sweeper := first_alive(backend)) != backend.node:
             if self._credit and sweeper is not None:
@@ -62,7 +69,7 @@ class Pace:
                 backend.door_calls.tell(_CALLS.format(self._keyspace), credit, [sweeper])
             return False
         rows = self._rows_in_ring()
-        # Periods are aligned to the wall clock, so a restart neither brings nor puts off a sweep.
+        # Periods are aligned to the wall clock, so that a restart does not begin them anew.
         period_ms = FILE_SWEEP_PERIOD_MS << (rows // _ROWS_PER_PERIOD).bit_length()
         is_due = (
             self._credit >= rows

@@ -35,7 +35,6 @@ from anel.errors import AnelError
 from anel.files.rows import (
     LISTS,
     MARK_NUMBER,
-    PART_BYTES,
     cells_of,
     is_as_uploaded,
     list_range,
@@ -82,7 +81,7 @@ class Reclaimer:
         """Take versions that have each lost a reference by a committed program."""
         room = _WAITING_MAX - len(self._waiting)
         # The program may also have removed a tiny object, whose version it does not report.
-        self._pace.note_garbage(PART_BYTES * len(versions[room:]))
+        self._pace.note_parts(len(versions[room:]))
         self._waiting |= dict.fromkeys(versions[:room], self._backend.now_ns())
         self._wake()
 
@@ -91,7 +90,7 @@ class Reclaimer:
         if len(self._discarded) < _WAITING_MAX:
             self._discarded.append(version)
         else:
-            self._pace.note_garbage(PART_BYTES)
+            self._pace.note_parts(1)
         self._wake()
 
     def _wake(self) -> None:
@@ -105,7 +104,7 @@ class Reclaimer:
     def _on_round(self, error: AnelError | None) -> None:
         if error is not None:
             log.warning("the parts of unused objects are left to the sweeper: %s", error)
-            self._pace.note_garbage(PART_BYTES * _DELETED_AT_ONCE)
+            self._pace.hurry()  # Their size is unknown.
         self._is_running = False
         self._wake()
 
@@ -160,7 +159,7 @@ class Reclaimer:
             if is_unshared or not may_be_shared:
                 lists[version] = parts
             else:
-                self._pace.note_garbage(PART_BYTES * len(parts))
+                self._pace.note_parts(len(parts))
 
         async def delete_list(version: bytes) -> None:
             stamps = {number: uploaded_at(key) for number, key in lists[version].items()}
@@ -176,7 +175,7 @@ class Reclaimer:
 
     async def _leave(self, version: bytes) -> None:
         parts, _ = await self._read_list(version)
-        self._pace.note_garbage(PART_BYTES * len(parts))
+        self._pace.note_parts(len(parts))
 
     async def _read_list(self, version: bytes) -> tuple[dict[int, bytes], bool]:
         """Return the keys of a version's parts by number, and whether only its upload wrote it."""

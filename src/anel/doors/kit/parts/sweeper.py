@@ -105,12 +105,13 @@ class _Unused:
 class Sweeper:
     """Sweeps a keyspace's parts when that is due, while this is the live node with the lowest id.
 
-    If that sweep finds unused versions, two more follow: one marks those whose lease was still
-    running, and one deletes them.
+    If that sweep must leave unused versions, two more follow: one marks those whose lease was still
+    running, and one deletes them. What is left even then counts towards the next sweep.
 
     Args:
         in_use: Scans the owner's rows for the versions that they refer to.
         age_ms: How long an unused version is kept; longer than the store's lease.
+        is_space_needed: Returns whether even little garbage is worth a sweep.
     """
 
     def __init__(
@@ -118,10 +119,13 @@ class Sweeper:
         store: PartStore,
         in_use: Callable[[], Awaitable[Container[bytes]]],
         age_ms: int = FILE_UNNAMED_MS,
+        *,
+        is_space_needed: Callable[[], bool] = bool,
     ) -> None:
         self._store = store
         self._in_use = in_use
         self._age_ms = age_ms
+        self._is_space_needed = is_space_needed
         self._timer: Timer | None = None  # None while it sweeps.
         self._pace = pace_of(store)
         self._waits_ms: list[int] = []  # Before each of the planned sweeps.
@@ -139,51 +143,56 @@ class Sweeper:
 
     def _on_timer(self) -> None:
         backend, self._timer = self._store.backend, None
-        if self._pace.claim_sweep():
-            self._waits_ms = [0, self._store.lease_ms, self._age_ms]
-        if not (is_first_alive(backend) and self._store.table(LISTS)):
+        if self._waits_ms and not is_first_alive(backend):
             self._waits_ms.clear()
+            self._pace.hurry()  # The node that sweeps now takes over.
+        if self._pace.claim_sweep(is_space_needed=self._is_space_needed()):
+            self._waits_ms = [0, self._store.lease_ms, self._age_ms]
         if self._waits_ms and abs(backend.now_ms() - self._ended_ms) >= self._waits_ms[0]:
             spawn(self.sweep, partial(self._on_swept, backend.now_ns()))
         else:
             self.start()
 
-    def _on_swept(self, began_ns: int, has_found: bool | AnelError) -> None:
+    def _on_swept(self, began_ns: int, left: int | AnelError) -> None:
         backend = self._store.backend
-        if isinstance(has_found, AnelError):
+        if isinstance(left, AnelError):
             log.warning(
-                "%s was not swept, which is tried again: %s", self._store.keyspace, has_found
+                "%s was not swept, which is tried again: %s", self._store.keyspace, left
             )
         else:
-            self._waits_ms = self._waits_ms[1:] if has_found else []
+            self._waits_ms = self._waits_ms[1:] if left else []
             self._ended_ms = backend.now_ms()
+            if left and not self._waits_ms:  # A long download may have held them.
+                self._pace.note_parts(left)
         pause_ms = _PAUSE_FACTOR * (backend.now_ns() - began_ns) // 1_000_000
         self.start(min(max(pause_ms, FILE_SWEEP_PERIOD_MS), FILE_SWEEP_PERIOD_MS_MAX))
 
-    async def sweep(self) -> bool:
-        """Run one sweep, a batch of unused versions at a time; return whether it found any."""
+    async def sweep(self) -> int:
+        """Run one sweep, in batches of unused versions; return how many of their parts must stay."""
         store = self._store
         if (lists := store.table(LISTS)) is None:
-            return False
+            return 0
         began_ms = store.backend.now_ms()
         in_use = await self._in_use()
         batch: dict[bytes, _Unused] = {}
-        count = 0
+        count = left = 0
         async for page in store.ring.scan(lists, lists.id, after(lists.id)):
             for key, raw in page.rows:
                 version = _version_in(key)
                 if version in in_use or not cells_of(raw, 0):
                     continue
                 if version not in batch and count >= FILES_SWEPT_PARTS_MAX:
-                    await self._settle(batch, began_ms)
+                    left += await self._settle(batch, began_ms)
                     batch, count = {}, 0
                 batch.setdefault(version, _Unused()).add(key, raw)
                 count += 1
-        await self._settle(batch, began_ms)
-        return bool(batch)
+        return left + await self._settle(batch, began_ms)
 
-    async def _settle(self, batch: dict[bytes, _Unused], began_ms: int) -> None:
-        """Mark the versions whose lease has ended, and delete those whose mark is old enough."""
+    async def _settle(self, batch: dict[bytes, _Unused], began_ms: int) -> int:
+        """Mark the versions whose lease has ended, and delete those whose mark is old enough.
+
+        Return the number of parts in the versions that stay.
+        """
         store, before_ms = self._store, began_ms - self._age_ms
         unmarked, abandoned = [], {}
         for version, each in batch.items():
@@ -215,6 +224,7 @@ class Sweeper:
             await store.scan(LISTS, spare)
         await store.for_each(unused, delete_part)
         await store.for_each(abandoned, delete_list)
+        return sum(len(each.parts) or 1 for key, each in batch.items() if key not in abandoned)
 
     async def _mark(self, unused: tuple[bytes, int]) -> None:
         version, last_write = unused

@@ -7,6 +7,8 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.http.files.naming import Change
 from anel.doors.http.files.store import FileStore
+from anel.doors.kit import ring
+from anel.doors.kit.objects.records import Metadata
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.parts import pace, sweeper
 from anel.doors.kit.parts.pace import pace_of
@@ -32,12 +34,14 @@ class SweptSite(Site):
         super().__init__()
         self.client = next(it for it in self.stores if not is_first_alive(it.backend))
         self.sweeps, self.failures, self.sweepers = 0, 0, []
+        self.is_short = False
         self.bucket("b")
         for number in range(objects):
             self.put("b", f"quiet{number}", b"x")
         for store in self.stores:
             store.parts.lease_ms = LEASE_MS
-            self.sweepers.append(Sweeper(store.parts, partial(self._scan, store), AGE_MS))
+            scan, is_short = partial(self._scan, store), lambda: self.is_short
+            self.sweepers.append(Sweeper(store.parts, scan, AGE_MS, is_space_needed=is_short))
             self.sweepers[-1].start(PERIOD_MS)
         self.store = self.client
         self.sweepers[0].hurry()  # It spends the credit of those uploads.
@@ -85,6 +89,18 @@ def delete_without_fsync(site):
         site.wait(PERIOD_MS)
 
 
+def delete_a_bucket_with_an_open_upload(site):
+    upload = site.run(site.store.create_upload(site.bucket("other"), "a", Metadata()))
+    site.put_part("other", upload, 1, b"x")
+    site.run(site.store.delete_bucket("other"))
+
+
+def delete_a_tiny_object_while_space_is_short(site):
+    site.is_short = True
+    site.put("b", "a", b"x")
+    site.run(site.store.delete("b", "a"))
+
+
 def lose_the_answer_to_a_commit(site):
     async def lost():
         raise Timeout(ConsistencyLevel.QUORUM, 2, 1)
@@ -100,7 +116,13 @@ def lose_the_answer_to_a_commit(site):
 
 @pytest.mark.parametrize(
     "leave_garbage",
-    [delete_a_copied_object, delete_without_fsync, lose_the_answer_to_a_commit],
+    [
+        delete_a_copied_object,
+        delete_without_fsync,
+        delete_a_bucket_with_an_open_upload,
+        delete_a_tiny_object_while_space_is_short,
+        lose_the_answer_to_a_commit,
+    ],
 )
 def test_garbage_at_any_node_pays_for_its_sweeps(site, leave_garbage):
     leave_garbage(site)
@@ -124,12 +146,33 @@ def test_objects_that_are_freed_at_once_start_no_sweep(site):
     assert (site.sweeps, site.garbage()) == (0, 0)
 
 
-def test_a_due_sweep_has_at_most_two_that_follow_it(site):
-    delete_a_copied_object(site)
-    for _ in range(20):  # Each sweep finds some of these, which nobody reports.
-        site.run(site.store.write(b"never named"))
+def test_parts_that_a_long_download_holds_go_soon_after_it(site):
+    stored = site.put("b", "a", bytes(300))
+    site.run(site.store.parts.renew(stored.extents))
+    site.run(site.store.delete("b", "a"))
+    for _ in range(10):
         site.wait(LEASE_MS // 2)
+        site.run(site.store.parts.renew(stored.extents))
+    assert site.garbage() == 1
+    site.wait(2 * SWEEPS_MS)
+    assert not site.garbage()
+
+
+def test_sweeps_end_with_the_garbage_even_while_space_is_short(site):
+    site.is_short = True
+    delete_a_copied_object(site)
+    site.wait(2 * SWEEPS_MS)
     assert site.sweeps == 3
+
+
+def test_the_next_sweeper_finishes_what_another_has_begun(site, monkeypatch):
+    delete_a_copied_object(site)
+    site.wait(LEASE_MS)
+    assert site.sweeps == 1
+    for module in (pace, ring):
+        monkeypatch.setattr(module, "first_alive", lambda _: site.client.backend.node)
+    site.wait(SWEEPS_MS)
+    assert not site.garbage()
 
 
 def test_a_sweep_that_fails_is_tried_again(site):
