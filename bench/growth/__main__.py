@@ -17,6 +17,7 @@ from bench.processes import peak_mib
 from bench.servers import ROOT, ring
 
 RESIDENT_MIB_MAX = 512
+_CACHE_BYTES = 4 << 20  # Less than N, so that it hides no reads.
 _HOOKS = Path(__file__).with_name("hooks")
 
 
@@ -81,7 +82,11 @@ def _play(folder: Path, shape: str, names: list[str], options: argparse.Namespac
         saved.read_bytes() if saved.exists() else "{}", type=_Progress
     )
     variables = {"GROWTH_ORDERS": str(folder)}
-    with ring(folder, 3, replication=3, variables=variables, is_kept=True) as server:
+    (settings := folder / "settings.toml").write_text(f"limits.cache_bytes = {_CACHE_BYTES}")
+    flags = ["--config", str(settings)]
+    with ring(
+        folder, 3, replication=3, options=flags, variables=variables, is_kept=True
+    ) as server:
         life = Life(server, folder, SHAPES[shape](server), progress.count)
         for count in few, many:
             title, results = f"{shape}, {count:,}", progress.results.setdefault(count, {})
@@ -96,16 +101,18 @@ def _play(folder: Path, shape: str, names: list[str], options: argparse.Namespac
                     results[name] = life.play(name)
                     saved.write_bytes(msgspec.json.encode(progress))
                     most_mib = max(most_mib, *(peak_mib(it.pid) for it in life.meter.nodes()))
+                counters = grown(
+                    EVENTS[name], progress.results[few][name], results[name], count
+                )
                 failed += _report(
-                    name, progress.results[few][name], results[name], options.counters
+                    name, results[name], [it for it in counters if it in options.counters]
                 )
     print(f"A node's memory peaked at {most_mib:.0f} MiB, of {RESIDENT_MIB_MAX} allowed.\n")
     return failed + (most_mib >= RESIDENT_MIB_MAX)
 
 
-def _report(name: str, small: Result, result: Result, judged: list[str]) -> bool:
-    """Print a result, and return whether one of some counters has grown too much."""
-    counters = [each for each in grown(EVENTS[name], small, result) if each in judged]
+def _report(name: str, result: Result, counters: list[str]) -> bool:
+    """Print a result with the counters that have grown too much, and return whether there are any."""
     remark = f"  FAILS in {', '.join(counters)}" if counters else ""
     figures = "".join(f"{each:9.2f}" for each in result.cost)
     print(f"  {name:18}{figures}{result.stall_ms:9.0f}{remark}", flush=True)

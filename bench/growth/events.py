@@ -58,7 +58,21 @@ class Life:
         return count
 
     def play(self, name: str) -> Result:
-        """Measure an event from one rest of the ring to the next."""
+        """Measure an event.
+
+        A small one is played twice, and the lesser figures count. Otherwise it would be blamed for
+        a compaction that the writes before it have made due.
+        """
+        first = self._measure(name)
+        if not EVENTS[name].is_small or EVENTS[name].may_be_linear:
+            return first
+        second = self._measure(name)
+        return Result(
+            Cost(*map(min, first.cost, second.cost)), max(first.stall_ms, second.stall_ms)
+        )
+
+    def _measure(self, name: str) -> Result:
+        """Play an event from one rest of the ring to the next."""
         steps, stalls = EVENTS[name].steps(self), self._folder / "stalls"
 
         def go_on() -> None:
@@ -231,10 +245,12 @@ class Event(NamedTuple):
 
     Attributes:
         is_small: It should cost what it changes. The others should be linear.
+        may_be_linear: It is small, but happens once after a start, and may read all keys if that is cheap.
     """
 
     steps: Callable[[Life], Iterator[None]]
     is_small: bool = True
+    may_be_linear: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
@@ -247,7 +263,7 @@ EVENTS = {  # In the order in which they are played.
     "hurried-sweep": Event(Life.hurried_sweep, is_small=False),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),
-    "first-info": Event(Life.first_info, is_small=False),
+    "first-info": Event(Life.first_info, may_be_linear=True),
     "info": Event(Life.info),
     "status": Event(Life.status),
     "restart": Event(Life.restart),

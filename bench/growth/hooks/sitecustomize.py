@@ -1,7 +1,8 @@
 """Puts a node's periodic jobs under the benchmark's control, so that each is measured alone.
 
 Python runs this file at its start if the folder is on PYTHONPATH. The scrub is turned off, and so are
-the sweeps that only time makes due. The folder that GROWTH_ORDERS names has these files::
+the sweeps that only time makes due. RocksDB's buffers and levels are made smaller, or N would fit into
+memory and cost no compaction at all. The folder that GROWTH_ORDERS names has these files::
 
     purge    a purge runs when this was touched
     sweep    the sweeper of the objects' parts takes a turn and removes this; if it has any text,
@@ -17,6 +18,21 @@ from typing import Any
 
 _TICK_MS = 25  # A stall is overestimated by at most this much.
 _ORDERS_MS = 500
+_SHRINKAGE = 8
+_SIZES = ("write_buffer_size", "target_file_size_base", "max_bytes_for_level_base")
+
+
+def _shrink_store() -> None:
+    from anel.storage import rocks_options
+
+    usual = rocks_options.compaction_options
+
+    def shrunk(*arguments: Any) -> dict[str, str]:
+        options = usual(*arguments)
+        return options | {name: str(int(options[name]) // _SHRINKAGE) for name in _SIZES}
+
+    rocks_options.compaction_options = shrunk  # Before other modules import these.
+    rocks_options.LOGS_BYTES_MAX //= _SHRINKAGE
 
 
 def _install(orders: Path) -> None:
@@ -70,4 +86,5 @@ def _install(orders: Path) -> None:
 
 
 if __name__ == "sitecustomize" and any("node_shell" in word for word in sys.orig_argv):
+    _shrink_store()
     _install(Path(os.environ["GROWTH_ORDERS"]))

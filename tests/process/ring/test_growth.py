@@ -22,7 +22,9 @@ def test_no_cost_grows_too_fast_in_the_short_form() -> None:
 
 def test_a_small_event_may_double_and_another_may_be_linear() -> None:
     def judged(name, *cost):
-        return grown(EVENTS[name], Result(Cost(1, 10, 0, 1), 0), Result(Cost(*cost), 0))
+        return grown(EVENTS[name], Result(Cost(1, 10, 0, 1), 0), Result(Cost(*cost), 0), 10**6)
 
     assert judged("deletion", 2, 21, 1, 3) == ["read", "sent"]
     assert judged("join", 13, 120, 100, 1) == ["cpu", "written"]
+    assert judged("first-info", 2.9, 100, 0, 1) == []
+    assert judged("first-info", 3.1, 100, 0, 1) == ["cpu", "read"]
