@@ -22,7 +22,7 @@ from anel.limits import CLOCK_DRIFT_MS_MAX, RANGE_BYTES_MAX, TALLY_TIMES_MAX
 from anel.storage.store import Record, Store
 
 _PAGE = 256  # Rows counted in one turn: about a millisecond.
-_SIFTED_PAGE = 3 * _PAGE  # The same time, for rows that `Keys.sift` counts.
+_SIFTED_PAGES = 3  # So many take the same time if `Keys.sift` counts their rows.
 _TURN_MS = 1
 _CHANGES_MIN = 10_000  # Even a count that has just begun follows so many: some 30 ms of work.
 
@@ -135,13 +135,13 @@ class Tally:
         tallies = (each for each in observers if isinstance(each, Tally))
         return sum(len(each.due) for tally in tallies for each in tally.sums.values())
 
-    def _count_page(self, rows_max: int = _PAGE) -> None:
+    def _count_page(self, pages: int = 1) -> None:
         if not self.is_valid:
             return
         prefix, keys = self._prefix, self._keys
         try:
             records, has_more = self._store.page(
-                prefix + self._counted_to, prefix + keys.end, rows_max, RANGE_BYTES_MAX
+                prefix + self._counted_to, prefix + keys.end, pages * _PAGE, RANGE_BYTES_MAX
             )
         except CorruptData:  # The store has noted it, and the node will be refilled.
             self.close()
@@ -155,7 +155,7 @@ class Tally:
             self.newest = max(self.newest, stamp_of(value))
         if has_more:
             self._counted_to = keys.past(records[-1][0][len(prefix) :])
-            rows_max = _SIFTED_PAGE if 8 * len(others) < len(records) else _PAGE
-            self._env.set_timer(_TURN_MS, partial(self._count_page, rows_max))
+            pages = _SIFTED_PAGES if 8 * len(others) < len(records) else 1
+            self._env.set_timer(_TURN_MS, partial(self._count_page, pages))
         else:
             self._counted_to = keys.end

@@ -91,9 +91,10 @@ class KeyCounts:
             spawn(count, self._end, self._backend)
 
     async def _count(self, table: Table, began_ms: int) -> None:
-        if not (
-            await self._scan(table, began_ms, _SMALL_ROWS_MAX) or await self._ask_leaders()
-        ):
+        was_small = sum(each.keys for each in self.counts.values()) <= _SMALL_ROWS_MAX
+        if was_small and await self._scan(table, began_ms, _SMALL_ROWS_MAX):
+            return
+        if not await self._ask_leaders():
             await self._scan(table, began_ms, inf)
 
     async def _ask_leaders(self) -> bool:
