@@ -78,6 +78,7 @@ def test_a_second_info_reads_no_rows_and_knows_what_has_expired(whole_scans, mon
     ring.ask(0, "SET a v EX 3", "SET b v EX 100", "SET c v", "SET d v PX 1")
     assert counts(ring) == ["db0:keys=3,expires=2"]
     monkeypatch.delattr(tally.Tally, "_count_page")
+    monkeypatch.delattr(key_counts.KeyCounts, "_scan")
     assert re.search(r"(?s)expired_keys:1\b.*keys=2,expires=1,avg_ttl=9[56]\d{3}", info(ring))
     assert not whole_scans
 
