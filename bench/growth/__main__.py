@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from anel.limits import CACHE_BYTES
 from bench.counted import unpack
 from bench.growth.events import EVENTS, Life, Result
 from bench.growth.shapes import SHAPES
@@ -17,7 +18,9 @@ from bench.processes import peak_mib
 from bench.servers import ROOT, ring
 
 RESIDENT_MIB_MAX = 512
-_CACHE_BYTES = 4 << 20  # Less than N, so that it hides no reads.
+_CACHE_BYTES = (
+    CACHE_BYTES // 8
+)  # As the hooks shrink the buffers. N does not fit into its blocks.
 _HOOKS = Path(__file__).with_name("hooks")
 
 

@@ -43,6 +43,7 @@ class Life:
         self._random = Random(count)
         self._count = count
         self._is_purged = False
+        self._deleted: list[int] = []
         self.meter = Meter(folder)
 
     def grow(self, step: int, goal: int) -> int:
@@ -82,7 +83,15 @@ class Life:
         go_on()
         stalls.write_text("")
         cost = self.meter.cost(go_on)
-        return Result(cost, max(map(float, stalls.read_text().split()), default=0))
+        stall_ms = max(map(float, stalls.read_text().split()), default=0)
+        self._shape.put(self._deleted)  # Or N would shrink by more than 10 N.
+        self._deleted.clear()
+        return Result(cost, stall_ms)
+
+    def _delete_some(self, count: int) -> None:
+        for number in self._some(count):
+            self._shape.delete(number)
+            self._deleted.append(number)
 
     def _some(self, count: int) -> list[int]:
         return self._random.sample(
@@ -115,7 +124,7 @@ class Life:
             cql_load.ask(link, cql_load.QUERY, cql_load.long_string(text) + b"\0\4\0")
 
     def first_purge(self) -> Iterator[None]:
-        self._shape.delete(self._some(1)[0])
+        self._delete_some(1)
         yield
         self._purge()
 
@@ -125,8 +134,7 @@ class Life:
         node = self.meter.nodes()[0]
         removed = node.metric("anel_purge_removed_total")
         yield
-        for number in self._some(DELETED):
-            self._shape.delete(number)
+        self._delete_some(DELETED)
         self._purge()
         assert node.metric("anel_purge_removed_total") > removed
 
