@@ -123,14 +123,23 @@ class Life:
             cql_load.start(link)
             cql_load.ask(link, cql_load.QUERY, cql_load.long_string(text) + b"\0\4\0")
 
-    def first_purge(self) -> Iterator[None]:
+    def _need_purge(self) -> None:
+        """The first purge after the load may read all of it."""
+        if not self._is_purged:
+            self._delete_some(1)
+            self._purge()
+
+    def purge_after_crash(self) -> Iterator[None]:
+        self._need_purge()
+        self.meter.kill(number := self._last_node())
+        self.meter.run("start", number)
+        self.meter.settle()
         self._delete_some(1)
         yield
         self._purge()
 
     def deletion(self) -> Iterator[None]:
-        if not self._is_purged:
-            list(self.first_purge())
+        self._need_purge()
         node = self.meter.nodes()[0]
         removed = node.metric("anel_purge_removed_total")
         yield
@@ -254,18 +263,20 @@ class Event(NamedTuple):
     Attributes:
         is_small: It should cost what it changes. The others should be linear.
         may_be_linear: It is small, but happens once after a start, and may read all keys if that is cheap.
+        sends_logs: It sends the stores' commit logs, whose size varies whatever is stored.
     """
 
     steps: Callable[[Life], Iterator[None]]
     is_small: bool = True
     may_be_linear: bool = False
+    sends_logs: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
     "first-backup": Event(Life.first_backup, is_small=False),
-    "second-backup": Event(Life.second_backup),
+    "second-backup": Event(Life.second_backup, sends_logs=True),
     "restore-one": Event(Life.restore_one),
-    "first-purge": Event(Life.first_purge, is_small=False),
+    "purge-after-crash": Event(Life.purge_after_crash, is_small=False),
     "deletion": Event(Life.deletion),
     "emptying": Event(Life.emptying),
     "hurried-sweep": Event(Life.hurried_sweep, is_small=False),

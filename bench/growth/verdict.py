@@ -4,18 +4,22 @@ from bench.growth.events import Event, Result
 from bench.meter import Cost
 
 SMALL_RATIO_MAX, LINEAR_RATIO_MAX = 2, 12
-CHEAP_S_PER_KEY, STALL_MS_MAX = 3e-6, 50  # Below both, a small event may be linear.
+# Below both, a small event may be linear: CPU seconds for a million keys, and the longest stall.
+CHEAP_S, STALL_MS_MAX = 3, 50
 # A cost at N counts as at least this, since idle nodes and their caches make less unrepeatable.
 NOISE = Cost(cpu=0.1, read=2, written=2, sent=0.25)
+LOGS_MIB = 3  # A write buffer of each node, as the hooks shrink them.
 
 
 def grown(event: Event, small: Result, large: Result, count: int) -> list[str]:
     """List the counters that have grown by more than the event's ratio, beside `count` things."""
-    is_cheap = large.cost.cpu < CHEAP_S_PER_KEY * count and large.stall_ms < STALL_MS_MAX
-    if event.may_be_linear and is_cheap:
+    each_s = (large.cost.cpu - small.cost.cpu) / (count - count // 10)
+    million_s = large.cost.cpu + each_s * (1_000_000 - count)
+    if event.may_be_linear and million_s < CHEAP_S and large.stall_ms < STALL_MS_MAX:
         return []
     ratio = SMALL_RATIO_MAX if event.is_small else LINEAR_RATIO_MAX
-    counters = zip(Cost._fields, small.cost, large.cost, NOISE, strict=True)
+    floors = NOISE._replace(sent=LOGS_MIB) if event.sends_logs else NOISE
+    counters = zip(Cost._fields, small.cost, large.cost, floors, strict=True)
     return [
         name for name, before, after, noise in counters if after > ratio * max(before, noise)
     ]
