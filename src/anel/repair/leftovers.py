@@ -21,6 +21,7 @@ from typing import Protocol
 
 from anel.env import NodeId, short
 from anel.flow import Flow, gather, pause
+from anel.limits import SLICE_NS_MAX
 from anel.repair.exchange import Exchange, Totals, Way
 from anel.repair.leaves import Comparison, ComparisonStatus, Span, compare_with, runs_of
 from anel.repair.range_transfer import RANGES_AT_ONCE
@@ -148,15 +149,18 @@ class Leftovers:
             gifts = [partial(self._give, table, owner, spans) for owner in owners]
             if missing := next(filter(None, await gather(self._env, gifts)), ""):
                 return missing
+            until_ns = self._env.now_ns() + SLICE_NS_MAX
             for span in spans:
-                while True:
+                has_more = True
+                while has_more:
                     if self._services.ring.epoch != epoch:
                         return "the ring to be stable"
                     if self._is_claimed(table.id, *span):
                         return "Raft groups to hand over ranges"
-                    if not self._remove(table, span):
-                        break
-                    await pause(self._env, 1)
+                    has_more = self._remove(table, span)
+                    if has_more or self._env.now_ns() >= until_ns:
+                        await pause(self._env, 1)
+                        until_ns = self._env.now_ns() + SLICE_NS_MAX
         start = leaf_bounds(table.id, leaves.start)[0]
         end = leaf_bounds(table.id, leaves.stop - 1)[1]
         while self._services.ring.epoch == epoch:

@@ -396,7 +396,10 @@ class RecordStore(KeySpaces):
         summary = self._tables.get(table)
         if summary is None:
             return False
-        if table in self._derives or table in self._part_tables:
+        count = sum(summary.records_between(first, last + 1))
+        if table in self._part_tables or (
+            table in self._derives and self._must_derive(table, count)
+        ):
             return self._remove_singly(summary, first, last)
         marks = dict.fromkeys(mark_name(table, leaf) for leaf in range(first, last + 1))
         start, end = leaf_bounds(table, first)[0], leaf_bounds(table, last)[1]
@@ -406,7 +409,19 @@ class RecordStore(KeySpaces):
         self.large.forget_between(start, end)
         for leaf in range(first, last + 1):
             summary.clear(leaf)
+        summary.removed += count
         return False
+
+    def _must_derive(self, table: bytes, count: int) -> bool:
+        """Return whether so many records of a table with an index must be removed one by one.
+
+        If only static rows are indexed, the index is mostly empty. Removing a range then saves
+        reading the records, and compacting a deletion marker for each. Observers would have to
+        count anew, though.
+        """
+        if count <= _REMOVED_MAX or self.observers or not self._static_only[table]:
+            return True
+        return bool(self.entries_back(table, after(table), 1))  # Most markers lie at its front.
 
     def withdraw(self, key: bytes, old: bytes, states: Changes) -> None:
         summary, leaf = self._tables[key[:TABLE_SIZE]], leaf_of(key)

@@ -365,7 +365,8 @@ class Store(Protocol):
         """Remove the records of leaves first..last, which now belong to another node.
 
         Returns:
-            Whether records remain; those with index entries or files are removed a hundred at a time.
+            Whether records remain; those that may have index entries or files are removed a hundred
+            at a time.
         """
 
     def purge(self, tables: Mapping[bytes, RowExpiry | None], instant: int) -> Purge:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,10 +17,11 @@ from anel.data.mutation import (
     encode,
     encode_deletion,
     one_row,
+    prefix_of,
 )
 from anel.data.replication import simple
 from anel.data.schema.keyspace import UserType
-from anel.data.schema.schema import Schema, Stamp
+from anel.data.schema.schema import REDIS_TABLE_ID, Schema, Stamp
 from anel.data.schema.schema_state import (
     Column,
     IndexDefinition,
@@ -28,9 +30,11 @@ from anel.data.schema.schema_state import (
 )
 from anel.data.schema.table_shape import TableShape, shape_of
 from anel.data.types.scalars import INT, TEXT
+from anel.derived.due_index import DUE_INDEX_ID, by_due_cell, due_cell
 from anel.derived.index_entries import VALUE_BYTES_MAX, IndexEntries, cut
 from anel.derived.index_search import IndexSearch, Lookup, find
 from anel.derived.indexes import Indexes
+from anel.derived.sorted_index import SortedIndex
 from anel.errors import Overloaded
 from anel.limits import LEAVES
 from anel.simulation.world import World
@@ -170,6 +174,32 @@ def test_indexed_rows_are_removed_in_slices_before_the_tombstones_over_them(
         assert check(store, book) == len(records) - 1
     assert max(before - now for before, now in pairwise(left)) <= 100
     assert store.page(table, after(table), 1, 1).records == []
+
+
+@pytest.mark.parametrize("obstacle", ["none", "a lock", "an observer"])
+def test_redis_keys_are_removed_as_a_range_unless_something_follows_them(store, obstacle):
+    table, prefix = REDIS_TABLE_ID, prefix_of(REDIS_TABLE_ID, 7, b"k")
+    store.derive(table, SortedIndex(table, DUE_INDEX_ID, by_due_cell).changes, static_only=True)
+    for each in range(1_000):
+        store.apply(
+            one_row(5, prefix, ROW + b"%04d" % each, row.encode([row.cell(b"v", b"", 5)]))
+        )
+    removed = []
+    if obstacle == "a lock":
+        store.apply(one_row(5, prefix, STATIC, row.encode([due_cell(9, 5)])))
+        assert store.entries(table, after(table), 1)
+    elif obstacle == "an observer":
+        store.observers[table] = SimpleNamespace(on_change=lambda key, *_: removed.append(key))
+    steps = 1
+    while store.remove(table, 0, LEAVES - 1):
+        steps += 1
+    assert (steps == 1) == (obstacle == "none")
+    assert len(removed) == 1_000 * (obstacle == "an observer")
+    assert store.page(table, after(table), 1, 1).records == []
+    assert store.entries(table, after(table), 1) == []
+    summary = store.summary(table)
+    assert (summary.rows, summary.span(0, LEAVES - 1)) == (0, 0)
+    assert summary.removed >= 1_000  # The next purge has their space freed.
 
 
 def test_small_leaves_are_removed_without_a_walk_back_over_the_removed_ones(store, monkeypatch):
