@@ -308,7 +308,7 @@ class ObjectStorm(ServiceStorm):
     async def sweep(self) -> None:
         """Run the sweeper of unused parts once, on a random node."""
 
-        def run(store: ObjectStore) -> Awaitable[None]:
+        def run(store: ObjectStore) -> Awaitable[int]:
             return Sweeper(store.parts, partial(self.in_use, store.parts), AGE_MS).sweep()
 
         await self.call(run)

@@ -29,11 +29,12 @@ def rows_of(library: Library, name: str) -> int:
     return len(found)
 
 
-def sweep(library: Library, sweeper: Sweeper) -> None:
-    ended: list[AnelError | None] = []
+def sweep(library: Library, sweeper: Sweeper) -> int:
+    ended: list[AnelError | int] = []
     spawn(sweeper.sweep, ended.append)
     assert library.world.run(WAIT_MS, lambda: bool(ended))
-    assert ended == [None]
+    assert isinstance(ended[0], int), ended
+    return ended[0]
 
 
 def test_parts_go_with_the_last_file_that_has_them() -> None:
@@ -46,10 +47,10 @@ def test_parts_go_with_the_last_file_that_has_them() -> None:
     library.ask("PUT", "a", SHARED + NEW)
     assert rows_of(library, PARTS) == 3 + 3  # Each version has a torrent.
     assert rows_of(library, LISTS) == 3 + 2 + 3
-    sweep(library, sweeper)  # It learns which have no name.
+    assert sweep(library, sweeper) == 3  # It learns which have no name.
     assert rows_of(library, PARTS) == 6
     library.world.run(2 * AGE_MS, lambda: False)
-    sweep(library, sweeper)
+    assert sweep(library, sweeper) == 0
     assert (rows_of(library, PARTS), rows_of(library, LISTS)) == (4, 5)
     assert library.ask("GET", "a", at=2)[2] == SHARED + NEW
     library.ask("DELETE", "a")
