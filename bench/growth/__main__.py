@@ -76,6 +76,7 @@ def _parser() -> argparse.ArgumentParser:
 def _play(folder: Path, shape: str, names: list[str], options: argparse.Namespace) -> int:
     """Grow one ring from N to 10 N, print the results, and return how many checks have failed."""
     folder.mkdir(parents=True, exist_ok=True)
+    (folder / "compact").touch()
     (folder / "purge").touch()
     os.utime(folder / "purge", (0, 0))
     many = round(SHAPES[shape].LARGE * options.scale)

@@ -56,6 +56,7 @@ class Life:
             shutil.rmtree(self._target, ignore_errors=True)
             # Some of the work for these writes comes later.
             time.sleep(2 * GROUP_LOG_MS / 1000)
+            self._compact()
         return count
 
     def play(self, name: str) -> Result:
@@ -110,6 +111,11 @@ class Life:
             lambda: all(it.metric("anel_purged_to_seconds") >= ordered_s for it in nodes)
         )
         self._is_purged = True
+
+    def _compact(self) -> None:
+        """Do the work that RocksDB has put off, which would fall on some later event."""
+        self.meter.rest()
+        (self._folder / "compact").touch()
 
     def _back_up(self) -> None:
         self.meter.run("backup", "--target", self._target)
@@ -213,15 +219,18 @@ class Life:
         self._need_backup()
         value = self._shape.get(_RESTORED)
         self._shape.delete(_RESTORED)
+        leader = max(self.meter.nodes(), key=lambda it: it.metric("anel_groups_led"))
+        contact = "{}:{}".format(*leader.http)  # Another node would send all rows once more.
         yield
-        self.meter.run("restore", self._target, *options)
+        self.meter.run("restore", self._target, "--contact", contact, *options)
         assert self._shape.get(_RESTORED) == value
 
     def restore_one(self) -> Iterator[None]:
         return self._restore(*self._shape.place(), "--key", _RESTORED)
 
     def restore(self) -> Iterator[None]:
-        return self._restore("--replace")
+        yield from self._restore("--replace")
+        self._compact()
 
     def restart(self) -> Iterator[None]:
         yield
@@ -241,6 +250,7 @@ class Life:
         if (present := len(self.meter.nodes())) != count:
             self.meter.run(*(_ADD if present < count else ["leave", self._last_node()]))
             self.meter.settle(count)
+            self._compact()
 
     def join(self) -> Iterator[None]:
         yield
@@ -255,6 +265,7 @@ class Life:
         yield
         self.meter.run("replace", number)
         self.meter.settle()
+        self._compact()
 
 
 class Event(NamedTuple):

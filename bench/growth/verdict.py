@@ -8,6 +8,7 @@ SMALL_RATIO_MAX, LINEAR_RATIO_MAX = 2, 12
 CHEAP_S, STALL_MS_MAX = 3, 50
 # A cost at N counts as at least this, since idle nodes and their caches make less unrepeatable.
 NOISE = Cost(cpu=0.1, read=2, written=2, sent=0.25)
+CACHED_MIB = 8  # Of what a linear event reads, one node's cache may hide so much.
 LOGS_MIB = 3  # A write buffer of each node, as the hooks shrink them.
 
 
@@ -18,7 +19,9 @@ def grown(event: Event, small: Result, large: Result, count: int) -> list[str]:
     if event.may_be_linear and million_s < CHEAP_S and large.stall_ms < STALL_MS_MAX:
         return []
     ratio = SMALL_RATIO_MAX if event.is_small else LINEAR_RATIO_MAX
-    floors = NOISE._replace(sent=LOGS_MIB) if event.sends_logs else NOISE
+    floors = NOISE if event.is_small else NOISE._replace(read=CACHED_MIB)
+    if event.sends_logs:
+        floors = floors._replace(sent=LOGS_MIB)
     counters = zip(Cost._fields, small.cost, large.cost, floors, strict=True)
     return [
         name for name, before, after, noise in counters if after > ratio * max(before, noise)

@@ -5,6 +5,7 @@ the sweeps that only time makes due. RocksDB's buffers and levels are made small
 memory and cost no compaction at all. The folder that GROWTH_ORDERS names has these files::
 
     purge    a purge runs when this was touched
+    compact  each store is compacted when this was touched
     sweep    the sweeper of the objects' parts takes a turn and removes this; if it has any text,
              the sweep is hurried as by `anel reclaim`
     stalls   the CPU milliseconds of each long turn of a node's event loop
@@ -72,7 +73,13 @@ def _install(orders: Path) -> None:
                     await sweeper.sweep()
                 order.unlink()
 
+        compacted_ns = time.time_ns()
+
         def look(_: object = None) -> None:
+            nonlocal compacted_ns
+            if (orders / "compact").stat().st_mtime_ns > compacted_ns:
+                compacted_ns = time.time_ns()
+                backend._node.store.compact()
             backend.set_timer(_ORDERS_MS, lambda: spawn(sweep, look))
 
         if not sweeper._store.shares_equal_parts:  # That of objects, not that of files.
