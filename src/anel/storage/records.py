@@ -416,10 +416,9 @@ class RecordStore(KeySpaces):
         """Return whether so many records of a table with an index must be removed one by one.
 
         If only static rows are indexed, the index is mostly empty. Removing a range then saves
-        reading the records, and compacting a deletion marker for each. Observers would have to
-        count anew, though.
+        reading the records, and compacting a deletion marker for each.
         """
-        if count <= _REMOVED_MAX or self.observers or not self._static_only[table]:
+        if count <= _REMOVED_MAX or not self._static_only[table]:
             return True
         return bool(self.entries_back(table, after(table), 1))  # Most markers lie at its front.
 

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 
@@ -176,25 +175,21 @@ def test_indexed_rows_are_removed_in_slices_before_the_tombstones_over_them(
     assert store.page(table, after(table), 1, 1).records == []
 
 
-@pytest.mark.parametrize("obstacle", ["none", "a lock", "an observer"])
-def test_redis_keys_are_removed_as_a_range_unless_something_follows_them(store, obstacle):
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_redis_keys_are_removed_as_a_range_unless_one_is_locked(store, is_locked):
     table, prefix = REDIS_TABLE_ID, prefix_of(REDIS_TABLE_ID, 7, b"k")
     store.derive(table, SortedIndex(table, DUE_INDEX_ID, by_due_cell).changes, static_only=True)
     for each in range(1_000):
         store.apply(
             one_row(5, prefix, ROW + b"%04d" % each, row.encode([row.cell(b"v", b"", 5)]))
         )
-    removed = []
-    if obstacle == "a lock":
+    if is_locked:
         store.apply(one_row(5, prefix, STATIC, row.encode([due_cell(9, 5)])))
         assert store.entries(table, after(table), 1)
-    elif obstacle == "an observer":
-        store.observers[table] = SimpleNamespace(on_change=lambda key, *_: removed.append(key))
     steps = 1
     while store.remove(table, 0, LEAVES - 1):
         steps += 1
-    assert (steps == 1) == (obstacle == "none")
-    assert len(removed) == 1_000 * (obstacle == "an observer")
+    assert (steps > 1) == is_locked
     assert store.page(table, after(table), 1, 1).records == []
     assert store.entries(table, after(table), 1) == []
     summary = store.summary(table)
