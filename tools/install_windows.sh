@@ -39,6 +39,8 @@ __declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE buffer, SIZE_T size) {
 END
     # Wine 8 also lacks these options. Python hides them likewise on a Windows without them.
     echo 'import socket; del socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT' >"$packages/wine.pth"
+    # It aborts a process that calls this, and shutil copies files without it too.
+    echo 'import _winapi; del _winapi.CopyFile2' >>"$packages/wine.pth"
     export WINEPREFIX="$home/prefix" WINEDEBUG=-all WINEDLLOVERRIDES="mscoree,mshtml="
     wine winecfg -v win10 2>/dev/null
     # Developers use a virtual environment, whose python.exe is a process of its own.
