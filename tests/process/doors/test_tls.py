@@ -20,7 +20,7 @@ from anel.cli.admin import certs
 from anel.config import parse_address
 from anel.env import Address, address_text
 from tests.process.kit.up_process import anel as command
-from tests.process.kit.waiting import wait_until
+from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
 HOSTS = {"open": "127.0.0.2", "strict": "127.0.0.3", "six": "::1"}
 DEMANDS = {
@@ -143,7 +143,8 @@ def test_redis_py_and_anels_own_client_reach_every_node(ring: Ring) -> None:
 
 def test_cassandra_driver_finds_all_nodes_through_the_peers_tables(ring: Ring) -> None:
     host, port = ring.addresses["strict"]["cql"]
-    with Cluster([host], port=port, ssl_context=ring.context("app")) as cluster:
+    patience = {"connect_timeout": HANG_SECONDS, "control_connection_timeout": HANG_SECONDS}
+    with Cluster([host], port=port, ssl_context=ring.context("app"), **patience) as cluster:
         cluster.connect()
 
         def sees_all() -> bool:
