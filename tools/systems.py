@@ -19,12 +19,16 @@ TESTS = (
     "tests/unit/client",
     "tests/unit/runtime/in_process",
     "tests/unit/testing",
+    "tests/unit/storage/test_checkpoint.py",
+    "tests/unit/storage/test_part_files.py",
     "tests/process/systems",
     "tests/process/testing",
     "tests/clients/dynamodb/test_fixture.py",
     "tests/clients/kafka/test_fixture.py",
     "tests/clients/redis/test_lua_scripts.py",
     "tests/clients/redis/test_redis_functions.py",
+    "tests/clients/s3/test_multipart.py",
+    "tests/clients/s3/test_objects.py",
     "tests/clients/sqs/test_functions.py",
 )
 WINDOWS = ROOT / ".venv/windows"
