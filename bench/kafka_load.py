@@ -7,6 +7,7 @@ and GET fetches a MiB of them at a time from the first `Workload.keys`.
 import itertools
 import random
 import time
+from collections import deque
 from collections.abc import Iterator
 from functools import cache
 
@@ -50,10 +51,10 @@ def produce_frame(topic: str, batch: bytes) -> bytes:
     return frame(PRODUCE, {"acks": -1, "timeout_ms": 30_000, "topics": topics})
 
 
-def fetch_frames(workload: Workload) -> Iterator[bytes]:
-    each_batch = workload.value_bytes // RECORD_BYTES
-    for number in itertools.cycle(range(0, workload.keys, MIB // workload.value_bytes)):
-        partition = {"fetch_offset": number * each_batch, "max_bytes": MIB}
+def fetch_frames(workload: Workload, offsets: deque[int]) -> Iterator[bytes]:
+    """Yield a fetch for each offset, which the caller adds before it takes the frame."""
+    while True:
+        partition = {"fetch_offset": offsets.popleft(), "max_bytes": MIB}
         topics = [{"name": workload.table, "partitions": [partition]}]
         yield frame(
             FETCH, {"max_wait_ms": 500, "min_bytes": 1, "max_bytes": MIB, "topics": topics}
@@ -67,7 +68,11 @@ class KafkaGenerator(Generator):
         workload = self.workload
         batch = batch_of(workload.value_bytes)
         if workload.operation == "GET":
-            return fetch_frames(workload), batch
+            # Consumers begin far apart, and each goes on where its last response has ended.
+            self._each_batch = workload.value_bytes // RECORD_BYTES
+            apart = workload.keys // workload.connections * self._each_batch
+            self._offsets = deque(number * apart for number in range(workload.connections))
+            return fetch_frames(workload, self._offsets), batch
         frames = itertools.repeat(produce_frame(workload.table, batch))
         return itertools.islice(
             frames, workload.keys if workload.operation == "FILL" else None
@@ -84,6 +89,9 @@ class KafkaGenerator(Generator):
         partition = response(api, received)["topics"][0]["partitions"][0]
         if api is FETCH:
             connection.wanted = len(partition["records"]) // len(self.reply)
+            number = int.from_bytes(partition["records"][:8]) // self._each_batch
+            following = (number + connection.wanted) % self.workload.keys
+            self._offsets.append(following * self._each_batch)
         if partition["error_code"] or not connection.wanted:
             self.errors += 1
             self.first_error = self.first_error or repr(partition)[:200]
