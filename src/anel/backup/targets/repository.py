@@ -162,7 +162,7 @@ class Repository:
         self.target = target
 
     def names(self, on_progress: Callable[[], None] = lambda: None) -> list[str]:
-        """List the backups, oldest first."""
+        """List the backups by name. Only their headings tell which is newer."""
         return sorted(
             each.name.removeprefix(BACKUPS).removesuffix(".json")
             for each in self.target.listing(BACKUPS, on_progress)
@@ -188,6 +188,14 @@ class Repository:
         """
         names = self.names() if names is None else names
         return filter(None, (self._read(_name_of(name), view) for name in names))
+
+    def last_losses(self, ring_id: str) -> list[str]:
+        """Return the losses that a ring's newest readable backup names."""
+        own: list[Heading] = []
+        for name in self.names():
+            with suppress(CommandFailed):  # A prune reports this entry, and deletes nothing.
+                own += (each for each in self.each(Heading, [name]) if each.ring_id == ring_id)
+        return max(own).losses if own else []
 
     def place_of(self, chunk: Chunk) -> str:
         """Return the path or URL of a chunk."""

@@ -12,7 +12,7 @@ import msgspec
 from anel import __version__
 from anel.backup.losses import loss_warning, losses_of
 from anel.backup.manifest import MANIFEST
-from anel.backup.targets.entries import Chunk, Entry, Heading, Piece
+from anel.backup.targets.entries import Chunk, Entry, Piece
 from anel.backup.targets.progress import Step
 from anel.backup.targets.repository import FileChanged, Repository
 from anel.backup.targets.retention import Keep
@@ -53,7 +53,7 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
         manifests = [ring.manifest(entry, node) for node in instant["nodes"]]
         entry.unfinished, entry.losses = unfinished_of(manifests), losses_of(manifests)
         if instant["missing"]:  # Only an absent node may have a loss on record.
-            entry.losses = sorted({*entry.losses, *_last_losses(repository, entry.ring_id)})
+            entry.losses = sorted({*entry.losses, *repository.last_losses(entry.ring_id)})
         archived = repository.add(entry, lambda piece: ring.read(instant["id"], piece))
     except FileChanged as error:
         with suppress(AnelError):  # Otherwise the next run tells the node.
@@ -92,16 +92,6 @@ def send(contact: Contact, repository: Repository, keep: Keep | None, *, as_json
     except AnelError as error:
         raise CommandFailed(f"the backup {entry.name} is whole, but {error.text}") from error
     emit(answer, as_json=as_json, text=lambda: "\n".join(lines))
-
-
-def _last_losses(repository: Repository, ring_id: str) -> list[str]:
-    """Return the losses that a ring's newest readable backup names."""
-    for name in reversed(repository.names()):
-        with suppress(CommandFailed):  # A prune reports this entry, and deletes nothing.
-            for each in repository.each(Heading, [name]):
-                if each.ring_id == ring_id:
-                    return each.losses
-    return []
 
 
 class _Ring:
