@@ -124,7 +124,7 @@ def test_only_logs_with_news_are_read_until_the_others_are_due(
     wire.append(name, b"b", index=0)
     assert session.receive(receive) == {(topic, 0): [b"b"]}
     session.fetch((topic, 0, 1))
-    monkeypatch.setattr(broker.news.watches, "listeners", [])  # The next news is lost.
+    monkeypatch.setattr(broker.news.watches, "invalidate", lambda _: None)  # News is lost.
     wire.append(name, b"c", index=2)
     monkeypatch.setattr(fetch_sessions, "_QUIET_NS_MAX", 100_000_000)
     wait_until(lambda: session.fetch(min_bytes=1, max_wait_ms=10) == {(topic, 2): [b"c"]})

@@ -252,20 +252,26 @@ def test_a_partition_that_a_request_repeats_is_served_once(wire, api):
     assert [each["error_code"] for each in topic["partitions"]] == [0]
 
 
+def waiting_watches(ring, node):
+    by_key = list(broker_of(ring, node).news.watches._standing.values())
+    return [watch for watches in by_key for watch in list(watches) if watch.poll]
+
+
 def test_a_long_poll_ends_when_its_topic_is_deleted(ring, wire, other_wire):
     topic = wire.create()
     other_wire.describe(topic)
     receive = other_wire.send_fetch(topic, 0, max_wait_ms=600_000)
-    wait_until(lambda: broker_of(ring, 2).news.watches._polls)
+    wait_until(lambda: waiting_watches(ring, 2))
     wire.delete(topic)
     assert receive()["error_code"] == Code.UNKNOWN_TOPIC_OR_PARTITION
 
 
 def test_a_long_poll_ends_with_its_connection(ring, wire):
     wire.send_fetch(wire.create(), 0, max_wait_ms=600_000)
-    wait_until(lambda: broker_of(ring).news.watches._polls)
+    wait_until(lambda: waiting_watches(ring, 0))
+    watches = waiting_watches(ring, 0)
     wire.close()
-    wait_until(lambda: not broker_of(ring).news.watches._polls)
+    wait_until(lambda: not any(watch.poll for watch in watches))
 
 
 def test_a_node_that_missed_a_deletion_acknowledges_nothing_for_the_old_topic(

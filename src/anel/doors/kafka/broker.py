@@ -74,8 +74,7 @@ class Broker:
         self.logs = Logs(self.ring, self.news, self.tables)
         self.counts = Counter[str]()
         self.appends = Appends(self.ring, self.news, self.counts)
-        self.fetch_sessions = FetchSessions(host.draw, backend.now_ns)
-        self.news.watches.listeners.append(self.fetch_sessions.on_news)
+        self.fetch_sessions = FetchSessions(host.draw, self.news.watches)
         self.groups = Groups(self.ring, self.news.notify)
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}

@@ -11,12 +11,16 @@ Some clients, such as librdkafka, never ask for a session. Their connection keep
 without an id: every message names all partitions, but an idle partition's answer is only repeated.
 """
 
-from collections.abc import Callable
+from collections import OrderedDict
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import count
+from operator import attrgetter
 
 from anel.doors.kafka.codec import Message, Repeated
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.topics.topic import NAME_CHARS_MAX, NameOrId, Topic
+from anel.doors.kit.watches import StandingWatch, Watches
 from anel.limits import KAFKA_SESSION_PARTITIONS_MAX
 
 _OPENING, _SESSIONLESS = 0, -1  # The epochs of requests that name all partitions.
@@ -34,16 +38,16 @@ class Subscription:
 
     Attributes:
         wanted: The partition's entry in the latest request that named it.
+        turn: Partitions are served in the order of these numbers.
         key: The key of the partition's log, once it has been looked up.
-        read_ns: When the last read began; None forces a read even without a notification.
         told: The high watermark, last stable offset and start offset last sent to the client.
         idle_answer: In an implicit session, the last answer if it was for the end of the log.
     """
 
     topic: NameOrId
     wanted: Message
+    turn: int
     key: bytes = b""
-    read_ns: int | None = None
     told: tuple[int | None, ...] | None = None
     idle_answer: Message | None = None
 
@@ -54,20 +58,27 @@ class FetchSession:
     Attributes:
         id: The session's id, or 0 if the client does not know of the session.
         epoch: The session epoch that the next request must carry.
-        subscriptions: The state of each (topic, partition), in the order in which they are
-            served.
+        subscriptions: The state of each (topic, partition).
+        watch: Covers the logs of those partitions until the session is closed.
         topics: The topics for which the present request may be answered.
         is_kept: Whether the session outlives that request.
     """
 
-    def __init__(self, *, uses_topic_ids: bool) -> None:
+    def __init__(self, watches: Watches, *, uses_topic_ids: bool) -> None:
         self.id = 0
         self.epoch = _OPENING
         self.uses_topic_ids = uses_topic_ids
         self.subscriptions: dict[tuple[NameOrId, int], Subscription] = {}
         self.topics: dict[NameOrId, Topic] = {}
         self.is_kept = False
+        self.watch = StandingWatch(self._on_write)
+        self._watches = watches
         self._isolation_level: int | None = None
+        self._turns = count()
+        self._by_key: dict[bytes, Subscription] = {}
+        # Each partition is in one of these two. The quiet ones have the time of their last read.
+        self._due: dict[Subscription, None] = {}
+        self._quiet: OrderedDict[Subscription, int] = OrderedDict()
 
     def __len__(self) -> int:
         return len(self.subscriptions)
@@ -83,36 +94,97 @@ class FetchSession:
         for topic in request["topics"]:
             for wanted in topic["partitions"]:
                 place = topic["name"], wanted["index"]
-                if known := self.subscriptions.get(place):
-                    known.wanted, known.read_ns = wanted, None
-                else:
-                    self.subscriptions[place] = Subscription(topic["name"], wanted)
+                known = self.subscriptions.get(place) or self._add(topic["name"], wanted)
+                known.wanted = wanted
+                self.mark_due(known)
         for topic in request["forgotten_topics"] if self.id else ():
             for index in topic["partitions"]:
-                self.subscriptions.pop((topic["name"], index), None)
+                if forgotten := self.subscriptions.pop((topic["name"], index), None):
+                    self._forget(forgotten)
         self.epoch = self.epoch % _INT_MAX + 1
 
     def repeat(self, request: Message) -> None:
         """Replace an implicit session's partitions; keep the idle ones that are asked for again."""
         is_alike = request["isolation_level"] == self._isolation_level
         self._isolation_level = request["isolation_level"]
-        before, self.subscriptions = self.subscriptions if is_alike else {}, {}
+        before, self.subscriptions = self.subscriptions, {}
         names = (topic["name"] for topic in request["topics"])
         self.topics = {name: self.topics[name] for name in names if name in self.topics}
         for topic in request["topics"]:
             name = topic["name"]
             for wanted in topic["partitions"]:
-                known = before.get(place := (name, wanted["index"]))
-                if known is None or known.idle_answer is None or known.wanted != wanted:
-                    known = Subscription(name, wanted)
-                self.subscriptions[place] = known
+                known = before.pop(place := (name, wanted["index"]), None)
+                if known is None:
+                    known = self.subscriptions.get(place) or self._add(name, wanted)
+                else:
+                    known.turn = next(self._turns)
+                    self.subscriptions[place] = known
+                if not is_alike or known.idle_answer is None or known.wanted != wanted:
+                    known.wanted = wanted
+                    self.mark_due(known)
+        for forgotten in before.values():
+            self._forget(forgotten)
+
+    def _add(self, topic: NameOrId, wanted: Message) -> Subscription:
+        new = Subscription(topic, wanted, next(self._turns))
+        self.subscriptions[topic, wanted["index"]] = new
+        return new
+
+    def _forget(self, subscription: Subscription) -> None:
+        self._due.pop(subscription, None)
+        self._quiet.pop(subscription, None)
+        self._unwatch(subscription)
+
+    def watch_logs(self, keys: Mapping[Subscription, bytes]) -> None:
+        """Record the keys of partitions' logs, which change if a topic is created again."""
+        changed = {key: each for each, key in keys.items() if key and key != each.key}
+        for key, each in changed.items():
+            self._unwatch(each)
+            each.key = key
+        if changed:
+            self._by_key |= changed
+            self._watches.watch(self.watch, list(changed))
+
+    def _unwatch(self, subscription: Subscription) -> None:
+        if self._by_key.pop(subscription.key, None):
+            self._watches.unwatch(self.watch, [subscription.key])
+
+    def close(self) -> None:
+        """Stop watching the logs. A request that is under way must call this again at its end."""
+        self.is_kept = False
+        self._watches.unwatch(self.watch, self._by_key)
+        self._by_key = {}
+
+    def _on_write(self, key: bytes) -> None:
+        self.mark_due(self._by_key[key])
+
+    def mark_due(self, subscription: Subscription) -> None:
+        self._quiet.pop(subscription, None)
+        self._due[subscription] = None
+
+    def mark_read(self, subscriptions: Iterable[Subscription]) -> None:
+        """Record that reads of some due partitions begin now."""
+        now_ns = self._watches.backend.now_ns()
+        for each in subscriptions:
+            del self._due[each]
+            self._quiet[each], each.idle_answer = now_ns, None
+
+    def due(self, *, includes_quiet: bool) -> list[Subscription]:
+        """Return the partitions that may have changed since their last read, in their order."""
+        oldest_ns = self._watches.backend.now_ns() - self.quiet_ns
+        while self._quiet:
+            first, read_ns = next(iter(self._quiet.items()))
+            if read_ns > oldest_ns and not includes_quiet:
+                break
+            self.mark_due(first)
+        return sorted(self._due, key=attrgetter("turn"))
 
     def respond(self, answers: dict[Subscription, Message]) -> list[tuple[NameOrId, Message]]:
         """Record the answers of the partitions that were read; return those of the response."""
         if self.id:
             return [(each.topic, new) for each, new in answers.items() if self._note(each, new)]
         for each, answer in answers.items():
-            each.idle_answer = None if each.read_ns is None else Repeated(answer)
+            each.idle_answer = None if each in self._due else Repeated(answer)
         return [
             (each.topic, each.idle_answer or answers[each])
             for each in self.subscriptions.values()
@@ -122,8 +194,7 @@ class FetchSession:
         """Record a partition's result; return whether it must be included in the response."""
         before, subscription.told = subscription.told, tuple(map(answer.get, _BOUNDS))
         if answer.get("records"):  # The others come first when a response has no room for all.
-            place = subscription.topic, answer["index"]
-            self.subscriptions[place] = self.subscriptions.pop(place)
+            subscription.turn = next(self._turns)
             return True
         return "error_code" in answer or subscription.told != before
 
@@ -135,78 +206,54 @@ class FetchSessions:
         partitions: The total number of partitions in all sessions.
     """
 
-    def __init__(self, draw: Callable[[int], bytes], now_ns: Callable[[], int]) -> None:
+    def __init__(self, draw: Callable[[int], bytes], watches: Watches) -> None:
         self._draw = draw
-        self._now_ns = now_ns
+        self._watches = watches
         self._sessions: dict[object, FetchSession] = {}
         self.partitions = 0
-        self._news_ns: dict[bytes, int] = {}  # When each key last had news.
-        self._pruned_ns = now_ns()
-
-    def on_news(self, key: bytes) -> None:
-        now_ns = self._now_ns()
-        oldest_ns = now_ns - _QUIET_NS_MAX  # A partition that was read earlier is due anyway.
-        if self._pruned_ns < oldest_ns:
-            self._news_ns = {each: ns for each, ns in self._news_ns.items() if ns > oldest_ns}
-            self._pruned_ns = now_ns
-        self._news_ns[key] = now_ns
-
-    def due(self, session: FetchSession) -> list[Subscription]:
-        """Return the partitions of a session that may have changed since their last read."""
-        oldest_ns = self._now_ns() - session.quiet_ns
-        news_ns = self._news_ns
-        return [
-            each
-            for each in session.subscriptions.values()
-            if each.read_ns is None
-            or each.read_ns <= oldest_ns
-            or (each.key in news_ns and each.read_ns <= news_ns[each.key])
-        ]
 
     def advance(
         self, client: object, request: Message, *, uses_topic_ids: bool
     ) -> FetchSession:
         """Apply a request to its session or to a new one, and return that session.
 
+        The caller closes a session that is not kept.
+
         Raises:
             KafkaError: The request continues no session of this connection.
         """
-        if request["session_epoch"] == _SESSIONLESS:
-            return self._advance_implicit(client, request, uses_topic_ids=uses_topic_ids)
-        is_full_fetch = request["session_epoch"] == _OPENING
-        session = self._sessions.get(client)
-        if is_full_fetch:
-            session = FetchSession(uses_topic_ids=uses_topic_ids)
-        elif session is None or not session.id or session.id != request["session_id"]:
-            raise KafkaError(Code.FETCH_SESSION_ID_NOT_FOUND)
-        elif session.epoch != request["session_epoch"]:
-            raise KafkaError(Code.INVALID_FETCH_SESSION_EPOCH)
-        elif session.uses_topic_ids != uses_topic_ids:
-            raise KafkaError(Code.FETCH_SESSION_TOPIC_ID_ERROR)
-        self.close(client)
+        epoch, session = request["session_epoch"], self._sessions.get(client)
+        is_incremental = epoch not in (_OPENING, _SESSIONLESS)
+        if is_incremental:
+            if session is None or not session.id or session.id != request["session_id"]:
+                raise KafkaError(Code.FETCH_SESSION_ID_NOT_FOUND)
+            if session.epoch != epoch:
+                raise KafkaError(Code.INVALID_FETCH_SESSION_EPOCH)
+            if session.uses_topic_ids != uses_topic_ids:
+                raise KafkaError(Code.FETCH_SESSION_TOPIC_ID_ERROR)
+        elif session is None or session.id or epoch == _OPENING:
+            self.close(client)
+            session = FetchSession(self._watches, uses_topic_ids=uses_topic_ids)
+        self.partitions -= len(self._sessions.pop(client, ()))  # `_keep` counts it anew.
+        if epoch == _SESSIONLESS:
+            session.repeat(request)
+            # Clients that ask for a session gain more from one, so half of the room is theirs.
+            self._keep(client, session, request, KAFKA_SESSION_PARTITIONS_MAX // 2)
+            return session
         session.update(request)
         if self._keep(client, session, request, KAFKA_SESSION_PARTITIONS_MAX):
             session.id = session.id or int.from_bytes(self._draw(4), "big") % _INT_MAX + 1
-        elif not is_full_fetch and len(session):
+        elif is_incremental and len(session):
+            session.close()
             raise KafkaError(Code.FETCH_SESSION_ID_NOT_FOUND)
         else:
             session.id = 0
         return session
 
-    def _advance_implicit(
-        self, client: object, request: Message, *, uses_topic_ids: bool
-    ) -> FetchSession:
-        session = self._sessions.get(client)
-        if session is None or session.id:
-            session = FetchSession(uses_topic_ids=uses_topic_ids)
-        self.close(client)
-        session.repeat(request)
-        # Clients that ask for a session gain more from one, so half of the room is theirs.
-        self._keep(client, session, request, KAFKA_SESSION_PARTITIONS_MAX // 2)
-        return session
-
     def close(self, client: object) -> None:
-        self.partitions -= len(self._sessions.pop(client, ()))
+        if (session := self._sessions.pop(client, None)) is not None:
+            self.partitions -= len(session)
+            session.close()
 
     def _keep(
         self, client: object, session: FetchSession, request: Message, partitions_max: int

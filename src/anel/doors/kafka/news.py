@@ -21,6 +21,5 @@ class News:
 
     def notify(self, key: bytes) -> None:
         """Notify the nodes that wait for a key, also when a write's outcome is unknown."""
-        for listener in self.watches.listeners:  # This node's caches must not wait for a turn.
-            listener(key)
+        self.watches.invalidate(key)  # This node's caches must not wait for a turn.
         self.watches.announce(key)

@@ -174,6 +174,19 @@ class LongPoll(Generic[T]):
         self._done(result)
 
 
+class StandingWatch:
+    """Keys that stay subscribed between one reader's polls, so that a poll does no work for each.
+
+    Attributes:
+        on_write: Called with each of the keys that may have been written, also between polls.
+        poll: The reader's present poll, which any of the keys wakes.
+    """
+
+    def __init__(self, on_write: Callable[[bytes], None]) -> None:
+        self.on_write = on_write
+        self.poll: LongPoll[Any] | None = None
+
+
 class Watches:
     """One door's long polls on this node, and the nodes that subscribe to its writes.
 
@@ -202,6 +215,7 @@ class Watches:
             self._opened_ns = backend.now_ns()
         # As a subscriber.
         self._polls: dict[bytes, dict[LongPoll[Any], None]] = {}  # Oldest first.
+        self._standing: dict[bytes, dict[StandingWatch, None]] = {}
         self._subscribed_ms: dict[bytes, int] = {}
         self._renewed: dict[bytes, None] = {}  # The keys of the last renewal.
         self._received: dict[
@@ -280,7 +294,7 @@ class Watches:
 
     async def wait_for(
         self,
-        keys: Sequence[bytes],
+        keys: Sequence[bytes] | StandingWatch,
         attempt: Callable[[], Awaitable[T]],
         timeout_ms: int,
         when_gone: Callable[[Callback], None],
@@ -307,14 +321,19 @@ class Watches:
         def begin(done: Callable[[T | Exception | None], None]) -> None:
             Flow(self.backend, partial(run, done))
 
+        watch, own_keys = (keys, ()) if isinstance(keys, StandingWatch) else (None, keys)
         poll = LongPoll[T | Exception](
-            self, keys, begin, ended.fire, timeout_ms=timeout_ms, group=group
+            self, own_keys, begin, ended.fire, timeout_ms=timeout_ms, group=group
         )
+        if watch is not None:
+            watch.poll = poll
         poll.start()
         try:
             outcome = await ended
         finally:
             poll.cancel()  # In case the waiting flow is closed.
+            if watch is not None:
+                watch.poll = None
         if isinstance(outcome, Exception):
             raise outcome
         return outcome
@@ -342,12 +361,19 @@ class Watches:
 
     def remove(self, poll: LongPoll[Any], keys: Iterable[bytes]) -> None:
         """Take a poll out of the queue of each key."""
+        _discard(self._polls, poll, keys)
+
+    def watch(self, watch: StandingWatch, keys: Sequence[bytes]) -> None:
+        """Add keys to a standing watch; their subscriptions are renewed until `unwatch`."""
         for key in keys:
-            polls = self._polls.get(key)
-            if polls is not None:
-                polls.pop(poll, None)
-                if not polls:
-                    del self._polls[key]
+            self._standing.setdefault(key, {})[watch] = None
+        self.subscribe(keys)
+
+    def unwatch(self, watch: StandingWatch, keys: Iterable[bytes]) -> None:
+        _discard(self._standing, watch, keys)
+
+    def _watched_keys(self) -> list[bytes]:
+        return list(self._polls | self._standing)
 
     def subscribe(self, keys: Sequence[bytes]) -> None:
         """Subscribe to keys at all nodes, unless a recent subscription covers them."""
@@ -365,18 +391,18 @@ class Watches:
         """Subscribe again, since a node may have restarted or missed the first request."""
         self._timer = None
         self._subscribed_ms.clear()
-        new = [key for key in self._polls if key not in self._renewed]
-        self._renewed = dict.fromkeys(self._polls)
-        if self._polls:
+        keys = self._watched_keys()
+        new = [key for key in keys if key not in self._renewed]
+        self._renewed = dict.fromkeys(keys)
+        if keys:
             self._timer = self.backend.set_timer(_RENEWAL_MS, self._renew)
-            keys = list(self._polls)
             self._subscribed_ms.update(dict.fromkeys(keys, self.backend.now_ms()))
             self._calls.ask(partial(self._on_renewed, new), "await", keys)
 
     def _on_renewed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
         # A node that is cut off from this one may still write.
         is_anyone_silent = len(counts) <= self._calls.count_peers()
-        self._on_subscribed(list(self._polls) if is_anyone_silent else new, counts)
+        self._on_subscribed(self._watched_keys() if is_anyone_silent else new, counts)
 
     def _on_subscribed(self, new: list[bytes], counts: dict[NodeId, tuple[int, int]]) -> None:
         """Retry the polls on new keys, which may have been written before all nodes knew.
@@ -391,13 +417,20 @@ class Watches:
             is_same_run = started_ms == known_started_ms
             has_gap |= not is_same_run or sent > received
             self._received[peer] = started_ms, max(sent, received) if is_same_run else sent
-        self.wake(list(self._polls) if has_gap else new)
+        self.wake(self._watched_keys() if has_gap else new)
 
     def _on_written(self, peer: NodeId, keys: list[bytes]) -> None:
         if peer in self._received:
             started_ms, received = self._received[peer]
             self._received[peer] = started_ms, received + 1
         self.wake(keys)
+
+    def invalidate(self, key: bytes) -> None:
+        """Report a write to this node's listeners and standing watches, but wake no poll."""
+        for listener in self.listeners:
+            listener(key)
+        for watch in self._standing.get(key, ()):
+            watch.on_write(key)
 
     def wake(self, keys: list[bytes]) -> None:
         """Wake this node's polls on these keys, oldest first.
@@ -406,13 +439,22 @@ class Watches:
         first poll of the group `EXCLUSIVE`.
         """
         for key in keys:
-            for listener in self.listeners:
-                listener(key)
+            self.invalidate(key)
+            readers = [each.poll for each in self._standing.get(key, ()) if each.poll]
             woken: set[bytes] = set()
-            for poll in list(self._polls.get(key, ())):
+            for poll in (*readers, *self._polls.get(key, ())):
                 if not poll.is_cancelled and poll.group not in woken:
                     poll.wake(key)
                     if poll.group == EXCLUSIVE:
                         break
                     if poll.group is not None:
                         woken.add(poll.group)
+
+
+def _discard(queues: dict[bytes, dict[T, None]], member: T, keys: Iterable[bytes]) -> None:
+    for key in keys:
+        queue = queues.get(key)
+        if queue is not None:
+            queue.pop(member, None)
+            if not queue:
+                del queues[key]

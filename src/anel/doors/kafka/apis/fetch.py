@@ -118,33 +118,29 @@ class _Fetch:
         self.size_bytes = 0
         self._unused_bytes = 0  # Of the batches that were loaded, and did not fit.
 
-    async def find_due(self) -> list[Subscription]:
+    async def _find_due(self) -> list[Subscription]:
         """Return the partitions to read, after looking up the logs of the new ones."""
         call, session = self._call, self._session
-        due = (
-            self._broker.fetch_sessions.due(session)
-            if self.may_wait
-            else [*session.subscriptions.values()]
-        )
+        due = session.due(includes_quiet=not self.may_wait)
         if new := [each for each in due if each not in self.partitions]:
             asked = _by_topic([(each.topic, each.wanted) for each in new])
             topics = await named_topics(call, {"topics": asked}, Permission.SELECT)
             session.topics |= topics
             for each in new:
                 self.partitions[each] = _look_up(call, topics, each)
+            session.watch_logs({each: self.partitions[each].key for each in new})
         return due
 
     async def attempt(self) -> bool:
         """Read what is new; return whether the response should be sent now."""
-        due = await self.find_due()
-        now_ns = self._broker.backend.now_ns()
-        for each in due:
-            each.read_ns, each.idle_answer = now_ns, None
-        readable = [found for each in due if (found := self.partitions[each]).error is None]
+        due = await self._find_due()
+        self._session.mark_read(due)
+        partitions = [self.partitions[each] for each in due]
+        readable = [each for each in partitions if each.error is None]
         for at in range(0, len(readable), KAFKA_PARTITIONS_AT_ONCE):
             await self._read(readable[at : at + KAFKA_PARTITIONS_AT_ONCE])
         return self.size_bytes >= self._min_bytes or any(
-            each.error or each.is_full for each in self.partitions.values()
+            each.error or each.is_full for each in partitions
         )
 
     def check_rights_again(self) -> None:
@@ -247,12 +243,19 @@ async def fetch(call: Call, request: Message) -> Message:
         )
     except KafkaError as error:
         return {"session_error_code": error.code}
+    try:
+        return await _serve(call, request, session)
+    finally:
+        if not session.is_kept:
+            session.close()
+
+
+async def _serve(call: Call, request: Message, session: FetchSession) -> Message:
     reading = _Fetch(call, request, session)
     if reading.may_wait:
-        await reading.find_due()
-        keys = [each.key for each in session.subscriptions.values() if each.key]
-        wait_ms = request["max_wait_ms"]
-        await call.broker.news.watches.wait_for(keys, reading.attempt, wait_ms, call.when_gone)
+        await call.broker.news.watches.wait_for(
+            session.watch, reading.attempt, request["max_wait_ms"], call.when_gone
+        )
         reading.check_rights_again()
     else:
         await reading.attempt()
@@ -260,7 +263,7 @@ async def fetch(call: Call, request: Message) -> Message:
     answers = {}
     for subscription, each in reading.partitions.items():
         if each.error or each.records or each.is_full or is_table_key(each.key):
-            subscription.read_ns = None
+            session.mark_due(subscription)
         answers[subscription] = reading.answer(each)
     return {"new_session_id": session.id, "topics": _by_topic(session.respond(answers))}
 
@@ -273,7 +276,7 @@ def _look_up(
     try:
         topic = topic_with(call, Permission.SELECT, topics, name, wanted)
         call.require_table(topic)
-        partition.key = subscription.key = topic.log_key(partition.index)
+        partition.key = topic.log_key(partition.index)
     except KafkaError as error:
         partition.error = error.with_traceback(None)
     return partition
