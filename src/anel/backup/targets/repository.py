@@ -71,6 +71,10 @@ class FileChanged(CommandFailed):
         self.piece = piece
 
 
+class _UnreadableEntry(CommandFailed):
+    """An entry is damaged, archived or of an unknown format, while the target itself works."""
+
+
 class _Retention(msgspec.Struct):
     daily: int = 0
     weekly: int = 0
@@ -193,7 +197,7 @@ class Repository:
         """Return the losses that a ring's newest readable backup names."""
         own: list[Heading] = []
         for name in self.names():
-            with suppress(CommandFailed):  # A prune reports this entry, and deletes nothing.
+            with suppress(_UnreadableEntry):  # A prune reports this entry, and deletes nothing.
                 own += (each for each in self.each(Heading, [name]) if each.ring_id == ring_id)
         return max(own).losses if own else []
 
@@ -419,7 +423,7 @@ class Repository:
                 return None
             sealed = msgspec.json.decode(stored, type=Sealed)
             if sealed.format != format_:
-                raise CommandFailed(
+                raise _UnreadableEntry(
                     f"{self.target.place_of(name)} has a format unknown to this release; use "
                     "the release that created it"
                 )
@@ -437,11 +441,11 @@ class Repository:
         except UnreadableError as error:
             if error.fault == "archived":
                 advice = f"bring it back from the archive, or {advice}"
-            raise CommandFailed(
+            raise _UnreadableEntry(
                 f"{self.target.place_of(name)} is {error.fault}: {advice}"
             ) from error
         except ValueError as error:
-            raise CommandFailed(
+            raise _UnreadableEntry(
                 f"{self.target.place_of(name)} is damaged ({error}): {advice}"
             ) from error
 
