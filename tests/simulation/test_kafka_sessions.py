@@ -1,5 +1,6 @@
 """A fetch session watches its logs between requests, and a message costs no work for idle ones."""
 
+import weakref
 from functools import partial
 
 import pytest
@@ -30,6 +31,7 @@ class Consumer(Wire):
         self._tries = [Try(town.indexes[0], 30_000)] * 5
         machine = town.ring.machines[town.indexes[2]]
         door = _open(machine, machine.env)
+        self.sessions = door.shared.fetch_sessions
         self.watches = door.shared.news.watches
         self.connection = door.session(_Connection(lambda frame: self._answered.fire(frame)))
         self._session = {"session_id": 0, "session_epoch": 0}
@@ -154,6 +156,14 @@ def test_only_the_logs_of_a_kept_session_stay_watched(monkeypatch):
     monkeypatch.setattr(fetch_sessions, "KAFKA_SESSION_PARTITIONS_MAX", 2)
     consumer.fetch({0: 0, 3: 0}, session_epoch=IMPLICIT)
     assert consumer.watched() == []
+
+
+def test_a_replaced_session_is_freed_without_a_collection():
+    consumer = Consumer(1)
+    consumer.fetch({0: 0})
+    (session,) = map(weakref.ref, consumer.sessions._sessions.values())
+    consumer.fetch({0: 0}, session_epoch=0)
+    assert session() is None
 
 
 @pytest.mark.parametrize("after_ms", [0, 500], ids=["during_the_lookup", "during_the_wait"])

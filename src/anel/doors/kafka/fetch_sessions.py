@@ -154,6 +154,7 @@ class FetchSession:
         self.is_kept = False
         self._watches.unwatch(self.watch, self._by_key)
         self._by_key = {}
+        self.watch.on_write = lambda _: None  # A cycle would keep all partitions in memory.
 
     def _on_write(self, key: bytes) -> None:
         self.mark_due(self._by_key[key])
