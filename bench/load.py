@@ -49,6 +49,8 @@ class Workload:
     """The table of CQL or DynamoDB, or the topic of Kafka."""
     elements: int = 1
     """Of CQL's table of sets: how many of the numbers below `keys` FILL adds to each."""
+    reply_wait_s: float = REPLY_WAIT_S
+    """The load fails if no connection gets a reply for this long."""
 
     @property
     def value(self) -> bytes:
@@ -189,9 +191,9 @@ class Generator:
             busy += self.send(connection)
         fills = self.workload.operation == "FILL"
         while busy:
-            ready = self.selector.select(REPLY_WAIT_S)
+            ready = self.selector.select(self.workload.reply_wait_s)
             if not ready:
-                raise TimeoutError(f"no reply within {REPLY_WAIT_S} s")
+                raise TimeoutError(f"no reply within {self.workload.reply_wait_s} s")
             goes_on = fills or time.perf_counter() < until
             for key, _ in ready:
                 if self.take(key.data) and not (goes_on and self.send(key.data)):

@@ -23,6 +23,7 @@ from bench.sqs_load import API, BATCH_MESSAGES, encoded
 CONNECTIONS = 32
 SHORT = 1_000  # Messages that wait.
 WARMING_S = 20  # For ElasticMQ's JVM.
+MOTO_WAIT_S = 120  # It works on all batches at once, so its first reply takes some ten seconds.
 IDLE_POLLS = 200
 IDLE_S = 10
 
@@ -69,6 +70,8 @@ def _filled(server: Server, count: int, options: argparse.Namespace) -> tuple[Se
     fill = Workload(server.aws, "FILL", 0, 8, 1, count, protocol="sqs", table=url)
     generate(fill)
     load = replace(fill, operation="CYCLE", seconds=options.seconds, connections=CONNECTIONS)
+    if server.name == "moto":
+        load = replace(load, reply_wait_s=MOTO_WAIT_S)
     return replace(server, addresses=server.aws), load
 
 
