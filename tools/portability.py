@@ -18,7 +18,6 @@ from tools.source import ROOT, Complaint, Source
 PACKAGE = "src/anel/system/"
 # These never run on Windows: `anel.cli.windows` refuses their commands there.
 SERVERS_ONLY = (
-    "src/anel/backup/targets/",
     "src/anel/chaos/",
     "src/anel/cli/backup/",
     "src/anel/cli/files/seed.py",

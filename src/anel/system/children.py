@@ -7,7 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from anel.system import processes
@@ -56,6 +56,22 @@ def start_helper(command: Sequence[str], link: socket.socket) -> subprocess.Pope
         return subprocess.Popen(command, pass_fds=[link.fileno()], stdin=subprocess.DEVNULL)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+@contextlib.contextmanager
+def detached(command: Sequence[str]) -> Iterator[None]:
+    """Run a process that Ctrl-C spares. Its input ends with the block, or with this process."""
+    if sys.platform == "win32":
+        flags = subprocess.CREATE_NEW_PROCESS_GROUP
+        child = subprocess.Popen(command, stdin=subprocess.PIPE, creationflags=flags)
+        try:
+            yield
+        finally:
+            # After Ctrl-C, `with` waits only 0.25 s, and Python may need longer to start here.
+            child.communicate()
+    else:
+        with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True):
+            yield
 
 
 def ignore_stop_signals() -> None:

@@ -5,6 +5,7 @@ RocksDB of rocksdict is built without it, so using it here would keep no further
 """
 
 import os
+import stat
 import sys
 
 from anel.system import IS_LINUX
@@ -111,3 +112,32 @@ def user_id() -> int:
     if sys.platform == "win32":
         return 0
     return os.geteuid()
+
+
+def set_group(path: StrPath, group_id: int) -> None:
+    """Give a file to a group. Windows has no such call."""
+    if sys.platform != "win32":
+        os.chown(path, -1, group_id)
+
+
+def is_private_folder(path: StrPath) -> bool:
+    """Return whether a path in TMPDIR is a folder, not a link, that only this user may enter.
+
+    Windows reports neither owners nor modes, but gives each user a temporary folder of their own.
+    """
+    facts = os.lstat(path)
+    is_shared = sys.platform != "win32" and facts.st_mode & 0o077
+    return stat.S_ISDIR(facts.st_mode) and facts.st_uid == user_id() and not is_shared
+
+
+def replace_empty_folder(source: StrPath, empty: StrPath) -> None:
+    """Rename a folder over an empty one, which stays if that fails. Not atomic on Windows."""
+    if sys.platform == "win32":
+        os.rmdir(empty)
+        try:
+            os.rename(source, empty)
+        except OSError:
+            os.mkdir(empty, PRIVATE_FOLDER)
+            raise
+    else:
+        os.replace(source, empty)

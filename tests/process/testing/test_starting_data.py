@@ -6,7 +6,10 @@ import boto3
 import pytest
 import redis
 
+from anel.backup.targets.repository import open_repository
 from anel.cli.backup.backup import copy_nodes
+from anel.cli.backup.sending import send
+from anel.cli.contact import Contact
 from anel.supervisors.data_folder import DataFolder
 from anel.testing import cluster
 from anel.testing.aws.environment import exported, variables_for
@@ -56,7 +59,13 @@ def test_both(turn):
 
 
 @pytest.fixture(scope="module")
-def backup(tmp_path_factory):
+def target(tmp_path_factory):
+    """The fixture `backup` also sends its data here."""
+    return tmp_path_factory.mktemp("target")
+
+
+@pytest.fixture(scope="module")
+def backup(tmp_path_factory, target):
     folder = tmp_path_factory.mktemp("backup")
     with cluster(1) as ring:
         [node] = ring.nodes
@@ -68,6 +77,9 @@ def backup(tmp_path_factory):
             s3.put_object(Bucket="files", Key="a", Body=b"first")
             s3.close()
         copy_nodes(DataFolder(node.config.data), folder)
+        host, port = node.address("http")
+        repository = open_repository(str(target), None, None)
+        send(Contact([f"{host}:{port}"], ""), repository, None, as_json=True)
     return folder
 
 
@@ -84,9 +96,10 @@ def test_each_fixture_starts_with_the_backups_data(pytester, backup):
     )
 
 
-def test_a_suite_starts_with_the_backups_data(pytester, backup):
+@pytest.mark.parametrize("is_target", [False, True])
+def test_a_suite_starts_with_the_backups_data(pytester, backup, target, is_target):
     pytester.makepyfile(CHANGES + SUITE)
-    seed = os.path.relpath(backup)
+    seed = os.path.relpath(target if is_target else backup)
     pytester.makeini(f"[pytest]\nanel_from = {seed}\nanel_redis_ports = none")
     pytester.runpytest_subprocess("--anel").assert_outcomes(passed=2)
 

@@ -1,9 +1,6 @@
 """A private folder for a fetched backup, which is deleted even if the command is killed."""
 
-import os
 import shutil
-import stat
-import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -11,6 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from anel.errors import CommandFailed
+from anel.system.children import detached
+from anel.system.files import is_private_folder, replace_empty_folder, user_id
 
 # Its input ends when the command does, whatever ends it. A supervisor may signal them both.
 _JANITOR = """
@@ -33,12 +32,12 @@ def scratch_folder(kept: Path | None = None) -> Iterator[Path]:
     except OSError as error:
         raise CommandFailed(f"no folder can be created in TMPDIR: {error.strerror}") from error
     janitor = [sys.executable, "-I", "-S", "-c", _JANITOR, str(folder)]
-    with subprocess.Popen(janitor, stdin=subprocess.PIPE, start_new_session=True):
+    with detached(janitor):
         try:
             with suppress(FileNotFoundError):
                 if kept is not None:
                     _require_private(kept)
-                    kept.replace(folder)
+                    replace_empty_folder(kept, folder)
             yield folder
         finally:
             with suppress(FileNotFoundError):
@@ -47,10 +46,9 @@ def scratch_folder(kept: Path | None = None) -> Iterator[Path]:
 
 def kept_folder(backup: str) -> Path:
     """Return the place at which a later run finds the copy of a backup again."""
-    return Path(tempfile.gettempdir(), f"anel-restore-{os.getuid()}-{backup}")
+    return Path(tempfile.gettempdir(), f"anel-restore-{user_id()}-{backup}")
 
 
 def _require_private(folder: Path) -> None:
-    facts = folder.lstat()
-    if facts.st_uid != os.getuid() or not stat.S_ISDIR(facts.st_mode) or facts.st_mode & 0o077:
+    if not is_private_folder(folder):
         raise CommandFailed(f"other users can read {folder}; TMPDIR chooses another place")

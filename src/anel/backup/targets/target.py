@@ -11,7 +11,7 @@ from typing import Protocol
 from anel.backup.targets.stored import Listed
 from anel.config import S3_SCHEME
 from anel.errors import CommandFailed
-from anel.system.files import sync_folder
+from anel.system.files import set_group, sync_folder
 
 INCOMING = "incoming/"  # A folder's objects are here while they are being written.
 _SHARED = stat.S_ISGID | stat.S_IRWXG
@@ -86,7 +86,7 @@ class FolderTarget:
                     file.write(data)
                     file.flush()
                     os.fsync(file.fileno())
-                partial.rename(path)
+                partial.replace(path)
             finally:
                 partial.unlink(missing_ok=True)
             sync_folder(path.parent)
@@ -139,7 +139,7 @@ class FolderTarget:
             root = self._root.stat()
             if root.st_mode & _SHARED == _SHARED:
                 # The group is set, not inherited: the systemd unit forbids set-group-id modes.
-                os.chown(path, -1, root.st_gid)
+                set_group(path, root.st_gid)
                 path.chmod(mode)
 
     @contextmanager

@@ -1,5 +1,6 @@
 """`anel backup list`, `verify` and `prune`."""
 
+import os
 from typing import Any
 
 import msgspec
@@ -71,7 +72,8 @@ def _faults_by_backup(repository: Repository, name: str | None) -> dict[str, dic
     faults = repository.faults(names)
     if not faults:
         return {each: {} for each in names}
-    root = f"{repository.target}/"
+    root = str(repository.target)
+    root += os.sep if os.path.isabs(root) else "/"  # A folder, or a URL.
     return {  # This also leaves out the backups that a prune has removed meanwhile.
         entry.name: {
             repository.place_of(piece.chunk).removeprefix(root): faults[piece.chunk]
