@@ -5,10 +5,10 @@ Each fault is made on both: on RocksDB with real files, a limit of file sizes st
 full disk.
 """
 
-import resource
 import shutil
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
@@ -19,6 +19,7 @@ from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done
+from tests.kit.systems import crash_image, file_size_limit, limits_file_size
 from tests.unit.storage.rows import END, TABLE, key_of, put
 
 VALUE = Random(0).randbytes(1_000)  # Not to be compressed.
@@ -142,7 +143,7 @@ class FaultyRocks(Faulty):
         super().__init__()
         self.home = path
         self.folder = path / "store"
-        self.limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+        self.limits = ExitStack()
         self.synced = 0
         self._open()
 
@@ -166,10 +167,10 @@ class FaultyRocks(Faulty):
     def fill(self) -> None:
         # Some records fit still; the one after them is torn.
         size = self._log().stat().st_size + 2_500
-        resource.setrlimit(resource.RLIMIT_FSIZE, (size, self.limits[1]))
+        self.limits.enter_context(file_size_limit(size))
 
     def free(self) -> None:
-        resource.setrlimit(resource.RLIMIT_FSIZE, self.limits)
+        self.limits.close()
 
     def rot(self) -> None:
         self.rocks.close(flush=False)
@@ -181,7 +182,7 @@ class FaultyRocks(Faulty):
 
     def crash(self, random: Random) -> None:
         other = self.home / "crashed"
-        shutil.copytree(self.folder, other)
+        crash_image(self.folder, other)
         size = self._log().stat().st_size
         cut = other / "live/db" / self._log().name
         with cut.open("r+b") as file:
@@ -260,6 +261,11 @@ def test_a_power_loss_keeps_what_was_synced_and_a_whole_prefix_of_the_rest(
     assert disk.store.summary(TABLE).rows == rows(disk.store)
 
 
+@pytest.mark.parametrize(
+    "disk",
+    ["memory", pytest.param("rocks", marks=limits_file_size), "pretending rocks"],
+    indirect=True,
+)
 def test_a_full_disk_acknowledges_nothing_and_is_no_damage(disk: Faulty) -> None:
     disk.fill()
     refused = 0

@@ -22,6 +22,7 @@ from anel.storage.store import Changes, Page, Record
 from anel.storage.summary import DIRTY_STATE, after, leaf_of, record_hash
 from anel.storage.syncer import Done
 from tests.conformance.store_model import Disk, StoreMachine
+from tests.kit.systems import crash_image
 
 # Fsyncs mean nothing here, for crashes are imagined: spare the disk where that is easy.
 IN_MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None
@@ -70,7 +71,7 @@ class RocksDisk(Disk[RocksStore]):
     def crash(self, random: Random) -> None:
         self.store.database.flush_wal(False)
         crashed = self.path / f"store-{random.getrandbits(64)}"
-        shutil.copytree(self.folder, crashed)  # For rocksdict writes everything when it closes.
+        crash_image(self.folder, crashed)  # For rocksdict writes everything when it closes.
         for log, size in self._sizes().items():
             kept = random.randint(self.synced_sizes.get(log.name, 0), size)
             os.truncate(crashed / "live/db" / log.name, kept)

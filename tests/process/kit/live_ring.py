@@ -1,6 +1,5 @@
 """What tests ask of a running ring: its state over HTTP, its stores once it has stopped."""
 
-import fcntl
 import json
 import os
 import tempfile
@@ -16,6 +15,7 @@ from anel.storage.rocks import RocksStore
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
 from anel.supervisors.ports import first_taken
+from anel.system.files import lock, user_id
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
 from tests.process.kit.wire import PATIENCE_SECONDS
@@ -66,15 +66,15 @@ def own_offset(nodes: int) -> str:
 
 def _reserve(offset: int) -> bool:
     """Lock an offset until this process has reserved several others, or ends."""
-    lock = os.open(
-        Path(tempfile.gettempdir()) / f"anel-test-{os.getuid()}-{offset}", os.O_CREAT
+    descriptor = os.open(
+        Path(tempfile.gettempdir()) / f"anel-test-{user_id()}-{offset}", os.O_CREAT
     )
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock(descriptor)
     except BlockingIOError:
-        os.close(lock)
+        os.close(descriptor)
         return False
-    _reserved.append(lock)
+    _reserved.append(descriptor)
     if len(_reserved) > RESERVED_MAX:
         os.close(_reserved.pop(0))
     return True

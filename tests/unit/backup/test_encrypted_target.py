@@ -1,5 +1,6 @@
 """An encrypted target reveals nothing of its backups, and notices every change to them."""
 
+import re
 from base64 import b64encode
 
 import pytest
@@ -114,7 +115,7 @@ def test_verify_and_restore_name_a_damaged_chunk_by_its_path(root, key, reposito
     path.write_bytes(path.read_bytes()[::-1])
     assert verify(repository, None, as_json=False) == 1
     assert f"\n{path.relative_to(root)} is damaged" in capsys.readouterr().out
-    with pytest.raises(CommandFailed, match=f"{path} is damaged"):
+    with pytest.raises(CommandFailed, match=re.escape(f"{path} is damaged")):
         content(root, key_file=key)
 
 
@@ -122,7 +123,7 @@ def test_an_entry_cannot_take_the_place_of_another(root, key, repository):
     add(repository.target, "2", b"newer", ring="secret ring")
     entries = root / "ciphertext/backups"
     (entries / "2.json").write_bytes((entries / "1.json").read_bytes())
-    with pytest.raises(CommandFailed, match=r"ciphertext/backups/2\.json is damaged"):
+    with pytest.raises(CommandFailed, match=re.escape(f"{entries / '2.json'} is damaged")):
         content(root, "2", key)
     with pytest.raises(CommandFailed, match="is damaged"):
         repository.prune(Keep(1))
@@ -132,7 +133,7 @@ def test_an_entry_cannot_take_the_place_of_another(root, key, repository):
 def test_plain_text_beside_the_encrypted_backups_is_reported(root, key, repository, capsys):
     FolderTarget(root).write("backups/0.json", b"{}")
     assert open_repository(str(root), None, key).names() == ["1"]
-    assert "backups/0.json is not encrypted" in capsys.readouterr().err
+    assert f"{root / 'backups/0.json'} is not encrypted" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

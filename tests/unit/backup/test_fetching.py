@@ -22,6 +22,7 @@ from anel.doors.kit.backups.objects import Wanted
 from anel.doors.resp.databases import DATABASES
 from anel.doors.resp.layout import string_row
 from anel.errors import CommandFailed, CorruptData
+from tests.kit.systems import defers_tables
 from tests.kit.targets import chunk, name_of
 from tests.unit.backup.test_backup_set import PLAIN, prefix, put, schema
 from tests.unit.backup.test_salvage import ROWS, Node, fresh, read
@@ -36,7 +37,7 @@ def send(node, top):
     for path in filter(Path.is_file, folder.rglob("[!.]*")):
         data = path.read_bytes()
         pieces = [data[at : at + CHUNK_BYTES] for at in range(0, len(data), CHUNK_BYTES)]
-        files[str(path.relative_to(folder))] = list(map(chunk, pieces))
+        files[path.relative_to(folder).as_posix()] = list(map(chunk, pieces))
         chunks |= {chunk(each): each for each in pieces}
     entry = Entry("1", "1", "0.8.0", "c", "ring", 1, files)
     Repository(FolderTarget(top / "target")).add(entry, lambda piece: chunks[piece.chunk])
@@ -44,6 +45,7 @@ def send(node, top):
 
 
 @pytest.mark.parametrize("size_bytes", [1_000, 100_000])
+@defers_tables
 def test_one_key_or_row_costs_few_chunks_beside_much_other_data(
     tmp_path, monkeypatch, size_bytes
 ):
@@ -93,6 +95,7 @@ def test_a_bad_chunk_is_refused_with_a_command_that_saves_the_rest(
 
 
 @pytest.mark.parametrize("members", [1, 3])
+@defers_tables
 def test_a_bad_chunk_fails_a_read_on_demand_only_without_other_copies(tmp_path, members):
     for number in range(members):
         chunks = send(Node(tmp_path, number, members), tmp_path)

@@ -9,6 +9,7 @@ import tracemalloc
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
@@ -21,6 +22,7 @@ from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.backup.target_commands import list_backups, verify
 from anel.cli.failures import CommandFailed
 from anel.limits import BACKUP_LEASE_S, PRUNE_LEASE_S
+from tests.kit.systems import has_file_modes
 from tests.kit.targets import add, chunk, content, name_of
 
 
@@ -61,6 +63,7 @@ def test_a_file_of_the_same_name_and_size_is_told_apart_by_its_content(root):
     assert (content(root, "1"), content(root)) == (b"aba", b"aca")
 
 
+@has_file_modes
 def test_only_the_owner_can_read_a_folder_target(root):
     add(Watched(root), "1", b"a")
     assert {stat.S_IMODE(path.stat().st_mode) & 0o077 for path in [root, *root.rglob("*")]} == {
@@ -184,7 +187,7 @@ def test_verify_and_restore_notice_a_bad_chunk(root, capsys, fault):
     path.write_bytes(b"c") if fault == "damaged" else path.unlink()
     assert verify(Repository(target), None, as_json=False) == 1
     assert (
-        f"1: whole\n2: cannot be restored\n{name_of(b'b')} is {fault}"
+        f"1: whole\n2: cannot be restored\n{Path(name_of(b'b'))} is {fault}"
         in capsys.readouterr().out
     )
     with pytest.raises(CommandFailed, match=f"is {fault}"):
@@ -382,7 +385,7 @@ def test_a_backup_sends_archived_chunks_again_and_verify_names_the_others(root, 
     assert add(target, "2", b"a", b"c").sent_bytes == 1
     assert verify(Repository(target), None, as_json=False) == 1
     said = capsys.readouterr().out
-    assert f"1: cannot be restored\n2: whole\n{name_of(b'b')} is archived\nexempt" in said
+    assert f"1: cannot be restored\n2: whole\n{Path(name_of(b'b'))} is archived\nexempt" in said
 
 
 def test_an_archived_entry_stops_a_prune(root):
@@ -393,6 +396,7 @@ def test_an_archived_entry_stops_a_prune(root):
     assert chunks_in(root) == [b"a", b"b"]
 
 
+@has_file_modes
 def test_a_folder_of_mode_2770_is_shared_with_its_group_whatever_the_umask(root):
     root.mkdir()
     root.chmod(0o2770)

@@ -42,6 +42,7 @@ from anel.runtime.identity import inherit
 from anel.storage import folder as store_folder
 from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
 from tests.kit.nodes import node_id, view_of
+from tests.kit.systems import crash_image
 from tests.unit.backup.test_backup_set import (
     KEY,
     MEMBERS,
@@ -80,7 +81,7 @@ class Node:
             for mutation in mutations:
                 store.apply(mutation)
             store.when_durable(lambda: None, forced=True)
-            image = shutil.copytree(self.live, self.home / "image")
+            image = crash_image(self.live, self.home / "image")
         shutil.rmtree(self.live)
         image.rename(self.live)
 
@@ -324,7 +325,9 @@ def test_a_lost_schema_comes_from_a_backup_and_lost_roles_do_not(node, tmp_path)
             file.unlink()
     with pytest.raises(CommandFailed, match="--schema-from"):
         node.salvage()
-    options = {"schema_from": str(tmp_path / "old"), "accept_older": True}
+    # The backup links the store's tables, and Wine removes no link to a file that is open.
+    old = shutil.copytree(tmp_path / "old", tmp_path / "copy")
+    options = {"schema_from": str(old), "accept_older": True}
     with pytest.raises(CommandFailed, match="has lost its schema: add --to"):
         node.salvage(**options)
     report = lines(node.salvage(to=tmp_path / "saved", **options))

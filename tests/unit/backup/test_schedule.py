@@ -1,5 +1,6 @@
 """A ring takes one backup in each interval, whichever of its nodes are alive."""
 
+import os
 from functools import partial
 
 import pytest
@@ -9,6 +10,7 @@ from anel.backup.node.schedule import Schedule
 from anel.config import Backup, check
 from anel.doors.kit.backups.backup_orders import GoodBackup, backup_text
 from anel.errors import ConfigurationError
+from anel.system import IS_LINUX
 from tests.kit.ring import WholeRing
 
 SETTINGS = Backup("s3://bucket/ring", interval_s=20)
@@ -86,7 +88,7 @@ def test_a_failure_is_reported_by_all_until_another_node_succeeds():
 
 @pytest.mark.parametrize("letter", ["x", '"', "\x01", "\u00e9"])
 def test_a_long_target_and_a_long_error_fit_into_gossip(monkeypatch, letter):
-    target = "/" + letter * 998
+    target = os.path.abspath("/").ljust(999, letter)
     monkeypatch.setitem(globals(), "SETTINGS", Backup(target, interval_s=20))
     monkeypatch.setattr(Job, "outcome", lambda _: letter * 4_000)
     site = Site()
@@ -123,6 +125,7 @@ def test_a_wrong_schedule_is_refused(settings, said):
         check({"backup": settings}, {})
 
 
+@pytest.mark.only_if(IS_LINUX, reason="only Linux has systemd")
 def test_a_folder_in_the_private_tmp_of_a_unit_is_no_target(tmp_path, monkeypatch):
     (mounts := tmp_path / "mountinfo").write_text(
         "20 1 8:1 / / ro - ext4 /dev/sda1 rw\n"

@@ -1,7 +1,6 @@
 """A fetched backup stays only for the next run, and the command says where."""
 
 import os
-import signal
 import subprocess
 import sys
 import tempfile
@@ -63,8 +62,8 @@ def test_an_interruption_keeps_the_copy_for_the_next_run(scratch, capsys):
     assert list(scratch.iterdir()) == []
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_a_command_that_is_killed_leaves_nothing(scratch, number):
+@pytest.mark.parametrize("end", ["terminate", "kill"])
+def test_a_command_that_is_killed_leaves_nothing(scratch, end):
     command = [
         sys.executable,
         "-c",
@@ -76,5 +75,5 @@ def test_a_command_that_is_killed_leaves_nothing(scratch, number):
     with subprocess.Popen(command, env=os.environ | {"TMPDIR": str(scratch)}, **pipes) as child:
         assert child.stdout.readline()
         assert [each.read_bytes() for each in scratch.rglob("*.sst")] == [b"secret"]
-        child.send_signal(number)
+        getattr(child, end)()
     wait_until(lambda: not list(scratch.iterdir()))

@@ -19,6 +19,7 @@ from anel.ring.ring_view import NO_ADDRESS, decode
 from anel.supervisors import ports
 from anel.supervisors.failures import PortTaken
 from anel.supervisors.twin import FIRST_OFFSET, choose_offset, own_settings
+from anel.system import IS_WINDOWS
 from tests.formats.make_samples import unpack
 from tests.unit.backup.test_backup_set import Kept, made
 from tests.unit.storage.rows import open_store
@@ -65,6 +66,9 @@ def test_a_twin_links_only_tables_and_leaves_the_backup_as_it_is(backup):
     assert ring["cluster_name"] != manifest["cluster_name"]
 
 
+@pytest.mark.only_if(
+    not IS_WINDOWS, reason="`anel branch` needs WSL2; Windows cannot delete its open lock file"
+)
 def test_a_backup_without_a_majority_is_refused_and_leaves_no_folder(backup):
     shutil.rmtree(backup / "node0")
     shutil.rmtree(backup / "node1")

@@ -2,7 +2,7 @@
 
 import errno
 import io
-import resource
+import re
 import shutil
 import time
 from collections.abc import Callable
@@ -17,6 +17,7 @@ from anel.storage.folder import aside_in
 from anel.storage.opening import missing_values
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import STATES_FAMILY
+from tests.kit.systems import crash_image, file_size_limit, limits_file_size
 from tests.unit.storage.rows import key_of, numbers_in, open_store, put
 
 ROWS = 300
@@ -35,7 +36,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
             store.database.flush()
             store.database.get_column_family(STATES_FAMILY).flush()
     store.when_durable(lambda: None)
-    shutil.copytree(home / "open", home / "killed")
+    crash_image(home / "open", home / "killed")
     store.close()
     return home / "killed"
 
@@ -313,7 +314,7 @@ def test_a_commit_log_cut_past_what_was_synced_is_no_damage(tmp_path: Path) -> N
     synced = only(tmp_path / "store", "*.log").stat().st_size
     store.apply(put(2))
     store.database.flush_wal(False)  # The kernel has it, the disk has not.
-    shutil.copytree(tmp_path / "store", tmp_path / "killed")
+    crash_image(tmp_path / "store", tmp_path / "killed")
     store.close()
     log = only(tmp_path / "killed", "*.log")
     assert log.stat().st_size > synced + 9
@@ -374,14 +375,10 @@ def test_a_store_that_is_gone_as_a_whole_is_damage_and_no_first_start(path: Path
     again.close()
 
 
+@limits_file_size
 def test_a_disk_without_room_for_a_store_is_named(tmp_path: Path) -> None:
-    former = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (4096, former[1]))
-    try:
-        with pytest.raises(DiskFailed, match="cannot create a store in"):
-            open_store(tmp_path)
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, former)
+    with file_size_limit(4096), pytest.raises(DiskFailed, match="cannot create a store in"):
+        open_store(tmp_path)
     open_store(tmp_path).close()
 
 
@@ -396,7 +393,7 @@ def test_a_disk_that_refuses_a_side_file_is_told_with_the_store_and_its_lock_is_
 ) -> None:
     shutil.rmtree(path / "options")
     (path / "options").touch()  # No folder can be made there, as on a full disk.
-    with pytest.raises(DiskFailed, match=str(path)):
+    with pytest.raises(DiskFailed, match=re.escape(str(path))):
         open_store(path)
     (path / "options").unlink()
     store = open_store(path)

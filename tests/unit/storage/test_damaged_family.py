@@ -17,6 +17,7 @@ from anel.storage.rocks_options import (
     open_database,
     write_options,
 )
+from tests.kit.systems import crash_image
 from tests.process.kit.evidence import by_length
 
 UNNAMED = 1_001  # This case damages the name of a property, and RocksDB does not say where.
@@ -48,7 +49,7 @@ def aged(tmp_path_factory):
             database.compact_range(None, None)
     with closing(Ledger(live / "synced", live / "db", database, lambda: 0)) as ledger:
         ledger.sync()
-    image = shutil.copytree(live, top / "image")
+    image = crash_image(live, top / "image")
     release(states)
     release(database)
     assert len(list(image.glob("db/*.log"))) > 1

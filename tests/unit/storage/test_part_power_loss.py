@@ -15,8 +15,11 @@ import pytest
 
 from anel.storage.parts import folder
 from anel.storage.parts.part_files import PartFiles
+from anel.system import IS_WINDOWS
 from tests.unit.storage.parts import Steps, deletion, files_in, open_parts, part, settle, write
 from tests.unit.storage.rows import TABLE, key_of
+
+pytestmark = pytest.mark.only_if(not IS_WINDOWS, reason="folders are not synced on Windows")
 
 
 class Life:

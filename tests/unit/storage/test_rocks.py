@@ -1,6 +1,5 @@
 """What only the store on RocksDB does (anel.storage.rocks): refuse rather than stall."""
 
-import resource
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -18,6 +17,7 @@ from anel.storage.space.freed_ranges import QUIET_NS
 from anel.storage.summary import DIRTY, after
 from anel.storage.syncer import Done, ImmediateSyncer
 from anel.storage.upkeep import CHECKPOINT_BULK_BYTES
+from tests.kit.systems import counts_bytes_read, file_size_limit, limits_file_size
 from tests.unit.storage.rows import END, TABLE, key_of, numbers_in, open_store, put
 
 PATIENCE_S = 120.0  # Far above what is needed: machines that test are slow and shared.
@@ -66,6 +66,7 @@ def test_a_failed_fsync_ends_the_process_and_acknowledges_nothing(tmp_path: Path
     store.close(flush=False)
 
 
+@limits_file_size
 def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -73,8 +74,6 @@ def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(
     told: list[BaseException] = []
     store = open_store(tmp_path, fatal=told.append)
     chance = Random(1)
-    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (3 << 20, limits[1]))  # The commit logs fit.
     applied = 0
 
     def write_until_refused() -> None:
@@ -86,14 +85,12 @@ def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(
                 applied += 1
             time.sleep(0.001)  # The tables are written meanwhile, by disks as slow as they are.
 
-    try:
+    with file_size_limit(3 << 20):  # The commit logs fit.
         with pytest.raises(DiskFailed, match=r"\.sst"):
             write_until_refused()
         store.when_durable(lambda: pytest.fail("acknowledged"))
         assert isinstance(told[0], DiskFailed)
         store.close(flush=False)
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     store = open_store(tmp_path)
     assert numbers_in(store) == list(range(applied))
     assert not store.recovering
@@ -117,6 +114,7 @@ def bytes_read() -> int:
     return int(Path("/proc/self/io").read_text().split()[1])
 
 
+@counts_bytes_read
 def test_a_table_of_large_values_costs_its_neighbours_nothing(tmp_path: Path) -> None:
     store = open_store(tmp_path)
     small = b"S" * 16  # Right before the other in the order of keys.
@@ -317,6 +315,7 @@ def test_the_space_of_removed_large_values_beside_live_ones_is_won_back(tmp_path
 
 
 @pytest.mark.parametrize("backward", [False, True])
+@counts_bytes_read
 def test_paging_through_large_values_reads_each_once(tmp_path: Path, backward: bool) -> None:
     def read_bytes() -> int:
         return int(Path("/proc/thread-self/io").read_text().split()[1])

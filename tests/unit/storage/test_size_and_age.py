@@ -18,6 +18,7 @@ from anel.storage.space.freed_ranges import WORTH_MARKERS, FreedRanges, PurgedRa
 from anel.storage.space.option_changes import OptionChanges
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
+from tests.kit.systems import counts_bytes_read
 from tests.unit.storage.rows import END, TABLE, die, key_of, put
 
 LIVE = row.encode([row.cell(b"v", b"v", 1)])
@@ -65,6 +66,7 @@ def has_markers(store: RocksStore, start: bytes) -> bool:
     return not rows.valid()
 
 
+@counts_bytes_read
 def test_indexes_and_filters_are_read_in_small_parts_into_the_cache(tmp_path):
     store, keys = open_store(tmp_path), keys_in(1, 40_000)
     for key in keys:
@@ -196,6 +198,7 @@ def test_purged_ranges_take_turns_with_the_worst_first():
 
 
 @pytest.mark.parametrize("live_rows", [0, 3])
+@counts_bytes_read
 def test_a_backward_scan_reads_no_markers_below_its_range(store, live_rows):
     keys = keys_in(1, 30_000 + live_rows)
     gone, live = keys[:30_000], keys[30_000:]

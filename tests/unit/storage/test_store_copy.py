@@ -8,6 +8,9 @@ import pytest
 from anel.errors import CommandFailed, CorruptData
 from anel.storage.rocks_options import BLOB_BYTES, STRICT, open_database, write_options
 from anel.storage.store_copy import StoreCopy, defer, is_deferred
+from tests.kit.systems import defers_tables
+
+pytestmark = defers_tables
 
 
 class Deferred:
