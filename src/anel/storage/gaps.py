@@ -185,7 +185,12 @@ class Gaps:
 
     def note_write(self, key: bytes, value: bytes) -> None:
         """Keep the gaps true after a record was written; b"" stands for its removal."""
-        if (at := bisect_right(self.bounds, key)) & 1 and value:
+        if not value:
+            # A purge goes in key order, so it has passed through the gaps that end here.
+            for gap in self._touching(key, key):
+                if gap.end <= key + b"\0":
+                    self._remove(gap)
+        elif (at := bisect_right(self.bounds, key)) & 1:
             gap = self._by_start[self.bounds[at - 1]]
             if not is_deleted_row((key, value)):
                 self._split(gap, key)

@@ -148,6 +148,31 @@ def test_a_row_of_tombstones_is_deleted_unless_it_has_a_cell_or_a_liveness_marke
     assert not is_deleted(row.liveness(1))
 
 
+def purge(store, instant):
+    running = store.purge({TABLE: None}, instant)
+    while running.go_on(1 << 62):
+        pass
+
+
+def test_gaps_go_with_their_rows_also_if_no_scan_has_joined_their_pieces(store):
+    Scan(store).numbers()
+    for value in (live(3), deleted(4)):
+        write(store, (300, 600), value)
+    assert len(store.gaps.bounds) == 6
+    purge(store, 5)
+    assert (store.gaps.bounds, store.gaps.size_bytes) == ([], 0)
+
+
+def test_a_gap_outlasts_the_purge_of_its_older_rows(store):
+    write(store, range(500, 999), deleted(9))
+    Scan(store).numbers()
+    purge(store, 5)
+    assert store.get(PREFIXES[0] + suffix(499)) is None
+    scan = Scan(store)
+    assert scan.numbers() == [0, 999]
+    assert scan.read < 2 * gaps.GAP_ROWS_MIN
+
+
 def test_the_least_recently_used_gap_makes_room(store, monkeypatch):
     monkeypatch.setattr(gaps, "GAPS_BYTES_MAX", 1_000)
     for partition in PREFIXES[1:]:
