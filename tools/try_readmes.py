@@ -86,6 +86,7 @@ RULES = {
     "FORGETS_NUMBERS=1 .*": Rule(exit_code=1),
     # A name in the text, and no whole command.
     "anel chaos( --exec)?": Rule(".venv/bin/anel chaos --help"),
+    "anel copy": Rule("make .venv/.runtime && .venv/bin/anel copy --help"),
 }
 
 
