@@ -5,7 +5,8 @@
     a week    the loads' turns -> measure -> jump some minutes, twice -> jump to the next week
 
 After each jump the nodes run for a while and do what has become due: expiry, retention, the sweep
-of objects' parts, and at the end of the week a purge. So the figures are those just before a purge.
+of objects' parts, and at the end of the week a purge and another sweep. So the figures are those just
+before a purge.
 """
 
 import gc
@@ -16,6 +17,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
+from anel.limits import FILE_SWEEP_PERIOD_MS
 from anel.simulation.world import uncollected
 from bench.ageing.clients import Clients
 from bench.ageing.figures import Sample, measure, rows_of
@@ -27,6 +29,7 @@ _DEAD_WEEKS = 5
 _DAY_S = 86_400
 _PAUSE_S = 5 * 60  # Longer than the lease on an object's parts, and than their mark's age.
 _PAUSE_MS = 3_000  # For an election, and the work that is due.
+_SWEEP_MS = 500
 _PURGE_S_MAX = 60  # A purge takes some 20 s.
 _CHANGE_MS = 10_000  # For the ring to notice a death or a return.
 
@@ -99,6 +102,10 @@ def _rest(ring: AgeingRing, polled: list[Load]) -> None:
         world.run(_PAUSE_MS)
     world.jump(7 * _DAY_S)
     _await_purge(ring, polled)
+    # The sweeper has its turn now, and not among the loads. There it might mark an object that was
+    # just replaced, which then stays for three minutes, and is a fifth of the disk.
+    world.jump(FILE_SWEEP_PERIOD_MS / 1_000)
+    world.run(_SWEEP_MS)
 
 
 def _await_purge(ring: AgeingRing, polled: list[Load]) -> None:
