@@ -21,18 +21,19 @@ from playwright.sync_api import Page, sync_playwright
 from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
 from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring, stand_in_machines
 
-PUBLISHED = {  # The theme of each, and a height that cuts through nothing.
+PUBLISHED = {  # The theme of each, and its height or the element below which it ends.
     "overview": ("light", 606),
-    "faults": ("dark", 792),
-    "at-risk": ("light", 276),
-    "failing": ("light", 276),
+    "faults": ("dark", "main .card"),
+    "at-risk": ("light", "#verdict"),
+    "failing": ("light", "#verdict"),
     "request": ("light", 640),
     "record": ("light", 730),
     "backlog": ("light", 338),
-    "large-chord": ("light", 778),
+    "large-chord": ("light", "main .card"),
 }
 WIDTHS = (1280, 400)
 HEIGHT = 830
+MARGIN = 14
 SETTLE_MS = 300
 TRAFFIC_S = 45
 SCROLL_TO_CARD = "title => scrollBy(0, title.closest('.card').getBoundingClientRect().top - 12)"
@@ -158,7 +159,11 @@ def publish(page: Page, name: str) -> None:
     """Save the top of the page among the manual's pictures, in few colours to keep it small."""
     theme, height = PUBLISHED[name]
     page.emulate_media(color_scheme=theme)
-    picture = Image.open(io.BytesIO(page.screenshot(animations="disabled"))).convert("RGB")
+    if ends_at_element := isinstance(height, str):
+        box = page.locator(height).first.bounding_box()
+        height = round(box["y"] + box["height"]) + MARGIN
+    shot = page.screenshot(animations="disabled", full_page=ends_at_element)
+    picture = Image.open(io.BytesIO(shot)).convert("RGB")
     small = picture.crop((0, 0, picture.width, height)).quantize(
         256, Image.Quantize.MEDIANCUT, dither=Image.Dither.NONE
     )
