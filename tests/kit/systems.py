@@ -23,7 +23,7 @@ has_file_modes = pytest.mark.only_if(not IS_WINDOWS, reason="Windows has no file
 
 @contextmanager
 def file_size_limit(size_bytes: int) -> Iterator[None]:
-    """Let no file of this process grow beyond a size, as on a full disk."""
+    """Limit the size of the files that this process writes, to imitate a full disk."""
     assert sys.platform != "win32"
     former = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, former[1]))

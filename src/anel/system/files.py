@@ -115,7 +115,7 @@ def user_id() -> int:
 
 
 def set_group(path: StrPath, group_id: int) -> None:
-    """Give a file to a group. Windows has no such call."""
+    """Set a file's group; on Windows, do nothing."""
     if sys.platform != "win32":
         os.chown(path, -1, group_id)
 

@@ -234,9 +234,7 @@ class Model:
         self.store.apply(mutation.encode(1, self.random.choice(PREFIXES), [(name, value)]))
 
     def purge(self):
-        purge = self.store.purge({TABLE: None}, self.stamp - 10)
-        while purge.go_on(1 << 62):
-            pass
+        purge(self.store, self.stamp - 10)
 
     def remove(self):
         leaf = leaf_of(self.random.choice(PREFIXES))
