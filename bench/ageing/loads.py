@@ -17,10 +17,14 @@ from anel.doors.kafka.apis.offsets import LIST_OFFSETS
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
-from anel.doors.kafka.apis.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
 from anel.doors.kafka.groups import apis as groups
 from anel.simulation.workloads.kafka_wire import batch_of
 from bench.ageing.clients import Clients, WrongReplyError
+
+if find_spec("anel.doors.kafka.apis.transactions"):
+    from anel.doors.kafka.apis.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
+else:  # Release 0.6, through `--commit`.
+    from anel.doors.kafka.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
 
 TURNS_PER_LIFE = 4
 _KEYSPACE = (
