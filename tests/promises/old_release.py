@@ -14,6 +14,7 @@ RELEASE_0_4 = "7092583a"
 RELEASE_0_5 = "3cace46c"
 RELEASE_0_6 = "be06431f"
 RELEASE_0_7 = "5e4a41a7"
+RELEASE_0_8 = "a09223ba"
 
 
 def is_in_history(commit: str) -> bool:
