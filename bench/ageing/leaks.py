@@ -7,7 +7,6 @@ from unittest.mock import patch
 
 from anel.doors.kafka.groups import evaluator
 from anel.storage.records import RecordStore
-from anel.storage.rocks import RocksStore
 
 Planted = AbstractContextManager[Any]
 
@@ -19,7 +18,7 @@ def groups_are_kept() -> Planted:
 
 def nothing_is_compacted() -> Planted:
     """Purged rows stay in RocksDB's files, where no count of rows sees them."""
-    return patch.object(RocksStore, "_compact", lambda *_, **__: None)
+    return patch("anel.storage.space.compactor.Compactor._compact", lambda *_, **__: None)
 
 
 def dropped_tables_are_remembered() -> Planted:

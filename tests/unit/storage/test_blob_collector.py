@@ -29,7 +29,7 @@ class Blobs:
 
     def open(self):
         self.store = open_store(self.folder, now_ns=count(0, 10**8).__next__)
-        self.store.compactor = ImmediateSyncer()
+        self.store.compactor.thread = ImmediateSyncer()
 
     def write(self, numbers, size_bytes=1):
         for number in numbers:
@@ -43,7 +43,7 @@ class Blobs:
         return sum(map(size_of, self.files())) // VALUE_BYTES
 
     def moved(self):
-        return self.store.blobs.moved_bytes // VALUE_BYTES
+        return self.store.compactor.blobs.moved_bytes // VALUE_BYTES
 
     def rows(self):
         return dict(self.store.scan(TABLE, END, 1 << 30, 1 << 30).records)
@@ -52,7 +52,7 @@ class Blobs:
         """Ask as `anel reclaim` does, and yield after each step."""
         self.store.compact()
         self.store.work(0)
-        while self.store.blobs.work(0):
+        while self.store.compactor.blobs.work(0):
             yield
 
 
@@ -106,7 +106,7 @@ def test_a_value_that_changes_after_its_file_was_read_does_not_come_back(blobs):
 @pytest.mark.parametrize("room_bytes", [4 * MIB, -MIB])
 def test_near_its_quota_a_store_frees_each_file_before_it_moves_the_next(blobs, room_bytes):
     blobs.write(range(0, 120, PER_FILE))
-    blobs.store.blobs.quota_bytes = 120 * VALUE_BYTES + room_bytes
+    blobs.store.compactor.blobs.quota_bytes = 120 * VALUE_BYTES + room_bytes
     for _ in blobs.collect():
         freed_files = FILES - blobs.store.garbage_bytes() // VALUE_BYTES
         assert blobs.moved() <= 9 * (freed_files + 1)

@@ -138,7 +138,7 @@ def test_a_table_of_large_values_costs_its_neighbours_nothing(tmp_path: Path) ->
 
 def test_large_values_that_are_overwritten_take_little_disk(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     for stamp in range(40):
         store.apply(put(1, random.randbytes(MIB), stamp + 1))
@@ -153,7 +153,7 @@ def test_large_values_that_are_overwritten_take_little_disk(tmp_path: Path) -> N
 
 def test_large_values_beside_overwritten_ones_are_moved(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     for stamp in range(6):
         for number in range(100):
@@ -172,7 +172,7 @@ def test_large_values_beside_overwritten_ones_are_moved(tmp_path: Path) -> None:
 
 def test_the_space_of_large_values_is_won_back(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     for number in range(12):
         store.apply(put(number, random.randbytes(MIB)))
@@ -194,7 +194,7 @@ def test_the_space_that_programs_have_freed_comes_back_without_more_writes(
 ) -> None:
     now_ns = 0
     store = open_store(tmp_path, now_ns=lambda: now_ns)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     keys = [key_of(1) + b"%08d" % number for number in range(24 * MIB // size)]
     for key in keys:
@@ -228,7 +228,7 @@ def test_the_space_of_large_values_that_writes_have_deleted_is_compacted(
                 mutation.one_row(1, partition, mutation.ROW + suffix, row.encode([entry]))
             )
             store.database.flush()
-    assert [len(store.freed.take(now_ns)) for now_ns in (0, QUIET_NS)] == [0, 1]
+    assert [len(store.compactor.freed.take(now_ns)) for now_ns in (0, QUIET_NS)] == [0, 1]
     store.close()
 
 
@@ -252,7 +252,7 @@ def test_an_index_is_compacted_when_it_ends_and_not_for_other_tables(
         return {each["name"] for each in store.database.live_files() if each["size"] > MIB}
 
     store, random = open_store(tmp_path), Random(1)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     store.apply(put(1, b"indexed"))
     names = [ENTRY_STATE + TABLE + b"%08d" % number for number in range(20_000)]
     store.write((), [(name, random.randbytes(1_000)) for name in names])
@@ -281,7 +281,7 @@ def options_of(folder: Path) -> list[str]:
 
 def test_reclaiming_sets_no_option(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     for number in range(12):
         store.apply(put(number, random.randbytes(MIB)))
@@ -295,7 +295,7 @@ def test_reclaiming_sets_no_option(tmp_path: Path) -> None:
 
 def test_the_space_of_removed_large_values_beside_live_ones_is_won_back(tmp_path: Path) -> None:
     store = open_store(tmp_path)
-    store.compactor = ImmediateSyncer()
+    store.compactor.thread = ImmediateSyncer()
     random = Random(1)
     for number in range(30):  # Each file has a third of the table that is truncated.
         store.apply(put(number, random.randbytes(MIB // 2)))

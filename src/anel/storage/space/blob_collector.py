@@ -62,16 +62,16 @@ class _Store(Protocol):
     def now_ns(self) -> int: ...
     def disk_bytes(self) -> int: ...
     def free_bytes(self) -> int: ...
-    def run_in_compactor(self, *jobs: Callable[[], None]) -> None: ...
-    def compact_keys(self, family: Rdict, keys: list[bytes]) -> None: ...
+    def families(self) -> Sequence[Rdict]: ...
 
 
 class BlobCollector:
     """Collects a store's blob files, in the slices of its upkeep.
 
     Args:
-        families: Returns the store's column families.
         folder: The database's folder.
+        run_in_thread: Queues a step for the compactor's thread.
+        compact_keys: Queues the compaction of the ranges that hold some keys.
 
     Attributes:
         quota_bytes: The most that the store may take; 0 for as much as its disk has.
@@ -82,11 +82,13 @@ class BlobCollector:
     def __init__(
         self,
         store: _Store,
-        families: Callable[[], Sequence[Rdict]],
         guard: SpaceGuard,
         folder: Path,
+        run_in_thread: Callable[[Callable[[], None]], None],
+        compact_keys: Callable[[Rdict, list[bytes]], None],
     ) -> None:
-        self._store, self._families, self._guard, self._folder = store, families, guard, folder
+        self._store, self._guard, self._folder = store, guard, folder
+        self._run_in_thread, self._compact_keys = run_in_thread, compact_keys
         self._share = _USUAL_SHARE
         self._steps: _Steps | None = None
         self._due_ns = self._newest_file = self._left_files = self._owed_bytes = 0
@@ -131,7 +133,7 @@ class BlobCollector:
         self._due_ns = self._store.now_ns() + _LOOK_NS
         self._left_files = 0
         self._measure()
-        for family in self._families():
+        for family in self._store.families():
             files = deque(self._worst_files(family, share))
             if files:
                 self._due_ns = self._store.now_ns() + _REST_NS
@@ -144,7 +146,7 @@ class BlobCollector:
                         files.clear()
                     self._share = min(self._share, share)
                 if keys:
-                    self._store.compact_keys(family, keys)
+                    self._compact_keys(family, keys)
                 yield True
                 self._measure()
         if share == _THOROUGH_SHARE and self._left_files:
@@ -156,7 +158,7 @@ class BlobCollector:
 
     def _measure(self) -> None:
         self.garbage_bytes = sum(
-            _number(family, "live-blob-file-garbage-size") for family in self._families()
+            _number(family, "live-blob-file-garbage-size") for family in self._store.families()
         )
 
     def _worst_files(self, family: Rdict, share: float) -> list[_BlobFile]:
@@ -192,7 +194,7 @@ class BlobCollector:
             may_be_shared = free_bytes > _number(family, "live-blob-file-size")
             values: _Values = []
             path = self._folder / f"{file.number:06}.blob"
-            self._store.run_in_compactor(partial(_read, path, values, may_be_shared))
+            self._run_in_thread(partial(_read, path, values, may_be_shared))
             yield True
             self._left_files += not values and path.exists()
             for key, hashed in values:
