@@ -193,8 +193,7 @@ class FreshRing:
         server = self.ring.nodes[0].server
         functions = [*self._functions.values(), *new]
         runner = await server.function_runner(each.config for each in functions)
-        assert server.env is not None
-        post = server.env.post_from_thread
+        post = server.running.env.post_from_thread
         for each in functions:
             if each.name not in runner.functions:
                 runner.add(each.name, each.config, lambda _: Threads(each, post))  # noqa: B023

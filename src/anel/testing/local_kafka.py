@@ -141,7 +141,7 @@ class LocalKafka(FreshRing):
 
         async def on_the_loop() -> T:
             await server.ports.open_now(["kafka"])
-            broker, ended = server.sources["kafka"], asyncio.Future[T]()
+            broker, ended = server.running.sources["kafka"], asyncio.Future[T]()
             assert isinstance(broker, Broker)
 
             async def flow() -> None:

@@ -105,10 +105,12 @@ def test_a_role_sees_only_the_figures_of_what_it_may_read(patient_nodes) -> None
 
         async def create_queues():
             for name in names:
-                await node.server.sources["aws"].broker.ask(name, commands.Create({}, {}))
+                await node.server.running.sources["aws"].broker.ask(
+                    name, commands.Create({}, {})
+                )
 
         def prepare():
-            Flow(node.server.env, create_queues)
+            Flow(node.server.running.env, create_queues)
             roles = node.server.node.roles
             role = replace(
                 roles.get("root"), name="monitor", is_superuser=False, permissions={}

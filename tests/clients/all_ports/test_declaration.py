@@ -124,7 +124,7 @@ def role(node, *words):
     """Do what `anel role` does."""
     order = dict(zip(words[::2], words[1::2], strict=True))
     answers = []
-    orders = node.server._role_orders()
+    orders = node.server.running.role_orders()
     node._call(partial(orders.take, json.dumps(order).encode(), answers.append))
     return json.loads(wait_until(lambda: answers)[0])
 
@@ -137,7 +137,9 @@ def differences(node, apply=""):
     """Do what `anel declare` does."""
     answers, order = [], json.dumps({"do": "declare", "name": apply}).encode()
     wait_until(
-        lambda: node._thread.call(partial(node.server._take_order, order, answers.append))
+        lambda: node._thread.call(
+            partial(node.server.running.take_order, order, answers.append)
+        )
     )
     answer = json.loads(wait_until(lambda: answers)[0])
     assert "error" not in answer

@@ -157,8 +157,8 @@ def test_slow_requests_have_their_steps_although_nobody_was_watching(ring):
         def call_everything_slow():
             for each in ring.nodes:
                 for door in ("resp", "cql", "aws", "kafka"):
-                    each.server._activity.meter(door).forget_slow()
-                    each.server._activity.meter(door).slow_ns = 0
+                    each.server.running.activity.meter(door).forget_slow()
+                    each.server.running.activity.meter(door).slow_ns = 0
 
         ring.call(call_everything_slow)
         redis.set("k", "v")

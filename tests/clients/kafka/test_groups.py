@@ -186,10 +186,10 @@ def test_a_groups_lag_is_read_on_any_node(ring, wire, group):
     server, found = ring.nodes[1].server, Future()
 
     async def read():
-        backend = DoorBackend(server.node, server.env, server._logins)
+        backend = DoorBackend(server.node, server.running.env, server.running.logins)
         found.set_result(await lag.lag_of(Ring(backend), group))
 
-    ring.nodes[1]._call(lambda: Flow(server.env, read))
+    ring.nodes[1]._call(lambda: Flow(server.running.env, read))
     assert [(*each, each.offsets) for each in found.result(60)] == [(topic, 1, 1, 3, 2)]
 
 
@@ -203,7 +203,7 @@ def test_groups_share_the_reads_of_their_logs(ring, wire, group, monkeypatch):
     server, found, reads = ring.nodes[1].server, Future(), Counter()
 
     async def read():
-        backend = Ring(DoorBackend(server.node, server.env, server._logins))
+        backend = Ring(DoorBackend(server.node, server.running.env, server.running.logins))
         topics = await catalog.read_topics(backend, [topic, broken])
 
         async def counted(ring, key, command):
@@ -215,7 +215,7 @@ def test_groups_share_the_reads_of_their_logs(ring, wire, group, monkeypatch):
         monkeypatch.setattr(lag, "run_command", counted)
         found.set_result((topics[topic], await lag.measure(backend)))
 
-    ring.nodes[1]._call(lambda: Flow(server.env, read))
+    ring.nodes[1]._call(lambda: Flow(server.running.env, read))
     stored, figures = found.result(60)
     assert {
         each.labels: each.value for each in figures if each.labels[0].startswith(group)

@@ -250,13 +250,13 @@ def test_a_call_that_fails_while_its_node_stops_is_no_failed_try(anel_aws, db):
 
     def handler(event, context):
         if not is_stopped.is_set():
-            anel_aws.ring.call(node.server.functions.drain)
+            anel_aws.ring.call(node.server.running.functions.drain)
             is_stopped.set()
             raise SystemExit
 
     function = anel_aws.function(handler, "dynamodb:orders", retries=0)
     put(db, "a")
-    wait_until(lambda: is_stopped.is_set() and node.server.functions.has_drained)
+    wait_until(lambda: is_stopped.is_set() and node.server.running.functions.has_drained)
     node.kill()
     anel_aws.heal()
     anel_aws.settle()

@@ -126,9 +126,7 @@ class StreamRing:
         """Return whether every node serves and has a link to every other."""
         others = len(self.servers) - 1
         return all(
-            server.is_serving
-            and server.transport is not None
-            and server.transport.links_up == others
+            server.is_serving and server.running.transport.links_up == others
             for server in self.servers
         )
 

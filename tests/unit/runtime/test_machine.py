@@ -43,8 +43,7 @@ def test_a_node_in_memory_uses_its_machine_and_leaves_no_file(
 
     async def story() -> None:
         await server.start()
-        assert server.env is not None
-        assert (server.env.now_ns(), server.env.wall_us()) == (7, 9)
+        assert (server.running.env.now_ns(), server.running.env.wall_us()) == (7, 9)
         assert machine.bound == ["listen.internode", "listen.resp"]
         first = server.node.settings
         assert (first.node, first.generation) == (bytes(16), 1), "its id was drawn"

@@ -1,1 +1,1 @@
-"""The backends through which doors use the node."""
+"""The running node, and the backends through which doors use it."""

@@ -94,18 +94,17 @@ class FaultyServer(NodeServer):
         if self.is_running:
             self._change(former)
 
-    def _build(self) -> Node:
+    def _build(self, *args: Any) -> Node:
         if self.faults.full_disk:
             raise DiskFailed("the disk is full; free some space and start the node again")
-        node = super()._build()
+        node = super()._build(*args)
         self._change(NO_FAULTS)
         return node
 
     def _change(self, former: Faults) -> None:
-        faults, transport, env, store = self.faults, self.transport, self.env, self.store
+        faults, running = self.faults, self.running
+        transport, env, store = running.transport, running.env, running.store
         assert isinstance(transport, FaultyTransport)
-        assert env is not None
-        assert store is not None
         for peer in former.cut:
             if peer not in faults.cut:
                 transport.unblock(NodeId(bytes.fromhex(peer)))
