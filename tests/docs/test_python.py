@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from anel.client import synchronous
+from anel.client import arguments, asynchronous
 from anel.client.contacts import PORT_DEFAULT
 from anel.client.synchronous import Client
 from anel.errors import OutcomeUnknown
@@ -48,7 +48,7 @@ def test_a_put_of_a_unique_value_can_be_repeated() -> None:
 @pytest.mark.parametrize("held", [None, b"w"])
 def test_the_table_tells_what_is_returned_and_what_is_there_then(held: bytes | None) -> None:
     rows = ROW.findall(PAGE.read_text())
-    assert [name for name, *_ in rows] == ["put", "update", "get", "delete"]
+    assert [name for name, *_ in rows] == ["set", "put", "update", "get", "delete"]
     with ring_of(1) as (_, contacts), Client(*contacts) as ring:
         for name, words, *cells in rows:
             ring.delete("k")
@@ -63,5 +63,6 @@ def test_the_table_tells_what_is_returned_and_what_is_there_then(held: bytes | N
 
 def test_the_defaults_are_those_of_the_code() -> None:
     page = PAGE.read_text()
-    assert f"`timeout_ms` ({synchronous.TIMEOUT_MS_DEFAULT:,} unless set)" in page
+    assert f"`timeout_ms` ({arguments.TIMEOUT_MS_DEFAULT:,} unless set)" in page
     assert f"without any contact `127.0.0.1:{PORT_DEFAULT}`" in page
+    assert f"at most {asynchronous.CALLS_MAX} calls" in page

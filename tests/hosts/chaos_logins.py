@@ -29,7 +29,7 @@ def log_in_everywhere(monkeypatch, access_key_id, secret_access_key):
         await cql._ask(streams, wire.AUTH_RESPONSE, wire.long_bytes(PLAIN))
 
     async def greet_redis(_, streams):
-        streams[1].write(Login(USER, PASSWORD).request())
+        streams[1].write(Login(USER, PASSWORD).call().request)
         await resp._reply(streams[0])
 
     async def greet_kafka(broker, _):

@@ -1,4 +1,4 @@
-"""The Python client of the DHT API: put, update, get and delete, through any node of a ring.
+"""The Python client of the DHT API: set, put, update, get and delete, through any node.
 
     with anel.Client("127.0.0.1:6379", "127.0.0.1:6380") as ring:
         ring.put(b"key", b"value")
@@ -6,6 +6,7 @@
 ::
 
     call            key absent                   key holds w
+    set(k, v)       stores v                     stores v
     put(k, v)       stores v, returns None       unchanged, returns w
     update(k, v)    unchanged, returns None      stores v, returns w
     get(k)          returns None                 returns w

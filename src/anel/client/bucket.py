@@ -18,12 +18,13 @@ import msgspec
 from anel.client import calls
 from anel.client.calls import Bytes
 from anel.env import Address
-from anel.errors import AnelError, RemoteProtocolError
+from anel.errors import AnelError, RemoteProtocolError, error_of
 
 if TYPE_CHECKING:
     from ssl import SSLContext
 
 _OK, _DONE, _SIBLINGS, _NOTHING = 200, 204, 300, 404
+_NO_VALUE = "the key has no value"  # The message of every release for an absent key.
 
 
 class Found(NamedTuple):
@@ -76,7 +77,7 @@ Ask: TypeAlias = Callable[[Request], HttpResponse]
 
 
 class Bucket:
-    """The keys of one bucket. Threads may share it.
+    """The keys of one bucket. It may be shared like its client.
 
     Args:
         ask: Sends a request to one node after another until one replies.
@@ -158,9 +159,11 @@ def ask_at(
         connection.close()
     if answer.status in {_OK, _DONE, _SIBLINGS}:
         return answer
-    if answer.status == _NOTHING and request.method == "GET":
+    error = _error_of(answer)
+    # A proxy's 404, or that of an unknown route or table, says nothing of the key.
+    if answer.status == _NOTHING and request.method == "GET" and error.text == _NO_VALUE:
         return answer
-    raise _error_of(answer)
+    raise error
 
 
 def _error_of(answer: HttpResponse) -> AnelError:
@@ -170,7 +173,7 @@ def _error_of(answer: HttpResponse) -> AnelError:
         return RemoteProtocolError(
             f"the server is not an Anel HTTP port: status {answer.status}"
         )
-    return calls.coded(failure.code, failure.message)
+    return error_of(failure.code, failure.message)
 
 
 def _value_of(sibling: _Sibling) -> bytes:

@@ -2,6 +2,7 @@ r"""Encodes the client's calls in the Redis protocol, and decodes the replies.
 
 ::
 
+    set       SET key value
     put       SET key value NX GET
     update    SET key value XX GET
     get       GET key
@@ -15,6 +16,7 @@ import re
 from base64 import b64encode
 from typing import NamedTuple, TypeAlias
 
+from anel import errors
 from anel.env import Address
 from anel.errors import (
     AnelError,
@@ -24,10 +26,8 @@ from anel.errors import (
     NotReady,
     OutcomeUnknown,
     RemoteProtocolError,
-    RequestFailed,
     RequestRefused,
     Unavailable,
-    all_errors,
 )
 
 Bytes: TypeAlias = bytes | bytearray | memoryview | str
@@ -37,6 +37,9 @@ NOTHING_DONE = (NotReady, Unavailable)
 """Errors that guarantee that nothing was done, so that another node can be tried."""
 
 _CODE = re.compile(r"^[A-Z]+ (?:internal )?([A-Z]\d+): (.*)$", re.DOTALL)
+
+RECEIVE_BYTES = 65_536
+_LINE_BYTES_MAX = 65_536  # Far above the longest error message.
 
 DEFAULT_USER = "default"  # The user if only a password is given, as in Redis.
 _REFUSALS = {"NOAUTH": LoginFailed, "WRONGPASS": LoginFailed, "NOPERM": NotAuthorised}
@@ -76,7 +79,7 @@ def delete(key: Bytes) -> Call:
 
 def store(key: Bytes, value: Bytes) -> Call:
     """Encode the call that stores a value unconditionally."""
-    return Call(_array(b"SET", key, value, b"GET"))
+    return Call(_array(b"SET", key, value), has_value=False)
 
 
 def swap(key: Bytes, expected: Bytes, value: Bytes) -> Call:
@@ -89,19 +92,28 @@ def enable_keyspace_events() -> Call:
     return Call(_array(b"CONFIG", b"SET", b"notify-keyspace-events", b"KEA"), has_value=False)
 
 
+def select(database: int) -> Call:
+    return Call(_array(b"SELECT", str(database)), has_value=False)
+
+
 class Login(NamedTuple):
     """A role's name and password."""
 
     user: str
     password: str
 
-    def request(self) -> bytes:
+    def __repr__(self) -> str:
+        """Leave out the password, since error reporters show the variables of each frame."""
+        return f"Login(user={self.user!r})"
+
+    def call(self) -> Call:
         """Return the Redis AUTH command."""
-        return _array(b"AUTH", self.user, self.password)
+        user, password = (text.encode(errors="surrogateescape") for text in self)
+        return Call(_array(b"AUTH", user, password), has_value=False)
 
     def header(self) -> dict[str, str]:
         """Return the header for HTTP Basic authentication."""
-        pair = b64encode(f"{self.user}:{self.password}".encode()).decode()
+        pair = b64encode(":".join(self).encode(errors="surrogateescape")).decode()
         return {"Authorization": f"Basic {pair}"}
 
 
@@ -113,20 +125,57 @@ def login_of(user: str | None, password: str | None) -> Login | None:
     """
     if password is None:
         if user is not None:
-            raise ConfigurationError(f"user {user!r} needs a password")
+            # In `redis://SECRET@host`, what stands for the user was meant as the password.
+            raise ConfigurationError(
+                "a user needs a password: pass password=, or write redis://USER:PASSWORD@HOST"
+            )
         return None
     return Login(DEFAULT_USER if user is None else user, password)
 
 
-def check_ok(line: bytes) -> None:
-    """Check a reply that has no value, such as the reply to a login.
+class Reply:
+    """Decodes the reply to one call, as its bytes arrive.
 
-    Raises:
-        AnelError: The node returned an error.
-        RemoteProtocolError: The reply is malformed.
+    Attributes:
+        value: The reply's value once it is complete; None for a null reply and for OK.
     """
-    if line != b"+OK\r\n":
-        size_of(line)
+
+    def __init__(self, call: Call) -> None:
+        self.value: bytes | None = None
+        self._has_value = call.has_value
+        self._buffer = bytearray()
+        self._size: int | None = None  # Known once the first line has been read.
+
+    def feed(self, data: bytes) -> bool:
+        """Add the bytes of one read; return whether the reply is complete.
+
+        Raises:
+            AnelError: The node returned an error.
+            RemoteProtocolError: The reply is malformed.
+            ConnectionError: There are no bytes, since the node has closed the connection.
+        """
+        if not data:
+            raise ConnectionError("the node closed the connection")
+        self._buffer += data
+        if self._size is None:
+            end = self._buffer.find(b"\n") + 1
+            if not end and len(self._buffer) < _LINE_BYTES_MAX:
+                return False
+            line = bytes(self._buffer[:end])
+            del self._buffer[:end]
+            if not self._has_value and line == b"+OK\r\n":
+                return True
+            self._size = size_of(line)
+            if not self._has_value:
+                raise RemoteProtocolError("malformed answer: expected OK")
+            if self._size is None:
+                return True
+        if len(self._buffer) < self._size + 2:
+            return False
+        self.value = value_of(bytes(self._buffer))
+        if len(self.value) != self._size:
+            raise RemoteProtocolError("malformed answer: wrong length")
+        return True
 
 
 def doors() -> Call:
@@ -203,25 +252,10 @@ def error_of(text: str) -> AnelError:
         refusal = _REFUSALS.get(text.partition(" ")[0])
         if refusal is not None:
             return refusal(text.partition(" ")[2])
-        return _made(NotReady, text) if text == _FULL else RequestRefused(text)
-    return coded(*found.groups())
-
-
-def coded(code: str, message: str) -> AnelError:
-    """Return the exception for an Anel error code."""
-    kind = all_errors().get(code)
-    if kind is None:
-        kind = RequestFailed if code.startswith("X") else RequestRefused
-    return _made(kind, message)
+        return errors.error_of(NotReady.code, text) if text == _FULL else RequestRefused(text)
+    return errors.error_of(*found.groups())
 
 
 def unknown_outcome(message: str) -> AnelError:
     """Return the error for a call that may have taken effect, or may still do so."""
-    return _made(OutcomeUnknown, message)
-
-
-def _made(kind: type[AnelError], message: str) -> AnelError:
-    # Skip the constructor: the node's message has the details, and callers branch on the class.
-    error = AnelError.__new__(kind)
-    error.args = (message,)
-    return error
+    return errors.error_of(OutcomeUnknown.code, message)

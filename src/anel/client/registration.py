@@ -12,12 +12,14 @@ route that has a new owner. Every renewal therefore checks the route, and restor
 """
 
 import contextlib
+import os
 import threading
 import time
 from typing import Self
 
 from anel.client import calls
 from anel.client.synchronous import Client
+from anel.client.tls import Tls
 from anel.errors import AnelError, NotAuthorised, RequestFailed
 
 SLOTS = 20  # The maximum number of copies of one service.
@@ -32,9 +34,6 @@ _REPEAT_AFTER = 7
 class _Ring(Client):
     """A client with the calls that leases and routes need beyond the DHT's."""
 
-    def store(self, key: str, value: str) -> None:
-        self._do(calls.store(key, value))
-
     def swap(self, key: str, expected: bytes, value: bytes) -> bool:
         return self._do(calls.swap(key, expected, value)) == expected
 
@@ -48,12 +47,16 @@ class _Ring(Client):
 
 
 class Registration:
-    """Keeps one copy of a service registered, until `close()` or the `with` block ends."""
+    """Keeps one copy of a service registered, until `close()` or the `with` block ends.
+
+    It belongs to the process that made it. A forked child neither renews nor ends it.
+    """
 
     def __init__(self, name: str, url: str, ring: _Ring) -> None:
         self._name = name
         self._url = url
         self._ring = ring
+        self._pid = os.getpid()
         self._slot: int | None = None
         self._held = b""  # The value of its lease.
         self._renewals = 0
@@ -72,15 +75,19 @@ class Registration:
 
     def close(self) -> None:
         """Unregister the copy, so that Traefik stops sending requests to it."""
-        self._is_over.set()
-        self._thread.join()
-        if self._slot is not None:
-            self._leave(self._slot)
-            self._slot = None
-        self._ring.close()
+        try:
+            if self._pid == os.getpid():
+                self._is_over.set()
+                self._thread.join()
+                if self._slot is not None:
+                    self._leave(self._slot)
+                    self._slot = None
+        finally:
+            self._ring.close()
 
     def _live(self) -> None:
-        while not self._is_over.wait(RENEW_S):
+        # Under gevent and eventlet this thread is a greenlet, which goes on in a forked child.
+        while not self._is_over.wait(RENEW_S) and self._pid == os.getpid():
             # If the ring is down, retry at the next renewal.
             with contextlib.suppress(AnelError):
                 self.renew()
@@ -99,7 +106,7 @@ class Registration:
             self._repeat_at = self._renewals + _REPEAT_AFTER
         if not is_routed or self._renewals == self._repeat_at:
             self._ring.enable_events()
-            self._ring.store(self._route(slot), self._url)
+            self._ring.set(self._route(slot), self._url)
         if former is not None and former != slot:
             self._leave(former)
 
@@ -142,24 +149,32 @@ class Registration:
 
 
 def register(
-    name: str, url: str, *contacts: str, rule: str = "", timeout_ms: int = 5_000
+    name: str,
+    url: str,
+    *contacts: str,
+    rule: str = "",
+    timeout_ms: int = 5_000,
+    tls: Tls = None,
+    user: str | None = None,
+    password: str | None = None,
 ) -> Registration:
     """Register a copy of a service with every Traefik that reads its routes from the ring.
 
     Args:
         name: The service's name, which all its copies share.
         url: The URL at which this copy listens.
-        contacts: The ring's Redis ports, as HOST:PORT.
+        contacts: The ring's Redis ports, as HOST:PORT or as URLs.
         rule: The Traefik rule for its requests; by default, paths that start with `/NAME`.
         timeout_ms: How long to wait for each contact.
+        tls, user, password: As for `anel.Client`.
 
     Raises:
         AnelError: The ring could not be reached, or the service has too many copies.
     """
-    ring = _Ring(*contacts, timeout_ms=timeout_ms)
+    ring = _Ring(*contacts, timeout_ms=timeout_ms, tls=tls, user=user, password=password)
     try:
-        ring.store(f"traefik/http/routers/{name}/service", name)
-        ring.store(f"traefik/http/routers/{name}/rule", rule or f"PathPrefix(`/{name}`)")
+        ring.set(f"traefik/http/routers/{name}/service", name)
+        ring.set(f"traefik/http/routers/{name}/rule", rule or f"PathPrefix(`/{name}`)")
         return Registration(name, url, ring)
     except AnelError:
         ring.close()

@@ -1,33 +1,43 @@
 """Builds a client's TLS context: the authority that it trusts, and its own certificate."""
 
-from typing import TYPE_CHECKING, TypeAlias
+import os
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from anel.errors import ConfigurationError
 
 if TYPE_CHECKING:  # Imported only when it is used.
     from ssl import SSLContext
 
-Tls: TypeAlias = "str | SSLContext | None"
-"""A client's TLS setting: a CA certificate's path, an `SSLContext`, or None for no TLS."""
+Tls: TypeAlias = "str | os.PathLike[str] | SSLContext | bool | None"
+"""A CA certificate's path, an `SSLContext`, True for the system's authorities, or None for no TLS."""
 
 
 def context_of(tls: Tls, certificate: str = "", key: str = "") -> "SSLContext | None":
     """Return the context that a client connects with.
 
     Raises:
-        ConfigurationError: A file cannot be read, or is invalid.
+        ConfigurationError: `tls` has another type, or a file cannot be read or is invalid.
     """
-    if not isinstance(tls, str):
-        return tls
+    if tls is None or tls is False:
+        return None
     from ssl import VERIFY_X509_STRICT, create_default_context
 
+    if hasattr(tls, "wrap_socket"):  # gevent, eventlet and truststore replace `SSLContext`.
+        return cast("SSLContext", tls)
+    if tls is not True and not isinstance(tls, str | os.PathLike):
+        raise ConfigurationError(
+            f"tls must be a CA file's path, True or an ssl.SSLContext, not {type(tls).__name__}"
+        )
+    authority = "" if tls is True else os.fspath(tls)
+    if "-----BEGIN" in authority:  # The text may hold a private key too.
+        raise ConfigurationError("tls must be a CA file's path, not its contents")
     try:
-        context = create_default_context(cafile=tls)
+        context = create_default_context(cafile=authority or None)
         # From 3.13 on, Python would refuse authorities that the nodes themselves accept.
         context.verify_flags &= ~VERIFY_X509_STRICT
         if certificate:
             context.load_cert_chain(certificate, key or None)
     except OSError as error:
-        files = ", ".join(file for file in (tls, certificate, key) if file)
+        files = ", ".join(file for file in (authority, certificate, key) if file)
         raise ConfigurationError(f"{files}: {error.strerror or error}") from error
     return context

@@ -1,5 +1,6 @@
 """A ring of three processes with TLS, on addresses of their own: who enters which port."""
 
+import asyncio
 import json
 import re
 import ssl
@@ -17,6 +18,7 @@ from cassandra.cluster import Cluster
 
 import anel
 from anel.cli.admin import certs
+from anel.client import NoNodeAnswers
 from anel.config import parse_address
 from anel.env import Address, address_text
 from tests.process.kit.up_process import anel as command
@@ -123,6 +125,26 @@ def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ring]:
         yield ring
     finally:
         ring.stop()
+
+
+def test_both_python_clients_take_a_rediss_url_and_a_path(ring: Ring) -> None:
+    url, value = "rediss://" + address_text(ring.addresses["six"]["resp"]), bytes(1_000_000)
+    authority = ring.certs / "ca.crt"
+
+    async def read(**options: object) -> list[bytes | None]:
+        async with anel.AsyncClient(url, **options) as client:
+            await client.set("copy", value)
+            return [await client.get("large"), await client.get("copy")]
+
+    wait_until(lambda: ring.states("six") == ["up"] * 3)
+    with anel.Client(url, tls=authority) as client:
+        client.set("large", value)
+    assert asyncio.run(read(tls=authority)) == [value, value]
+    # The system's authorities do not know this ring's.
+    with pytest.raises(NoNodeAnswers, match="CERTIFICATE_VERIFY_FAILED"):
+        asyncio.run(read())
+    with pytest.raises(NoNodeAnswers, match="CERTIFICATE_VERIFY_FAILED"):
+        anel.Client(url).get("large")
 
 
 def test_redis_py_and_anels_own_client_reach_every_node(ring: Ring) -> None:

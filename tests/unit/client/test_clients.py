@@ -84,6 +84,9 @@ def test_the_golden_table(call: Call) -> None:
             ("update", ["k", b""], b""),
             ("delete", ["k"], b""),
             ("delete", ["k"], None),
+            ("set", ["k", "v"], None),
+            ("set", ["k", "w"], None),
+            ("get", ["k"], b"w"),
         ):
             assert call(contacts, name, *words) == expected, (name, words)
 
@@ -152,6 +155,27 @@ def test_another_contact_is_asked_when_one_has_as_many_clients_as_it_takes(call:
         assert call([busy, *contacts], "put", "k", "v") is None
         with pytest.raises(NotReady, match="max number of clients"):
             call([busy], "put", "k", "v")
+
+
+def test_a_login_passes_over_a_full_node_too(call: Call) -> None:
+    full = answers_once(b"-ERR max number of clients reached\r\n")
+    with ring_of(1) as (_, contacts), listening(full) as busy:
+        assert call([f"redis://:any@{busy}", *contacts], "put", "k", "v") is None
+
+
+def test_a_url_selects_its_database(call: Call) -> None:
+    with ring_of(1) as (_, [contact]):
+        call([f"redis://{contact}/3"], "set", "k", "v")
+        assert call([f"redis://{contact}/3"], "get", "k") == b"v"
+        assert call([contact], "get", "k") is None
+
+
+@pytest.mark.parametrize(
+    "reply", [b"$1\r\nv\r\n$1\r\nw\r\n", b"x" * 70_000], ids=["two", "endless"]
+)
+def test_a_reply_that_is_too_long_is_refused(call: Call, reply: bytes) -> None:
+    with listening(answers(reply)) as other, pytest.raises(RemoteProtocolError):
+        call([other], "get", "k")
 
 
 def test_a_node_that_says_nothing_in_time(call: Call) -> None:
@@ -226,7 +250,7 @@ def test_a_connection_that_the_node_closed_is_not_used_again() -> None:
     with listening(answers_once(reply)) as brief, Client(brief) as ring:
         for _ in range(3):
             assert ring.put("k", "v") == b"v"
-            (connection,) = ring.idle
+            (connection,) = ring._pool.idle
             while connection.is_open():
                 pass
 
@@ -235,7 +259,7 @@ def test_a_connection_that_the_node_closed_is_not_used_again() -> None:
             async with AsyncClient(brief) as ring:
                 for _ in range(3):
                     assert await ring.put("k", "v") == b"v"
-                    (connection,) = ring.idle
+                    (connection,) = ring._pool.idle
                     while connection.is_open():
                         await asyncio.sleep(0)
 
@@ -257,7 +281,7 @@ def test_nor_is_one_that_was_reset(call: Call) -> None:
         async with AsyncClient(address) as ring:
             await ring.put("k", "v")
             restarts.set()
-            while ring.idle[0].is_open():
+            while ring._pool.idle[0].is_open():
                 await asyncio.sleep(0)
             return await ring.put("k", "v")
 
@@ -265,7 +289,7 @@ def test_nor_is_one_that_was_reset(call: Call) -> None:
         with Client(address) as ring:
             ring.put("k", "v")
             restarts.set()
-            while ring.idle[0].is_open():
+            while ring._pool.idle[0].is_open():
                 pass
             return ring.put("k", "v")
 
@@ -289,7 +313,7 @@ def test_of_many_first_puts_one_wins() -> None:
             thread.join()
         assert results.count(None) == 1
         assert {result for result in results if result is not None} == {ring.get("k")}
-        assert len(ring.idle) <= IDLE_MAX
+        assert len(ring._pool.idle) <= IDLE_MAX
 
 
 def test_tasks_share_a_client() -> None:

@@ -27,7 +27,7 @@ def test_what_is_no_address_is_refused(text: str) -> None:
 
 
 def test_the_contact_after_one_that_failed_is_asked_first_from_then_on() -> None:
-    contacts = Contacts(["a", "b", "c"])
+    contacts = Contacts([address_of(host) for host in "abc"])
     first = contacts.round()
     assert [host for host, _ in first.addresses] == ["a", "b", "c"]
     first.failed(first.addresses[0], OSError("gone"))
@@ -36,7 +36,7 @@ def test_the_contact_after_one_that_failed_is_asked_first_from_then_on() -> None
 
 
 def test_when_all_failed_a_nodes_own_error_says_more() -> None:
-    asked = Contacts(["a", "b"]).round()
+    asked = Contacts([address_of(host) for host in "ab"]).round()
     asked.failed(asked.addresses[0], OSError("refused"))
     error = asked.over()
     assert isinstance(error, NoNodeAnswers)

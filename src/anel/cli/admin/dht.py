@@ -1,4 +1,4 @@
-"""`anel put|update|get|del`: the DHT API on the command line, and its notation for bytes.
+"""`anel set|put|update|get|del`: the DHT API on the command line, and its notation for bytes.
 
 An argument is text, or bytes written as 0x00FF. A value of `-` is read from standard input.
 
@@ -33,6 +33,7 @@ class Notes(NamedTuple):
 
 
 GET = Notes("(nothing)", "")
+SET = Notes("stored", "stored")
 PUT = Notes("stored", "not stored (`anel update` replaces a value); the key has:")
 UPDATE = Notes(
     "not stored (`anel put` creates a key); the key has no value", "stored; the key had:"

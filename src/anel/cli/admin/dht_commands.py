@@ -1,4 +1,4 @@
-"""The DHT API as commands: `anel put`, `anel update`, `anel get`, `anel del`."""
+"""The DHT API as commands: `anel set`, `anel put`, `anel update`, `anel get`, `anel del`."""
 
 import click
 
@@ -12,6 +12,23 @@ def _raw(function: F) -> F:
         is_flag=True,
         help=("Print the raw bytes of the value and nothing else."),
     )(function)
+
+
+@click.command(name="set")
+@click.argument("key")
+@click.argument("value")
+@data_option
+@contact_option
+def store(*, key: str, value: str, data: str, contact: str | None) -> None:
+    """Set KEY to VALUE, whether or not it exists.
+
+    KEY and VALUE are written as for `anel put`.
+    """
+    from anel.cli.admin import dht
+
+    name, given = dht.given(key), dht.given_value(value)
+    where, _ = ring_at(data, contact)
+    dht.run(where, lambda ring: ring.set(name, given), dht.SET, as_json=False, is_raw=False)
 
 
 @click.command()
@@ -95,4 +112,4 @@ def delete(*, key: str, data: str, contact: str | None, as_json: bool, is_raw: b
     dht.run(where, lambda ring: ring.delete(name), dht.DELETE, as_json=as_json, is_raw=is_raw)
 
 
-COMMANDS = (put, update, get, delete)
+COMMANDS = (store, put, update, get, delete)
