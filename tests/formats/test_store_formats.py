@@ -8,7 +8,7 @@ import pytest
 
 from anel.ring import ring_view
 from anel.ring.ring import META
-from anel.storage.folder import FORMAT
+from anel.storage.layout.formats import StoreFormat
 from tests.formats.make_samples import RELEASES, archive_of, unpack
 from tests.formats.make_store import HERE, content, open_store
 
@@ -27,7 +27,7 @@ def test_a_store_of_this_format_holds_what_was_written(tmp_path: Path, name: str
 
 
 def test_each_format_has_a_store() -> None:
-    assert {f"store-{number}" for number in range(1, FORMAT + 1)} <= set(STORES)
+    assert {f"store-{number}" for number in StoreFormat} <= set(STORES)
 
 
 @pytest.mark.parametrize(("name", "format_"), [("be06431f", 5), ("5e4a41a7", 6)])

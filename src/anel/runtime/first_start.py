@@ -20,6 +20,7 @@ from anel.ring.ring import META
 from anel.ring.ring_view import RingView, decode
 from anel.runtime.identity import STORE
 from anel.runtime.net.asking import ask_hello
+from anel.storage.layout.file_names import DATABASE, LIVE
 from anel.storage.store_copy import StoreCopy
 
 
@@ -69,7 +70,7 @@ async def _hello_at(config: NodeConfig, address: Address) -> Hello | None:
 
 def stored_view(data: Path) -> RingView | None:
     """Read the ring's view from a folder without writing to it."""
-    database = data / STORE / "live" / "db"
+    database = data / STORE / LIVE / DATABASE
     if not database.exists():
         return None
     try:

@@ -17,6 +17,7 @@ from anel.errors import ConfigurationError, DiskFailed, UnknownFormat
 from anel.internode.releases import release_of
 from anel.runtime.process_settings import process_folders
 from anel.storage.folder import write_durably
+from anel.storage.layout import file_names
 from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
 
 FORMAT = 1  # The format of node.json and of the data folder.
@@ -76,7 +77,7 @@ def begin_life(
         # If node.json was lost, choose a generation above any that peers may know. Otherwise
         # they would mistake this run for an earlier one and keep the old gossip, or a good
         # store would be mistaken for an old copy. Minutes since 1970 are high enough.
-        has_lived = has_served or (data / STORE / "FORMAT").exists()
+        has_lived = has_served or (data / STORE / file_names.FORMAT).exists()
         generation = int(time.time()) // 60 if has_lived else 1
     else:
         node = kept.node
@@ -255,7 +256,7 @@ def _write(data: Path, identity: Identity) -> None:
 
 
 def _draw(data: Path, draw: Callable[[int], bytes]) -> NodeId:
-    if (data / STORE / "FORMAT").exists():
+    if (data / STORE / file_names.FORMAT).exists():
         raise ConfigurationError(
             f"{data / _NAME} is missing although {data} holds a store: put the file back, or "
             "set node_id to the node's id, which its log and its peers know"

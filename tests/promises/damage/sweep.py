@@ -37,8 +37,8 @@ from anel.errors import AnelError
 from anel.storage.damaged.key_ranges import KeyRanges
 from anel.storage.damaged.logs import read_varint
 from anel.storage.damaged.views import RECORDS
+from anel.storage.layout.file_names import PARITY
 from anel.storage.parts.stubs import file_of, is_stub
-from anel.storage.rocks_files.parity import PARITY
 from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import after
 from tests.promises.damage import aged_node

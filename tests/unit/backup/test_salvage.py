@@ -14,7 +14,6 @@ import pytest
 from anel.backup.losses import note_loss
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.salvaging import copying
-from anel.backup.salvaging.salvage import REPORT
 from anel.backup.twin import twin_nodes
 from anel.cli.backup.backup import backup
 from anel.cli.backup.salvage import SalvageOptions, run, salvage
@@ -40,6 +39,7 @@ from anel.repair import batch_log, hint_store, purging
 from anel.ring.ring_view import encode as encode_view
 from anel.runtime.identity import inherit
 from anel.storage import folder as store_folder
+from anel.storage.layout.file_names import REPORT
 from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
 from tests.kit.nodes import node_id, view_of
 from tests.kit.systems import crash_image

@@ -87,5 +87,4 @@ def test_a_founder_outgrows_0_7_only_when_it_has_heard_all_members_and_then_for_
     world.run(5_000)
     ring.crash(0)
     ring.start(0)
-    assert ring_history.may_hold_new_forms(first.store.get_meta)
     assert [first.node.history.has_outgrown(it) for it in ("0.7.0", "0.8.0")] == [True, False]

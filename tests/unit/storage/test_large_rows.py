@@ -108,13 +108,10 @@ def test_what_hides_a_change_is_told(tmp_path: Path) -> None:
 
 def test_changes_outlive_the_process_and_are_in_copies(tmp_path: Path) -> None:
     store = open_store(tmp_path / "store")
-    form = (tmp_path / "store/FORMAT").read_text()
     store.apply(add(1, range(500), 1))
-    assert (tmp_path / "store/FORMAT").read_text() == form  # Earlier releases may open it.
     for element in range(500, 510):
         store.apply(add(1, range(element, element + 1), element))
     store.when_durable(lambda: None)
-    assert (tmp_path / "store/FORMAT").read_text() != form
     copy_database(tmp_path / "store/live/db", tmp_path / "copy")
     leaves = span(store)
     store.close()

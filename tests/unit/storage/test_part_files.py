@@ -127,18 +127,6 @@ def test_a_store_with_files_reads_and_hashes_like_one_without(reopen, tmp_path, 
     assert store.parts.totals.next_number
 
 
-def test_the_format_rises_with_the_first_file(reopen, tmp_path):
-    store = reopen()
-    store.parts.is_allowed = lambda: False
-    with_parts(store)
-    assert ((tmp_path / "FORMAT").read_text(), files_in(tmp_path)) == (
-        "anel store format 1\n",
-        [],
-    )
-    write(reopen(), 9, part(9))
-    assert (tmp_path / "FORMAT").read_text() == "anel store format 3\n"
-
-
 def test_starting_deleting_purging_and_removing_read_no_file(reopen, tmp_path, monkeypatch):
     with_parts(reopen(), 6)
     monkeypatch.delattr(folder, "read_part")

@@ -11,8 +11,9 @@ from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.storage import purge
 from anel.storage.due_tombstones import DueTombstones
+from anel.storage.layout.file_names import PURGE_MARKS
 from anel.storage.memory import MemoryStore
-from anel.storage.space.marks_file import NAME, load_marks, save_marks
+from anel.storage.space.marks_file import load_marks, save_marks
 from anel.storage.space.purge_marks import PurgeMarks
 from anel.storage.summary import after, leaf_of
 
@@ -131,7 +132,9 @@ def test_saved_marks_are_taken_only_where_they_still_hold(small_sections, tmp_pa
     if mishap == "write":
         store.put(deletion(30, 4))
     if mishap == "damage":
-        (tmp_path / NAME).write_bytes((tmp_path / NAME).read_bytes()[:-4] + bytes(4))
+        (tmp_path / PURGE_MARKS).write_bytes(
+            (tmp_path / PURGE_MARKS).read_bytes()[:-4] + bytes(4)
+        )
     restarted = store.unmarked_copy()
     load_marks(tmp_path, [restarted.summary(TABLE)])
     assert restarted.purged(5) == (1 + (mishap == "write"), 50 if mishap else 4)

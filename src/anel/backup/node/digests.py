@@ -28,7 +28,8 @@ from anel.backup.node.checkpoint_files import read_part_list
 from anel.backup.node.chunking import chunk_sizes, value_chunk_sizes
 from anel.errors import StorageError
 from anel.storage.checkpoint import is_table
-from anel.storage.parts.copies import PARTS, check_inodes
+from anel.storage.layout.file_names import DATABASE, PARTS
+from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import SHARD_FILES, SUFFIX, name_of, read_part
 from anel.storage.parts.stubs import PartFile
 
@@ -70,10 +71,10 @@ class Digests:
                 return []
             return _hashed(BytesIO(data), value_chunk_sizes(len(data)))
 
-        paths = sorted((checkpoint / "db").iterdir())
-        hashers = {f"db/{path.name}": partial(chunks_of, path) for path in paths}
-        yield from self._folder(checkpoint, "db", hashers)
-        used = {self._list_of("db")}
+        paths = sorted((checkpoint / DATABASE).iterdir())
+        hashers = {f"{DATABASE}/{path.name}": partial(chunks_of, path) for path in paths}
+        yield from self._folder(checkpoint, DATABASE, hashers)
+        used = {self._list_of(DATABASE)}
         for shard, files in groupby(
             read_part_list(checkpoint), lambda it: it.number // SHARD_FILES
         ):

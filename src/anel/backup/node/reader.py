@@ -13,7 +13,8 @@ from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.node.digests import Digests, Hashed, chunks_of
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX
-from anel.storage.parts.copies import PARTS, damage_text
+from anel.storage.layout.file_names import DIGESTS, PARTS
+from anel.storage.parts.copies import damage_text
 
 _AHEAD_FILES_MAX = 2 * BACKUP_LISTED_CHUNKS_MAX  # Hashed and not yet asked for.
 _WAIT_S = 0.05
@@ -89,7 +90,7 @@ class CheckpointReader:
 
     def __init__(self, data: Path, verify: Callable[[list[int]], None]) -> None:
         self._data, self._verify = data, verify
-        self._digests = Digests(data / "store" / "digests")
+        self._digests = Digests(data / "store" / DIGESTS)
         self._hashings: dict[str, _Hashing] = {}
 
     def listing(self, order: ListFiles) -> Listing:

@@ -10,6 +10,7 @@ from rocksdict import Rdict, WriteOptions
 from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE
 from anel.limits import CACHE_BYTES
 from anel.storage.key_spaces import META
+from anel.storage.layout.file_names import DATABASE
 from anel.storage.opening import release
 from anel.storage.parts.states import TOTALS_STATE, Totals
 from anel.storage.parts.stubs import file_of, is_stub
@@ -25,7 +26,9 @@ class NewDatabase:
     def __init__(self, copy: Path) -> None:
         with TemporaryDirectory(prefix="anel-") as options:
             write_options(Path(options), STRICT)
-            self.records = open_database(copy / "db", Path(options), CACHE_BYTES, create=True)
+            self.records = open_database(
+                copy / DATABASE, Path(options), CACHE_BYTES, create=True
+            )
         self.states = self.records.get_column_family(STATES_FAMILY)
         unlogged = WriteOptions()
         unlogged.disable_wal = True  # type: ignore[method-assign,assignment]

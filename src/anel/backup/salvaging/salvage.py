@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from anel.backup.manifest import MANIFEST, SALVAGED, with_files, write_manifest
+from anel.backup.manifest import MANIFEST, SALVAGED, format_in, with_files, write_manifest
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.reading.judging import mend
 from anel.backup.salvaging import lone
@@ -20,16 +20,17 @@ from anel.env import NodeId, short
 from anel.errors import CommandFailed, CorruptData
 from anel.printable import printable
 from anel.storage.folder import StoreFolder, write_durably
+from anel.storage.layout.file_names import DATABASE, REPORT
+from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from anel.storage.opening import create_from_copy
 from anel.storage.store_copy import StoreCopy
-
-REPORT = "LOST.txt"
 
 
 class Origin(NamedTuple):
     """A node, and the name of its copy in the result.
 
     Attributes:
+        recorded_format: What its folder or its backup says about the format of its store.
         losses: What its store is known to have lacked before this damage.
         may_be_torn: It comes from a backup that was not one instant.
     """
@@ -37,6 +38,7 @@ class Origin(NamedTuple):
     name: str
     node: NodeId
     cluster_name: str
+    recorded_format: StoreFormat
     losses: tuple[str, ...] = ()
     may_be_torn: bool = False
 
@@ -118,7 +120,7 @@ class Salvage(ExitStack):
             f"its {MANIFEST} is damaged, so the end of its commit log cannot be verified"
         )
         node = store.view.everyone[0].node
-        self._stores[Origin(f"node-{short(node)}", node, "unknown")] = [store]
+        self._stores[Origin(f"node-{short(node)}", node, "unknown", SERVING_FORMAT)] = [store]
 
     def _add(self, origin: Origin, open_stores: Callable[[], list[DamagedStore]]) -> None:
         self._stores[origin] = []
@@ -174,7 +176,8 @@ class Salvage(ExitStack):
         with ExitStack() as opened:
             copies = [
                 NodeCopy.of(
-                    it.origin.node, opened.enter_context(closing(StoreCopy(it.folder / "db")))
+                    it.origin.node,
+                    opened.enter_context(closing(StoreCopy(it.folder / DATABASE))),
                 )
                 for it in self.copies
             ]
@@ -214,8 +217,9 @@ class Salvage(ExitStack):
         for origin, store, folder in self.copies:
             if self._settlement is not None:
                 self._settlement.write(folder)
+            format_ = store.format(origin.recorded_format)
             manifest = with_files(
-                manifest_for(folder, origin.cluster_name, origin.node, now_s), folder
+                manifest_for(folder, origin.cluster_name, origin.node, format_, now_s), folder
             )
             if self._settlement is None:
                 manifest["format"] = SALVAGED
@@ -229,12 +233,13 @@ class Salvage(ExitStack):
     def install(self, folder: StoreFolder) -> Path | None:
         """Make the completed result a lone node's store; return where its present store is now."""
         (copied,), root = self.copies, self._target / "new-store"
-        files = json.loads((copied.folder / MANIFEST).read_bytes())["files"]
-        create_from_copy(root, copied.folder / "db", files, {}, has_changes=False)
+        manifest = json.loads((copied.folder / MANIFEST).read_bytes())
+        format_ = format_in(manifest)
+        create_from_copy(root, copied.folder / DATABASE, manifest["files"], {}, format_)
         self.close()
         live = root / folder.live.name
         write_durably(live / REPORT, (self._target / REPORT).read_text())
-        return folder.replace_with(live)
+        return folder.replace_with(live, format_)
 
 
 def _follows_a_loss(store: DamagedStore, node: NodeId) -> bool:

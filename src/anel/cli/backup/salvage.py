@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from anel.backup.losses import losses_in, losses_of, note_loss
-from anel.backup.manifest import is_instant, read_manifests
+from anel.backup.manifest import format_in, is_instant, read_manifests
 from anel.backup.reading.backup_set import BackupSet
-from anel.backup.salvaging.salvage import REPORT, Origin, Salvage, Verdict
+from anel.backup.salvaging.salvage import Origin, Salvage, Verdict
 from anel.backup.targets.fetching import local_backup
 from anel.backup.targets.progress import tell
 from anel.cli.backup.backup import node_folders
@@ -21,11 +21,12 @@ from anel.env import NodeId, short
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.printable import printable
 from anel.runtime.identity import STORE, identity_in
-from anel.storage.folder import StoreFolder
+from anel.storage.folder import StoreFolder, recorded_format
+from anel.storage.layout.file_names import FORMAT, REPORT, SALVAGING
 from anel.supervisors.data_folder import DataFolder
 
 EXIT_PARTIAL = 3
-_WORK = "salvaging"  # In the store's folder, from where a rename installs the result.
+
 _PRIVATE = 0o700  # The result holds all data, and the hashes of all passwords.
 _LINES_MAX = 40  # Of losses; about one screen.
 _RESTORE = "add --to FOLDER, and restore that backup into an empty ring"
@@ -109,17 +110,17 @@ def _locked_stores(
         except ConfigurationError as error:
             raise CommandFailed(f"the node in {path} is running: stop it first") from error
         try:
-            folder.check_format()
+            format_ = recorded_format(folder.root)
         except UnknownFormat as error:
             raise UnknownFormat(
-                f"{folder.root / 'FORMAT'} names no format of this release: use the release that "
+                f"{folder.root / FORMAT} names no format of this release: use the release that "
                 "wrote the store, or delete that file if it is damaged"
             ) from error
         names += [each.name for each in folder.stores()]
         # With ids, the results of several machines can be collected in one folder.
         own_name = name if data.read() else f"{name}-{short(identity.node)}"
         losses = () if wanted else tuple(losses_in(path))
-        yield Origin(own_name, identity.node, identity.cluster_name, losses), folder
+        yield Origin(own_name, identity.node, identity.cluster_name, format_, losses), folder
     if not names or (wanted and wanted not in names):
         raise CommandFailed(f"no node in {data.path} has a store {wanted or 'to salvage'}")
 
@@ -130,7 +131,9 @@ def _add_copies(job: Salvage, backup: Path) -> None:
     for copy, manifest in manifests.items():
         node, name = NodeId(bytes.fromhex(manifest["node_id"])), manifest["cluster_name"]
         may_be_torn = not is_instant([*manifests.values()])
-        origin = Origin(f"node-{short(node)}", node, name, losses, may_be_torn)
+        origin = Origin(
+            f"node-{short(node)}", node, name, format_in(manifest), losses, may_be_torn
+        )
         job.add_copy(origin, copy, manifest["files"])
     for copy in damaged:
         job.add_unlisted_copy(copy)
@@ -141,7 +144,7 @@ def _result_folder(to: Path | None, store: StoreFolder | None) -> Iterator[Path]
     """Yield an empty, private folder. Only that of --to keeps anything, and only after a success."""
     if (folder := to) is None:
         assert store is not None
-        shutil.rmtree(folder := store.root / _WORK, ignore_errors=True)  # Left by a crash.
+        shutil.rmtree(folder := store.root / SALVAGING, ignore_errors=True)  # Left by a crash.
     existed, is_kept = folder.exists(), False
     folder.mkdir(_PRIVATE, parents=True, exist_ok=True)
     if any(folder.iterdir()):

@@ -17,6 +17,7 @@ from anel.config import NodeConfig
 from anel.limits import INODES_FREE_MIN
 from anel.runtime.identity import STORE
 from anel.runtime.open_files import FILES_MIN
+from anel.storage.layout.file_names import DATABASE
 from anel.system import IS_LINUX, IS_MACOS, open_files
 from anel.system.files import free_inodes
 from anel.system.resources import memory_bytes
@@ -26,7 +27,7 @@ FREE_BYTES_MIN = 1 << 30
 SYNCS = 20
 SYNC_MS_MAX = 10  # Each acknowledgement waits for a sync, so a slower disk is noticeable.
 FILES_WANTED = 4096
-_DATA_PATTERNS = (STORE, f"*/{STORE}", "backups/*/*/db")
+_DATA_PATTERNS = (STORE, f"*/{STORE}", f"backups/*/*/{DATABASE}")
 _TIMEX_BYTES = 512  # More than `struct timex` has on any machine.
 _UNSYNCHRONISED = 5  # TIME_ERROR, adjtimex(2).
 

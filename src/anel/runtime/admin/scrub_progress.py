@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from anel.storage.layout.file_names import SCRUB
 from anel.storage.syncer import Syncer
 from anel.storage.upkeep import ScrubPosition, Upkeep
 
@@ -36,7 +37,7 @@ class ScrubProgress:
         self, upkeep: Upkeep, folder: Path, wall_us: Callable[[], int], worker: Syncer
     ) -> None:
         self._upkeep, self._wall_us, self._worker = upkeep, wall_us, worker
-        self._path = folder / "scrub.json"
+        self._path = folder / SCRUB
         self._finished_s: int | None = None
         self._scrubs = 0
         self._saved_s = self._now_s()

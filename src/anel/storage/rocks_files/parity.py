@@ -18,12 +18,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from anel.limits import KIB
+from anel.storage.layout.file_names import DATABASE, PARITY
 from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import crc_of
 from anel.storage.rocks_files.table_format import MAGIC
 from anel.system.files import sync_file
 
-PARITY = "parity"
 STRIPE_BYTES = 16 * KIB  # Four sectors or a page of flash, and 0.2 % of a full table.
 _CRC_BYTES = 4
 _WRITING_S_MAX = 600  # No flush or compaction leaves its table untouched for so long.
@@ -34,7 +34,7 @@ _log = logging.getLogger("anel.storage")
 def update_parity(live: Path, written_before_s: float, may_write: Callable[[], bool]) -> bool:
     """Remove the parity of deleted tables, and add that of others; return whether all have one."""
     (folder := live / PARITY).mkdir(exist_ok=True)
-    names, present = sorted(os.listdir(live / "db")), sorted(os.listdir(folder))
+    names, present = sorted(os.listdir(live / DATABASE)), sorted(os.listdir(folder))
     lacking = {name.removesuffix(".sst"): name for name in names if name.endswith(".sst")}
     for number in present:
         if lacking.pop(number, None) is None:
@@ -43,7 +43,7 @@ def update_parity(live: Path, written_before_s: float, may_write: Callable[[], b
         if not may_write():
             break
         with suppress(FileNotFoundError):  # A compaction has replaced it.
-            table = live / "db" / name
+            table = live / DATABASE / name
             overdue_s = written_before_s - table.stat().st_mtime
             if overdue_s > 0 and (parity := _parity_of(table, overdue_s)) is not None:
                 check_inodes(folder)

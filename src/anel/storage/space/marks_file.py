@@ -12,10 +12,9 @@ from zlib import compress, decompress, error
 import msgspec
 
 from anel.limits import LEAVES
+from anel.storage.layout.file_names import PURGE_MARKS
 from anel.storage.space.purge_marks import SavedMarks
 from anel.storage.summary import TableSummary
-
-NAME = "purge-marks-1"  # A release that purges by other rules must choose another number.
 
 _log = logging.getLogger("anel.storage")
 
@@ -26,7 +25,7 @@ def save_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
     }
     try:
         packed = compress(msgspec.msgpack.encode(marks), 1)  # That adds a checksum.
-        (folder / NAME).write_bytes(packed)
+        (folder / PURGE_MARKS).write_bytes(packed)
     except (OSError, OverflowError) as failure:
         _log.info(
             "the next purge will read all rows, since its marks were not saved: %s", failure
@@ -36,8 +35,8 @@ def save_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
 def load_marks(folder: Path, summaries: Iterable[TableSummary]) -> None:
     """Load the saved marks into a newly opened store, and remove the file."""
     try:
-        packed = (folder / NAME).read_bytes()
-        (folder / NAME).unlink()
+        packed = (folder / PURGE_MARKS).read_bytes()
+        (folder / PURGE_MARKS).unlink()
         marks = msgspec.msgpack.decode(decompress(packed), type=dict[bytes, SavedMarks])
     except FileNotFoundError:
         return
