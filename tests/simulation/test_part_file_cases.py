@@ -11,6 +11,7 @@ from anel.doors.kafka.topics.part_users import offsets_in
 from anel.doors.kit.objects.part_users import objects_with
 from anel.files.rows import ONLY_ROW, PARTS, cells_of, prefix_of, written
 from anel.internode.messages import Origin, Status
+from anel.node import lost_parts
 from anel.simulation.doors import backend_of
 from anel.storage.parts import part_files
 from anel.storage.summary import after
@@ -82,8 +83,26 @@ def test_a_part_that_every_replica_has_lost_stays_on_record_with_all_its_users(
     assert sum("has lost parts" in each.text for each in node.health.findings()) == 3
 
 
+def test_only_the_first_lost_parts_are_named(site, monkeypatch):
+    monkeypatch.setattr(lost_parts, "NAMED_MAX", 1)
+    node, asked = site.node(0), []
+
+    async def name(keys):
+        asked.append(len(keys))
+        return {key: [key.hex(), "a copy"] for key in keys}
+
+    node.lost_parts.namer_of = lambda _: name
+    table_id = node.schema.table(S3, PARTS).id
+    for machine in site.ring.machines:
+        machine.store.disk.files.clear()
+        machine.store.page(table_id, after(table_id), 100, 1 << 30)
+    site.world.run(5_000)
+    assert (len(node.store.parts.lost), max(asked), len(node.lost_parts.names())) == (3, 1, 1)
+
+
 def test_lost_parts_return_to_all_replicas_when_one_gets_its_files_back(site):
     table_id = site.node(0).schema.table(S3, PARTS).id
+    site.node(0).store.expect_tombstones(table_id)  # As in every store that release 0.6 began.
     stores, whole = (
         [it.store for it in site.ring.machines],
         (table_id, after(table_id), 99, 1 << 30),

@@ -11,7 +11,7 @@ from anel.data import row
 from anel.errors import CorruptData, Overloaded
 from anel.limits import LEAVES
 from anel.storage.memory import MemoryStore
-from anel.storage.parts import file_queue, folder, part_files
+from anel.storage.parts import file_queue, folder, lost
 from anel.storage.summary import record_hash
 from anel.storage.upkeep import Upkeep
 from tests.process.kit.evidence import by_length
@@ -251,19 +251,49 @@ def test_an_unreadable_sector_loses_a_part_but_a_lack_of_descriptors_does_not(
     assert (list(store.parts.lost), store.found_corrupt) == ([key_of(1)], False)
 
 
-@pytest.mark.parametrize("is_replicated", [False, True])
-def test_many_losses_set_a_store_aside_only_if_others_can_refill_it(
-    reopen, tmp_path, monkeypatch, is_replicated
+def test_any_number_of_lost_parts_stays_on_record_with_their_files(
+    reopen, tmp_path, monkeypatch, caplog
 ):
-    monkeypatch.setattr(part_files, "LOST_MAX", 2)
-    with_parts(reopen())
-    shutil.rmtree(tmp_path / "live/parts")
-    (store := reopen()).parts.is_replicated = lambda _: is_replicated
+    monkeypatch.setattr(lost, "_PAGE_RECORDS", 7)
+    store = with_parts(reopen(), 130)
+    for file in files_in(tmp_path):
+        DAMAGES["changed"](file)
+    assert store.page(TABLE, END, 9, 9 * SIZE).records == []
+    assert len(caplog.records) == 101  # The first hundred, and the 128th.
+    settle(store := reopen())
+    assert sorted(store.parts.lost) == sorted(map(key_of, range(130)))
+    assert (store.recovering, len(files_in(tmp_path))) == (False, 130)
+    write(store, 7, deletion(10))
+    assert (len(store.parts.lost), key_of(7) in store.parts.lost) == (129, False)
+    store.truncate(TABLE)
     settle(store)
-    store = reopen()
-    assert (store.recovering, len(store.parts.lost)) == (
-        (True, 0) if is_replicated else (False, 3)
-    )
+    assert (len(store.parts.lost), files_in(tmp_path), reopen().parts.lost) == (0, [], {})
+
+
+def test_one_missing_file_makes_a_running_store_look_for_others(reopen, tmp_path):
+    store = with_parts(reopen())
+    shutil.rmtree(tmp_path / "live/parts")
+    assert store.get(key_of(0)) is None
+    while store.parts.work(1):
+        pass
+    assert len(store.parts.lost) == 3
+
+
+@pytest.mark.parametrize("is_deleted_first", [False, True])
+def test_a_partitions_tombstone_ends_the_loss_of_what_it_covers(
+    reopen, tmp_path, is_deleted_first
+):
+    store = with_parts(reopen(), 2)
+    deletions = delete_partition(0, 10), delete_partition(1, 9)
+    for each in deletions * is_deleted_first:
+        store.apply(each)
+    for file in files_in(tmp_path):
+        file.unlink()
+    assert store.get_many([key_of(0), key_of(1)]) == [None, None]
+    for each in deletions:
+        store.apply(each)
+    purge(store, 10)
+    assert list(store.parts.lost) == [key_of(1)]
 
 
 def test_no_write_joins_a_queue_in_which_it_would_time_out(reopen):

@@ -1,6 +1,7 @@
 """Compares a store's list of part files with its disk, shard by shard and in time slices.
 
-An audit follows each start, and each truncation or drop of a table with parts::
+An audit follows each start, each truncation or drop of a table with parts, and each doubling of the
+number of lost parts::
 
     a file that is not listed         was left by a crash, and is removed
     a listed file that is absent      is a lost part
@@ -17,6 +18,7 @@ from anel.storage.key_spaces import KeySpaces
 from anel.storage.parts.disk import Disk
 from anel.storage.parts.file_queue import FileQueue
 from anel.storage.parts.folder import SHARD_FILES
+from anel.storage.parts.lost import LostRecord
 from anel.storage.parts.states import FILE_STATE, Totals, entry_name, read_entry
 from anel.storage.parts.stubs import PartFile, file_of
 from anel.storage.summary import after
@@ -30,7 +32,7 @@ class _Audited(Protocol):
     disk: Disk
     queue: FileQueue
     totals: Totals
-    lost: dict[bytes, bytes]
+    lost: LostRecord
 
     def stub_at(self, key: bytes) -> bytes | None: ...
     def read(self, key: bytes, stub: bytes) -> bytes | None: ...
@@ -76,13 +78,12 @@ def _audit_shard(
             if is_absent or parts.totals.has_orphans:
                 if (stub := parts.stub_at(key)) is None or file_of(stub) != file:
                     orphans.append(file)
-                elif (
-                    is_absent
-                ):  # Unless the file is newer than the listing, this notes its loss.
+                elif is_absent:
+                    # Unless the file is newer than the listing, this notes its loss.
                     parts.read(key, stub)
         if orphans:
             parts.unlist(orphans, has_orphans=parts.totals.has_orphans)
         start = entries[-1][0] + b"\0"
         yield True
     if is_old:
-        parts.free(sorted(unlisted - {file_of(stub).number for stub in parts.lost.values()}))
+        parts.free([number for number in sorted(unlisted) if not parts.lost.has_file(number)])
