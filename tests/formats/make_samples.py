@@ -81,7 +81,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.7 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.8 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -125,6 +125,9 @@ RELEASES = {
     "be06431f": Release("be06431f", gained=_SINCE_0_5, has_backup=True, has_healed=True),
     "5e4a41a7": Release(
         "5e4a41a7", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
+    ),
+    "a09223ba": Release(
+        "a09223ba", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
     ),
 }
 

@@ -30,7 +30,9 @@ def test_each_format_has_a_store() -> None:
     assert {f"store-{number}" for number in StoreFormat} <= set(STORES)
 
 
-@pytest.mark.parametrize(("name", "format_"), [("be06431f", 5), ("5e4a41a7", 6)])
+@pytest.mark.parametrize(
+    ("name", "format_"), [("be06431f", 5), ("5e4a41a7", 6), ("a09223ba", 6)]
+)
 def test_a_sample_has_a_place_and_a_node_that_is_out(name, format_, tmp_path: Path) -> None:
     unpack(name, tmp_path)
     store = open_store(tmp_path / "data/node0/store")

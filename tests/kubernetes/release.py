@@ -17,7 +17,7 @@ from tests.process.kit.waiting import HANG_SECONDS
 from tools.source import ROOT
 
 CHART = ROOT / "deploy/helm/anel"
-NEW, OLD = "localhost/anel:new", "localhost/anel:0.7"
+NEW, OLD = "localhost/anel:new", "localhost/anel:0.8"
 ANEL = Path(sys.executable).with_name("anel")
 POLL_S = 2  # Each look starts a program.
 
@@ -122,7 +122,7 @@ class Ring:
             if (each.info["environ"] or {}).get("POD_NAME") == self.pod(number)
             and "node" in each.info["cmdline"]
         ]
-        # The first process of a container only forwards signals, except in release 0.7.
+        # The first process of a container only forwards signals.
         (node,) = (each for each in both if not set(each.children()) & set(both))
         return node
 
