@@ -35,8 +35,7 @@ from anel.doors.cql.statements.modify.program_run import (
     user_types,
 )
 from anel.doors.cql.statements.modify.write_execution import Part
-from anel.doors.cql.statements.select.row_reader import Cells, RowReader
-from anel.doors.cql.statements.select.row_sinks import pack_values
+from anel.doors.cql.statements.select.row_reader import Cells, RowReader, pack_values
 from anel.errors import InvalidRequest
 from anel.programs.program import Program
 

@@ -28,8 +28,8 @@ from anel.doors.cql.call import Call, ColumnSpec, Rows
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.statements.select.relations import Refusals, Restriction
 from anel.doors.cql.statements.select.restrictions import Restrictions
-from anel.doors.cql.statements.select.row_reader import Layout, RowReader
-from anel.doors.cql.statements.select.row_sinks import NULL, pack_selected
+from anel.doors.cql.statements.select.row_reader import NULL, Layout, RowReader
+from anel.doors.cql.statements.select.row_sinks import pack_selected
 from anel.limits import CQL_SHAPES_LEARNT_MAX, PARTITION_KEY_BYTES_MAX, STORE_KEY_BYTES_MAX
 
 _U32 = Struct(">I")
