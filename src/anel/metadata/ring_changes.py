@@ -55,6 +55,10 @@ WAYS_OUT = (
     "(anel ring --accept-loss)"
 )
 PATIENCE_NS = 30_000_000_000  # How long a change waits for a dead receiving node.
+_DEAD_RECEIVERS = (
+    "the ring change (%s) cannot end without node %s, which must receive rows and has been dead "
+    "for %d s; it is cancelled, unless it can go on for other nodes that join"
+)
 
 
 class GroupsPort(Protocol):
@@ -135,6 +139,7 @@ class RingChanges:
         if view.change is None:
             done(InvalidRequest("no ring change is in progress"))
             return
+        _log.warning("an operator cancels the ring change (%s)", view.change.what)
         self._propose_next(view, f"given up: {view.change.what}", RingView.given_up, done)
 
     def accept_loss(self, done: Done) -> None:
@@ -256,9 +261,13 @@ class RingChanges:
             is_done = present == (before.change.members, before.change.placed)
             self.ended += is_done
             self.given_up += not is_done
+            if not is_done:
+                text = "the ring change (%s) was cancelled; the node that did so has logged why"
+                _log.warning(text, before.change.what)
         self.begun += view.change is not None
 
     async def _drive(self, view: RingView) -> None:
+        what, logged = view.change.what if view.change else "", ""
         while self._ring.epoch == view.epoch:
             await pause(self._env, DRIVE_MS)
             if not self._is_first(view):
@@ -266,11 +275,12 @@ class RingChanges:
             await self._look(view)
             if dead := self._long_dead():
                 names = ", ".join(map(short, dead))
+                if logged != names:
+                    _log.warning(_DEAD_RECEIVERS, what, logged := names, PATIENCE_NS // 10**9)
                 targets = [target_of(each.replication) for each, _, _ in self._keyspaces()]
                 following = partial(given_up_for, dead, replications=[*dict.fromkeys(targets)])
                 await self._end(view, f"given up: {names}", following)
             elif not self.waiting_for:
-                what = view.change.what if view.change else ""
                 await self._end(view, f"done: {what}", self._ended)
 
     def _ended(self, view: RingView) -> RingView:

@@ -106,7 +106,7 @@ def test_a_newcomer_that_dies_sends_no_other_away(monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_dead_member_whose_heir_dies_has_its_place_back(
-    monkeypatch: pytest.MonkeyPatch,
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     held = Held(monkeypatch)
     tokens = held.view().members[3].tokens
@@ -115,6 +115,7 @@ def test_a_dead_member_whose_heir_dies_has_its_place_back(
     held.town.world.run(DEAD_MS)
     held.ends_as(0, 1, 2, 3, 4)
     assert held.view().members[3].tokens == tokens
+    assert caplog.text.count("which must receive rows and has been dead for 30 s") == 1
     held.town.ring.start(3)
     held.town.becomes(0, 1, 2, 3, 4)
     assert held.town.has_all()
