@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.data.schema.schema_state import TableDefinition
 from anel.internode.messages import MessageType, Status
 from anel.simulation.ring import table_of
 from tests.kit.passing import HEAL_S, PassingRing
@@ -79,6 +80,27 @@ def give_groups(ring: PassingRing, name: str, copies: int) -> None:
     ring.until(lambda: outcomes == [None])
     node.group_keyspaces.begin(node.schema.keyspace(name), outcomes.append)
     ring.until(lambda: outcomes == [None, None])
+
+
+def test_a_passed_node_waits_for_no_refill_that_cannot_copy() -> None:
+    ring, outcomes = PassingRing(), []
+    node = ring.node(0)
+    definition = TableDefinition(table_of(node).columns)
+    node.schema.create_keyspace("alone", 1, done=outcomes.append)
+    node.schema.change(
+        "create", lambda it, at: it.create_table("alone", "t", definition, at), outcomes.append
+    )
+    ring.until(lambda: outcomes == [None, None])
+    ring.stop(2)
+    ring.purge_without(2)
+    ring.ring.lose_disk(ring.indexes[1])
+    ring.world.run(15_000)
+    assert not ring.node(1).refill.is_copying  # It waits for node 2.
+    ring.start(2)
+    ring.until(lambda: ring.node(1).refill.is_copying)
+    ring.until(lambda: ring.is_back(2))
+    ring.until(lambda: "keyspace alone" in ring.node(1).refill.waiting_for)
+    assert (ring.ask(2, "GET kept"), ring.ask(2, "GET gone")) == ("1", None)
 
 
 def test_a_returned_node_opens_the_ranges_that_it_was_given_while_passed() -> None:

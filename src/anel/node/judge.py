@@ -90,7 +90,8 @@ def judge_mark(node: Judged, dead: NodeId) -> Obstacle | None:
             "groups, and passes nodes by its own rule"
         )
         return Obstacle(Cause.OLDER_RELEASE, text, "upgrade it", nodes=older)
-    return next(_harms_of_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
+    obstacle = next(_harms_of_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
+    return obstacle or _blocked_refill(node)
 
 
 def judge_purge(node: Judged, passed: NodeId) -> Obstacle | None:
@@ -157,6 +158,18 @@ def _unsettled(node: Judged, troubles: Iterable[Trouble]) -> Obstacle | None:
             text = _MARK_WAITS_FOR[trouble].format(short(nodes[0]))
             return Obstacle(Cause.UNSETTLED, text, nodes=nodes)
     return None
+
+
+def _blocked_refill(node: Judged) -> Obstacle | None:
+    """Name a node whose refill copies nothing. It takes part in no purge, so a mark is of no use."""
+    membership = node.membership
+    living = filter(membership.is_alive, node.ring.members)
+    if not (nodes := tuple(filter(membership.is_recovering, living))):
+        return None
+    text = f"the refill of node {short(nodes[0])} cannot go on, and no purge can until it ends"
+    return Obstacle(
+        Cause.UNSETTLED, text, "see what it waits for in `anel status`", nodes=nodes
+    )
 
 
 def _stuck_groups(node: Judged) -> Obstacle | None:
