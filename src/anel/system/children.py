@@ -25,6 +25,8 @@ ESSENTIAL_VARIABLES = (
     if sys.platform == "win32"
     else ("PATH", "HOME", "LANG", "LD_LIBRARY_PATH", "TMPDIR")
 )
+# How the names begin that say where Python finds its packages and libraries, and how it allocates.
+_PYTHON_VARIABLES = ("PYTHON", "APPDATA", "DYLD_", "MALLOC_")
 # Ctrl-C and systemd send these to all of a node's processes; only the node itself reacts.
 _STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
@@ -38,22 +40,35 @@ def shell_command(line: str) -> list[str]:
     return shlex.split(line) if sys.platform == "win32" else ["sh", "-c", line]
 
 
-def start_helper(command: Sequence[str], link: socket.socket) -> subprocess.Popen[bytes]:
-    """Start a process that inherits `link`, and is not stopped together with this one.
+def start_helper(
+    command: Sequence[str], link: socket.socket, errors: int
+) -> subprocess.Popen[bytes]:
+    """Start a Python that is not stopped together with this one, and gets none of its secrets.
 
-    It must call `ignore_stop_signals`, and exit when the link closes.
+    It inherits only `link`, the pipe for its `errors`, and the variables that Python needs. It
+    must call `ignore_stop_signals`, and exit when the link closes.
     """
+    options: dict[str, Any] = {
+        "stdin": subprocess.DEVNULL,
+        "stdout": subprocess.DEVNULL,
+        "stderr": errors,
+        "env": {
+            name: text
+            for name, text in os.environ.items()
+            if name in ESSENTIAL_VARIABLES or name.startswith(_PYTHON_VARIABLES)
+        },
+    }
     if sys.platform == "win32":
         return subprocess.Popen(
             command,
-            stdin=subprocess.DEVNULL,
             creationflags=subprocess.CREATE_NEW_PROCESS_GROUP,
             startupinfo=_inheriting(link),
+            **options,
         )
     # The child inherits the mask, which covers the time until it ignores these signals.
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
     try:
-        return subprocess.Popen(command, pass_fds=[link.fileno()], stdin=subprocess.DEVNULL)
+        return subprocess.Popen(command, pass_fds=[link.fileno()], **options)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 

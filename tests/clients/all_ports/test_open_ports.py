@@ -31,6 +31,7 @@ from tests.kit.kafka_groups import Consumer, Member
 from tests.process.commands.test_standalone import FIRST, Node
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
+from tests.process.systems.test_scripts import interpreters
 
 SECRET = "the-secret"
 PASSWORD = FIRST["ANEL_PASSWORD"]
@@ -314,6 +315,10 @@ def test_the_second_setting_gives_scripts_and_warns(tmp_path):
         assert guest.eval("return redis.call('incr', KEYS[1])", 1, "a") == 1
         with pytest.raises(redis.ResponseError):
             guest.eval("return redis.call('acl', 'setuser', 'new')", 0)
+        of_guests = interpreters()
+        guest.auth(PASSWORD)
+        assert guest.eval("return 1", 0) == 1
+        assert len(interpreters() - of_guests) == 1
 
 
 def signed(node, door, method, path, service="s3", secret=None, **more):

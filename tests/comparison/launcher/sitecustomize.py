@@ -1,6 +1,6 @@
 """Shrinks thresholds in every Python process of a ring, as their modules are imported.
 
-Python runs this file at its start if the folder is on PYTHONPATH. COMPARISON_THRESHOLDS holds the
+Python runs this file at its start if the folder is on PYTHONPATH. `VARIABLE` holds the
 values as JSON: {"module": {"NAME": value}}. Each is assigned right after the statement that binds
 its name, so importers, default arguments and derived constants all get it.
 """
@@ -11,7 +11,7 @@ import os
 import sys
 from importlib.machinery import PathFinder, SourceFileLoader
 
-VARIABLE = "COMPARISON_THRESHOLDS"
+VARIABLE = "PYTHON_COMPARISON_THRESHOLDS"  # Lua's process inherits only Python's variables.
 
 
 def bindings(module: ast.Module) -> dict[str, int]:

@@ -9,6 +9,7 @@ import msgspec
 from anel.cli.doctor.finding import Finding
 from anel.cli.doctor.machine import look_at_machine
 from anel.cli.doctor.network import look_at_network
+from anel.cli.doctor.scripts import look_at_scripts
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.machine.doubts import doubts_beside_file, standalone_doubts
 from anel.cli.machine.plan import count_processes
@@ -50,6 +51,7 @@ def examine(path: Path | None, variables: dict[str, str]) -> Iterator[Finding]:
         return  # The other checks need valid settings.
     yield from (Finding("warning", "config", text) for text in doubts)
     yield from look_at_machine(config)
+    yield look_at_scripts()
     yield from look_at_network(config, is_standalone=path is None)
 
 

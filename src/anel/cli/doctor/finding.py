@@ -10,7 +10,7 @@ class Finding(NamedTuple):
 
     Attributes:
         level: A problem keeps the node from starting or endangers data; a warning does not.
-        part: config, clock, disk, limits, memory, network or copies.
+        part: config, clock, disk, limits, memory, scripts, network or copies.
         text: What was found; for a problem or a warning, also what to do.
     """
 
