@@ -17,9 +17,9 @@ from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import issued_of, table_of
 from anel.data.schema.schema import Keyspace
-from anel.env import Timer
 from anel.errors import StorageError
-from anel.flow import Flow, Signal
+from anel.flow import Signal
+from anel.jobs import Job
 from anel.repair.batch_log import BatchLog
 from anel.repair.services import Slices
 
@@ -36,45 +36,34 @@ class Dropped(Protocol):
         """Return whether a table is known to be dropped; False for one never heard of."""
 
 
-class BatchReplay:
+class BatchReplay(Job):
     """Replays the abandoned batches in this node's batch log.
 
     Attributes:
         replayed: How many batches it has completed.
         put_off: How many attempts were incomplete and left for a retry.
-        complaint: The last error from reading a batch, or empty if there was none.
     """
 
     def __init__(self, services: Services, batches: BatchLog, tables: Dropped) -> None:
+        super().__init__("replay batches", services.env)
         self._services = services
         self._env = services.env
         self._batches = batches
         self._tables = tables
-        self._timer: Timer | None = None
-        self._flow: Flow | None = None
+        self._is_busy = False
         self.replayed = 0
         self.put_off = 0
-        self.complaint = ""
 
     def start(self) -> None:
-        """Schedule the next periodic check."""
-        self._timer = self._env.set_timer(PAUSE_MS, self._look)
-
-    def stop(self) -> None:
-        """Stop replaying. The batches stay in the log."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        if self._flow is not None:
-            self._flow.close()
+        self.poll(PAUSE_MS, self._look)
 
     def _look(self) -> None:
-        self.start()
-        if self._flow is None and self._batches.is_loaded and self._due() is not None:
-            self._flow = Flow(self._env, self._run, self._end)
+        if not self._is_busy and self._batches.is_loaded and self._due() is not None:
+            self._is_busy = True
+            self.spawn(self._run, self._end)
 
     def _end(self) -> None:
-        self._flow = None
+        self._is_busy = False
 
     def _due(self) -> bytes | None:
         return self._batches.due(TIMEOUTS * self._services.write_timeout_ms)
@@ -93,9 +82,7 @@ class BatchReplay:
         try:
             mutations = self._batches.read(batch)
         except StorageError as error:
-            if str(error) != self.complaint:
-                _log.error("batch %s cannot be read: %s", batch.hex(), error)
-            self.complaint = str(error)
+            self.fail(f"batch {batch.hex()} cannot be read: {error}")
             return False
         if mutations:
             _log.info("replaying batch %s, which its coordinator did not finish", batch.hex())

@@ -25,8 +25,7 @@ from typing import NamedTuple
 from anel.coordinator.room import Room
 from anel.coordinator.services import Counters
 from anel.env import Callback, NodeId
-from anel.errors import AnelError
-from anel.flow import Flow, pause
+from anel.jobs import Job
 from anel.limits import (
     DISK_HEADROOM_BYTES_MAX,
     DISK_HEADROOM_SHARE,
@@ -115,7 +114,7 @@ class Space(NamedTuple):
         return max(0, self.used_bytes - self.reclaimable_bytes - self.waiting_bytes)
 
 
-class DiskSpace:
+class DiskSpace(Job):
     """One node's disk space. It does nothing if the store has no limit, as in most simulations.
 
     Args:
@@ -139,6 +138,7 @@ class DiskSpace:
         is_last_resort: Callable[[], bool],
         counters: Counters,
     ) -> None:
+        super().__init__("look for deleted data", services.env)
         self._services = services
         self._env = services.env
         self._store = services.store
@@ -151,7 +151,7 @@ class DiskSpace:
         self._is_last_resort = is_last_resort
         self._counters = counters
         self._deleted_rows_read = 0  # Up to the last estimate.
-        self._flow: Flow | None = None
+        self._waited_ms = self._rest_ms = 0  # Since the last estimate, and the least after it.
         self._used_bytes = 0
         self._garbage = Estimate()
         self._trend: deque[tuple[int, int]] = deque()  # Times, with the free bytes then.
@@ -166,11 +166,7 @@ class DiskSpace:
     def start(self) -> None:
         self.refresh()
         if self.own is not None:
-            self._flow = Flow(self._env, self._run)
-
-    def stop(self) -> None:
-        if self._flow is not None:
-            self._flow.close()
+            self.every(_SHORT_SCAN_MS, self._run, when=self._is_due)
 
     def of(self, node: NodeId) -> Space | None:
         """Return a node's figures, or None if it has gossiped none."""
@@ -355,20 +351,18 @@ class DiskSpace:
         """Whether garbage should go now, even if that costs much for each byte."""
         return self.is_short() or self.is_hurried or bool(self._room.full or self._ordered_at)
 
+    def _is_due(self) -> bool:
+        self._waited_ms += _SHORT_SCAN_MS
+        rest_ms = self._rest_ms // 10 if self.is_pressing else max(self._rest_ms, _SCAN_MS)
+        return self._waited_ms >= rest_ms
+
     async def _run(self) -> None:
-        waited_ms = least_ms = 0
-        while True:
-            await pause(self._env, _SHORT_SCAN_MS)
-            waited_ms += _SHORT_SCAN_MS
-            if waited_ms < (least_ms // 10 if self.is_pressing else max(least_ms, _SCAN_MS)):
-                continue
-            self._note_trend()
-            scan = GarbageScan(self._services)
-            try:
-                await self._collect(scan)
-            except AnelError as error:
-                _log.warning("could not look for deleted data, which is tried again: %s", error)
-            waited_ms, least_ms = 0, _SCAN_DUTY * scan.busy_ns // 1_000_000
+        self._note_trend()
+        scan = GarbageScan(self._services)
+        try:
+            await self._collect(scan)
+        finally:
+            self._waited_ms, self._rest_ms = 0, _SCAN_DUTY * scan.busy_ns // 1_000_000
 
     def _note_trend(self) -> None:
         assert self.own is not None

@@ -8,8 +8,8 @@ limits has neither these messages nor a timer.
 Source: CORRECTNESS 34.
 """
 
-import logging
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -20,8 +20,9 @@ from anel.data.schema.keyspace import Table
 from anel.data.size_limits import Limitable, limits_of
 from anel.derived.limited import Limited, LimitedTable
 from anel.derived.live_bytes import Replicas
-from anel.env import Callback, NodeId, Timer
+from anel.env import Callback, NodeId
 from anel.errors import DiskFailed
+from anel.jobs import Job
 from anel.limits import CLOCK_DRIFT_MS_MAX, SIZE_REPORT_MS
 from anel.metadata.schema import SchemaBook
 from anel.node.disk_space import DiskSpace
@@ -35,8 +36,6 @@ _CALL = "size limits"  # Between nodes: never change.
 _SAVED = b"size limits"  # In the store: the last figures, for use until a count has ended.
 _TICKS_PER_SAVE = 5  # Unchanged counts are told again as often, since a message may be lost.
 _REPORT_AGE_NS_MAX = 3_000_000_000
-
-_log = logging.getLogger("anel.node")
 
 _Shares = dict[str, list[tuple[Replicas, int, int]]]  # By name: bytes, and those that expire.
 _Loads = dict[str, tuple[int, bool]]  # By name: `Limited.uploading_bytes` and `crowds_disk`.
@@ -59,7 +58,7 @@ class _Report(NamedTuple):
     at_ns: int
 
 
-class SizeLimits:
+class SizeLimits(Job):
     """Follows the limits in the schema.
 
     Args:
@@ -78,6 +77,7 @@ class SizeLimits:
         tables: dict[bytes, LimitedTable],
         disk: DiskSpace,
     ) -> None:
+        super().__init__("follow size limits", services.env)
         self._garbage = LimitedGarbage(services.store, disk)
         self._env, self._store, self._ring = services.env, services.store, services.ring
         self._node = services.node
@@ -87,7 +87,6 @@ class SizeLimits:
         self._reports: dict[tuple[bytes, NodeId], _Report] = {}
         self._told: dict[bytes, tuple[_Shares, _Loads]] = {}
         self._saved: dict[str, int] = {}
-        self._timer: Timer | None = None
         self._ticks = 0
         self.evictor_of: Callable[[str], Callable[..., Callback]] | None = None
 
@@ -103,8 +102,7 @@ class SizeLimits:
             self._schema.listeners.remove(self._follow_schema)
         for table in list(self._tables):
             self._close(table)
-        if self._timer is not None:
-            self._timer.cancel()
+        super().stop()
 
     def all(self) -> Iterator[Limited]:
         return (each for table in self._tables.values() for each in table.by_name.values())
@@ -118,8 +116,8 @@ class SizeLimits:
             self._close(id_)
         for kind, table in tables.values():
             self._follow_table(kind, table)
-        if self._tables and self._timer is None:
-            self._timer = self._env.set_timer(SIZE_REPORT_MS, self._tick)
+        if self._tables and not self.is_scheduled:
+            self.after(SIZE_REPORT_MS, self._tick)
 
     def _follow_table(self, kind: Limitable, table: Table) -> None:
         if table.id not in self._tables:
@@ -176,7 +174,8 @@ class SizeLimits:
                 limited.on_tick()
         if is_round or not self._tables:
             self._save()
-        self._timer = self._env.set_timer(SIZE_REPORT_MS, self._tick) if self._tables else None
+        if self._tables:
+            self.after(SIZE_REPORT_MS, self._tick)
 
     def _leaders(self, table: bytes, limited: Limited) -> int:
         is_one_partition = limited.kind is Limitable.DATABASE and (
@@ -254,11 +253,8 @@ class SizeLimits:
         figures = {f"{each.kind} {each.name}": each.used_bytes for each in self.all()}
         if figures == self._saved:
             return
-        try:
+        with suppress(DiskFailed), self.running():  # The next round tries again.
             self._store.put_meta(_SAVED, msgspec.msgpack.encode(figures) if figures else None)
-        except DiskFailed as error:
-            _log.debug("the sizes under limits were not saved, which is tried again: %s", error)
-        else:
             self._saved = figures
 
 

@@ -14,30 +14,28 @@
 Source: Dynamo (SOSP 2007), section 4.6; CORRECTNESS 5, 12 and 31.
 """
 
-import logging
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
 
 from anel.data.mutation import issued_of, table_of, token_of
-from anel.env import NodeId, Timer, short
+from anel.env import NodeId, short
 from anel.errors import InvalidRequest, Overloaded, StorageError
-from anel.flow import Flow, Signal, pause
+from anel.flow import Signal, pause
 from anel.internode.lanes import Bulk
 from anel.internode.messages import Origin, Status, pack_mutate
 from anel.internode.window import Window
+from anel.jobs import Job
 from anel.limits import HINT_REPLAY_IN_FLIGHT, KIB, WRITE_TIMEOUT_MS
 from anel.repair.hint_store import Hint, HintStore
 from anel.repair.services import RepairServices, Slices, mutate_status
-
-_log = logging.getLogger("anel.repair")
 
 PAUSE_MS = 1000  # Between checks for returned nodes, and before a failed hint is retried.
 # A page of hints takes at least this much of the window, so that small hints cannot flood a peer.
 _PAGE_BYTES = 512 * KIB
 
 
-class HintReplay:
+class HintReplay(Job):
     """Replays hints to every node that can accept them.
 
     Attributes:
@@ -45,38 +43,33 @@ class HintReplay:
         discarded: Hints whose table was dropped or truncated, that are too large or too old, or
             for which disks are too full.
         kept_back: Delivery attempts that failed, after which the hint was kept for a retry.
-        complaint: The last error in reading hints, or "" if there has been none.
     """
 
     def __init__(self, services: RepairServices, hints: HintStore) -> None:
+        super().__init__("replay hints", services.env)
         self._services = services
         self._env = services.env
         self._hints = hints
-        self._flows: dict[NodeId, Flow] = {}
-        self._timer: Timer | None = None
+        self._busy: set[NodeId] = set()  # The targets whose hints a run is working on.
         self._must_sift = False
         self._unsifted: set[NodeId] = set()
         self.replayed = 0
         self.discarded = 0
         self.kept_back = 0
-        self.complaint = ""
 
     def start(self) -> None:
         """Start checking periodically, and at each `node_up`, for hints to replay."""
+        self.poll(PAUSE_MS, self._look)
         self._look()
 
     def stop(self) -> None:
         """Stop all replay, and keep the hints."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-        for flow in list(self._flows.values()):
-            flow.close()
-        self._flows.clear()
+        super().stop()
+        self._busy.clear()
 
     def node_up(self, node: NodeId) -> None:
         """Start replaying at once to a node that has come back."""
-        if self._timer is not None:
+        if self.is_scheduled:
             self._begin(node)
 
     def sift(self) -> None:
@@ -84,21 +77,21 @@ class HintReplay:
         self._must_sift = True
 
     def _look(self) -> None:
-        self._timer = self._env.set_timer(PAUSE_MS, self._look)
         if self._must_sift and self._hints.is_loaded:
             self._must_sift, self._unsifted = False, set(self._hints.targets())
         for node in self._hints.targets():
             if node in self._unsifted and self._is_idle(node):
                 self._unsifted.remove(node)
-                self._flows[node] = Flow(
-                    self._env, partial(self._sift, node), partial(self._end, node)
-                )
+                self._work_on(node, self._sift)
             elif self._is_awaited(node):
                 self._begin(node)
-            elif self._hints.kept_for(node) and node not in self._flows:
-                self._flows[node] = Flow(
-                    self._env, partial(self._hand_on, node), partial(self._end, node)
-                )
+            elif self._hints.kept_for(node) and node not in self._busy:
+                self._work_on(node, self._hand_on)
+        is_alive = self._services.membership.is_alive
+        away = (node for node in self._hints.targets() if not is_alive(node))
+        self.waiting_for = " and ".join(
+            f"node {short(node)}" for node in away if self._hints.kept_for(node)
+        )
 
     def _is_awaited(self, node: NodeId) -> bool:
         """Return whether hints wait for a node: it is a member, and not a dead one without tokens."""
@@ -108,7 +101,7 @@ class HintReplay:
     def _is_idle(self, node: NodeId) -> bool:
         """Return whether a node has hints, and nothing is working on them."""
         hints = self._hints
-        return hints.is_loaded and hints.kept_for(node) > 0 and node not in self._flows
+        return hints.is_loaded and hints.kept_for(node) > 0 and node not in self._busy
 
     def _begin(self, node: NodeId) -> None:
         if (
@@ -116,11 +109,11 @@ class HintReplay:
             and self._services.membership.is_alive(node)
             and not self._services.membership.is_recovering(node)  # Its acks would not count.
         ):
-            replay, end = partial(self._replay, node), partial(self._end, node)
-            self._flows[node] = Flow(self._env, replay, end)
+            self._work_on(node, self._replay)
 
-    def _end(self, node: NodeId) -> None:
-        del self._flows[node]
+    def _work_on(self, node: NodeId, work: Callable[[NodeId], Awaitable[None]]) -> None:
+        self._busy.add(node)
+        self.spawn(partial(work, node), partial(self._busy.remove, node))
 
     async def _replay(self, node: NodeId) -> None:
         ring = self._services.ring
@@ -251,13 +244,7 @@ class HintReplay:
         return True
 
     def _read(self, node: NodeId, after: bytes, pages: int = 1) -> list[Hint]:
-        try:
-            return self._hints.first(node, after, pages * HINT_REPLAY_IN_FLIGHT)
-        except StorageError as error:
-            if str(error) != self.complaint:
-                _log.error("cannot read hints for %s: %s", short(node), error)
-            self.complaint = str(error)
-            return []
+        return self._hints.first(node, after, pages * HINT_REPLAY_IN_FLIGHT)
 
     def _without_void(self, node: NodeId, hints: list[Hint]) -> Iterator[Hint]:
         """Yield the hints that are still needed, and delete the obsolete ones.

@@ -20,7 +20,8 @@ from functools import partial
 from typing import Protocol
 
 from anel.env import NodeId, short
-from anel.flow import Flow, gather, pause
+from anel.flow import gather, pause
+from anel.jobs import Job
 from anel.limits import SLICE_NS_MAX
 from anel.repair.exchange import Exchange, Totals, Way
 from anel.repair.leaves import Comparison, ComparisonStatus, Span, compare_with, runs_of
@@ -41,7 +42,7 @@ class StatesRemover(Protocol):
         """Remove some states between two store keys; return whether more remain."""
 
 
-class Leftovers:
+class Leftovers(Job):
     """Hands over and removes the rows that this node no longer owns.
 
     Args:
@@ -51,7 +52,6 @@ class Leftovers:
 
     Attributes:
         removed: The number of rows removed since the process started.
-        waiting_for: What blocks the removal, or "" if nothing does.
     """
 
     def __init__(
@@ -61,25 +61,20 @@ class Leftovers:
         is_claimed: Callable[[bytes, int, int], bool] = lambda *_: False,
         is_short: Callable[[], bool] = lambda: False,
     ) -> None:
+        super().__init__("hand over rows", services.env)
         self._services = services
         self._env = services.env
         self._states = states
         self._is_claimed = is_claimed
         self._is_short = is_short
         self._totals = Totals()
-        self._flow: Flow | None = None
         self.clean_epoch = self._serial_clean_epoch = 0
         self._has_news = False
         self.removed = 0
-        self.waiting_for = ""
 
     def start(self) -> None:
         """Start checking periodically for leftover rows."""
-        self._flow = Flow(self._env, self._run)
-
-    def stop(self) -> None:
-        if self._flow is not None:
-            self._flow.close()
+        self.every(LOOK_MS, self._run, when=self._is_due)
 
     def rows_came(self) -> None:
         """Look for leftovers again, because rows have arrived from a node whose view may be old."""
@@ -96,23 +91,23 @@ class Leftovers:
         """Whether it holds none of serial tables; those of others may wait for a passed node."""
         return self._services.ring.epoch in (self.clean_epoch, self._serial_clean_epoch)
 
+    def _is_due(self) -> bool:
+        services = self._services
+        is_stable = not services.ring.token_map.is_moving
+        return is_stable and not services.store.recovering and not self.is_clean
+
     async def _run(self) -> None:
-        while True:
-            await pause(self._env, LOOK_MS)
-            services = self._services
-            epoch = services.ring.epoch
-            is_stable = not services.ring.token_map.is_moving
-            if is_stable and not services.store.recovering and not self.is_clean:
-                tables = services.tables.all()
-                if services.bounds.is_passed:
-                    await self._cleans([table for table in tables if not table.is_serial])
-                elif services.ring.token_map.passed and not self.is_serial_clean:
-                    if await self._cleans([table for table in tables if table.is_serial]):
-                        self._serial_clean_epoch = epoch
-                    elif self._is_short():
-                        await self._cleans([table for table in tables if not table.is_serial])
-                elif await self._cleans(tables):
-                    self.clean_epoch = epoch
+        services = self._services
+        epoch, tables = services.ring.epoch, services.tables.all()
+        if services.bounds.is_passed:
+            await self._cleans([table for table in tables if not table.is_serial])
+        elif services.ring.token_map.passed and not self.is_serial_clean:
+            if await self._cleans([table for table in tables if table.is_serial]):
+                self._serial_clean_epoch = epoch
+            elif self._is_short():
+                await self._cleans([table for table in tables if not table.is_serial])
+        elif await self._cleans(tables):
+            self.clean_epoch = epoch
 
     async def _cleans(self, tables: list[RepairTable]) -> bool:
         """Clear some tables; return whether they have no leftovers at the present epoch."""

@@ -29,6 +29,7 @@ class SerialPurging(Purging):
         whole: The purge of all tables. The other arguments are like its own.
     """
 
+    _name = "purge serial tables"
     _meta = META
     _state = "serial_purge"  # Between nodes: never change.
 
@@ -65,7 +66,7 @@ class SerialPurging(Purging):
 
     def start(self) -> None:
         """Start taking part, unless it does already or the ring has never marked a node."""
-        if self._flow is None and self._services.ring.view.passed is not None:
+        if not self._has_started and self._services.ring.view.passed is not None:
             super().start()
 
     @property

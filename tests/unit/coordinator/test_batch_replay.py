@@ -170,7 +170,7 @@ def test_a_batch_that_cannot_be_read_stays_and_is_complained_about(world: World)
     node.store.put_meta(PREFIX + BATCH, b"\x09")
     world.cluster.advance(DUE_MS)
     assert len(node.batches) == 1
-    assert "batch format 9" in world.replays[1].complaint
+    assert "batch format 9" in world.replays[1].last_error
 
 
 def test_stop_ends_a_replay_at_its_present_step(world: World) -> None:

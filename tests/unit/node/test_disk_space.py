@@ -241,7 +241,7 @@ def test_an_exhausted_node_gets_its_rows_by_repair_which_warns_once(disks, caplo
     ring.write(b"new")
     ring.world.run(30_000, lambda: False)
     assert ring.node(0).hints.kept == 0  # No deletion would free their space.
-    warnings = [each for each in caplog.messages if each.startswith("repair with")]
+    warnings = [each for each in caplog.messages if each.startswith("could not repair")]
     assert 0 < len(warnings) <= 4  # For two pairs of nodes, at either end.
     disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
     assert ring.world.run(30_000, lambda: ring.node(2).rows() == ring.node(0).rows())

@@ -206,7 +206,7 @@ def test_hints_that_cannot_be_read_are_complained_of_and_kept() -> None:
     name = bench.store.metas(PREFIX, PREFIX, 1)[0][0]
     bench.store.put_meta(name, b"\x09rest")
     bench.run(3000)
-    assert "format 9" in bench.replay.complaint
+    assert "format 9" in bench.replay.last_error
     assert bench.got == []
     assert bench.hints.count == 1
 

@@ -123,7 +123,7 @@ def test_a_compaction_that_meets_damage_reports_it(tmp_path, caplog):
     store.apply(put(100))
     store.reclaim(TABLE)
     assert store.found_corrupt
-    assert "could not reclaim disk space: S2: Corruption" in caplog.text
+    assert "could not compact the store: S2: Corruption" in caplog.text
     store.close()
 
 

@@ -18,8 +18,9 @@ import msgspec
 
 from anel.config import Backup
 from anel.doors.kit.backups.backup_orders import BackupReport, GoodBackup
-from anel.env import NodeId, Timer
+from anel.env import NodeId
 from anel.errors import DiskFailed, Overloaded
+from anel.jobs import Job
 from anel.limits import BACKUP_RETRY_S
 from anel.node.cut_off import is_cut_off
 from anel.node.node import Node
@@ -35,7 +36,7 @@ _AHEAD_S_MAX = 60  # A time further ahead comes from a wrong clock, and must not
 _TEXT_BYTES_MAX = 390
 
 
-class Job(Protocol):
+class Attempt(Protocol):
     """One backup attempt."""
 
     def outcome(self) -> str | None:
@@ -57,21 +58,24 @@ class _State(msgspec.Struct, omit_defaults=True):
     error: str = ""
 
 
-class Schedule:
+class Schedule(Job):
     """Runs the backup schedule on one node.
 
     If the settings name a target, only backups to that target count as successful.
     """
 
-    def __init__(self, node: Node, settings: Backup, start_job: Callable[[], Job]) -> None:
+    def __init__(
+        self, node: Node, settings: Backup, start_attempt: Callable[[], Attempt]
+    ) -> None:
+        super().__init__("back up", node.env)
         self._node = node
         self._settings = settings
-        self._start_job = start_job
-        self._job: Job | None = None
-        self._timer: Timer | None = None
+        self._start_attempt = start_attempt
+        self._backup: Attempt | None = None
+        self._end_backup: Callable[[], int] = int
         self._own = _State(has_schedule=bool(settings.target))
         node.membership.when_changed.append(self._on_gossip)
-        node.when_ready(self._start)
+        node.when_ready(lambda: node.jobs.start(self))
 
     def record(self, backup: GoodBackup) -> None:
         """Record a successful backup, unless a later one is known."""
@@ -106,31 +110,32 @@ class Schedule:
         )
 
     def stop(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-        if self._job is not None:
-            self._job.stop()
+        super().stop()
+        backup, self._backup = self._backup, None
+        if backup is not None:
+            backup.stop()
 
-    def _start(self) -> None:
+    def start(self) -> None:
         if stored := self._node.store.get_meta(META):
             self.record(msgspec.json.decode(stored, type=GoodBackup))
         if self._settings.target:
             self._publish()
-            self._timer = self._node.env.set_timer(_FIRST_TICK_MS, self._tick)
+            self.poll(_TICK_MS, self._tick, first_ms=_FIRST_TICK_MS)
 
     def _tick(self) -> None:
-        self._timer = self._node.env.set_timer(_TICK_MS, self._tick)
-        if self._job is None and self._is_own_turn():
+        if self._backup is None and self._is_own_turn():
             log.info("backup starting target=%s", self._settings.place)
-            self._job = self._start_job()
+            self._backup, self._end_backup = self._start_attempt(), self.begin_run()
             self._own.is_running = True
             self._publish()
-        elif self._job is not None and (error := self._job.outcome()) is not None:
+        elif self._backup is not None and (error := self._backup.outcome()) is not None:
             if error:
                 log.error("backup failed: %s", error)
+                self.fail(error, is_logged=False)
             else:
                 log.info("backup done target=%s", self._settings.place)
-            self._job, self._own.is_running = None, False
+            self._end_backup()
+            self._backup, self._own.is_running = None, False
             self._own.error = _shortened(error)
             self._own.failed_s = self._node.env.wall_us() / 1e6 if error else 0.0
             self._publish()

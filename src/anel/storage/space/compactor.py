@@ -6,7 +6,6 @@ one short key range at a time, in a thread of its own.
 Source: decisions 0095 and 0145; docs/design/space.md.
 """
 
-import logging
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -19,6 +18,7 @@ from rocksdict import BottommostLevelCompaction, CompactOptions, Rdict
 
 from anel.data.mutation import TABLE_SIZE
 from anel.errors import DiskFailed
+from anel.jobs import JobRecord
 from anel.limits import LEAVES, MIB
 from anel.storage.key_spaces import ENTRY_STATE, META
 from anel.storage.rocks_options import FAMILIES, Compactions, compaction_options
@@ -38,8 +38,6 @@ _ALL_STATES = b"", b"\xff"
 # Log entries and pending changes, which keep rows' values for a while.
 _VALUE_STATES = b"", after(META)
 
-_log = logging.getLogger("anel.storage")
-
 _Ranges: TypeAlias = Sequence[tuple[bytes, bytes]]
 
 
@@ -57,7 +55,7 @@ class _Store(Protocol):
     def fault(self, error: BaseException) -> Exception: ...
 
 
-class Compactor:
+class Compactor(JobRecord):
     """The queue of a store's own compactions, and the trackers that fill it.
 
     Args:
@@ -77,6 +75,7 @@ class Compactor:
         folder: Path,
         write_fault: Callable[[Exception], Exception],
     ) -> None:
+        super().__init__("compact the store", store.now_ns)
         self.thread = thread
         self.freed = FreedRanges(_COMPACTED_BYTES)
         self.purged = PurgedRanges()
@@ -131,7 +130,7 @@ class Compactor:
         try:
             return self.blobs.work(until_ns)
         except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
-            _log.warning("could not reclaim disk space: %s", self._write_fault(error))
+            self.fail(self._write_fault(error))
             return False
 
     def close(self) -> None:
@@ -197,19 +196,20 @@ class Compactor:
     def _run_next(self) -> None:
         assert self.thread is not None
         self._guard.is_compacting = True
-        self.thread.run(self._steps[0], self._on_step_done)
+        self.thread.run(self._steps[0], partial(self._on_step_done, self.begin_run()))
 
-    def _on_step_done(self, error: BaseException | None) -> None:
+    def _on_step_done(self, end_run: Callable[[], int], error: BaseException | None) -> None:
         if self._is_closed:
             return
         self._steps.popleft()
         self._guard.is_compacting = False
         if error is not None:
             self._steps.clear()  # Harmless: RocksDB compacts eventually.
-            _log.warning("could not reclaim disk space: %s", self._store.fault(error))
-        elif self._steps:
+            self.fail(self._store.fault(error))
+        end_run()
+        if self._steps:
             self._run_next()
-        else:
+        elif error is None:
             self._adapt_due_ns = 0
 
     # The steps, which run in the thread.

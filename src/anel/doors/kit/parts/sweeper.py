@@ -28,7 +28,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from hashlib import sha1
 
-from anel.coordinator.fault import log
 from anel.data import mutation, row
 from anel.data.mutation import (
     PARTITION_DELETION,
@@ -41,7 +40,6 @@ from anel.data.schema.schema import FILES
 from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import is_first_alive, spawn
-from anel.env import Timer
 from anel.errors import AnelError
 from anel.files.rows import (
     LISTS,
@@ -56,6 +54,7 @@ from anel.files.rows import (
     read_list,
     written,
 )
+from anel.jobs import Job
 from anel.limits import (
     FILE_SWEEP_PERIOD_MS,
     FILE_SWEEP_PERIOD_MS_MAX,
@@ -102,7 +101,7 @@ class _Unused:
         return [*self.parts, *[RENEWAL_NUMBER] * self.is_renewed, MARK_NUMBER]
 
 
-class Sweeper:
+class Sweeper(Job):
     """Sweeps a keyspace's parts when that is due, while this is the live node with the lowest id.
 
     If that sweep must leave unused versions, two more follow: one marks those whose lease was still
@@ -122,49 +121,48 @@ class Sweeper:
         *,
         is_space_needed: Callable[[], bool] = bool,
     ) -> None:
+        super().__init__(
+            "sweep files" if store.keyspace == FILES else "sweep objects", store.backend
+        )
         self._store = store
         self._in_use = in_use
         self._age_ms = age_ms
         self._is_space_needed = is_space_needed
-        self._timer: Timer | None = None  # None while it sweeps.
         self._pace = pace_of(store)
         self._waits_ms: list[int] = []  # Before each of the planned sweeps.
         self._ended_ms = 0
 
     def start(self, pause_ms: int = FILE_SWEEP_PERIOD_MS) -> None:
-        self._timer = self._store.backend.set_timer(pause_ms, self._on_timer)
+        self.after(pause_ms, self._on_timer)
 
     def hurry(self) -> None:
         """Start the next sweep now. Leases and ages stay as they are."""
         self._pace.hurry()
-        if self._timer is not None:
-            self._timer.cancel()
+        if self.is_scheduled:  # Otherwise it is sweeping.
             self.start(0)
 
     def _on_timer(self) -> None:
-        backend, self._timer = self._store.backend, None
+        backend = self._store.backend
         if self._waits_ms and not is_first_alive(backend):
             self._waits_ms.clear()
             self._pace.hurry()  # The node that sweeps now takes over.
         if self._pace.claim_sweep(is_space_needed=self._is_space_needed()):
             self._waits_ms = [0, self._store.lease_ms, self._age_ms]
         if self._waits_ms and abs(backend.now_ms() - self._ended_ms) >= self._waits_ms[0]:
-            spawn(self.sweep, partial(self._on_swept, backend.now_ns()))
+            spawn(self.sweep, partial(self._on_swept, self.begin_run()))
         else:
             self.start()
 
-    def _on_swept(self, began_ns: int, left: int | AnelError) -> None:
+    def _on_swept(self, end_run: Callable[[], int], left: int | AnelError) -> None:
         backend = self._store.backend
         if isinstance(left, AnelError):
-            log.warning(
-                "%s was not swept, which is tried again: %s", self._store.keyspace, left
-            )
+            self.fail(left)
         else:
             self._waits_ms = self._waits_ms[1:] if left else []
             self._ended_ms = backend.now_ms()
             if left and not self._waits_ms:  # A long download may have held them.
                 self._pace.note_parts(left)
-        pause_ms = _PAUSE_FACTOR * (backend.now_ns() - began_ns) // 1_000_000
+        pause_ms = _PAUSE_FACTOR * end_run() // 1_000_000
         self.start(min(max(pause_ms, FILE_SWEEP_PERIOD_MS), FILE_SWEEP_PERIOD_MS_MAX))
 
     async def sweep(self) -> int:
