@@ -3,7 +3,9 @@
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
+from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -11,7 +13,6 @@ from anel.data.packed_hashes import split_head
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.resp.programs.types import hashes
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
 from tests.kit.redis_doors import Doors
@@ -24,20 +25,18 @@ MANY = [f"f{number // 2}" for number in range(80)]  # Fields and values, too man
 
 
 class Ring(Doors):
-    def __init__(self, *, is_mixed=False):
+    """A ring whose new hashes are packed, unless `packs` is False."""
+
+    def __init__(self, *, packs=True):
         super().__init__()
         self._cql = CqlClients(self.ring, ConsistencyLevel.QUORUM)
-        assert self.world.run(
-            5_000, lambda: all(self.groups(at).allows_new_forms() for at in range(3))
-        )
-        if is_mixed:
-            self.restart_at(PREVIOUS_LEVEL)
+        self.packs = packs
 
-    def restart_at(self, level):
-        self.ring.own_settings = lambda _: {"feature_level": level}
-        self.ring.crash(self.indexes[2])
-        self.start(2)
-        self.world.run(3_000)
+    def ask(self, *given):
+        with pytest.MonkeyPatch.context() as patch:
+            if not self.packs:
+                patch.setattr(hashes, "_PACKED_FIELDS_MAX", 0)
+            return super().ask(*given)
 
     def stored(self):
         self.world.run(200)
@@ -103,11 +102,11 @@ def test_a_hash_is_one_row_until_it_outgrows_that_and_a_cursor_goes_on(growth):
     assert int(ring.ask(0, "TTL h")) > 0
 
 
-def test_hashes_are_packed_once_all_nodes_can_read_them_and_old_ones_keep_their_rows():
-    ring = Ring(is_mixed=True)
+def test_a_hash_with_rows_keeps_them():
+    ring = Ring(packs=False)
     ring.ask(0, "HSET old a 1", "MULTI", "HSET locked a 1", "RENAME locked moved", "EXEC")
     assert ring.packed() == []
-    ring.restart_at(None)
+    ring.packs = True
     ring.ask(0, "HSET old b 2", "MULTI", "HSET locked c 3", "RENAME locked new", "EXEC")
     assert ring.packed() == [{b"c": b"3"}]
     assert ring.ask(0, "HGETALL old") == ["a", "1", "b", "2"]
@@ -115,7 +114,7 @@ def test_hashes_are_packed_once_all_nodes_can_read_them_and_old_ones_keep_their_
 
 def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch):
     monkeypatch.setattr(hashes, "_PACKED_FIELDS_MAX", 5)
-    packing, plain, random = Ring(), Ring(is_mixed=True), Random(1)
+    packing, plain, random = Ring(), Ring(packs=False), Random(1)
     forms = (
         *(
             "HSET K F 1 F 2",
@@ -144,7 +143,7 @@ def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch):
 
 
 def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages():
-    ring, plain = Ring().fill(), Ring(is_mixed=True).fill()
+    ring, plain = Ring().fill(), Ring(packs=False).fill()
     assert (len(ring.packed()), plain.packed()) == (4, [])
     for text in (
         SELECT,
@@ -181,15 +180,20 @@ def test_cql_finds_each_field_once_if_the_hash_gets_rows_during_the_read(monkeyp
 
 
 @pytest.mark.parametrize("is_mixed", [False, True])
-def test_a_restore_writes_the_form_that_all_nodes_can_read(is_mixed):
-    source, ring = Ring().fill(), Ring(is_mixed=is_mixed)
+def test_a_restore_writes_the_form_that_all_nodes_can_read(is_mixed, monkeypatch):
+    """The command may meet a ring of earlier releases, in which a node still runs 0.7."""
+    begun = Restoring._begun
+    monkeypatch.setattr(
+        Restoring, "_begun", lambda *given: replace(begun(*given), runs_0_8=not is_mixed)
+    )
+    source, ring = Ring().fill(), Ring()
     source.world.run(200)
     assert min(ring.restore(source).tables["redis.data"].values()) >= 0
     assert ring.packed() == ([] if is_mixed else source.packed())
     for key in ("{t}a", "{t}c", "{t}d\0", "other"):
         assert ring.ask(1, f"HGETALL {key}") == source.ask(1, f"HGETALL {key}") != []
     assert int(ring.ask(1, "TTL {t}d\0")) > 0
-    ring.restart_at(None)
+    monkeypatch.undo()
     ring.ask(1, "HSET other f changed")
     for report in (ring.restore(source), source.restore(ring)):
         assert [it["names"] for it in report.left_out] == [["Redis key other in database 0"]]

@@ -11,7 +11,6 @@ import pytest
 from anel.limits import GROUP_LOG_MS
 from anel.node import healing_watch, judge
 from anel.node.health.verdict import State
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.node.passed_node import PassedNode
 from anel.repair.purging import Phase
 from anel.simulation.world import CALM
@@ -104,8 +103,9 @@ class Story(OutageStorm):
         self.until(lambda: len(self.node(0).membership.dead) == 2)
         self._give_up()
 
-    def strand_as_release_0_7_did(self):
+    def strand_as_release_0_7_did(self, patch):
         """Pass both of those nodes, and end the cut while they cannot take their marks back."""
+        patch.setattr(PassedNode, "_may_keep_rows", lambda _: False)
         self.cut_two_off_during_a_return()
         assert self.passes(3, 4)
         self._bring_back(self.machines[3:])
@@ -199,12 +199,11 @@ def test_a_drop_of_one_of_the_last_two_copies_is_caught(monkeypatch):
     assert "passing drops a live row" in story.ring.complaints[0]
 
 
-def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded():
-    story = Story(5, has_old_judges=True, feature_level=PREVIOUS_LEVEL)
-    story.strand_as_release_0_7_did()
+def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded(monkeypatch):
+    story = Story(5, has_old_judges=True)
+    story.strand_as_release_0_7_did(monkeypatch)
     assert not story._serves_all_keys()
-    assert story.verdict().findings[0].remedy.startswith("finish the upgrade")
-    story.settings = {}
+    monkeypatch.undo()
     for machine in story.machines:
         story._bounce(machine, 100)
     assert story.ends_well()
@@ -221,9 +220,11 @@ def test_a_purge_that_only_some_nodes_could_close_does_not_keep_a_ring_stuck():
 
 
 @pytest.mark.parametrize("is_by_release_0_7", [False, True])
-def test_keys_serve_again_after_the_loss_of_their_last_writes_is_accepted(is_by_release_0_7):
-    story = Story(5, has_old_judges=True, feature_level=PREVIOUS_LEVEL)
-    story.strand_as_release_0_7_did()
+def test_keys_serve_again_after_the_loss_of_their_last_writes_is_accepted(
+    is_by_release_0_7, monkeypatch
+):
+    story = Story(5, has_old_judges=True)
+    story.strand_as_release_0_7_did(monkeypatch)
     passed = [story.node(index).passed_node for index in (3, 4)]
     if is_by_release_0_7:  # Its nodes dropped their logs, and stayed in their groups.
         with pytest.MonkeyPatch.context() as patch:

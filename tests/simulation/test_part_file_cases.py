@@ -40,14 +40,6 @@ def begin_write(node):
     return prefix + ONLY_ROW, answers
 
 
-def test_no_part_becomes_a_file_while_a_member_runs_an_earlier_release(site):
-    node = site.node(0)
-    node.history.all_support = lambda _: False
-    key, answers = begin_write(node)
-    site.world.run(200)
-    assert (answers, node.store.parts.stub_at(key)) == ([Status.OK], None)
-
-
 def test_a_purge_that_passes_while_the_file_is_written_refuses_the_part(site):
     node = site.node(0)
     files = dict(node.store.disk.files)

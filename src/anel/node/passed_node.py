@@ -35,7 +35,6 @@ from anel.limits import LEAVES
 from anel.metadata.ring_changes import RingChanges
 from anel.node import healing
 from anel.node.group_watch import Trouble
-from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.lost_ranges import LostRanges, RangesReply, opened_since
@@ -261,7 +260,7 @@ class PassedNode:
         copies = {number: it.total for number, it in node.groups.replications().items()}
         if all(number in copies and 2 * counts[number] > copies[number] for number in counts):
             return _Step.DROP
-        if self._may_keep_rows() and node.history.all_support(Feature.RELEASE_0_8):
+        if self._may_keep_rows():
             return _Step.KEEP if self._has_current_gossip() else _UNHEARD
         unwitnessed = [number for number, count in counts.items() if not count]
         if self._has_accepted_loss:
@@ -269,8 +268,6 @@ class PassedNode:
         if unwitnessed:
             name = node.group_keyspaces.name_of(unwitnessed[0]) or f"number {unwitnessed[0]}"
             return f"no live, undamaged node has all its rows of keyspace {name}"
-        if self._may_keep_rows():
-            return "only a minority of the replicas has them, and not all members are upgraded"
         if not (node.serial_purging.may_lack_deletions or node.store.recovering):
             return "only a minority of the replicas has them, and the ring has accepted a loss"
         return self._copying_elsewhere() or _Step.DROP
@@ -280,8 +277,7 @@ class PassedNode:
         own, watch = self._node.settings.node, self._node.group_watch
         if any(it != own for it in watch.reporting(Trouble.REFILLING | Trouble.LAGGING)):
             return "too few nodes have them until another replica has finished copying"
-        older = watch.unable_to_report()
-        return _UNHEARD if any(it not in older for it in watch.unreported()) else ""
+        return _UNHEARD if watch.unreported() else ""
 
     def _count_witnesses(
         self, replies: list[RangesReply], stored: tuple[Span, ...]

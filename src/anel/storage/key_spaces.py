@@ -61,10 +61,6 @@ class KeySpaces(ABC):
         """
 
     @abstractmethod
-    def _allow_changes(self) -> None:
-        """Record on disk that this store may hold pending changes of large rows."""
-
-    @abstractmethod
     def _drop(self, table: bytes, states: Changes) -> None:
         """Atomically remove a table's records and summary states, and write `states`."""
 

@@ -216,9 +216,6 @@ class MemoryStore(RecordStore):
                 _change(where, key, value, undo)
         self.undo.append(undo)
 
-    def _allow_changes(self) -> None:
-        pass  # No other release can open this store.
-
     def _drop(self, table: bytes, states: Changes) -> None:
         kinds = (LEAF_STATE, DIRTY_STATE, CHANGE_STATE, ENTRY_STATE)
         own_states = [(self._states, kind + table, after(kind + table)) for kind in kinds]

@@ -85,16 +85,6 @@ def test_an_existing_topic_never_takes_new_defaults(other_wire, set_defaults):
     assert _defaults_of(Kafka()) == {}
 
 
-def test_beside_the_last_release_defaults_become_the_topics_own(
-    wire, set_defaults, monkeypatch
-):
-    monkeypatch.setattr(type(set_defaults().backend), "all_nodes_support", lambda *_: False)
-    name = wire.create()
-    assert setting(wire, name) == ("-1", OWN)
-    alter(wire, ALTER_CONFIGS, name)
-    assert setting(wire, name) == ("-1", OWN)
-
-
 def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
     wire, other_wire, set_defaults
 ):

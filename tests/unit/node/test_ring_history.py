@@ -3,8 +3,7 @@
 from anel.internode.messages import MessageType
 from anel.node import node, own_states, ring_history
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
-from anel.simulation.ring import SimulatedRing
-from anel.simulation.world import World
+from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat, format_of
 from tests.kit.groups import GroupRing
 
 
@@ -72,19 +71,5 @@ def test_a_node_that_joins_during_an_upgrade_keeps_to_the_features_of_the_ring(m
     assert not new.history.is_upgraded
 
 
-def test_a_founder_outgrows_0_7_only_when_it_has_heard_all_members_and_then_for_good():
-    world = World(7)
-    ring = SimulatedRing(world, 2, replication=2)
-    ring.start(0)
-    world.run(3_000)
-    first = ring.machines[0]
-    assert first.node.history.all_support(max(Feature))  # It assumes so.
-    assert not first.node.history.allows_new_forms()
-    assert not first.node.history.has_outgrown("0.7.0")
-    ring.start(1)
-    assert world.run(10_000, first.node.history.allows_new_forms)
-    ring.machines[1].node.membership.update(level=PREVIOUS_LEVEL)
-    world.run(5_000)
-    ring.crash(0)
-    ring.start(0)
-    assert [first.node.history.has_outgrown(it) for it in ("0.7.0", "0.8.0")] == [True, False]
+def test_a_node_sets_the_flag_by_which_release_0_8_knows_the_format_of_its_store():
+    assert format_of(StoreFormat.FIRST, GroupRing().node(0).store.read_state) == SERVING_FORMAT
