@@ -1,12 +1,16 @@
-"""Locks, positioned reads and writes, and syncs of files.
+"""Locks, positioned and uncached reads, positioned writes, and syncs of files.
 
 On macOS, fsync leaves the data in the drive's cache. Only F_FULLFSYNC empties that, and the
 RocksDB of rocksdict is built without it, so using it here would keep no further promise.
 """
 
+import errno
+import io
+import mmap
 import os
 import stat
 import sys
+from typing import Any, BinaryIO
 
 from anel.system import IS_LINUX
 
@@ -16,6 +20,7 @@ else:
     import fcntl
 
 _MOUNTS = "/proc/self/mountinfo"
+_DIRECT_BYTES = 256 * 1024  # In each direct read: a multiple of every sector size.
 
 PRIVATE_FOLDER = 0o700  # The mode of a new folder that holds data, or the hashes of passwords.
 
@@ -55,6 +60,57 @@ if sys.platform == "win32":
 
 else:
     read_at, write_at = os.pread, os.pwrite
+
+
+def open_uncached(path: StrPath) -> BinaryIO:
+    """Open a file for one sequential read from the disk, which neither uses nor fills the cache.
+
+    Only Linux can, and not on every file system. Elsewhere this is an ordinary `open`.
+    """
+    if sys.platform == "linux":
+        try:
+            return io.BufferedReader(_DirectFile(path), _DIRECT_BYTES)
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+    return open(path, "rb")
+
+
+class _DirectFile(io.RawIOBase):
+    """Reads with O_DIRECT, which demands aligned memory, offsets and sizes."""
+
+    def __init__(self, path: StrPath) -> None:
+        assert sys.platform == "linux"
+        self._descriptor = -1  # For `close`, which also runs if the next line fails.
+        self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECT)
+        self._aligned = mmap.mmap(-1, _DIRECT_BYTES)
+        self._left_bytes = os.fstat(self._descriptor).st_size
+        self._unread = memoryview(b"")
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, target: Any) -> int:
+        assert sys.platform == "linux"
+        if not self._unread and self._left_bytes > 0:
+            size = os.readv(self._descriptor, [self._aligned])
+            self._left_bytes -= _DIRECT_BYTES  # The offset is not aligned after the last read.
+            self._unread = memoryview(self._aligned)[:size]
+        size = min(len(target), len(self._unread))
+        target[:size], self._unread = self._unread[:size], self._unread[size:]
+        return size
+
+    def close(self) -> None:
+        if not self.closed and self._descriptor >= 0:
+            os.close(self._descriptor)
+        super().close()
+
+
+def drop_cached(path: StrPath) -> None:
+    """Make the next read of a file reach the disk, if the system can. Unwritten pages stay."""
+    if sys.platform == "linux":
+        with open(path, "rb", buffering=0) as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def duplicate_above(descriptor: int, lowest: int) -> int:

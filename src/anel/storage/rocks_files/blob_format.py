@@ -3,22 +3,34 @@
 ::
 
     blob file = header(30) record* footer(32)
-    record    = key size(8) value size(8) expiry(8) checksums(8) key value
+    record    = key size(8) value size(8) expiry(8) their crc(4) crc of the rest(4) key value
+    footer    = magic(4) count(8) expiries(16) their crc(4)
     value     = plain size(varint) LZ4 block
 
 Source: RocksDB 9.8 (db/blob/blob_log_format.h, util/compression.h).
 """
 
 import os
+import re
 from collections.abc import Iterator
 from struct import Struct
 from typing import BinaryIO, NamedTuple
 
 import lz4.block
 
+from anel.storage.rocks_files.log_format import masked_crc32c
+
 _HEADER_BYTES, _FOOTER_BYTES = 30, 32
+FRAME_BYTES = _HEADER_BYTES + _FOOTER_BYTES  # RocksDB leaves them out of a file's size.
+# The header has no checksum: magic, version, column family, no expiry, any compression.
+_HEADER = re.compile(rb"7\x8f\$\x00\x01\x00{3}[\x00\x01]\x00{4}[\x00-\x07]\x00{16}")
 _RECORD = Struct("<QQ16x")
+_CRC_BYTES = 4
 _VARINT_BYTES_MAX = 4  # For 256 MiB, which no value reaches.
+
+
+class BrokenFileError(Exception):
+    """A blob file is damaged outside its keys and values."""
 
 
 class BlobRecord(NamedTuple):
@@ -40,6 +52,32 @@ def blob_records(file: BinaryIO) -> Iterator[BlobRecord]:
             return
         yield BlobRecord(start, key, key + key_bytes, end)
         start = end
+
+
+def bad_keys(file: BinaryIO, size_bytes: int) -> Iterator[bytes]:
+    """Read a file from its start to its end, and yield the keys of the records that are damaged.
+
+    Raises:
+        BrokenFileError: Some other part of it is.
+    """
+    if not _HEADER.fullmatch(file.read(_HEADER_BYTES)):
+        raise BrokenFileError
+    left_bytes = size_bytes - FRAME_BYTES
+    while left_bytes > 0:
+        head = file.read(_RECORD.size)
+        if len(head) < _RECORD.size or not _has_crc(head[:-8], head[-8:-_CRC_BYTES]):
+            raise BrokenFileError
+        key_bytes, value_bytes = _RECORD.unpack(head)
+        if not _has_crc(rest := file.read(key_bytes + value_bytes), head[-_CRC_BYTES:]):
+            yield rest[:key_bytes]
+        left_bytes -= _RECORD.size + key_bytes + value_bytes
+    footer = file.read(_FOOTER_BYTES)
+    if not _has_crc(footer[:-_CRC_BYTES], footer[-_CRC_BYTES:]):
+        raise BrokenFileError
+
+
+def _has_crc(data: bytes, crc: bytes) -> bool:
+    return masked_crc32c(data).to_bytes(_CRC_BYTES, "little") == crc
 
 
 def read_blob(file: BinaryIO, record: BlobRecord) -> tuple[bytes, bytes | None]:

@@ -5,7 +5,7 @@
     live/parity/NUMBER      xor(16 KiB) crc32c(4)*      of the table's stripes
 
 Without it, nothing tells which keys a bad block had, so the older rows beneath that block are in
-doubt too. A node never reads these files, and writes those that are missing.
+doubt too. A node writes the files that are missing, and its scrub compares the tables with them.
 
 Source: decision 0146.
 """
@@ -15,7 +15,10 @@ import logging
 import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial, reduce
+from operator import xor as xor_of
 from pathlib import Path
+from typing import BinaryIO
 
 from anel.limits import KIB
 from anel.storage.layout.file_names import DATABASE, PARITY
@@ -62,6 +65,10 @@ def _parity_of(table: Path, overdue_s: float) -> bytes | None:
                 xor ^= int.from_bytes(stripe, "little")
                 crcs.append(_crc(stripe))
                 end = end[-len(MAGIC) :] + stripe[-len(MAGIC) :]
+            file.seek(0)
+            # Otherwise one bad read would make the scrub take a sound table for damaged.
+            if _crcs_in(file) != b"".join(crcs):
+                return None
     except OSError as error:
         if error.errno != errno.EIO:
             raise
@@ -72,6 +79,44 @@ def _parity_of(table: Path, overdue_s: float) -> bytes | None:
             return None
     _log.warning("%s gets no parity, because it cannot be read to its end", table)
     return b""
+
+
+def differs_from_parity(table: Path, file: BinaryIO, size_bytes: int) -> bool:
+    """Read a table's file, and return whether it has changed since it got its parity.
+
+    A parity that is damaged itself is removed, so that it is written again.
+    """
+    crcs, path = _crcs_in(file), table.parent.with_name(PARITY) / table.stem
+    try:
+        parity = path.read_bytes()
+    except FileNotFoundError:
+        return False
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        parity = b""
+    if _is_sound(parity, size_bytes):
+        return crcs != parity[STRIPE_BYTES:]
+    path.unlink(missing_ok=True)
+    return False
+
+
+def _is_sound(parity: bytes, table_bytes: int) -> bool:
+    """Check a parity against itself: the CRC of an XOR follows from the CRCs of its operands."""
+    import google_crc32c  # Not at the start of a node.
+
+    count = -(-table_bytes // STRIPE_BYTES)
+    if not count or len(parity) != STRIPE_BYTES + count * _CRC_BYTES:
+        return False
+    places = range(STRIPE_BYTES, len(parity), _CRC_BYTES)
+    crcs = [int.from_bytes(parity[at : at + _CRC_BYTES]) for at in places]
+    crcs[-1] = google_crc32c.extend(crcs[-1], bytes(-table_bytes % STRIPE_BYTES))
+    offset = 0 if count % 2 else crc_of(bytes(STRIPE_BYTES))
+    return reduce(xor_of, crcs, offset) == crc_of(parity[:STRIPE_BYTES])
+
+
+def _crcs_in(file: BinaryIO) -> bytes:
+    return b"".join(map(_crc, iter(partial(file.read, STRIPE_BYTES), b"")))
 
 
 def rebuilt(table: Path) -> bytes | None:

@@ -1,0 +1,103 @@
+"""Verifies a database's files by reading them whole. Every function blocks.
+
+An sstable is compared with the checksums in its parity, because RocksDB offers no read that passes
+its cache. A blob file has checksums of its own.
+"""
+
+import errno
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from anel.limits import KIB, MIB
+from anel.storage.integrity.triage import Condition
+from anel.storage.rocks_files.blob_format import BrokenFileError, bad_keys
+from anel.storage.rocks_files.parity import differs_from_parity
+from anel.system.files import drop_cached, open_uncached, read_at
+
+_CHUNK_BYTES = 256 * KIB
+_WITNESSES = 4  # The other files that tell a bad sector from a failing disk.
+
+
+class Flaws(NamedTuple):
+    """What is wrong with a file.
+
+    Attributes:
+        keys: The keys of the bad values in a blob file. They do no harm if they are obsolete.
+    """
+
+    is_corrupt: bool = False
+    keys: tuple[bytes, ...] = ()
+
+
+def flaws_of(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
+    """Read a file, and repeat that past the kernel's cache if it seems bad.
+
+    Args:
+        size_bytes: The size that it should have; None for a file that still grows.
+
+    Raises:
+        OSError: The file is missing, or cannot be read.
+    """
+    with suppress(OSError):  # The second read raises it, unless it has passed.
+        if not any(flaws := _read(path, size_bytes, is_uncached=is_uncached)):
+            return flaws
+    drop_cached(path)  # From now on, RocksDB too reads what the disk has.
+    return _read(path, size_bytes, is_uncached=False)
+
+
+def _read(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
+    with open_uncached(path) if is_uncached else path.open("rb") as file:
+        if size_bytes is None:
+            while file.read(_CHUNK_BYTES):
+                pass
+            return Flaws()
+        if path.stat().st_size != size_bytes:
+            return Flaws(is_corrupt=True)
+        if path.suffix == ".sst":
+            return Flaws(differs_from_parity(path, file, size_bytes))
+        try:
+            return Flaws(keys=tuple(bad_keys(file, size_bytes)))
+        except BrokenFileError:
+            return Flaws(is_corrupt=True)
+
+
+def condition_of(database: Path, name: str) -> Condition:
+    """Examine a file that is in doubt, and if it cannot be read, some others."""
+    path = database / name
+    if name and _can_read(path, 1 << 62):
+        with suppress(OSError):  # It is gone, or the next examination finds that error.
+            size_bytes = path.stat().st_size if path.suffix == ".sst" else None
+            if flaws_of(path, size_bytes, is_uncached=False).is_corrupt:
+                return Condition.CORRUPT
+        return Condition.READABLE
+    try:
+        others = [_can_read(other, MIB) for other in _witnesses(database, path)]
+    except OSError:
+        return Condition.DISK_DOWN
+    if not name and any(others):
+        return Condition.READABLE  # Nothing can be held against the store.
+    if all(others):
+        return Condition.UNREADABLE
+    return Condition.DISK_FAILING if any(others) else Condition.DISK_DOWN
+
+
+def _witnesses(database: Path, suspect: Path) -> Iterator[Path]:
+    """Choose files that do not change, since the kernel keeps unwritten pages in any case."""
+    tables = [each for each in sorted(database.glob("*.sst")) if each != suspect]
+    settings = database / "CURRENT", database / "IDENTITY"
+    yield from (each for each in (*tables[:_WITNESSES], *settings) if each != suspect)
+
+
+def _can_read(path: Path, bytes_max: int) -> bool:
+    """Read a file from the disk as RocksDB does. One that a compaction has removed counts too."""
+    try:
+        drop_cached(path)
+        with path.open("rb", buffering=0) as file:
+            at = 0
+            while at < bytes_max and (chunk := read_at(file.fileno(), _CHUNK_BYTES, at)):
+                at += len(chunk)
+    except OSError as error:
+        return error.errno == errno.ENOENT
+    return True

@@ -1,0 +1,216 @@
+"""Decides what a failed read of the database costs: nothing, a restart, or the whole store.
+
+::
+
+    a read fails            it is repeated past the caches, and nobody notices if that works
+    bad bytes again         damage: the store is set aside
+    EIO again               the store halts, and the node restarts on it as after a crash
+    a compaction fails      the store halts too; bad bytes are damage once a fresh read finds them
+    EIO lasts               damage, if the other files can be read and replicas can refill the store
+
+A halted store takes no write and reports no fsync. Whatever its caller made of the failed read
+therefore never reaches the disk. A caller that only read can `dismiss` the failure instead.
+
+Source: CORRECTNESS 6; decision 0153.
+"""
+
+import logging
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import Protocol, TypeVar, TypeVarTuple
+
+from anel.errors import CorruptData
+from anel.storage.commit import GroupCommit
+from anel.storage.integrity.failures import Failure, Symptom, failure_in
+from anel.storage.integrity.notes import Cause, DamageNote
+
+_S = 1_000_000_000
+# Longer than a network volume takes to fail over, and long enough for every peer to hear of it.
+LASTING_NS = 120 * _S
+_EXAMINE_PERIOD_NS = 2 * _S
+_DOUBT_NS = 3_600 * _S  # A compaction that has met bad bytes is repeated well within this time.
+_PAUSE_S_MIN, _PAUSE_S_MAX = 0.1, 5.0
+
+_log = logging.getLogger("anel.storage")
+
+T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
+
+
+class Condition(Enum):
+    """What a fresh read of a whole file finds."""
+
+    READABLE = auto()  # Or a compaction has replaced it.
+    CORRUPT = auto()
+    UNREADABLE = auto()  # But the store's other files can be read.
+    DISK_FAILING = auto()  # Some of those cannot be read either.
+    DISK_DOWN = auto()  # None of them can.
+
+
+class _Store(Protocol):
+    commit: GroupCommit
+    found_corrupt: bool
+    is_halted: bool
+
+    def distrust(self, note: DamageNote) -> None: ...
+    def fault(self, error: Exception) -> Exception: ...
+    def drop_cached(self, file: str) -> None: ...
+    def examine(self, file: str, done: Callable[[Condition], None]) -> None: ...
+
+
+class Triage:
+    """The evidence against one node's store. It outlives restarts within the process.
+
+    Attributes:
+        unreadable: The I/O error that has not passed yet, if any.
+        is_lasting: Only that file has been unreadable, for so long that it counts as a bad sector.
+    """
+
+    def __init__(self, now_ns: Callable[[], int]) -> None:
+        self._now_ns = now_ns
+        self.unreadable: Failure | None = None
+        self._failed_ns = self._due_ns = 0
+        self._isolated_ns: int | None = None  # Since when that file alone has been unreadable.
+        self.is_lasting = self._is_examining = False
+        # Bad bytes that a compaction has met since the store was opened, and before that.
+        self._new_doubt: Failure | None = None
+        self._old_doubt: Failure | None = None
+        self._doubted_ns = 0
+
+    def attach(self, store: _Store) -> None:
+        """Begin to watch a store that has just been opened."""
+        self._store = store
+        self._is_examining, self._due_ns = False, 0
+        self._old_doubt, self._new_doubt = self._new_doubt or self._old_doubt, None
+        if (doubt := self._old_doubt) is not None:
+            store.drop_cached(doubt.file)
+
+    @property
+    def pause_s(self) -> float:
+        """How long the node waits before it opens its store again: longer, the longer that fails."""
+        failing_s = (self._now_ns() - self._failed_ns) / _S if self.unreadable else 0
+        return min(max(failing_s / 4, _PAUSE_S_MIN), _PAUSE_S_MAX)
+
+    # Failed reads.
+
+    def reread(self, error: Exception, read: Callable[[*Ts], T], *args: *Ts) -> T:
+        """Repeat a read that has raised `error`, and return its result.
+
+        Raises:
+            CorruptData: It has failed again, so the store is damaged or halted.
+            DiskFailed: It has failed for a reason that says nothing about the files.
+        """
+        store = self._store
+        if (first := failure_in(_without_frames(error))) is None:
+            raise store.fault(error) from error
+        store.drop_cached(first.file)
+        try:
+            found = read(*args)
+        except Exception as again:
+            if (second := failure_in(_without_frames(again))) is None:
+                raise store.fault(again) from again
+            if first.symptom is second.symptom is Symptom.BAD_BYTES:
+                raise self.confirm(second.text) from again
+            if (
+                store.is_halted
+            ):  # So that dismissing this failure does not dismiss an earlier one.
+                store.commit.close()
+            raise self._halt(second) from again
+        _log.warning("a read has failed, and worked when it was repeated: %s", first.text)
+        return found
+
+    def judge(self, failure: Failure) -> CorruptData:
+        """Return the error for a failed read that cannot be repeated, such as a compaction's.
+
+        RocksDB answers every later write with it, so it counts once for each opening of the store.
+        """
+        if failure.symptom is Symptom.BAD_BYTES:
+            doubt = self._old_doubt
+            if doubt is not None and doubt.file == failure.file:
+                return self.confirm(failure.text)
+            self._new_doubt, self._doubted_ns = failure, self._now_ns()
+        self._store.commit.close()
+        return self._halt(failure)
+
+    def confirm(self, damage: str) -> CorruptData:
+        """Give up the store, because two reads have found bad bytes."""
+        self._new_doubt = self._old_doubt = None
+        self._store.distrust(DamageNote(Cause.CORRUPT, damage))
+        return CorruptData(f"{damage}; the node sets its store aside, see `anel status`")
+
+    def dismiss(self) -> None:
+        """Keep the store running after a failed read. The caller must have changed nothing."""
+        if not self._store.commit.is_closed:
+            self._store.is_halted = False
+
+    def refusal(self) -> CorruptData:
+        """Return the error for a write to a halted store, which then stays halted."""
+        self._store.commit.close()
+        return CorruptData("a read of the store has failed, so the node restarts")
+
+    def _halt(self, failure: Failure) -> CorruptData:
+        self._store.is_halted = True
+        if failure.symptom is Symptom.IO_ERROR:
+            self.suspect(failure)
+        return CorruptData(f"{failure.text}; the node keeps its store, see `anel status`")
+
+    # I/O errors that may last.
+
+    def suspect(self, failure: Failure) -> None:
+        """Note an I/O error. One file is watched at a time; a later read finds any other again."""
+        if self.unreadable is None:
+            self.unreadable, self._failed_ns, self._due_ns = failure, self._now_ns(), 0
+            _log.error("%s; the node keeps its store, and tries again", failure.text)
+
+    def work(self) -> None:
+        """Read the files that are in doubt again, every few seconds."""
+        now_ns = self._now_ns()
+        if now_ns - self._doubted_ns > _DOUBT_NS:
+            self._old_doubt = None
+        failure = self.unreadable or self._old_doubt
+        if failure is None or self._is_examining or now_ns < self._due_ns:
+            return
+        store, self._is_examining = self._store, True
+
+        def examined(condition: Condition) -> None:
+            if store is not self._store or store.commit.is_closed:
+                return
+            self._is_examining, self._due_ns = False, self._now_ns() + _EXAMINE_PERIOD_NS
+            if condition is Condition.CORRUPT:
+                self.confirm(f"{failure.file} fails its checksum")
+            elif failure is self.unreadable:
+                self.observe(condition)
+            else:  # Once is enough, since the compaction and the scrub read it too.
+                self._due_ns = self._doubted_ns + _DOUBT_NS
+
+        store.examine(failure.file, examined)
+
+    def observe(self, condition: Condition) -> None:
+        """Note what a fresh read of the unreadable file has found."""
+        now_ns = self._now_ns()
+        if condition is not Condition.UNREADABLE:
+            self._isolated_ns = None
+        elif self._isolated_ns is None:
+            self._isolated_ns = now_ns
+        self.is_lasting = (
+            self._isolated_ns is not None and now_ns - self._isolated_ns >= LASTING_NS
+        )
+        if condition in (Condition.READABLE, Condition.CORRUPT):
+            self.unreadable = None
+            _log.info("the store can be read again")
+
+    def verdict(self, *, can_be_refilled: bool) -> DamageNote | None:
+        """Return the reason to set the store aside for an I/O error, if that is due now.
+
+        Args:
+            can_be_refilled: Live, undamaged replicas hold all the node's ranges.
+        """
+        if self.unreadable is None or not (self.is_lasting and can_be_refilled):
+            return None
+        self._isolated_ns, self.is_lasting = None, False
+        return DamageNote(Cause.CORRUPT, self.unreadable.text)
+
+
+def _without_frames(error: Exception) -> Exception:
+    """Drop an error's traceback, whose iterators would keep the database open after its close."""
+    return error.with_traceback(None)
