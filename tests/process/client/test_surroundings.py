@@ -13,6 +13,7 @@ import pytest
 import redis
 
 from anel.testing import cluster
+from tests.clients.kit.installing import install
 from tests.process.kit.waiting import HANG_SECONDS
 
 HERE = Path(__file__).parent
@@ -45,15 +46,30 @@ def url():
         yield url
 
 
+@pytest.fixture(scope="module")
+def with_libraries(tmp_path_factory):
+    """The variables with which a program finds gevent, eventlet and gunicorn."""
+    folder = tmp_path_factory.mktemp("libraries")
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", "."]
+    install([*pip, "-r", str(HERE / "requirements.txt")], folder)
+    return {**os.environ, "PYTHONPATH": str(folder)}
+
+
 @pytest.mark.parametrize(("surrounding", "kind"), CASES)
-def test_each_worker_reads_its_own_value(url, surrounding, kind):
+def test_each_worker_reads_its_own_value(url, surrounding, kind, request):
+    is_green = surrounding in {"gevent", "eventlet"}
+    env = request.getfixturevalue("with_libraries") if is_green else None
     program = [sys.executable, str(HERE / "surroundings.py"), surrounding, kind, url]
-    ran = subprocess.run(program, capture_output=True, text=True, timeout=3 * HANG_SECONDS)
+    ran = subprocess.run(
+        program, env=env, capture_output=True, text=True, timeout=3 * HANG_SECONDS
+    )
     assert (ran.returncode, ran.stdout) == (0, "done\n"), ran.stderr
 
 
 @FORKS
-def test_the_workers_of_a_preloading_gunicorn_give_each_user_their_own_value(url, tmp_path):
+def test_the_workers_of_a_preloading_gunicorn_give_each_user_their_own_value(
+    url, with_libraries, tmp_path
+):
     workers = set()
 
     def visit(user):
@@ -70,7 +86,7 @@ def test_the_workers_of_a_preloading_gunicorn_give_each_user_their_own_value(url
         options = ["--preload", "--workers", "4", "--bind", f"fd://{listener.fileno()}"]
         server = subprocess.Popen(
             [sys.executable, "-m", "gunicorn", *options, "--pythonpath", str(HERE), "web_app"],
-            env={**os.environ, "RING_URL": url, "HOME": str(tmp_path)},
+            env={**with_libraries, "RING_URL": url, "HOME": str(tmp_path)},
             cwd=tmp_path,
             pass_fds=[listener.fileno()],
         )
