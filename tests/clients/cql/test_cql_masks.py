@@ -1,11 +1,15 @@
 """Whoever lacks UNMASK never reads a masked value, and a view has the rights of its table."""
 
+from contextlib import closing
+
 import pytest
 from cassandra import Unauthorized
 from cassandra.auth import PlainTextAuthProvider
+from confluent_kafka import Consumer, KafkaError, TopicPartition
 
 from anel import testing
 from tests.clients.kit.cql_target import of_ring
+from tests.process.kit.waiting import HANG_SECONDS
 
 SETUP = (
     "CREATE KEYSPACE m WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
@@ -96,3 +100,40 @@ def test_the_driver_reads_views_from_the_schema(sessions) -> None:
     keyspace = sessions[0].cluster.metadata.keyspaces["m"]
     view = keyspace.tables["t"].views["by_town"]
     assert [column.name for column in view.partition_key] == ["town"]
+
+
+@pytest.mark.parametrize("drop", ["DROP card", "DROP card USING TIMESTAMP 1"])
+def test_a_table_remembers_a_masked_column_that_was_dropped_and_added_again(drop):
+    with testing.cluster(1, store="memory", roles={"root": "root"}) as ring:
+        with of_ring(ring).session(auth_provider=PlainTextAuthProvider("root", "root")) as root:
+            for statement in (
+                SETUP[0],
+                "CREATE TABLE m.t (k int PRIMARY KEY, card text MASKED WITH DEFAULT)"
+                " WITH serial = true AND change_topic = true",
+                "INSERT INTO m.t (k, card) VALUES (1, 'clear')",
+                "CREATE ROLE ana WITH LOGIN = true AND PASSWORD = 'ana'",
+                "GRANT SELECT ON ALL KEYSPACES TO ana",
+            ):
+                root.execute(statement)
+            for change in (drop, "ADD card text", "DROP card"):
+                root.execute(f"ALTER TABLE m.t {change}")
+                assert (
+                    first_record(ring, "ana").error().code()
+                    == KafkaError.TOPIC_AUTHORIZATION_FAILED
+                )
+        assert b"clear" in first_record(ring, "root").value()
+
+
+def first_record(ring, role):
+    settings = {
+        "bootstrap.servers": "{}:{}".format(*ring.nodes[0].address("kafka")),
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": role,
+        "sasl.password": role,
+        "group.id": "g",
+        "enable.auto.commit": False,
+    }
+    with closing(Consumer(settings)) as consumer:
+        consumer.assign([TopicPartition("table.m.t", 0, 0)])
+        return consumer.poll(HANG_SECONDS)

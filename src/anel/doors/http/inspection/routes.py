@@ -158,7 +158,8 @@ class Inspection:
         resource = table_path(keyspace, name)
         defined = self._host.backend.table(keyspace, name)
         needed = [Permission.SELECT]
-        if defined is not None and defined.masks:  # Copies are shown as they are stored.
+        # Copies are shown as they are stored, with the cells of dropped columns.
+        if defined is not None and (defined.masks or defined.mask_dropped_at):
             needed.append(Permission.UNMASK)
         for permission in needed:
             if not who.may(permission, resource):

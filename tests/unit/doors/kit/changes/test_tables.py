@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from anel.data.schema.keyspace import Table
 from anel.doors.kafka.topics.table_topics import TableTopics
-from anel.doors.kit.changes.outbox import Stream
+from anel.doors.kit.changes.outbox import RETENTION_MS, Stream
 from anel.doors.kit.changes.tables import CHANGE_TOPIC, streamed
 from anel.security.permissions import Permission, table_path
 
@@ -32,13 +32,25 @@ def test_only_an_enabled_stream_counts_under_the_name_that_clients_know():
         assert streamed(table) is None
 
 
-def test_a_reader_of_the_topic_must_be_allowed_to_see_the_table_in_the_clear():
-    def needs(table):
-        schema = SimpleNamespace(keyspaces=lambda: [SimpleNamespace(tables=[table])])
-        topics = TableTopics(SimpleNamespace(backend=SimpleNamespace(schema=schema)))
-        return topics.needs(topics.all()["table.shop.orders"])
-
+def needs_unmask(table, now_ms=0):
+    schema = SimpleNamespace(keyspaces=lambda: [SimpleNamespace(tables=[table])])
+    backend = SimpleNamespace(schema=schema, now_ms=lambda: now_ms)
+    topics = TableTopics(SimpleNamespace(backend=backend))
+    select, *more = topics.needs(topics.all()["table.shop.orders"])
     path = table_path("shop", "orders")
-    assert needs(cql_table(STREAM)) == [(Permission.SELECT, path)]
-    masked = cql_table(STREAM, masks={"card": object()})
-    assert needs(masked) == [(Permission.SELECT, path), (Permission.UNMASK, path)]
+    assert select == (Permission.SELECT, path)
+    return more == [(Permission.UNMASK, path)]
+
+
+def test_a_reader_of_the_topic_must_be_allowed_to_see_the_table_in_the_clear():
+    assert not needs_unmask(cql_table(STREAM))
+    assert needs_unmask(cql_table(STREAM, masks={"card": object()}))
+
+
+def test_a_dropped_mask_counts_for_as_long_as_the_topic_may_hold_its_values():
+    dropped = cql_table(STREAM, mask_dropped_at=2_000_000)
+    assert needs_unmask(dropped, 2_000 + RETENTION_MS)
+    assert not needs_unmask(dropped, 2_000 + 2 * RETENTION_MS)
+    assert not needs_unmask(
+        cql_table(replace(STREAM, enabled_ms=9_000), mask_dropped_at=2_000_000)
+    )
