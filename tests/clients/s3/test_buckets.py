@@ -177,3 +177,9 @@ def test_a_lifecycle_rule_without_an_id_is_given_one(s3, bucket):
     first, second = s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
     assert first["ID"] != second["ID"]
     assert s3.put_object(Bucket=bucket, Key="a")["Expiration"].endswith(f'"{first["ID"]}"')
+
+
+def test_minios_call_to_listen_for_events_is_refused_by_name(s3, bucket):
+    url = f"{s3.meta.endpoint_url}/{bucket}?events=s3:ObjectCreated:*&ping=1"
+    answer = send("GET", url)
+    assert (answer.status, answer.code) == (501, "NotImplemented")

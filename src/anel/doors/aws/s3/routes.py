@@ -92,6 +92,7 @@ _COPIES = {
 _NOT_BUILT = (
     *("abac", "annotation", "default-storage-class", "legal-hold", "metadataConfiguration"),
     *("metadataTable", "part", "renameObject", "restore", "retention", "select", "session"),
+    "events",  # MinIO's ListenBucketNotification.
 )
 SUBRESOURCES = frozenset(name for _, _, name in ROUTES if name).union(_NOT_BUILT)
 OPERATIONS = {
@@ -112,7 +113,7 @@ def route(
 ) -> Operation:
     if method == "OPTIONS":
         return PREFLIGHT
-    if method == "GET" and not (bucket or key):
+    if method == "GET" and not (bucket or key or "events" in query):
         return LIST_BUCKETS
     # A write to a subresource that AWS adds later must not overwrite or delete the object.
     is_read = method in ("GET", "HEAD")
