@@ -1,8 +1,9 @@
-"""WATCH notices a key that came and went, even if a purge has removed its tombstone."""
+"""WATCH notices a key that came and went, even if a purge or a flush has removed its tombstone."""
 
 import pytest
 
 from tests.kit.passing import HEAL_S, PassingRing
+from tests.kit.redis_doors import Doors
 
 TRANSACTION = "MULTI", "SET result 1", "EXEC"
 
@@ -28,6 +29,8 @@ def test_exec_fails_after_a_set_and_a_del_that_were_purged(is_passed: bool) -> N
     ring.ask(other, "WATCH kept")
     ring.ask(0, "SET lock 1", "DEL lock")
     purge(ring)
+    if not is_passed:  # While the leader still has the tombstone, EXEC sees another version.
+        ring.until(lambda: ring.rows(2) == 2)
     ring.ask(misled, "WATCH another")
     ring.ask(late, "WATCH lock")
     ring.ask(other, "WATCH lock")
@@ -53,3 +56,14 @@ def test_a_long_watch_of_an_absent_key_holds_while_nothing_is_purged() -> None:
     ring.ask(client, "WATCH lock")
     ring.world.run(15_000)
     assert ring.ask(client, *TRANSACTION) == ["OK"]
+
+
+@pytest.mark.parametrize("flush", ["FLUSHDB", "FLUSHALL"])
+@pytest.mark.parametrize("database", [0, 1])
+def test_exec_fails_after_a_set_and_a_flush(flush: str, database: int) -> None:
+    ring = Doors()
+    watcher = ring.connect(1, database)
+    ring.ask(watcher, "WATCH lock")
+    ring.ask(ring.connect(0, database), "SET lock 1", flush)
+    assert ring.ask(watcher, *TRANSACTION) is None
+    assert ring.ask(watcher, flush, "WATCH lock", *TRANSACTION) == ["OK"]

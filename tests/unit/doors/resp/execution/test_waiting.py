@@ -58,8 +58,9 @@ def test_a_client_that_left_takes_nothing() -> None:
 def test_a_pop_that_finds_an_element_sets_no_timer_and_asks_nobody() -> None:
     client = FakeConnection()
     client.send(b"RPUSH k a")
+    before = list(client.node.timers)
     assert client.send(b"BRPOP k 10") == POPPED % b"a"
-    assert not client.node.timers
+    assert client.node.timers == before
     assert not client.door.watches.subscribers
 
 
