@@ -17,7 +17,10 @@ XOR then shows that the answer is incomplete, and the peer is asked again with o
 the hashes. This matters because a node that purges or hands over a range does not compare
 again.
 
-Source: CORRECTNESS 7 and 12.
+Large parts are compared by the hashes in their stubs, unless the asker wants the peer to read its
+files. A damaged file is then a part that the peer lacks.
+
+Source: CORRECTNESS 7, 12 and 21.
 """
 
 from collections.abc import Iterable, Sequence
@@ -55,6 +58,7 @@ class HeldRows(Struct, array_like=True, frozen=True):
         xor: The XOR of the hashes of all the asker's records, or empty if `digests` is used.
         digests: DIGEST_SIZE bytes of each record's hash, in key order.
         part: The offset of those bytes within each record's hash.
+        reads_files: The peer must read its part files. Release 0.8 would ignore this.
     """
 
     epoch: int
@@ -65,6 +69,7 @@ class HeldRows(Struct, array_like=True, frozen=True):
     xor: Annotated[bytes, Meta(max_length=_HASH_SIZE)]
     digests: Annotated[bytes, Meta(max_length=DIGEST_SIZE * RANGE_RECORDS_MAX)]
     part: Annotated[int, Meta(ge=0, le=_PART_MAX)] = 0
+    reads_files: bool = False
 
 
 class Lacking(Struct, array_like=True, frozen=True):
@@ -128,12 +133,20 @@ def _found(services: RepairServices, peer: NodeId, question: HeldRows) -> Lackin
 
 
 def _looked(services: RepairServices, question: HeldRows) -> Lacking:
-    start, end = question.start, question.end
+    store, start, end = services.store, question.start, question.end
+    size_bytes = RANGE_BYTES_MAX if question.xor else services.pace.portion_bytes
+    records, more = store.outline(
+        start, end, RANGE_RECORDS_MAX, min(RANGE_BYTES_MAX, size_bytes)
+    )
+    resume = records[-1][0] + b"\0" if more else end
+    if question.reads_files:
+        services.pace.charge(whole_bytes(records))
+        store.parts.drop_cached(records)
+        records = store.filled(records)
     if question.xor:
-        return _sum_compared(_page(services, start, end), question)
-    size_bytes = min(RANGE_BYTES_MAX, services.pace.portion_bytes)
-    store = services.store
-    return _compared(store, store.outline(start, end, RANGE_RECORDS_MAX, size_bytes), question)
+        is_equal = not more and _xor_of(records) == question.xor
+        return Lacking(ComparisonStatus.COMPARED, end if is_equal else start)
+    return _compared(store, records, resume, question)
 
 
 def _verdict_on(services: RepairServices, peer: NodeId, question: HeldRows) -> ComparisonStatus:
@@ -158,25 +171,19 @@ def _page(services: RepairServices, start: bytes, end: bytes) -> Page:
     return services.store.outline(start, end, RANGE_RECORDS_MAX, RANGE_BYTES_MAX)
 
 
-def _sum_compared(page: Page, question: HeldRows) -> Lacking:
-    is_equal = not page.more and _xor_of(page.records) == question.xor
-    return Lacking(ComparisonStatus.COMPARED, question.end if is_equal else question.start)
-
-
-def _compared(store: Store, page: Page, question: HeldRows) -> Lacking:
+def _compared(
+    store: Store, records: list[Record], resume: bytes, question: HeldRows
+) -> Lacking:
     data = question.digests
     theirs = [data[at : at + DIGEST_SIZE] for at in range(0, len(data), DIGEST_SIZE)]
-    hashes = _hashes(page.records)
+    hashes = _hashes(records)
     ours = _digests(hashes, question.part)
     known, held = dict.fromkeys(theirs), dict.fromkeys(ours)
     absent = [place for place, digest in enumerate(theirs) if digest not in held]
-    records = [
-        record for digest, record in zip(ours, page.records, strict=True) if digest not in known
-    ]
-    resume = page.records[-1][0] + b"\0" if page.more else question.end
+    unknown = [it for digest, it in zip(ours, records, strict=True) if digest not in known]
     places = Packed(f">{len(absent)}H").pack(*absent)
     return Lacking(
-        ComparisonStatus.COMPARED, resume, store.filled(records), places, _sum_of(hashes)
+        ComparisonStatus.COMPARED, resume, store.filled(unknown), places, _sum_of(hashes)
     )
 
 
@@ -202,16 +209,25 @@ class Finder:
 
     Args:
         table: The table as it was when its leaves were compared.
+        reads_files: The peer counts only those parts whose files it can read.
 
     Attributes:
         asked_bytes: The total size of the requests and replies.
         read_bytes: The total size of the local records that were read.
     """
 
-    def __init__(self, services: RepairServices, peer: NodeId, table: RepairTable) -> None:
+    def __init__(
+        self,
+        services: RepairServices,
+        peer: NodeId,
+        table: RepairTable,
+        *,
+        reads_files: bool = False,
+    ) -> None:
         self._services = services
         self._peer = peer
         self._table = table
+        self._reads_files = reads_files
         self.asked_bytes = self.read_bytes = 0
 
     async def look(self, start: bytes, end: bytes) -> Difference | str:
@@ -258,7 +274,15 @@ class Finder:
     ) -> _Told:
         services, table = self._services, self._table
         question = HeldRows(
-            services.ring.epoch, table.id, table.truncated_at, start, end, whole, digests, part
+            services.ring.epoch,
+            table.id,
+            table.truncated_at,
+            start,
+            end,
+            whole,
+            digests,
+            part,
+            self._reads_files,
         )
         told = await services.ask(
             self._peer,

@@ -5,16 +5,22 @@ of them have, and a write at ONE may exist only here, where it is no longer read
 
     the ring is stable, and a leaf has rows here that now belong to other nodes
         each current replica is compared, and sent what it lacks, until all have it on disk
+        where the range has lost copies, one of them reads its part files, and is sent the bad ones
         the rows and the states of conditional writes are removed here
 
 The removal waits for replicas that are down, except that a passed node neither gets nor gives rows
 of serial tables. A node that is short of space waits only for the live ones, if they are a majority:
-it may hold what a change brought it before that was rolled back.
+it may hold what a change brought it before that was rolled back. Nor does it wait for any reading.
+
+Equal stubs do not show that a replica's files are sound. Where the number of copies stays, a new
+replica has just received them. Release 0.8 cannot be asked to read its files, so beside it this node
+keeps its own.
 
 Source: CORRECTNESS 21, 31 and 33; Cassandra's `nodetool cleanup`, which needs an operator and hands
 nothing over.
 """
 
+import logging
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
@@ -33,6 +39,12 @@ from anel.storage.summary import leaf_bounds
 
 LOOK_MS = 1_000
 TRIES = 10  # Attempts while an owner replies BUSY.
+KEEPS_PARTS = (
+    "{node} keeps the part files of ranges that now have fewer copies, since release 0.8 cannot "
+    "confirm that those copies are sound"
+)
+
+_log = logging.getLogger("anel.repair")
 
 
 class StatesRemover(Protocol):
@@ -49,6 +61,7 @@ class Leftovers(Job):
         is_claimed: Returns whether a Raft group still needs a table's leaves from first to
             last.
         is_short: Returns whether this node is short of disk space.
+        can_ask_for_reads: Returns whether all members know `HeldRows.reads_files`.
 
     Attributes:
         removed: The number of rows removed since the process started.
@@ -60,6 +73,7 @@ class Leftovers(Job):
         states: StatesRemover,
         is_claimed: Callable[[bytes, int, int], bool] = lambda *_: False,
         is_short: Callable[[], bool] = lambda: False,
+        can_ask_for_reads: Callable[[], bool] = lambda: True,
     ) -> None:
         super().__init__("hand over rows", services.env)
         self._services = services
@@ -67,9 +81,13 @@ class Leftovers(Job):
         self._states = states
         self._is_claimed = is_claimed
         self._is_short = is_short
+        self._can_ask_for_reads = can_ask_for_reads
         self._totals = Totals()
-        self.clean_epoch = self._serial_clean_epoch = 0
-        self._has_news = False
+        self.clean_epoch = self._serial_clean_epoch = self._kept_epoch = 0
+        self._has_news = self._has_kept = False
+        self._copies: dict[
+            bytes, int
+        ] = {}  # Of each table with files, when this node was clean.
         self.removed = 0
 
     def start(self) -> None:
@@ -79,7 +97,7 @@ class Leftovers(Job):
     def rows_came(self) -> None:
         """Look for leftovers again, because rows have arrived from a node whose view may be old."""
         self._has_news = True
-        self.clean_epoch = self._serial_clean_epoch = 0
+        self.clean_epoch = self._serial_clean_epoch = self._kept_epoch = 0
 
     @property
     def is_clean(self) -> bool:
@@ -89,12 +107,57 @@ class Leftovers(Job):
     @property
     def is_serial_clean(self) -> bool:
         """Whether it holds none of serial tables; those of others may wait for a passed node."""
-        return self._services.ring.epoch in (self.clean_epoch, self._serial_clean_epoch)
+        return self.has_handed_over or self._serial_clean_epoch == self._services.ring.epoch
+
+    @property
+    def keeps_parts(self) -> bool:
+        """Whether it has handed over everything, but keeps parts because of an earlier release."""
+        return self._kept_epoch == self._services.ring.epoch and not self.is_clean
+
+    @property
+    def has_handed_over(self) -> bool:
+        return self.is_clean or self.keeps_parts
+
+    def unconfirmed_parts(self) -> int:
+        """Count the parts that stay here until a replica has read its own."""
+        services = self._services
+        if not services.ring.is_formed or services.ring.token_map.is_moving or self.is_clean:
+            return 0
+        return sum(
+            sum(summary.records_between(part.leaves.start, part.leaves.stop))
+            for table in self._tables_with_files()
+            for summary in [services.store.summary(table.id)]
+            for part in self._given_up(table)
+            if self._needs_reading(table, part)
+        )
+
+    def _tables_with_files(self) -> list[RepairTable]:
+        return [
+            *filter(None, map(self._services.tables.get, self._services.store.parts.tables))
+        ]
+
+    def _given_up(self, table: RepairTable) -> list[TokenRange]:
+        ranges = self._services.ring.token_map.ranges(table.replication)
+        return [part for part in ranges if self._services.node not in part.replicas]
+
+    def _needs_reading(self, table: RepairTable, part: TokenRange) -> bool:
+        """Return whether a range of parts may have lost copies. After a restart that is unknown."""
+        if table.id not in self._services.store.parts.tables or self._is_short():
+            return False
+        return table.id not in self._copies or len(part.replicas) < self._copies[table.id]
 
     def _is_due(self) -> bool:
+        """Return whether there may be work. While there is none, note the numbers of copies."""
         services = self._services
-        is_stable = not services.ring.token_map.is_moving
-        return is_stable and not services.store.recovering and not self.is_clean
+        if self.is_clean:
+            self._copies = {
+                table.id: len(services.ring.token_map.replicas(0, table.replication))
+                for table in self._tables_with_files()
+            }
+            return False
+        if self.keeps_parts and not (self._can_ask_for_reads() or self._is_short()):
+            return False
+        return not (services.ring.token_map.is_moving or services.store.recovering)
 
     async def _run(self) -> None:
         services = self._services
@@ -106,12 +169,18 @@ class Leftovers(Job):
                 self._serial_clean_epoch = epoch
             elif self._is_short():
                 await self._cleans([table for table in tables if not table.is_serial])
-        elif await self._cleans(tables):
+        elif not await self._cleans(tables):
+            self._kept_epoch = 0
+        elif self._has_kept:
+            _log.warning("%s", KEEPS_PARTS.format(node="this node"))
+            self._kept_epoch = epoch
+        else:
             self.clean_epoch = epoch
 
     async def _cleans(self, tables: list[RepairTable]) -> bool:
         """Clear some tables; return whether they have no leftovers at the present epoch."""
-        epoch, self._has_news = self._services.ring.epoch, False
+        epoch = self._services.ring.epoch
+        self._has_news = self._has_kept = False
         self.waiting_for = await self._look(tables)
         return not (self.waiting_for or self._has_news) and self._services.ring.epoch == epoch
 
@@ -121,9 +190,7 @@ class Leftovers(Job):
         for table in tables:
             if not services.store.summary(table.id).is_complete:
                 return "this node's store to be read to its end"
-            ranges = services.ring.token_map.ranges(table.replication)
-            parts = [part for part in ranges if services.node not in part.replicas]
-            clearings = [partial(self._clear, table, part, epoch) for part in parts]
+            clearings = [partial(self._clear, table, it, epoch) for it in self._given_up(table)]
             obstacles = await gather(self._env, clearings, at_most=RANGES_AT_ONCE)
             missing = missing or next(filter(None, obstacles), "")
             # One table may be waiting for the very space that a later one would free.
@@ -146,6 +213,12 @@ class Leftovers(Job):
                 return missing
             until_ns = self._env.now_ns() + SLICE_NS_MAX
             for span in spans:
+                if self._needs_reading(table, part):
+                    if not self._can_ask_for_reads():
+                        self._has_kept = True
+                        break
+                    if missing := await self._have_read(table, owners[0], span):
+                        return missing
                 has_more = True
                 while has_more:
                     if self._services.ring.epoch != epoch:
@@ -183,6 +256,20 @@ class Leftovers(Job):
         runs = runs_of([leaf for leaf in found.differing if summary.leaf(leaf)])
         if not await exchange.reconcile(*runs):
             return f"node {short(owner)} to take over rows ({exchange.failure})"
+        return ""
+
+    async def _have_read(self, table: RepairTable, owner: NodeId, span: Span) -> str:
+        """Have a replica read its files, and replace the bad ones; return what blocks that."""
+        exchange = Exchange(
+            self._services,
+            self._totals,
+            peer=owner,
+            table=table,
+            way=Way.THERE,
+            reads_files=True,
+        )
+        if not await exchange.reconcile(span):
+            return f"node {short(owner)} to read its part files ({exchange.failure})"
         return ""
 
     async def _compare(

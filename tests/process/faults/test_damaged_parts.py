@@ -1,5 +1,7 @@
 """A damaged or missing part file costs that part, on real processes (CORRECTNESS 35)."""
 
+import shutil
+import time
 from random import Random
 
 import pytest
@@ -116,3 +118,45 @@ def test_a_lone_node_names_what_it_has_lost_until_that_is_deleted_or_written_aga
             clients.http("PUT", "/files/report", body("report"))
             checked(kafka.delete_records("events", 1))
             wait_until(lambda: ring.metric(0, "anel_parts_lost") == 0)
+
+
+def test_a_node_that_loses_its_folder_of_parts_gets_them_back_and_no_client_fails(tmp_path):
+    names = [f"photo{number}" for number in range(by_length(120, 20_000))]
+    with Ring(tmp_path / "data", 3, has_roles=False) as ring, ring.clients(1) as clients:
+        s3, random = upload(clients, names), Random(1)
+        wait_until(lambda: ring.metric(1, "anel_part_files") == len(names))
+        shutil.rmtree(ring.data / "node1/store/live/parts")
+        began, reads = time.monotonic(), 0
+
+        def is_whole():
+            nonlocal reads
+            for name in random.sample(names, 5):
+                assert download(s3, name) == body(name)
+                s3.put_object(**BUCKET, Key="small", Body=name)
+                reads += 1
+            found = ring.metric(1, "anel_parts_damaged_total")
+            return found == len(names) and not ring.metric(1, "anel_parts_lost")
+
+        wait_until(is_whole, within_ms=by_length(120_000, 1_200_000))
+        tell(
+            f"{len(names)} parts came back in {time.monotonic() - began:.0f} s, beside {reads} reads"
+        )
+        assert len(list(ring.data.glob("node1/store/live/parts/*/*.part"))) == len(names)
+        assert not list(ring.data.glob("node*/store/damaged-*"))
+        assert all(each["state"] == "up" for each in ring.status(0)["nodes"])
+
+
+def test_a_node_that_leaves_replaces_bad_copies_and_the_command_names_what_has_none(tmp_path):
+    with Ring(tmp_path / "data", 2, has_roles=False) as ring:
+        with ring.clients() as clients:
+            upload(clients, ["rotten", "lost"])
+        wait_until(lambda: all(ring.metric(it, "anel_part_files") == 2 for it in (0, 1)))
+        for node, name in ((0, "rotten"), (0, "lost"), (1, "lost")):
+            flip(ring, node, name)
+        done = ring._run("leave", 1)
+        tell(done.stderr + done.stdout)
+        assert done.returncode == 0
+        assert "no node has a sound copy of a part of s3://photos/lost" in done.stderr
+        assert "rotten" not in done.stderr
+        with ring.clients() as clients:
+            assert download(client(clients, "s3"), "rotten") == body("rotten")
