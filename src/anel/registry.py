@@ -104,6 +104,8 @@ class Door(NamedTuple):
             dead node gets few hints (`anel.repair.hint_store`).
         part_users: By the KEYSPACE of those tables, MODULE:FUNCTION that names the things which
             need some parts. It takes a `Backend`, and is otherwise an `anel.node.lost_parts.Namer`.
+        part_tables: MODULE:NAME of the `PartTable` of each table of parts, by which a backup's lost
+            parts are derived (`anel.doors.kit.backups.references`).
         replacing_rows: Its KEYSPACEs whose plain writes take the place of larger rows, so that
             no coordinator refuses them for lack of space.
         metrics: The help text of each metric that `OpenDoor.measures` reports, by name. Names
@@ -146,6 +148,7 @@ class Door(NamedTuple):
     size_limits: Mapping[str, Sized] = MappingProxyType({})
     part_users: Mapping[str, str] = MappingProxyType({})
     checks: tuple[str, ...] = ()
+    part_tables: tuple[str, ...] = ()
 
     @property
     def modules(self) -> list[str]:
@@ -272,6 +275,7 @@ register(
         freeing_space=("anel_files.lists",),  # The leases and marks by which parts are swept.
         holding_parts=("anel_files.lists", "anel_files.parts"),
         part_users={"anel_files": "anel.doors.kit.objects.part_users:files_with"},
+        part_tables=("anel.doors.kit.objects.references:FILE_PARTS",),
         views={
             "buckets": View(
                 "Buckets",
@@ -345,6 +349,7 @@ register(
         freeing_space=("anel_s3.lists",),
         holding_parts=("anel_s3.lists", "anel_s3.parts"),
         part_users={"anel_s3": "anel.doors.kit.objects.part_users:objects_with"},
+        part_tables=("anel.doors.kit.objects.references:OBJECT_PARTS",),
         objects=(
             "anel.doors.aws.sqs.restored:QUEUE",  # An event of S3 is dropped without its queue.
             "anel.doors.aws.restored:SNS_TOPIC",
@@ -438,6 +443,7 @@ register(
         ),
         holding_parts=("anel_kafka.log_parts",),
         part_users={"anel_kafka": "anel.doors.kafka.topics.part_users:offsets_in"},
+        part_tables=("anel.doors.kafka.references:LOG_PART_TABLE",),
         replacing_rows=("anel_kafka",),  # The parts of logs.
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",

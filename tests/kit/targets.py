@@ -24,7 +24,17 @@ def name_of(data):
 def add(target, name, *pieces, ring="one", path=_PATH, taken_at=None, losses=()):
     """Add a backup of one file, whose chunks are `pieces`."""
     files = {path: list(map(chunk, pieces))}
-    entry = Entry(name, taken_at or name, "0.4.0", "anel", ring, 1, files, losses=[*losses])
+    entry = Entry(
+        name,
+        taken_at or name,
+        "0.4.0",
+        "anel",
+        ring,
+        1,
+        files,
+        losses=[*losses],
+        lacks_parts_of=[],
+    )
     by_chunk = {chunk(data): data for data in pieces}
     Repository(target).add(entry, lambda piece: by_chunk[piece.chunk])
     return entry

@@ -158,7 +158,7 @@ def fingerprint(database: Path) -> object:
 
 def is_table(name: str) -> bool:
     """Return whether a file of a database is one of those that never change."""
-    return name.endswith(tuple(_FOOTERS))
+    return name.endswith(tuple(_FOOTERS)) and not name.startswith("._")  # A Mac's side file.
 
 
 def _number(name: str) -> int:

@@ -189,7 +189,7 @@ def test_a_prune_says_when_a_bucket_keeps_what_was_deleted(s3, versioning):
         )
     add(target := open_target(f"s3://{bucket}", s3), "1", b"a")
     add(target, "2", b"b")
-    said = pruned_text(Repository(target).prune(Keep(1)))
+    said = pruned_text(Repository(target).prune(Keep(1)), str(target))
     assert ("the bucket keeps versions" in said) == (versioning == "Enabled")
 
 

@@ -127,7 +127,9 @@ def test_a_damaged_node_names_salvage_and_keeps_its_last_whole_backup(project):
     project.inside(f"anel restore backups --backup {whole} --merge")
     assert project.lost_keys() == 0
     project.follow("Clean up", "recover-from-damage")
-    assert json.loads(project.inside(back_up))["removed"] == [whole, later["name"]]
+    assert json.loads(project.inside(back_up))["removed"] == [later["name"]]
+    released = project.inside(f"anel backup release backups {whole} --json")
+    assert json.loads(released)["removed"] == [whole]
 
 
 def test_a_damaged_node_starts_empty_only_once_its_loss_is_accepted(project):

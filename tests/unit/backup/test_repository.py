@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from anel.backup.targets import repository as under_test
-from anel.backup.targets.entries import Entry, Heading, seal
+from anel.backup.targets.entries import Entry, seal
 from anel.backup.targets.repository import Repository
-from anel.backup.targets.retention import Keep, before_losses
+from anel.backup.targets.retention import Keep
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.backup.target_commands import list_backups, verify
@@ -464,19 +464,3 @@ def test_a_local_copy_has_no_backups_to_choose_from(root):
     root.mkdir()
     with pytest.raises(CommandFailed, match="is not a target"):
         content(root, datetime.now(UTC))
-
-
-@pytest.mark.parametrize(
-    ("losses", "kept"),
-    [
-        (["", "", "a", "a"], "1"),
-        (["", "a", "a", "ab", "ab"], "02"),
-        (["", "a", "b"], "01"),
-        (["", "a", ""], "2"),
-        (["a", "a"], ""),
-    ],
-)
-def test_the_last_backup_before_each_recorded_loss_is_kept(losses, kept):
-    backups = [Heading(str(at), str(at), "ring", losses=[*it]) for at, it in enumerate(losses)]
-    other = Heading("9", "9", "another ring")
-    assert before_losses([*backups, other]) == {*kept, "9"}

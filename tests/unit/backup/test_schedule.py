@@ -8,7 +8,8 @@ import pytest
 from anel.backup.node import job
 from anel.backup.node.schedule import Schedule
 from anel.config import Backup, check
-from anel.doors.kit.backups.backup_orders import GoodBackup, backup_text
+from anel.doors.kit.backups.backup_orders import GoodBackup, HeldCount, backup_text
+from anel.doors.kit.backups.held import HeldFor
 from anel.errors import ConfigurationError
 from anel.system import IS_LINUX
 from tests.kit.ring import WholeRing
@@ -93,7 +94,8 @@ def test_a_long_target_and_a_long_error_fit_into_gossip(monkeypatch, letter):
     monkeypatch.setattr(Job, "outcome", lambda _: letter * 4_000)
     site = Site()
     site.run(1)
-    site.schedules[0].record(GoodBackup("1" * 64, target, site.now_s(0) - 60))
+    held = tuple(HeldCount(reason, (1 << 20) - 1, (1 << 53) - 1) for reason in HeldFor)
+    site.schedules[0].record(GoodBackup("1" * 64, target, site.now_s(0) - 60, held))
     site.schedules[0].record(GoodBackup("2", target + "2", site.now_s(0)))
     site.run(10)
     reports = [each.report() for each in site.schedules.values()]

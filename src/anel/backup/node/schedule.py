@@ -107,6 +107,7 @@ class Schedule(Job):
             is_running=any(state.is_running for state in states),
             error=error,
             is_overdue=0 < 2 * interval_s < age_s if is_known else bool(error),
+            held=last.held if last else (),
         )
 
     def stop(self) -> None:
@@ -136,7 +137,7 @@ class Schedule(Job):
                 log.info("backup done target=%s", self._settings.place)
             self._end_backup()
             self._backup, self._own.is_running = None, False
-            self._own.error = _shortened(error)
+            self._own.error = error
             self._own.failed_s = self._node.env.wall_us() / 1e6 if error else 0.0
             self._publish()
 
@@ -170,6 +171,9 @@ class Schedule(Job):
             self.record(last)
 
     def _publish(self) -> None:
+        held = self._own.last.held if self._own.last else ()
+        held_bytes = len(msgspec.json.encode({"held": held})) if held else 0
+        self._own.error = _shortened(self._own.error, _TEXT_BYTES_MAX - held_bytes)
         self._node.membership.update(**{_STATE: msgspec.json.encode(self._own).decode()})
 
     def _last_s(self) -> float:
@@ -185,11 +189,11 @@ class Schedule(Job):
         return max(0, self._node.env.wall_us() / 1e6 - time_s)
 
 
-def _shortened(text: str) -> str:
+def _shortened(text: str, bytes_max: int = _TEXT_BYTES_MAX) -> str:
     """Truncate a text that is too long to gossip, adding a checksum to keep it unique."""
-    if len(msgspec.json.encode(text)) <= _TEXT_BYTES_MAX:
+    if len(msgspec.json.encode(text)) <= bytes_max:
         return text
-    head, tail = text[:_TEXT_BYTES_MAX], f"... ({crc32(text.encode()):08x})"
-    while len(msgspec.json.encode(head + tail)) > _TEXT_BYTES_MAX:
+    head, tail = text[:bytes_max], f"... ({crc32(text.encode()):08x})"
+    while len(msgspec.json.encode(head + tail)) > bytes_max:
         head = head[:-1]
     return head + tail

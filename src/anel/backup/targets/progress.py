@@ -29,10 +29,11 @@ class Step:
         self._doing = doing
         self._reported_s = time.monotonic()
 
-    def report(self, done_bytes: int, total_bytes: int) -> None:
+    def report(self, done_bytes: int, total_bytes: int | None = None) -> None:
         if time.monotonic() - self._reported_s >= _REPORT_S:
             self._reported_s = time.monotonic()
-            tell(f"{self._doing}: {bytes_text(done_bytes)} of {bytes_text(total_bytes)}")
+            total = "" if total_bytes is None else f" of {bytes_text(total_bytes)}"
+            tell(f"{self._doing}: {bytes_text(done_bytes)}{total}")
 
     def run(self, transfer: Callable[[T], int], items: Iterable[T], total_bytes: int) -> None:
         """Call `transfer` on the items in parallel, stopping at the first failure.

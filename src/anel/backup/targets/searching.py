@@ -5,12 +5,10 @@ Source: decision 0111.
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing
 
-from anel.backup.reading.backup_set import BackupSet
 from anel.backup.reading.selection import Selection, holds, selection_of
 from anel.backup.targets.entries import Heading
-from anel.backup.targets.fetching import fetched
+from anel.backup.targets.fetching import opened
 from anel.backup.targets.progress import tell
 from anel.backup.targets.repository import Repository
 from anel.errors import AnelError
@@ -56,10 +54,7 @@ def _search(
         if not missing:
             return
         try:
-            with (
-                fetched(repository, repository.entry(heading.name), on_demand=True) as local,
-                closing(BackupSet(local.folder, local.fetch)) as backup,
-            ):
+            with opened(repository, repository.entry(heading.name)) as backup:
                 held = [
                     each for each in missing if holds(backup, each, int(time.time() * 1000))
                 ]

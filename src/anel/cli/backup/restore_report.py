@@ -28,6 +28,13 @@ def report_text(answer: dict[str, Any], *, is_check: bool) -> str:
         lines.append(f"roles: {roles['held']:,}{advice}")
     if answer["hidden"]:
         lines.append(f"the ring hides some of the backup's data:\n{listed(answer['hidden'])}")
+    if names := answer["lacks_parts_of"]:
+        verb = "would be" if is_check else "are"
+        lines.append(
+            f"these {verb} restored without some of their bytes, which no backup here has; upload "
+            f"them again, or run `anel backup --target TARGET --mend` with another target:\n"
+            + listed(names)
+        )
     paragraphs = [
         _tables_text(answer["tables"]),
         _objects_text(answer["objects"], is_check=is_check),

@@ -15,7 +15,7 @@ from anel.backup.targets.fetching import local_backup
 from anel.backup.targets.progress import tell
 from anel.cli.backup.backup import node_folders
 from anel.cli.backup.restore_report import losses_text
-from anel.cli.failures import EXIT_WELL, CommandFailed
+from anel.cli.failures import EXIT_PARTIAL, EXIT_WELL, CommandFailed
 from anel.cli.screen import emit
 from anel.env import NodeId, short
 from anel.errors import ConfigurationError, UnknownFormat
@@ -24,8 +24,6 @@ from anel.runtime.identity import STORE, identity_in
 from anel.storage.folder import StoreFolder, recorded_format
 from anel.storage.layout.file_names import FORMAT, REPORT, SALVAGING
 from anel.supervisors.data_folder import DataFolder
-
-EXIT_PARTIAL = 3
 
 _PRIVATE = 0o700  # The result holds all data, and the hashes of all passwords.
 _LINES_MAX = 40  # Of losses; about one screen.

@@ -24,6 +24,10 @@ async def offsets_in(backend: Backend, parts: list[bytes]) -> dict[bytes, list[s
             for _, raw in page.rows:
                 part = object_in(raw, Part, 0)
                 if part and (key := by_place.get(place_of(log, part.name))):
-                    offsets = f"offsets {part.first_offset} to {part.last_offset}"
-                    names[key] = [f"{offsets} in partition {number} of Kafka topic {topic}"]
+                    names[key] = [offsets_name(topic, number, part)]
     return names
+
+
+def offsets_name(topic: str, partition: int, part: Part) -> str:
+    offsets = f"offsets {part.first_offset} to {part.last_offset}"
+    return f"{offsets} in partition {partition} of Kafka topic {topic}"

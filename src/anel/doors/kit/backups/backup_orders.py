@@ -14,10 +14,11 @@ have defaults.
 
 import math
 from collections.abc import Iterator
-from typing import Annotated, Protocol, TypeAlias
+from typing import Annotated, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
+from anel.doors.kit.backups.held import HeldFor, held_text
 from anel.limits import BACKUP_CHUNK_BYTES, BACKUP_TEXT_CHARS_MAX
 from anel.printable import duration_text
 
@@ -74,12 +75,21 @@ class Drop(msgspec.Struct, tag_field="do", tag="drop"):
     instant: _Name
 
 
-class GoodBackup(msgspec.Struct, frozen=True, tag_field="do", tag="record"):
+class HeldCount(NamedTuple):
+    """How many backups a prune has kept beyond the retention for one reason."""
+
+    reason: HeldFor
+    backups: Annotated[int, msgspec.Meta(ge=0, lt=1 << 20)]
+    size_bytes: Annotated[int, msgspec.Meta(ge=0, lt=1 << 53)]
+
+
+class GoodBackup(msgspec.Struct, frozen=True, omit_defaults=True, tag_field="do", tag="record"):
     """A backup that is complete in its target. Nodes store and gossip the latest one."""
 
     name: _Name
     target: Annotated[str, msgspec.Meta(max_length=BACKUP_TEXT_CHARS_MAX)]
     taken_s: Annotated[float, msgspec.Meta(ge=0)]
+    held: Annotated[tuple[HeldCount, ...], msgspec.Meta(max_length=len(HeldFor))] = ()
 
 
 Order: TypeAlias = Take | ListFiles | Read | Drop | GoodBackup
@@ -105,6 +115,7 @@ class BackupReport(msgspec.Struct):
         interval_seconds: The time between scheduled backups; 0 without a schedule.
         error: Why the latest scheduled try failed, unless a backup has succeeded since.
         is_overdue: The schedule has missed a whole interval, or has only failed so far.
+        held: What the target kept beyond the retention at the last good backup.
     """
 
     name: str
@@ -114,6 +125,7 @@ class BackupReport(msgspec.Struct):
     is_running: bool
     error: str
     is_overdue: bool
+    held: tuple[HeldCount, ...] = ()
 
 
 def backup_text(report: BackupReport) -> str:
@@ -129,6 +141,14 @@ def backup_text(report: BackupReport) -> str:
     if report.error:
         parts.append(f"the latest try failed: {report.error}")
     return "; ".join(parts)
+
+
+def held_lines(report: BackupReport) -> Iterator[str]:
+    for reason, count, size_bytes in report.held:
+        what = f"{count:,} backup{'s' * (count != 1)}"
+        yield held_text(reason, what, size_bytes, report.target, "BACKUP")
+    if report.held:
+        yield f"`anel backup list {report.target}` names these backups"
 
 
 def backup_measures(report: BackupReport | None) -> Iterator[tuple[str, str, float]]:
