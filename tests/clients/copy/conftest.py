@@ -1,5 +1,3 @@
-"""Leaves out the long form, which needs Valkey and MinIO. `make moves` runs it."""
+"""Leaves out the tests that need Valkey and MinIO. `make moves` names them."""
 
-from tests.process.kit.evidence import IS_LONG
-
-collect_ignore = [] if IS_LONG else ["test_peers.py"]
+collect_ignore = ["test_peers.py"]

@@ -10,6 +10,7 @@ from itertools import pairwise
 
 import psutil
 import pytest
+from botocore.client import BaseClient
 from botocore.exceptions import ClientError
 
 from anel import testing
@@ -17,8 +18,11 @@ from tests.clients.copy.kit import peers, redis_data, s3_data
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.redis_data import send
 from tests.kit import aws
+from tests.process.kit.evidence import IS_LONG
 
-KEYS, LIST_BYTES, OBJECT_BYTES = 200_000, 100_000_000, 2 << 30
+KEYS, LIST_BYTES, OBJECT_BYTES = (
+    (200_000, 100_000_000, 2 << 30) if IS_LONG else (10_000, 10_000_000, 96 << 20)
+)
 MEMORY_BYTES_MAX = 128 << 20  # The interpreter and the long list would not fit together.
 LOGINS = {
     f"ANEL_{side}_{name}": value
@@ -41,7 +45,8 @@ def copy_with_kills(source, target, *moments):
                 time.sleep(0.05)
         finally:
             process.kill()
-        assert process.wait() == (-9 if moment else 0)
+        # In the short form a run may end before its moment is seen.
+        assert process.wait() == (-9 if moment else 0) or (not IS_LONG and process.wait() == 0)
         print(
             f"ran {time.monotonic() - began:.0f} s, {cpu_s:.0f} CPU s, {peak_bytes >> 20} MiB"
         )
@@ -158,6 +163,55 @@ def test_markers_that_hide_nothing_are_no_difference_at_minio(node):
             s3_data.write_history(original, s3_data.PLAN, history)
             copy(node[1], target, **LOGINS)
         assert ["ETag" in each for each in s3_data.entries(s3, "drafts")] == [True, False, True]
+
+
+def test_metadata_that_is_not_ascii_returns_to_minio_as_it_was(s3_route):
+    def add(params, **_):
+        params["headers"] |= {
+            "x-amz-meta-raw": "relatório",
+            "x-amz-meta-own": "=?utf-8?q?=C3=B3?=",
+        }
+
+    first, anel, last = s3_route
+    with s3_at(first) as original, s3_at(last) as s3:
+        original.meta.events.register("before-call.s3.PutObject", add)
+        original.put_object(**s3_data.NOTE, Body="lamp")
+        for source, target in ((first, anel), (anel, last)):
+            assert "RFC 2047" in copy(source, target, **LOGINS)
+        assert s3_data.snapshot(original) == s3_data.snapshot(s3)
+        encoded = {"raw": "=?UTF-8?B?cmVsYXTDs3Jpbw==?=", "own": "=?utf-8?q?=C3=B3?="}
+        s3.put_object(**s3_data.NOTE, Body="lamp", Metadata=encoded)
+        assert "differs in its x-amz-meta-raw" in copy(first, last, exits=1, **LOGINS)
+
+
+def test_a_bucket_with_an_object_lock_gets_checksums(node):
+    with peers.minio() as target, s3_at(node[1]) as original, s3_at(target) as s3:
+        original.create_bucket(Bucket="plain")
+        original.put_object(**s3_data.NOTE, Body="lamp")
+        s3.create_bucket(Bucket="plain", ObjectLockEnabledForBucket=True)
+        sent = []
+        with pytest.MonkeyPatch.context() as patch:
+            call = BaseClient._make_api_call
+            patch.setattr(
+                BaseClient,
+                "_make_api_call",
+                lambda *words: sent.append(words[2]) or call(*words),
+            )
+            assert "plain, object lock" in copy(node[1], target, exits=1, **LOGINS)
+        assert sum("ContentMD5" in each for each in sent) == 1
+        assert s3.get_object(**s3_data.NOTE)["Body"].read() == b"lamp"
+
+
+def test_what_the_source_blocks_is_not_copied_into_a_public_bucket(node):
+    with peers.minio() as target, s3_at(node[1]) as original, s3_at(target) as s3:
+        original.create_bucket(Bucket="plain")
+        s3_data.give_defaults_of_aws(original, "plain")
+        copy(node[1], target, **LOGINS)
+        original.put_object(Bucket="plain", Key="public/not")
+        policy = {"Version": "2012-10-17", "Statement": [s3_data.STATEMENT]}
+        s3.put_bucket_policy(Bucket="plain", Policy=json.dumps(policy))
+        assert "would publish" in copy(node[1], target, "--replace", exits=1, **LOGINS)
+        assert not list(s3_data.entries(s3, "plain"))
 
 
 def test_settings_that_would_change_their_meaning_are_named_and_left_out():

@@ -1,13 +1,20 @@
 """Under test: `anel copy` between redis-server and the default ring."""
 
+import io
+import re
+from contextlib import redirect_stdout
+
 import pytest
 
 from anel.cli.copy import redis_keys
+from anel.cli.copy.command import copy as copy_command
 from anel.cli.copy.redis_server import Server
 from anel.errors import CommandFailed
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.redis_data import PLANTED, connect, fill, send, snapshot
 from tests.clients.kit.redis_server import RedisServer
+from tests.process.kit.node_process import free_ports
+from tests.process.kit.waiting import wait_until
 
 pytestmark = pytest.mark.redis_server
 EMPTY = "FLUSHALL; FUNCTION FLUSH"
@@ -143,6 +150,57 @@ def test_a_full_target_stops_the_copy(source, target):
     send(target, "CONFIG SET maxmemory 1")
     with pytest.raises(CommandFailed, match=r"the target .*maxmemory.* run the same command"):
         copy(source, target)
+
+
+def test_a_target_that_fills_up_keeps_its_strings_and_is_told_what_it_loses(source, target):
+    names = [f"user:{n}" for n in range(300)]
+    with connect(source, 1) as new, connect(target, 1) as old:
+        new.mset(dict.fromkeys(names, bytes(3000)))
+        new.rpush("list", bytes(900_000))
+        old.mset(dict.fromkeys([*names, "list"], "old"))
+        used = int(re.search(rb"used_memory:(\d+)", old.info("memory"))[1])
+        old.config_set("maxmemory", used + 200_000)
+        output = io.StringIO()
+        with redirect_stdout(output), pytest.raises(CommandFailed, match="maxmemory"):
+            copy_command.main([f"{source}/1", target, "--replace"], standalone_mode=False)
+        assert None not in old.mget(names)
+        assert "database 1, key 'list': the target's value" in output.getvalue()
+
+
+def test_a_server_that_ignores_select_has_one_database(source, target):
+    renamed = "--rename-command", "SELECT", "", "--rename-command", "ECHO", "SELECT"
+    with RedisServer(*renamed) as server:
+        single = url_of(server.address)
+        send(single, "SET greeting hello")
+        assert "Copied 1 key and" in copy(single, target)
+        assert "the target has no database 15" in copy(source, single, exits=1)
+        assert send(single, "DBSIZE") == 1 + send(source, "DBSIZE")
+
+
+def test_what_a_source_withholds_counts_unless_info_shows_that_it_is_empty(source, target):
+    send(source, "ACL SETUSER reader on >word ~* +@read +info")
+    reader = source.replace("//", "//reader:word@")
+    withheld = [line.partition(":")[0] for line in findings(copy(reader, target, exits=1))]
+    assert withheld == ["database 15", "the libraries of functions"]
+    assert send(target, "DBSIZE") == send(source, "DBSIZE")
+    send(source, "FUNCTION FLUSH; SELECT 15; FLUSHDB")
+    assert "agree" in copy(reader, target)
+
+
+def test_only_a_cluster_node_with_all_slots_is_copied(source, target):
+    with (
+        free_ports(1) as (bus,),
+        RedisServer("--cluster-enabled", "yes", "--cluster-port", str(bus)) as server,
+    ):
+        shard = url_of(server.address)
+        send(shard, "CLUSTER ADDSLOTSRANGE 0 16382")
+        with pytest.raises(CommandFailed, match="does not hold all keys"):
+            copy(f"{source}/0", shard)
+        send(shard, "CLUSTER ADDSLOTS 16383")
+        wait_until(lambda: "fail" not in str(send(shard, "CLUSTER INFO"))[:30])
+        copy(f"{source}/0", shard)
+        copy(shard, target)
+        copy(f"{source}/0", target, "--compare-only")
 
 
 def test_a_password_comes_from_a_variable_or_a_file(source, target, tmp_path):

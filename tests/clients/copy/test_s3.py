@@ -5,10 +5,11 @@ from random import Random
 
 import pytest
 from botocore.client import BaseClient
-from botocore.exceptions import ConnectionClosedError
+from botocore.exceptions import ClientError, ConnectionClosedError
 
 from anel import testing
 from anel.cli.copy import s3_copy, s3_objects
+from anel.errors import CommandFailed
 from tests.clients.copy.kit import s3_data
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.s3_data import NOTE, PLAN, PLANTED, entries, fill, snapshot
@@ -160,6 +161,75 @@ def test_an_interrupted_upload_in_parts_leaves_nothing_behind(source, target, mo
 def test_a_bucket_under_another_name_gets_a_policy_for_that_name(source, target):
     copy(url(source, "plain"), url(target, "other"))
     assert ":::other/public/*" in target.get_bucket_policy(Bucket="other")["Policy"]
+
+
+def test_replacing_names_each_version_that_it_removes(source, target):
+    target.create_bucket(Bucket="plain")
+    s3_data.set_versioning(target, "plain")
+    s3_data.write_history(target, NOTE, "a-b")
+    ids = [entry["VersionId"] for entry in entries(target, "plain")]
+    output = copy(url(source, "plain"), url(target), "--replace", exits=1)
+    removed = findings(output, "removing")
+    assert [each in line for each, line in zip(ids, removed, strict=True)] == 3 * [True]
+
+
+def answering(monkeypatch, answer):
+    """Let `answer` give the result of a call, or raise its error, in place of the server."""
+    original = BaseClient._make_api_call
+    monkeypatch.setattr(
+        BaseClient, "_make_api_call", lambda *call: answer(*call) or original(*call)
+    )
+
+
+def test_the_defaults_of_aws_are_noted_at_either_side(source, target, monkeypatch):
+    def encrypted(client, operation, _):
+        rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": algorithm}}
+        document = {"ServerSideEncryptionConfiguration": {"Rules": [rule]}}
+        is_meant = (url(client), operation) == (url(target), "GetBucketEncryption")
+        return is_meant and document | {"ResponseMetadata": {}}
+
+    algorithm = "AES256"
+    answering(monkeypatch, encrypted)
+    target.create_bucket(Bucket="paused")
+    s3_data.give_defaults_of_aws(target, "paused")
+    assert copy(url(source, "paused"), url(target)).count("AWS's default does not count") == 3
+    back = url(target, "paused"), url(source), "--compare-only"
+    assert copy(*back).count("AWS's default does not count") == 3
+    algorithm = "aws:kms"
+    assert "encryption" in findings(copy(*back, exits=1))[0]
+
+
+def test_a_targets_block_stays_and_public_objects_arrive_as_private_ones(source, target):
+    source.put_object_acl(**NOTE, ACL="public-read")
+    s3_data.block(source, "plain", "BlockPublicPolicy")
+    target.create_bucket(Bucket="plain")
+    s3_data.give_defaults_of_aws(target, "plain")
+    output = copy(url(source, "plain"), url(target), "--replace", exits=1)
+    assert "it would lift the target's BlockPublicAcls" in output
+    assert f"'{NOTE['Key']}': the object differs in its ACL" in output
+    assert "lifecycle rules: it is applied only when all objects agree" in output
+    assert target.get_object(**NOTE)["Body"].read() == b"lamp"
+    assert len(target.get_object_acl(**NOTE)["Grants"]) == 1
+    block = target.get_public_access_block(Bucket="plain")["PublicAccessBlockConfiguration"]
+    assert list(block.values()) == 4 * [True]
+
+
+@pytest.mark.parametrize("refused", ["GetBucketVersioning", "ListObjectVersions"])
+def test_only_a_passing_error_of_a_bucket_ends_the_copy(source, target, monkeypatch, refused):
+    def refuse(_, operation, parameters):
+        if (operation, parameters.get("Bucket")) == (refused, "drafts"):
+            facts = {"HTTPStatusCode": status, "HTTPHeaders": {"x-amz-bucket-region": "eu-1"}}
+            raise ClientError({"Error": {"Code": code}, "ResponseMetadata": facts}, operation)
+
+    answering(monkeypatch, refuse)
+    status, code = 400, "RequestTimeout"
+    with pytest.raises(CommandFailed, match="run the same command again"):
+        copy(url(source), url(target))
+    status, code = 301, "PermanentRedirect"
+    (found,) = findings(copy(url(source), url(target), exits=1))
+    assert found.startswith("bucket drafts: left unfinished")
+    assert "?region=eu-1" in found
+    assert target.get_object(**NOTE)["Body"].read() == b"lamp"
 
 
 def test_a_get_returns_the_tags_when_mc_asks_for_them(source):

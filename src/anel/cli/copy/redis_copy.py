@@ -6,7 +6,7 @@ names them. The next run deletes these keys first, so every other key at the tar
 """
 
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager, suppress
 from itertools import chain, zip_longest
 
 import msgspec
@@ -25,12 +25,13 @@ from anel.cli.copy.redis_keys import (
     size_of,
 )
 from anel.cli.copy.redis_server import Command, Server, checked
-from anel.cli.copy.report import EXTRA, MISSING, Report, interruption
+from anel.cli.copy.report import EXTRA, MISSING, Report
 from anel.cli.failures import CommandFailed
 
 UNFINISHED = b"anel-copy:unfinished"
 # How far two clocks may differ, and two readings of an expiry before Redis 7.
 _CLOCK_TOLERANCE_MS = 1000
+_LIBRARIES = "the libraries of functions"
 _ADDING = {b"list": b"RPUSH", b"set": b"SADD", b"hash": b"HSET", b"zset": b"ZADD"}
 
 
@@ -45,7 +46,7 @@ def run(
                 copy.copy()
             copy.compare()
     except ResponseError as error:
-        raise interruption(str(error)) from error
+        raise CommandFailed(str(error)) from error
 
 
 class RedisCopy:
@@ -67,14 +68,13 @@ class RedisCopy:
         for number, target_number in self._databases.items():
             if source.run_id and (source.run_id, number) == (target.run_id, target_number):
                 raise CommandFailed("the source and the target are the same server")
-            if not source.select(number):
-                if not self._is_whole_server:
-                    raise CommandFailed(f"{source.endpoint} has no database {number}")
-            elif source.call(b"EXISTS", UNFINISHED):
-                raise CommandFailed(
-                    f"database {number} of {source.endpoint} is the target of an unfinished "
-                    f"copy: finish that copy, or delete the key {_quoted(UNFINISHED)}"
-                )
+            with suppress(ResponseError):  # The copy and the comparison meet it again.
+                self._check_database(number)
+        for server in (source, target):
+            if server.ignores_select:
+                report.note(f"{server.endpoint} accepts every SELECT, so it has one database")
+            if not server.shows_clock:
+                report.note(f"{server.endpoint} hides its clock, so this machine's is used")
         if abs(skew_ms := target.now_ms() - source.now_ms()) > _CLOCK_TOLERANCE_MS:
             report.note(
                 f"the servers' clocks differ, so keys expire {abs(skew_ms) / 1000:.0f} s "
@@ -87,18 +87,47 @@ class RedisCopy:
         if isinstance(users, list) and users not in ([], [b"default"]):
             report.note(f"users are not copied: {', '.join(map(_quoted, users))}")
 
+    def _check_database(self, number: int) -> None:
+        source = self._source
+        if not source.select(number):
+            if not self._is_whole_server:
+                raise CommandFailed(f"{source.endpoint} has no database {number}")
+        elif self._is_source_unfinished():
+            raise CommandFailed(
+                f"database {number} of {source.endpoint} is the target of an unfinished "
+                f"copy: finish that copy, or delete the key {_quoted(UNFINISHED)}"
+            )
+
+    def _is_source_unfinished(self) -> bool:
+        """A user whose keys are restricted gets an error here, and still has its own copied."""
+        return self._source.pipeline([(b"EXISTS", UNFINISHED)]) == [1]
+
     def copy(self) -> None:
-        source, target = self._source, self._target
+        source, target, report = self._source, self._target, self._report
         for number, target_number in self._databases.items():
-            if source.select(number) and target.select(target_number):
-                self._copy_database(number)
-        present = target.libraries()
-        for name, code in source.libraries().items():
-            if name not in present or (self._replaces and present[name] != code):
-                try:
-                    target.call(b"FUNCTION", b"LOAD", b"REPLACE", code)
-                except ResponseError as error:
-                    self._report.not_copied(f"library {_quoted(name)}", error)
+            try:
+                if source.select(number) and target.select(target_number):
+                    self._copy_database(number)
+            except ResponseError as error:
+                report.not_copied(f"database {number}", error)
+        try:
+            self._copy_libraries()
+        except ResponseError as error:
+            report.not_copied(_LIBRARIES, error)
+
+    def _copy_libraries(self) -> None:
+        wanted = self._source.libraries()
+        present = self._target.libraries() if wanted else {}
+        for name, code in wanted.items():
+            subject = f"library {_quoted(name)}"
+            if name in present:
+                if not self._replaces or present[name] == code:
+                    continue
+                self._report.removing(subject, "the target's code")
+            try:
+                self._target.call(b"FUNCTION", b"LOAD", b"REPLACE", code)
+            except ResponseError as error:
+                self._report.not_copied(subject, error)
 
     def _copy_database(self, number: int) -> None:
         source, target, report = self._source, self._target, self._report
@@ -110,16 +139,17 @@ class RedisCopy:
             )
         for names in source.scan():
             if self._replaces:
-                wanted = [name for name, _ in self._differences(names)]
+                wanted = dict(self._differences(names))
             else:
-                wanted = target.absent(names, on_error=False)
-            keys = describe(source, wanted)
+                wanted = dict.fromkeys(target.absent(names, on_error=False), MISSING)
+            replaced = {name for name, how in wanted.items() if how != MISSING}
+            keys = describe(source, list(wanted))
             for key in keys:
                 if key.error is not None:
                     report.not_copied(_subject(number, key.name), key.error)
             readable = (key for key in keys if key.error is None)
             for batch in batches(readable, lambda key: len(key.name) + key.size_bytes):
-                errors = self._write_batch(batch)
+                errors = self._write_batch(number, batch, replaced)
                 report.count(copied=len(batch) - len(errors))
                 for key in batch:
                     if key.name in errors and not self._is_past(key.expire_at_ms):
@@ -135,17 +165,23 @@ class RedisCopy:
             raise CommandFailed(
                 f"the copy needs the key {_quoted(UNFINISHED)} at the target: rename that key"
             ) from None
-        if begun := sorted(set(names).difference(self._target.absent(names, on_error=False))):
-            listed = ", ".join(map(_quoted, begun))
-            self._report.note(
-                f"database {number}: writing these unfinished keys again: {listed}"
-            )
+        begun = sorted(set(names).difference(self._target.absent(names, on_error=False)))
+        for name in begun:
+            self._report.removing(_subject(number, name), "an interrupted copy was writing it")
         self._end_batch(begun)
 
-    def _write_batch(self, keys: list[Key]) -> dict[bytes, ResponseError]:
-        """Write each key whole or not at all, and return the errors by the keys' names."""
+    def _write_batch(
+        self, number: int, keys: list[Key], replaced: set[bytes]
+    ) -> dict[bytes, ResponseError]:
+        """Write each key whole or not at all, and return the errors by the keys' names.
+
+        Args:
+            replaced: The keys that the target has. Each is named, and deleted only once the
+                beginning of its new value has been read.
+        """
         source, target = self._source, self._target
         errors: dict[bytes, ResponseError] = {}
+        begun: set[bytes] = set()
 
         def named_commands() -> Iterator[tuple[bytes, Command]]:
             for value in read_values(source, keys):
@@ -154,23 +190,28 @@ class RedisCopy:
                     for command in self._commands(value):
                         if name in errors:
                             break
+                        if name not in begun and not _is_one_command(value.key):
+                            begun.add(name)
+                            if self._replaces:
+                                yield name, (b"UNLINK", name)
                         yield name, command
                 except ResponseError as error:
                     errors[name] = error
 
         target.call(b"SET", UNFINISHED, msgspec.msgpack.encode([key.name for key in keys]))
-        if source.call(b"EXISTS", UNFINISHED):  # Two nodes of one ring, under running writers.
+        if self._is_source_unfinished():  # Two nodes of one ring, under running writers.
             self._end_batch([])
             raise CommandFailed("the source and the target share their keys")
-        if self._replaces:
-            self._delete([key.name for key in keys])
         for batch in batches(named_commands(), lambda each: size_of(each[1])):
             names, commands = zip(*batch, strict=True)
+            for name in filter(replaced.__contains__, names):
+                replaced.remove(name)
+                self._report.removing(_subject(number, name), "the target's value")
             for name, reply in zip(names, target.pipeline(commands), strict=True):
                 if isinstance(reply, ResponseError):
                     errors.setdefault(name, reply)
             self._report.advance(size_bytes=sum(map(len, chain.from_iterable(commands))))
-        self._end_batch(list(errors))
+        self._end_batch([name for name in errors if name in begun])
         return errors
 
     def _end_batch(self, incomplete: list[bytes]) -> None:
@@ -183,6 +224,10 @@ class RedisCopy:
 
     def _commands(self, value: Value) -> Iterator[Command]:
         key, name = value.key, value.key.name
+        if _is_one_command(key):
+            expiry = () if key.expire_at_ms is None else (b"PXAT", b"%d" % key.expire_at_ms)
+            yield from ((b"SET", name, text, *expiry) for (text,) in value.elements())
+            return
         if key.type == b"string":
             for index, (piece,) in enumerate(value.elements()):
                 yield b"APPEND" if index else b"SET", name, piece
@@ -200,18 +245,33 @@ class RedisCopy:
             yield b"PEXPIREAT", name, b"%d" % key.expire_at_ms
 
     def compare(self) -> None:
+        for number in self._databases:
+            with self._comparing(f"database {number}"):
+                self._compare_if_present(number)
+        with self._comparing(_LIBRARIES):
+            self._compare_libraries()
+
+    @contextmanager
+    def _comparing(self, subject: str) -> Iterator[None]:
+        try:
+            yield
+        except ResponseError as error:
+            self._report.differs(subject, f"cannot be compared: {error}")
+
+    def _compare_if_present(self, number: int) -> None:
         source, target, report = self._source, self._target, self._report
-        for number, target_number in self._databases.items():
-            at_source, at_target = source.select(number), target.select(target_number)
-            if at_source and at_target:
-                self._compare_database(number)
-            elif at_source and any(source.scan()):
-                report.differs(
-                    f"database {number}", f"the target has no database {target_number}"
-                )
-            elif at_target and any(target.scan()):
-                report.differs(f"database {number}", EXTRA)
-        wanted, present = source.libraries(), target.libraries()
+        target_number = self._databases[number]
+        at_source, at_target = source.select(number), target.select(target_number)
+        if at_source and at_target:
+            self._compare_database(number)
+        elif at_source and any(source.scan()):
+            report.differs(f"database {number}", f"the target has no database {target_number}")
+        elif at_target and any(target.scan()):
+            report.differs(f"database {number}", EXTRA)
+
+    def _compare_libraries(self) -> None:
+        report, wanted = self._report, self._source.libraries()
+        present = self._target.libraries() if wanted or self._is_whole_server else {}
         for name in wanted | present if self._is_whole_server else wanted:
             if wanted.get(name) != present.get(name):
                 how = "the code differs" if name in wanted else EXTRA
@@ -288,6 +348,11 @@ class RedisCopy:
 
     def _is_past(self, at_ms: int | None) -> bool:
         return at_ms is not None and at_ms <= self._source.now_ms() + _CLOCK_TOLERANCE_MS
+
+
+def _is_one_command(key: Key) -> bool:
+    """Return whether one SET writes a key. If that is refused, the old value stays."""
+    return key.type == b"string" and key.length <= redis_keys.PAGE_BYTES
 
 
 def _unmatched(value: Value, copy: Value) -> Iterator[Element]:

@@ -67,6 +67,10 @@ class Report:
     def applied(self, subject: str, value: str) -> None:
         self._print("applied", f"{subject}: {value}")
 
+    def removing(self, subject: str, what: str) -> None:
+        """Name something of the target before it is deleted or overwritten."""
+        self._print("removing", f"{subject}: {what}")
+
     def not_copied(self, subject: str, reason: object) -> None:
         self._print("not copied", f"{subject}: {reason}")
 

@@ -114,6 +114,18 @@ def fill(s3):
     )
 
 
+def block(s3, bucket, *names):
+    switches = dict.fromkeys(names, True)
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=switches)
+
+
+def give_defaults_of_aws(s3, bucket):
+    of_acls = "BlockPublicAcls", "IgnorePublicAcls"
+    block(s3, bucket, *of_acls, "BlockPublicPolicy", "RestrictPublicBuckets")
+    owner = {"ObjectOwnership": "BucketOwnerEnforced"}
+    s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls={"Rules": [owner]})
+
+
 def fill_many(s3, size_bytes):
     """Write the bucket `many`: a quarter is one multipart upload, and 128 keys have histories."""
     random = Random(1)
