@@ -41,6 +41,8 @@ RELAY_PATIENCE_SECONDS = 2 * PATIENCE_SECONDS  # The node first waits for the ot
 ASKED_AT_ONCE_MAX = 16
 NO_NODE = "not an Anel node"
 TLS_ONLY = "it accepts TLS only: use anel --ca FILE"
+_SLOW = "no answer in time"
+_IF_SLOW = "a node may be overloaded, paused or cut off: check its machine and the network, and try again"
 LOGIN_NEEDED = 401
 _BINARY = "application/octet-stream"
 
@@ -134,7 +136,9 @@ class Contact:
                         "before retrying"
                     ) from error
         met = "; ".join(f"{', '.join(those)}: {reason}" for reason, those in reasons.items())
-        raise NoAnswer(f"no node answers ({met}); {self._advice}")
+        raise NoAnswer(
+            f"no node answers ({met}); {_IF_SLOW if _SLOW in reasons else self._advice}"
+        )
 
     def _doubt(self, address: str) -> str:
         """Return why an address must be skipped, or "" if it may be used."""
@@ -301,7 +305,7 @@ def why(error: Exception) -> str:
     if isinstance(error, ConnectionRefusedError):
         return "nothing listens there"
     if isinstance(error, TimeoutError):
-        return "no answer in time"
+        return _SLOW
     if isinstance(error, BadStatusLine):
         return "it does not speak HTTP"
     return str(error) or type(error).__name__

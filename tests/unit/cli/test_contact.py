@@ -166,3 +166,12 @@ def test_what_is_no_http_door_is_named_without_its_bytes() -> None:
             contact.get("/status")
         thread.join()
     assert str(refused.value).isprintable()
+
+
+def test_a_ring_that_is_slow_is_not_said_to_need_a_start(tmp_path, monkeypatch):
+    monkeypatch.setattr("anel.cli.contact.PATIENCE_SECONDS", 0.05)
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        folder = folder_of(tmp_path, f"127.0.0.1:{mute.getsockname()[1]}")
+        with pytest.raises(NoAnswer, match="may be overloaded") as raised:
+            find(None, folder).get("/status")
+    assert "anel up" not in str(raised.value)
