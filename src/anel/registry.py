@@ -278,7 +278,7 @@ register(
         part_tables=("anel.doors.kit.objects.references:FILE_PARTS",),
         views={
             "buckets": View(
-                "Buckets",
+                "Multi-value maps",
                 "keys and their conflicting values",
                 "anel.doors.http.views:browse_buckets",
             ),

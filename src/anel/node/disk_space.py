@@ -17,14 +17,13 @@ Source: CORRECTNESS 31 and 33; decision 0095.
 """
 
 import logging
-from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
 from anel.coordinator.room import Room
 from anel.coordinator.services import Counters
-from anel.env import Callback, NodeId
+from anel.env import Callback, NodeId, short
 from anel.jobs import Job
 from anel.limits import (
     DISK_HEADROOM_BYTES_MAX,
@@ -34,12 +33,14 @@ from anel.limits import (
     GARBAGE_ROWS_MIN,
     GARBAGE_SHARE_MAX,
 )
+from anel.node.health.disk_trend import DiskTrend
 from anel.node.own_states import rows_in
 from anel.node.settings import NodeSettings
-from anel.printable import bytes_text
+from anel.printable import bytes_text, duration_text
 from anel.repair.garbage import Estimate, Garbage, GarbageScan
-from anel.repair.purging import LAG_US, Purging
+from anel.repair.purging import LAG_US, Phase, Purging
 from anel.repair.services import RepairServices
+from anel.storage.space.waiting import Waiting
 
 RECLAIM = "reclaim"  # The door call of `anel reclaim`. Between nodes: never change.
 _STATE = "space"  # Between nodes, likewise.
@@ -47,12 +48,9 @@ _SCAN_MS = 20_000  # Between two estimates of the garbage,
 _SHORT_SCAN_MS = 3_000  # and while some node is short of space.
 _DELETED_ROWS_READ_MAX = 100_000  # By pages, between two estimates: about a second of work.
 _SCAN_DUTY = 50  # The pause is at least so many times as long as the work was.
-_TREND_S = 1_800  # The forecast looks back so far, which spans several purges,
-_TREND_S_MIN = 300  # and needs at least this much.
 _RECOVERY = 1.25  # A level ends only this far above its boundary, so that it does not flap.
 _THREAT_SHARE = 1 / 4  # Of the room that is left for writes; so much garbage threatens a disk.
 _OUTWEIGHING_SHARE = 2 / 3  # Of a store: twice what a returning node would copy.
-_S = 1_000_000_000
 
 _log = logging.getLogger("anel.node")
 
@@ -87,6 +85,8 @@ class Space(NamedTuple):
         full_in_s: When it will be full at its present pace, or -1 if it is not filling.
         purge_wanted: It asks for a purge up to this time, in microseconds; 0 if for none.
         waiting_bytes: An estimate of the garbage that waits for a member. Release 0.6 omits it.
+        own_percent: How much of the filling is its own store's growth, or -1 if that is unknown.
+            Release 0.8 omits and ignores it.
     """
 
     level: int
@@ -97,6 +97,7 @@ class Space(NamedTuple):
     full_in_s: int
     purge_wanted: int
     waiting_bytes: int = 0
+    own_percent: int = -1
 
     @property
     def room_bytes(self) -> int:
@@ -154,7 +155,8 @@ class DiskSpace(Job):
         self._waited_ms = self._rest_ms = 0  # Since the last estimate, and the least after it.
         self._used_bytes = 0
         self._garbage = Estimate()
-        self._trend: deque[tuple[int, int]] = deque()  # Times, with the free bytes then.
+        self._estimated_after = 0  # So many purges had ended when that estimate began.
+        self._trend = DiskTrend()
         self._level = Level.ROOMY
         self._purge_wanted = 0
         self._ordered_at = 0  # An operator's order, until the purge has passed it.
@@ -203,7 +205,7 @@ class DiskSpace(Job):
         if was_for_all_tables or (self._is_last_resort() and not self._is_worth_a_mark()):
             self._purge_wanted = self._ordered_at  # An earlier wish must not get a node passed.
         if self._purgeable_garbage() != before:
-            self._trend.clear()  # The step would be taken for a pace.
+            self._trend = DiskTrend()  # The step would be taken for a pace.
 
     def _is_worth_a_mark(self) -> bool:
         """Return whether the serial garbage threatens the disk, or outweighs the live data."""
@@ -237,15 +239,17 @@ class DiskSpace(Job):
         former, self._level = self._level, self._level_at(free_bytes / headroom)
         unused_bytes = max(self._store.garbage_bytes(), self._store.erased_bytes())
         purgeable_bytes = self._purgeable_garbage().size_bytes
+        full_in_s = self._trend.full_in_s(free_bytes - headroom)
         self.own = Space(
             self._level,
             self._used_bytes,
             free_bytes,
             headroom,
             min(purgeable_bytes + unused_bytes, self._used_bytes),
-            self._forecast(free_bytes - headroom),
+            full_in_s,
             self._purge_wanted,
             min(self._garbage.total.size_bytes - purgeable_bytes, self._used_bytes),
+            self._trend.own_percent if full_in_s >= 0 else -1,
         )
         if self._level != former:
             self._on_level(former, self.own)
@@ -269,15 +273,6 @@ class DiskSpace(Job):
             if headrooms < boundary * (_RECOVERY if self._level >= level else 1):
                 return level
         return Level.ROOMY
-
-    def _forecast(self, room_bytes: int) -> int:
-        if not self._trend:
-            return -1
-        (first_ns, before), (last_ns, after) = self._trend[0], self._trend[-1]
-        seconds = (last_ns - first_ns) // _S
-        if seconds < _TREND_S_MIN or after >= before:
-            return -1
-        return max(0, room_bytes) * seconds // (before - after)
 
     def _on_level(self, former: Level, space: Space) -> None:
         _log.log(
@@ -351,6 +346,38 @@ class DiskSpace(Job):
         """Whether garbage should go now, even if that costs much for each byte."""
         return self.is_short() or self.is_hurried or bool(self._room.full or self._ordered_at)
 
+    def waiting(self) -> Iterator[Waiting]:
+        """Report the garbage that waits for a purge, unless one has ended since its estimate."""
+        if self._rounds() != self._estimated_after:
+            return
+        what, total_bytes = "deleted or expired data", self._garbage.total.size_bytes
+        passed = self._services.ring.token_map.passed
+        if not (away := sorted({*self._membership.dead, *passed})):
+            yield Waiting("purge", total_bytes, what, self._outlook(self._purges[0]))
+            return
+        # Without a mark, even the garbage of serial tables waits for the absent nodes.
+        free_bytes = self._purgeable_garbage().size_bytes if set(away) <= set(passed) else 0
+        yield Waiting("purge", free_bytes, what, self._outlook(self._purges[-1]))
+        names = " and ".join(f"node {short(each)}" for each in away)
+        reason = f"it stays until {names} is back or removed, or it could reappear from there"
+        yield Waiting("absent node", total_bytes - free_bytes, what, reason)
+
+    def _outlook(self, purge: Purging) -> str:
+        if purge.progress.phase != Phase.DROPPED:
+            obstacle = f", and waits for {purge.waiting_for}" if purge.waiting_for else ""
+            return f"the purge that frees it is under way{obstacle}"
+        if self.wanted_purge() > purge.progress.instant:
+            return "the purge that frees it is about to begin"
+        if not purge.interval_s:
+            return "regular purges are turned off; `anel reclaim` starts one"
+        return (
+            "that is too little for an early purge, and the next regular one is within "
+            f"{duration_text(purge.interval_s)}; `anel reclaim` starts it now"
+        )
+
+    def _rounds(self) -> int:
+        return sum(purge.rounds for purge in self._purges)
+
     def _is_due(self) -> bool:
         self._waited_ms += _SHORT_SCAN_MS
         rest_ms = self._rest_ms // 10 if self.is_pressing else max(self._rest_ms, _SCAN_MS)
@@ -366,11 +393,13 @@ class DiskSpace(Job):
 
     def _note_trend(self) -> None:
         assert self.own is not None
-        now_ns = self._env.now_ns()
         # Garbage that can be purged counts as free, or the forecast would swing with each purge.
-        self._trend.append((now_ns, self.own.free_bytes + self.own.reclaimable_bytes))
-        while now_ns - self._trend[0][0] > _TREND_S * _S:
-            self._trend.popleft()
+        garbage_bytes = self.own.reclaimable_bytes
+        self._trend.add(
+            self._env.now_ns(),
+            self.own.free_bytes + garbage_bytes,
+            self._used_bytes - garbage_bytes,
+        )
 
     async def _collect(self, scan: GarbageScan) -> None:
         """Ask for a purge if it is worth it, and compact once much was removed."""
@@ -378,7 +407,9 @@ class DiskSpace(Job):
         if self._ordered_at > self._env.wall_us():  # The clock was set back.
             self.reclaim()
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)
+        rounds = self._rounds()
         self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
+        self._estimated_after = rounds
         self._follow_members()
         garbage = self._purgeable_garbage()
         rows, worth_bytes = rows_in(self._store), self._least_bytes()

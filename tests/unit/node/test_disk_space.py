@@ -18,6 +18,7 @@ from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.errors import AnelError, InvalidRequest, NoSpace
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
+from anel.node.health import disk_trend
 from anel.programs.program import Language, Outcome, Program
 from anel.runtime.admin.disks import disk_warnings
 from anel.runtime.host.door_backend import DoorBackend
@@ -76,10 +77,12 @@ def test_a_short_disk_is_a_problem_and_refuses_nothing(ring, disks):
     assert ring.ask(0, "SET new value") == "OK"
 
 
-def test_a_disk_that_fills_steadily_is_forecast(ring, disks):
+def test_a_disk_that_fills_steadily_is_forecast(ring, disks, monkeypatch):
+    monkeypatch.setattr(disk_trend, "_REACH", 100)
     for second in range(0, 400, GOSSIP_MS // 1000):
         disks.leave_free(ring, PLENTY - second * MIB)
     [warning] = disk_warnings(ring.node(1))
+    assert "mostly because of files that are not the ring's data" in warning
     minutes = int(re.search(r"will be full in about (\d+) minutes", warning)[1])
     assert minutes == pytest.approx(((PLENTY - DISK_HEADROOM_BYTES) / MIB - 400) / 60, rel=0.05)
 

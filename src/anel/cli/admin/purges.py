@@ -1,4 +1,4 @@
-"""The purge in `anel status`, and `anel reclaim`."""
+"""Deleted data and its purge in `anel status`, and `anel reclaim`."""
 
 from collections.abc import Iterable
 
@@ -25,6 +25,15 @@ def joined_purge(reports: Iterable[Report], nodes: list[Node]) -> Report | None:
         return None
     purge: Report = first["purge"]
     return purge | {"notes": [by_number(line, nodes) for line in purge["notes"]]}
+
+
+def joined_deleted(reports: Iterable[Report], nodes: list[Node]) -> list[Report]:
+    """Return, for each stage of deletion, the entry of the node at which most waits."""
+    most: dict[str, Report] = {}
+    for entry in (each for report in reports for each in report.get("deleted", ())):
+        if (entry["bytes"] or 0) > (most.setdefault(entry["stage"], entry)["bytes"] or 0):
+            most[entry["stage"]] = entry
+    return [each | {"text": by_number(each["text"], nodes)} for each in most.values()]
 
 
 def purge_text(purge: Report | None) -> str:

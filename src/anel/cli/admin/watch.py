@@ -19,12 +19,14 @@ _INTERVAL_S = 1.0
 _HOME, _CLEAR_LINE, _CLEAR_BELOW = "\x1b[H", "\x1b[K", "\x1b[J"
 
 
-def watch(find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool) -> int:
+def watch(
+    find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool, with_jobs: bool = False
+) -> int:
     """Redraw on a terminal; elsewhere print each status that differs from the one before."""
     before = ""
     try:
         while True:
-            text = _look(find, as_json=as_json)
+            text = _look(find, as_json=as_json, with_jobs=with_jobs)
             clock = time.strftime("%H:%M:%S")
             if sys.stdout.isatty() and not as_json:
                 lines = [f"{clock}    Ctrl-C ends", "", *text.splitlines()]
@@ -40,7 +42,9 @@ def watch(find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool) -> i
         return EXIT_WELL
 
 
-def _look(find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool) -> str:
+def _look(
+    find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool, with_jobs: bool = False
+) -> str:
     try:
         contact, folder = find()
         report = gather(contact, folder)
@@ -54,7 +58,7 @@ def _look(find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool) -> s
         requests = [("requests", _requests_text(contact.get("/stats")))]
     except AnelError:  # The node is starting, or runs a release without that route.
         requests = []
-    return status_text(report, requests)
+    return status_text(report, requests, with_jobs=with_jobs)
 
 
 def _requests_text(stats: dict[str, Any]) -> str:

@@ -11,16 +11,33 @@ from anel.node.node import Node
 from anel.printable import bytes_text, duration_text
 
 _LIMITS_NAMED_MAX = 5
+_MOST_PERCENT = 50
 
 
 def disk_warnings(node: Node) -> list[str]:
-    """Return a warning for each node whose disk will soon be full."""
-    return [
-        f"node {short(each)} will be full in about {duration_text(space.full_in_s)}, if it goes "
-        "on filling as it has lately"
-        for each, space in live_spaces(node)
-        if space.level < Level.FULL and 0 <= space.full_in_s < DISK_FULL_SOON_S
-    ]
+    """Return one warning for the nodes of each host whose disks will soon be full."""
+    by_host: dict[str, dict[NodeId, Space]] = {}
+    for each, space in sorted(live_spaces(node)):
+        if space.level < Level.FULL and 0 <= space.full_in_s < DISK_FULL_SOON_S:
+            endpoint = node.membership.endpoint(each)
+            host = str(endpoint.states.get("host", "")) if endpoint else ""
+            by_host.setdefault(host or each.hex(), {})[each] = space
+    return list(map(_filling_text, by_host.values()))
+
+
+def _filling_text(spaces: dict[NodeId, Space]) -> str:
+    *others, last = (f"node {short(each)}" for each in spaces)
+    names = f"{', '.join(others)} and {last}" if others else last
+    in_s = min(space.full_in_s for space in spaces.values())
+    text = f"{names} will be full in about {duration_text(in_s)} at the present pace"
+    percents = [space.own_percent for space in spaces.values()]
+    if min(percents) < 0:
+        return text
+    if sum(percents) >= _MOST_PERCENT:  # Nodes that share a disk each cause a part.
+        return f"{text}, mostly because the ring's data grows"
+    return (
+        f"{text}, mostly because of files that are not the ring's data, such as other programs'"
+    )
 
 
 def disk_measures(node: Node) -> Iterator[tuple[str, str, float]]:

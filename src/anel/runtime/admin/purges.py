@@ -23,24 +23,24 @@ def purge_report(node: Node) -> PurgeReport:
             report.notes.append(f"{name} stays passed until it has dropped its serial rows")
         elif obstacle := node.passing.obstacle(each):
             report.obstacle = obstacle
-            report.notes.append(f"serial tables cannot be purged without {name}: {obstacle}")
+            report.notes.append(f"deleted data cannot be purged without {name}: {obstacle}")
         elif each in passed:
             report.notes.append(
-                f"{name} is passed: the purge of serial tables does not wait for it, and it "
-                "copies them anew when it returns"
+                f"{name} is passed: the others free space without it, and it copies its data "
+                "again when it returns"
             )
         else:
             in_s = node.passing.in_s(each)
             report.passes_in_seconds = max(in_s, report.passes_in_seconds or 0)
+            when = _when(in_s, is_wanted=node.passing.is_purge_wanted())
             report.notes.append(
-                f"the ring passes {name} {_when(in_s, is_wanted=node.passing.is_purge_wanted())}, "
-                "and then purges serial tables without it"
+                f"{when}, the others free space without {name}, which then copies its data again"
             )
     if report.obstacle:
         report.passes_in_seconds = None
     elif node.passing.is_last_resort() and not node.passing.is_purge_wanted():
         report.notes.append(
-            "in a node's first day away, a purge is needed only if deleted data threatens a disk "
+            "in a node's first day away, that happens only if deleted data threatens a disk "
             "or far outweighs the live data, or after `anel reclaim`"
         )
     report.notes.append(_waiting(node, away, "deleted data" if report.obstacle else _PLAIN))
@@ -50,8 +50,7 @@ def purge_report(node: Node) -> PurgeReport:
 def _when(in_s: int, *, is_wanted: bool) -> str:
     if is_wanted:
         return f"in {duration_text(in_s)}" if in_s > 1 else "now"
-    earliest = f", in {duration_text(in_s)} at the earliest" if in_s > 1 else ""
-    return f"once a purge is needed{earliest}"
+    return "if it is needed" + (f", but not within {duration_text(in_s)}" if in_s > 1 else "")
 
 
 def _waiting(node: Node, away: Sequence[NodeId], what: str) -> str:

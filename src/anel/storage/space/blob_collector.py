@@ -76,6 +76,7 @@ class BlobCollector:
     Attributes:
         quota_bytes: The most that the store may take; 0 for as much as its disk has.
         garbage_bytes: The size of the large values that compactions have found obsolete.
+        has_left_files: The last round that found garbage could not free all of it.
         moved_bytes: The size of the values that were moved since the start.
     """
 
@@ -96,6 +97,11 @@ class BlobCollector:
         # and each would otherwise pass for the live one and make garbage of it, without end.
         self._moved_from: dict[int, int] = {}
         self.quota_bytes = self.garbage_bytes = self.moved_bytes = 0
+        self.has_left_files = False
+
+    @property
+    def is_moving(self) -> bool:
+        return self._steps is not None
 
     def request(self, *, is_thorough: bool = False) -> None:
         """Have the next round begin without a rest, and at less garbage than usual."""
@@ -149,6 +155,7 @@ class BlobCollector:
                     self._compact_keys(family, keys)
                 yield True
                 self._measure()
+                self.has_left_files = self._left_files > 0
         if share == _THOROUGH_SHARE and self._left_files:
             _log.warning(
                 "%d blob files keep their garbage, because their values have no room to move, or "

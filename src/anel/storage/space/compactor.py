@@ -8,7 +8,7 @@ Source: decisions 0095 and 0145; docs/design/space.md.
 
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import groupby, pairwise
 from pathlib import Path
@@ -27,6 +27,7 @@ from anel.storage.space.compaction_cost import is_worth_compacting
 from anel.storage.space.freed_ranges import FreedRanges, PurgedRanges
 from anel.storage.space.guard import SpaceGuard
 from anel.storage.space.option_changes import OptionChanges
+from anel.storage.space.waiting import Waiting
 from anel.storage.summary import TableSummary, after, leaf_bounds
 from anel.storage.syncer import Syncer
 
@@ -132,6 +133,27 @@ class Compactor(JobRecord):
         except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
             self.fail(self._write_fault(error))
             return False
+
+    def waiting(self) -> Iterator[Waiting]:
+        size_bytes = max(self.blobs.garbage_bytes, self.freed.erased_bytes)
+        what = "deleted or overwritten values"
+        yield Waiting("compaction", size_bytes, what, self._outlook(), is_upper_bound=True)
+
+    def _outlook(self) -> str:
+        if self._guard.compactions is Compactions.PAUSED:
+            return (
+                "their files must be rewritten, and the disk has no room for that: free 64 MiB"
+            )
+        if self._steps or self._must_compact or self.blobs.is_moving:
+            return "their files are being rewritten without them"
+        if self.failures_in_a_row:
+            return f"rewriting their files has failed; `anel reclaim` tries again: {self.last_error}"
+        if self.blobs.has_left_files:
+            return "their files lack the room to be rewritten, or local backups or twins share them"
+        return (
+            "they share files with live data, which are rewritten once more has been deleted; "
+            "`anel reclaim` does that now"
+        )
 
     def close(self) -> None:
         """Drop the queue, whose steps hold the column families open."""

@@ -310,6 +310,17 @@ def test_processes_are_shown_and_named_by_their_machine(
     ]
     assert joined["behind"] == ["node db2/1 lags"]
     assert status.named(joined, "db1/1")["id"] == "b" * 32
-    title, _, _, *rows = status.status_text(joined).splitlines()
+    title, step, _, _, *rows = status.status_text(joined).splitlines()
+    assert step.startswith("  next ")
     assert "1 of 2 machines up, 3 of 4 nodes up" in title
     assert [row.split()[0] for row in rows[:4]] == ["db1/0", "db1/1", "db2/0", "db2/1"]
+
+
+def test_a_node_that_has_just_died_is_not_counted_on(monkeypatch, folder):
+    seen = report(node("a", is_self=True), node("b"))
+    seen |= {"survives": ["the loss of any one node"], "log": "2 of 2 voters up"}
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
+    text = status.status_text(status.gather(contact_of(seen), folder))
+    assert "1 of 2 nodes up" in text
+    assert "not known while the other nodes still count on node bbbbbbbb" in text
+    assert not any(word in text for word in ("survives", "QUORUM", "voters up"))

@@ -9,6 +9,7 @@ import pytest
 from anel.cli.admin.purges import reclaim_outcome
 from anel.limits import DISK_HEADROOM_BYTES, MIB
 from anel.node import disk_space, passing
+from anel.node.health import disk_trend
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
 from anel.repair.garbage import Estimate, Garbage, GarbageScan
 from anel.runtime.admin.readiness import Readiness
@@ -61,7 +62,7 @@ def test_plain_garbage_waits_and_gets_no_node_passed(shown):
     ring.kill(DEAD)
     assert not ring.world.run(1_500 * AFTER_S, ring.passed)
     text = shown(ring)
-    assert "the ring passes node 2 once a purge is needed, and then" in text
+    assert "if it is needed, the others free space without node 2, which then" in text
     assert f"{PLAIN}: about 1.9 MiB on node" in text
     assert "is full in" not in text
     assert ring.measured("anel_purge_waiting_bytes")[""] == pytest.approx(2e6, rel=0.05)
@@ -111,7 +112,7 @@ def test_frequent_purges_get_a_node_passed_only_after_its_first_day(shown, monke
     ring.node(0).purging.interval_s = 1
     ring.kill(DEAD)
     assert not ring.world.run(30_000, ring.passed)
-    assert "in a node's first day away, a purge is needed only if" in shown(ring)
+    assert "in a node's first day away, that happens only if" in shown(ring)
     ring.until(ring.passed)
 
 
@@ -162,7 +163,8 @@ def test_an_order_ends_with_one_serial_purge_and_a_compaction(shown):
 
 
 def test_the_forecast_does_not_count_waiting_garbage_as_free(shown, monkeypatch):
-    monkeypatch.setattr(disk_space, "_TREND_S_MIN", 15)
+    monkeypatch.setattr(disk_trend, "_SEEN_S_MIN", 15)
+    monkeypatch.setattr(disk_trend, "_REACH", 100)
     ring = Ring()
     ring.kill(DEAD)
     ring.free_bytes = SHORT
@@ -212,7 +214,7 @@ def test_an_order_names_the_dead_node_and_says_when_it_is_passed(gathered):
     ring.node(0).disk_space.reclaim()
     text = reclaim_outcome(gathered(ring))["text"]
     assert "the purge of all tables waits for node 2" in text
-    assert re.search(r"the ring passes node 2 in \d+ seconds", text)
+    assert re.search(r"in \d+ seconds, the others free space without node 2", text)
 
 
 def test_a_returned_node_is_not_ready_until_it_has_its_serial_rows(shown):

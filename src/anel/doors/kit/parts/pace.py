@@ -29,22 +29,30 @@ _ROWS_PER_PERIOD = 100 * FILE_SWEEP_PERIOD_MS // 1000  # A few thousandths of a 
 
 
 class Pace:
-    """One node's credit for a keyspace; `pace_of` returns it."""
+    """One node's credit for a keyspace; `pace_of` returns it.
+
+    Attributes:
+        unswept_bytes: The most garbage that the credit stands for. It only informs the status.
+    """
 
     def __init__(self, store: PartStore) -> None:
         self._backend, self._keyspace = store.backend, store.keyspace
-        self._credit = 0
+        self._credit = self.unswept_bytes = 0
         self._asked_ms = store.backend.now_ms()
 
     def __call__(self, peer: NodeId, credit: bytes) -> bytes:
         """Take over another node's credit."""
         del peer
-        self._earn(int.from_bytes(credit, "big"))
+        rows = int.from_bytes(credit, "big")
+        self._earn(rows)
+        if rows < _CREDIT_MAX:  # Otherwise a sweep is due, and will measure the garbage.
+            self.unswept_bytes += rows * _BYTES_PER_ROW
         return b""
 
     def note_garbage(self, size_bytes: int = 0) -> None:
         """Count a request that may have left so many bytes to the sweeper."""
         self._earn(_ROWS_PER_REQUEST + size_bytes // _BYTES_PER_ROW)
+        self.unswept_bytes += size_bytes
 
     def note_parts(self, count: int) -> None:
         """Do the same for parts, each of which counts as a full one."""
@@ -67,10 +75,10 @@ class Pace:
             if self._credit and sweeper is not None:
                 credit, self._credit = self._credit.to_bytes(_CREDIT_SIZE, "big"), 0
                 backend.door_calls.tell(_CALLS.format(self._keyspace), credit, [sweeper])
+                self.unswept_bytes = 0
             return False
         rows = self._rows_in_ring()
-        # Periods are aligned to the wall clock, so that a restart does not begin them anew.
-        period_ms = FILE_SWEEP_PERIOD_MS << (rows // _ROWS_PER_PERIOD).bit_length()
+        period_ms = _period_ms(rows)
         is_due = (
             self._credit >= rows
             or before_ms // period_ms != self._asked_ms // period_ms
@@ -79,6 +87,11 @@ class Pace:
         if is_due:
             self._credit = 0
         return is_due
+
+    def due_in_ms(self) -> int:
+        """Return when the next sweep is due, unless more garbage brings it forward."""
+        rows = self._rows_in_ring()
+        return 0 if self._credit >= rows else -self._backend.now_ms() % _period_ms(rows)
 
     def _earn(self, rows: int) -> None:
         self._credit = min(self._credit + rows, _CREDIT_MAX)
@@ -91,6 +104,11 @@ class Pace:
         rows = sum(backend.count_rows(table.id) for table in keyspace.tables)
         nodes = len(backend.liveness())
         return rows * nodes // min(keyspace.replication_factor, nodes)
+
+
+def _period_ms(rows: int) -> int:
+    """Return the period of sweeps. It is aligned to the wall clock, so a restart keeps it."""
+    return FILE_SWEEP_PERIOD_MS << (rows // _ROWS_PER_PERIOD).bit_length()
 
 
 def pace_of(store: PartStore) -> Pace:

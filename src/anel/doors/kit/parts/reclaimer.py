@@ -21,11 +21,12 @@ The versions that are left to it count towards its next sweep (`anel.doors.kit.p
 Source: CORRECTNESS 29; decision 0082.
 """
 
+from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import islice
 
 import msgspec
 
-from anel.coordinator.fault import log
 from anel.doors.kit.parts.downloads import Downloads, Reading
 from anel.doors.kit.parts.pace import pace_of
 from anel.doors.kit.parts.store import PartStore
@@ -43,10 +44,13 @@ from anel.files.rows import (
     uploaded_at,
 )
 from anel.flow import Signal
+from anel.jobs import JobRecord
+from anel.storage.space.waiting import Waiting
 
 _CALLS = "downloads"  # Between nodes: never change.
 _PAUSE_MS = 100  # Before each round, so that one question serves many requests.
 _PATIENCE_MS = 30_000  # For downloads to end. A longer one soon renews its lease anyway.
+_USUAL_WAIT_NS = 2_000_000_000  # The status mentions only a longer one.
 _WAITING_MAX = 50_000  # Versions: all those of the largest object, in 8 MB.
 _ASKED_MAX = 1_000  # Versions in one round: a question of 18 KB.
 _DELETED_AT_ONCE = 32  # Versions whose lists are in memory; each has up to 5,120 parts.
@@ -55,7 +59,7 @@ _decode_question = msgspec.msgpack.Decoder(list[bytes]).decode
 _decode_answer = msgspec.msgpack.Decoder(Reading).decode
 
 
-class Reclaimer:
+class Reclaimer(JobRecord):
     """Deletes the versions that were given up through one node; `reclaimer_of` returns it.
 
     Attributes:
@@ -63,11 +67,12 @@ class Reclaimer:
     """
 
     def __init__(self, store: PartStore) -> None:
+        super().__init__("free deleted objects", store.backend.now_ns)
         self._store = store
         self._backend = store.backend
         self._waiting: dict[bytes, int] = {}  # Since when each version is given up, in ns.
         self._discarded: list[bytes] = []
-        self._is_running = False
+        self._is_awake = False
         self._pace = pace_of(store)
         self.downloads = Downloads(store.backend)
         self.deleted = 0
@@ -93,19 +98,28 @@ class Reclaimer:
             self._pace.note_parts(1)
         self._wake()
 
+    def waiting(self) -> Iterator[Waiting]:
+        since_ns = min(self._waiting.values(), default=None)
+        if since_ns is not None and self._backend.now_ns() - since_ns > _USUAL_WAIT_NS:
+            reason = (
+                "a download still reads them, or a node has not yet confirmed that none does"
+            )
+            yield Waiting("downloads", None, "some deleted objects", reason)
+
     def _wake(self) -> None:
-        if (self._waiting or self._discarded) and not self._is_running:
-            self._is_running = True
+        if (self._waiting or self._discarded) and not self._is_awake:
+            self._is_awake = True
             self._backend.set_timer(_PAUSE_MS, self._on_timer)
 
     def _on_timer(self) -> None:
-        spawn(self._run_round, self._on_round)
+        spawn(self._run_round, partial(self._on_round, self.begin_run()))
 
-    def _on_round(self, error: AnelError | None) -> None:
+    def _on_round(self, end_run: Callable[[], int], error: AnelError | None) -> None:
         if error is not None:
-            log.warning("the parts of unused objects are left to the sweeper: %s", error)
+            self.fail(f"a sweep will free them later: {error}")
             self._pace.hurry()  # Their size is unknown.
-        self._is_running = False
+        end_run()
+        self._is_awake = False
         self._wake()
 
     async def _run_round(self) -> None:
@@ -197,4 +211,5 @@ def reclaimer_of(store: PartStore) -> Reclaimer:
     found = answerers.get(_CALLS)
     if not isinstance(found, Reclaimer):
         found = answerers[_CALLS] = Reclaimer(store)
+        store.backend.jobs.add(found)
     return found

@@ -23,7 +23,7 @@ deletion and stays.
 Source: CORRECTNESS 29; decision 0082.
 """
 
-from collections.abc import Awaitable, Callable, Container
+from collections.abc import Awaitable, Callable, Container, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 from hashlib import sha1
@@ -44,6 +44,7 @@ from anel.errors import AnelError
 from anel.files.rows import (
     LISTS,
     MARK_NUMBER,
+    PART_BYTES,
     PEERS,
     RENEWAL_NUMBER,
     TORRENT_NUMBER,
@@ -61,6 +62,8 @@ from anel.limits import (
     FILE_UNNAMED_MS,
     FILES_SWEPT_PARTS_MAX,
 )
+from anel.printable import duration_text
+from anel.storage.space.waiting import StageName, Waiting
 from anel.storage.summary import after
 
 MARK = list_suffix(MARK_NUMBER)
@@ -121,9 +124,8 @@ class Sweeper(Job):
         *,
         is_space_needed: Callable[[], bool] = bool,
     ) -> None:
-        super().__init__(
-            "sweep files" if store.keyspace == FILES else "sweep objects", store.backend
-        )
+        self._stage: StageName = "sweep files" if store.keyspace == FILES else "sweep objects"
+        super().__init__(self._stage, store.backend)
         self._store = store
         self._in_use = in_use
         self._age_ms = age_ms
@@ -131,6 +133,7 @@ class Sweeper(Job):
         self._pace = pace_of(store)
         self._waits_ms: list[int] = []  # Before each of the planned sweeps.
         self._ended_ms = 0
+        self._left_bytes = 0  # What the last sweep left to the planned ones.
 
     def start(self, pause_ms: int = FILE_SWEEP_PERIOD_MS) -> None:
         self.after(pause_ms, self._on_timer)
@@ -141,25 +144,54 @@ class Sweeper(Job):
         if self.is_scheduled:  # Otherwise it is sweeping.
             self.start(0)
 
+    def waiting(self) -> Iterator[Waiting]:
+        if size_bytes := self._pace.unswept_bytes + self._left_bytes:
+            what = "deleted files" if self._store.keyspace == FILES else "deleted objects"
+            yield Waiting(self._stage, size_bytes, what, self._outlook(), is_upper_bound=True)
+
+    def _outlook(self) -> str:
+        if self.failures_in_a_row:
+            return (
+                f"the sweep that frees them has failed, and is tried again: {self.last_error}"
+            )
+        if not self._waits_ms and (due_ms := self._pace.due_in_ms()) > self._age_ms:
+            return (
+                "that is too little to start a sweep, and the next regular one is in "
+                f"{duration_text(due_ms / 1000)}; `anel reclaim` starts it now"
+            )
+        waits_ms = self._waits_ms or [0, self._store.lease_ms, self._age_ms]
+        passed_ms = abs(self._store.backend.now_ms() - self._ended_ms)
+        left_ms = sum(waits_ms) - min(passed_ms, waits_ms[0]) + FILE_SWEEP_PERIOD_MS
+        return (
+            "they are kept in case a download still reads them, and a sweep frees them in about "
+            f"{duration_text(left_ms / 1000)}; `anel reclaim` cannot shorten that"
+        )
+
     def _on_timer(self) -> None:
         backend = self._store.backend
         if self._waits_ms and not is_first_alive(backend):
-            self._waits_ms.clear()
+            self._waits_ms, self._left_bytes = [], 0
             self._pace.hurry()  # The node that sweeps now takes over.
         if self._pace.claim_sweep(is_space_needed=self._is_space_needed()):
             self._waits_ms = [0, self._store.lease_ms, self._age_ms]
         if self._waits_ms and abs(backend.now_ms() - self._ended_ms) >= self._waits_ms[0]:
-            spawn(self.sweep, partial(self._on_swept, self.begin_run()))
+            spawn(
+                self.sweep, partial(self._on_swept, self.begin_run(), self._pace.unswept_bytes)
+            )
         else:
             self.start()
 
-    def _on_swept(self, end_run: Callable[[], int], left: int | AnelError) -> None:
+    def _on_swept(
+        self, end_run: Callable[[], int], noted_bytes: int, left: int | AnelError
+    ) -> None:
         backend = self._store.backend
         if isinstance(left, AnelError):
             self.fail(left)
         else:
             self._waits_ms = self._waits_ms[1:] if left else []
             self._ended_ms = backend.now_ms()
+            self._pace.unswept_bytes -= noted_bytes  # The sweep has counted them anew.
+            self._left_bytes = left * PART_BYTES if self._waits_ms else 0
             if left and not self._waits_ms:  # A long download may have held them.
                 self._pace.note_parts(left)
         pause_ms = _PAUSE_FACTOR * end_run() // 1_000_000

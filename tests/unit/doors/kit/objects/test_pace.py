@@ -218,3 +218,17 @@ def test_a_deleted_file_pays_for_a_sweep_of_files(site):
     assert not pace_of(files).claim_sweep()
     site.run(files.change("0", Change({})))
     assert pace_of(files).claim_sweep()
+
+
+def test_the_sweepers_account_for_an_object_until_its_parts_are_gone(site):
+    def waiting():
+        return [each for it in site.sweepers for each in it.waiting()]
+
+    assert waiting() == []
+    delete_a_copied_object(site)
+    site.wait(PERIOD_MS)
+    while site.garbage():
+        assert [each.stage for each in waiting()] == ["sweep objects"]
+        site.wait(PERIOD_MS)
+    site.wait(PERIOD_MS)
+    assert waiting() == []

@@ -1,0 +1,54 @@
+"""The nodes' background jobs in `anel status`: their warnings, and the table of `--jobs`."""
+
+from collections.abc import Iterable
+
+from anel.cli.admin.verdict import Report
+from anel.cli.node_numbers import Node, by_number, short_name
+from anel.cli.screen import table_text
+from anel.printable import duration_text, printable
+
+_COLUMNS = ("node", "job", "runs", "failures", "time spent", "last run", "state")
+
+
+def joined_jobs(reports: Iterable[Report]) -> dict[str, list[Report]]:
+    """Return each node's jobs by its id. Nodes of release 0.8 report none."""
+    return {each["node"]: each["jobs"] for each in reports if each.get("jobs")}
+
+
+def job_warnings(jobs: dict[str, list[Report]]) -> list[str]:
+    return [job["warning"] for own in jobs.values() for job in own if job["warning"]]
+
+
+def jobs_text(jobs: dict[str, list[Report]], nodes: list[Node]) -> str:
+    rows = [
+        (
+            printable(short_name(node) or node["id"][:8]),
+            printable(job["name"]),
+            f"{job['runs']:,}",
+            f"{job['failures']:,}",
+            f"{job['spent_seconds']:,.1f} s",
+            _ago(job["last_run_age_seconds"]),
+            printable(by_number(_state(job), nodes)),
+        )
+        for node in nodes
+        for job in jobs.get(node["id"], ())
+    ]
+    if not rows:
+        return "No node that answered reports background jobs."
+    return table_text(_COLUMNS, rows, right=(2, 3, 4))
+
+
+def _state(job: Report) -> str:
+    if job["waiting_for"]:
+        state = f"waits for {job['waiting_for']}"
+    else:
+        state = "running" if job["is_running"] else "idle"
+    if job["last_error"]:
+        state += f"; failed {_ago(job['last_error_age_seconds'])}: {job['last_error']}"
+    return state
+
+
+def _ago(age_s: int | None) -> str:
+    if age_s is None:
+        return "never"
+    return "just now" if age_s < 2 else f"{duration_text(age_s)} ago"

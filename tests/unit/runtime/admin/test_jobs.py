@@ -1,0 +1,173 @@
+"""A failure that is planted in any of a node's background jobs shows in its status."""
+
+from functools import partial
+
+import msgspec
+import pytest
+
+from anel.backup.node.schedule import Schedule
+from anel.cli.admin import status
+from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
+from anel.doors.kit.parts.sweeper import Sweeper
+from anel.errors import DiskFailed
+from anel.repair.anti_entropy import AntiEntropy
+from anel.repair.exchange import Exchange
+from anel.repair.garbage import GarbageScan
+from anel.runtime.admin.admin import NodeAdmin
+from anel.runtime.admin.jobs import job_measures, job_reports
+from anel.testing import cluster
+from tests.process.kit.waiting import wait_until
+from tests.unit.backup.test_schedule import SETTINGS
+from tests.unit.runtime.admin.test_admin import backend_of
+from tests.unit.runtime.admin.test_purges import Ring
+
+
+def fail(*_, **__):
+    raise DiskFailed("planted")
+
+
+class WatchedRing(Ring):
+    """Its nodes keep their admins, and with them their sweepers."""
+
+    def __init__(self):
+        super().__init__(heal_after_s=3)
+        self.admins = [
+            NodeAdmin(
+                node,
+                backend_of(node),
+                "test",
+                is_ready=lambda: True,
+                waits_for=str,
+                lag_ms=float,
+                own_measures=tuple,
+            )
+            for node in map(self.node, range(3))
+        ]
+
+    def status(self, index):
+        return self.admins[index].status()
+
+
+def in_hints(ring, patch):
+    node = ring.node(1)
+    ring.kill(2)
+    ring.write(b"missed", through=1)
+    ring.until(lambda: node.hints.count)
+    node.hints.first = fail
+    ring.ring.start(2)
+
+
+def in_batches(ring, patch):
+    batches = ring.node(1).batches
+    due = [b"first", b"second", b"third"]
+    batches.read, batches.put_off = fail, due.remove
+    batches.due = lambda _: next(iter(due), None)
+
+
+def in_repair(ring, patch):
+    async def reconcile(self, *_):
+        return False
+
+    async def compare(*_):
+        return dict.fromkeys(range(1_000), 1)
+
+    patch.setattr(Exchange, "reconcile", reconcile)
+    patch.setattr(Exchange, "failure", "planted")
+    patch.setattr(AntiEntropy, "_compare", compare)
+    patch.setattr(AntiEntropy, "_pause_ms", lambda _: 100)
+
+
+def in_handover(ring, patch):
+    ring.node(1).leftovers._look = fail
+    ring.node(1).leftovers.rows_came()
+
+
+def in_purge(ring, patch):
+    ring.node(1).store.purge = fail
+    ring.node(1).disk_space.reclaim()
+
+
+def in_serial_purge(ring, patch):
+    ring.kill(2)
+    in_purge(ring, patch)
+
+
+def in_estimate(ring, patch):
+    patch.setattr(GarbageScan, "estimate", fail)
+    ring.node(1).disk_space.is_hurried = True
+
+
+def in_size_limits(ring, patch):
+    limits = ring.node(1).size_limits
+    limits._saved = {"database 0": 1}
+    with patch.context() as briefly:
+        briefly.setattr(ring.node(1).store, "put_meta", fail)
+        for _ in range(3):
+            limits._tick()
+
+
+def in_sweeps(ring, patch):
+    patch.setattr(Sweeper, "sweep", fail)
+    for _ in range(3):
+        ring.node(0).disk_space.reclaim()
+        ring.world.run(100)
+
+
+def in_reclaimer(ring, patch):
+    patch.setattr(Reclaimer, "_run_round", fail)
+    reclaimer_of(ring.admins[1].files).take([b"version"])
+
+
+def in_backups(ring, patch):
+    class Failed:
+        def outcome(self):
+            return "planted"
+
+    Schedule(ring.node(1), msgspec.structs.replace(SETTINGS, interval_s=1), Failed)
+
+
+PLANTED = {
+    "replay hints": in_hints,
+    "replay batches": in_batches,
+    "repair replicas": in_repair,
+    "hand over rows": in_handover,
+    "purge deleted data": in_purge,
+    "purge serial tables": in_serial_purge,
+    "look for deleted data": in_estimate,
+    "follow size limits": in_size_limits,
+    "sweep files": in_sweeps,
+    "sweep objects": in_sweeps,
+    "free deleted objects": in_reclaimer,
+    "back up": in_backups,
+}
+
+
+@pytest.mark.parametrize("name", PLANTED)
+def test_a_job_that_keeps_failing_is_a_warning(name, gathered, monkeypatch):
+    ring = WatchedRing()
+    PLANTED[name](ring, monkeypatch)
+
+    def is_failing(index):
+        return ("anel_job_failing", name, True) in job_measures(ring.node(index))
+
+    assert ring.world.run(120_000, lambda: is_failing(0) or is_failing(1))
+    report = gathered(ring)
+    lead, *_, table = status.status_text(report, with_jobs=True).split("\n\n")
+    assert any(
+        f"keeps failing to {name}: " in it and "planted" in it for it in lead.split("\n")
+    )
+    assert any(name in row and "planted" in row for row in table.split("\n"))
+    assert report["next_step"]
+
+
+def test_a_compaction_that_keeps_failing_is_a_warning():
+    with cluster(1, store="rocksdb", replication=1) as ring:
+        server = ring.nodes[0].server
+        server.store.compactor._compact = fail
+
+        def warnings():
+            server.store.compact()
+            return [job.warning for job in job_reports(server.node) if job.warning]
+
+        [warning] = wait_until(partial(ring.call, warnings))
+    assert warning.endswith("keeps failing to compact the store: S3: planted")

@@ -1,0 +1,67 @@
+"""A job records its runs, survives expected errors, and stops for good."""
+
+from functools import partial
+
+import pytest
+
+from anel.errors import DiskFailed
+from anel.flow import pause
+from anel.jobs import Job, Jobs
+from tests.kit.ring import WholeRing
+
+
+class Chore(Job):
+    def __init__(self, env):
+        super().__init__("do chores", env)
+        self.env, self.error = env, None
+
+    def start(self):
+        self.every(1_000, self.work)
+
+    async def work(self):
+        await pause(self.env, 250)
+        if self.error:
+            raise self.error
+
+
+@pytest.fixture
+def ring():
+    return WholeRing(1, rows=0, replication=1)
+
+
+@pytest.fixture
+def chore(ring):
+    return Chore(ring.node(0).env)
+
+
+def test_failures_are_a_warning_from_the_third_until_a_run_succeeds(ring, chore, caplog):
+    chore.start()
+    chore.error = DiskFailed("no room")
+    for failures, is_warned in ((2, False), (3, True)):
+        assert ring.world.run(
+            10_000, partial(lambda count: chore.failed_runs == count, failures)
+        )
+        assert chore.keeps_failing == is_warned
+    assert caplog.messages.count("could not do chores: S3: no room") == 1
+    chore.error = None
+    assert ring.world.run(10_000, lambda: chore.runs == 4)
+    assert (chore.keeps_failing, chore.last_error) == (False, "S3: no room")
+    assert chore.spent_ns == pytest.approx(1e9, rel=0.01)
+
+
+def test_a_bug_in_a_job_is_not_swallowed(ring, chore):
+    chore.start()
+    chore.error = ZeroDivisionError()
+    with pytest.raises(ZeroDivisionError):
+        ring.world.run(2_000)
+
+
+def test_the_table_stops_timers_and_runs(ring, chore):
+    jobs, checks = Jobs(), []
+    jobs.start(chore)
+    chore.poll(100, lambda: checks.append(True))
+    assert ring.world.run(10_000, lambda: chore.is_running)
+    jobs.stop()
+    before = chore.runs, len(checks)
+    ring.world.run(5_000)
+    assert (chore.runs, len(checks), chore.is_running) == (*before, False)
