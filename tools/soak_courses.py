@@ -29,6 +29,7 @@ from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.twin_storm import twin_storm
 from tests.simulation.storms.version_storm import version_storm
+from tests.simulation.storms.wide_storm import wide_storm
 from tests.simulation.storms.world_storm import world_storm
 from tools.soak_state import Counts
 
@@ -290,6 +291,7 @@ COURSES = {
     "outages": Course(SimOptions, count_healing, outage_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
     "holds": Course(SimOptions, count_service, hold_storm),
+    "wide": Course(SimOptions, count_service, wide_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "versions": Course(SimOptions, count_backups, version_storm),
     "world": Course(SimOptions, count_plain, world_storm),

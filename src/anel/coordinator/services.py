@@ -51,6 +51,8 @@ BeforePage: TypeAlias = Callable[
     bool,
 ]
 """Makes committed programs visible in a page's range (`ProgramRunner.before_page`)."""
+CatchUp: TypeAlias = Callable[[tuple[bytes, bytes], Callable[[int | None], None]], bool]
+"""Brings this node's replica of a page's range up to date (`LocalReads.catch_up`)."""
 _REFUSALS = {
     Status.UNKNOWN_TABLE: "the table is not known there (yet)",
     Status.OVERLOADED: "overloaded, try again after a pause",
@@ -141,6 +143,7 @@ class Services:
     credit: Credit
     hot_keys: HotKeys
     before_page: BeforePage
+    catch_up: CatchUp
     permits: Permits
     write_timeout_ms: int
     read_timeout_ms: int

@@ -114,6 +114,7 @@ class _StaleRing(_BusyRing):
         *,
         backward: bool = False,
         rows_max: int = 0,
+        prefers_own_replica: bool = False,
     ) -> Page:
         return Page(*_page(self._rows.items(), SortedRange(start, end, rows_max, backward)))
 

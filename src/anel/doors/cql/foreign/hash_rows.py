@@ -45,7 +45,7 @@ class HashRows:
         self._read_head(table, key, level, on_head, done)
 
     def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
-        table, start, end, level, records_max, backward, _ = query
+        table, start, end, level, records_max, backward, *_ = query
 
         def read(low: bytes, head: Record) -> None:
             take = guarded(partial(on_page, low, head), done)

@@ -88,7 +88,7 @@ class ViewRows:
         self.read_page(PageQuery(table, key, key + b"\0", level, records_max=1), take)
 
     def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
-        table, start, end, level, records_max, backward, _ = query
+        table, start, end, level, records_max, backward, *_ = query
         view = self._view
         if start >= end:
             done(Page([], None))
