@@ -85,9 +85,8 @@ class Leftovers(Job):
         self._totals = Totals()
         self.clean_epoch = self._serial_clean_epoch = self._kept_epoch = 0
         self._has_news = self._has_kept = False
-        self._copies: dict[
-            bytes, int
-        ] = {}  # Of each table with files, when this node was clean.
+        self._copies: dict[bytes, int] = {}  # By table; see `_note_copies`.
+        self._copies_basis: object = None
         self.removed = 0
 
     def start(self) -> None:
@@ -119,22 +118,22 @@ class Leftovers(Job):
         return self.is_clean or self.keeps_parts
 
     def unconfirmed_parts(self) -> int:
-        """Count the parts that stay here until a replica has read its own."""
+        """Count the rows of parts and their lists that stay until a replica has read its own."""
         services = self._services
         if not services.ring.is_formed or services.ring.token_map.is_moving or self.is_clean:
             return 0
         return sum(
             sum(summary.records_between(part.leaves.start, part.leaves.stop))
-            for table in self._tables_with_files()
+            for table in self._tables_of_parts()
             for summary in [services.store.summary(table.id)]
             for part in self._given_up(table)
             if self._needs_reading(table, part)
         )
 
-    def _tables_with_files(self) -> list[RepairTable]:
-        return [
-            *filter(None, map(self._services.tables.get, self._services.store.parts.tables))
-        ]
+    def _tables_of_parts(self) -> list[RepairTable]:
+        """List the tables of which a replica may have files, even if this node has none."""
+        takes_table = self._services.store.parts.takes_table
+        return [table for table in self._services.tables.all() if takes_table(table.id)]
 
     def _given_up(self, table: RepairTable) -> list[TokenRange]:
         ranges = self._services.ring.token_map.ranges(table.replication)
@@ -142,22 +141,32 @@ class Leftovers(Job):
 
     def _needs_reading(self, table: RepairTable, part: TokenRange) -> bool:
         """Return whether a range of parts may have lost copies. After a restart that is unknown."""
-        if table.id not in self._services.store.parts.tables or self._is_short():
+        if not self._services.store.parts.takes_table(table.id) or self._is_short():
             return False
         return table.id not in self._copies or len(part.replicas) < self._copies[table.id]
 
-    def _is_due(self) -> bool:
-        """Return whether there may be work. While there is none, note the numbers of copies."""
+    def _note_copies(self) -> None:
+        """Note the most copies that each table of parts has had since this node was clean."""
         services = self._services
-        if self.is_clean:
-            self._copies = {
-                table.id: len(services.ring.token_map.replicas(0, table.replication))
-                for table in self._tables_with_files()
-            }
+        basis = services.ring.epoch, services.tables.digest(), self.is_clean
+        if basis == self._copies_basis:
+            return
+        self._copies_basis, before, self._copies = basis, self._copies, {}
+        for table in self._tables_of_parts():
+            count = len(services.ring.token_map.replicas(0, table.replication))
+            if self.is_clean:
+                self._copies[table.id] = count
+            elif table.id in before:
+                self._copies[table.id] = max(count, before[table.id])
+
+    def _is_due(self) -> bool:
+        services = self._services
+        if services.ring.token_map.is_moving or services.store.recovering:
             return False
-        if self.keeps_parts and not (self._can_ask_for_reads() or self._is_short()):
-            return False
-        return not (services.ring.token_map.is_moving or services.store.recovering)
+        self._note_copies()
+        if self.keeps_parts:
+            return self._can_ask_for_reads() or self._is_short()
+        return not self.is_clean
 
     async def _run(self) -> None:
         services = self._services
