@@ -1,20 +1,23 @@
 #!/bin/sh
 # Print the Pythons of this machine that can run Anel, newest first, one a line: version, path.
 #
-# A Python fits when it is CPython 3.11 or newer and can make a virtual environment. 3.11 to 3.14
-# are tried by name and come first; a newer `python3` is taken only when none of them is there,
-# because not every dependency has wheels for it yet. Version managers put scripts on the PATH
-# that cannot run, so each candidate is asked.
+# A Python fits when it is CPython 3.11 to 3.14 and can make a virtual environment; newer ones lack
+# wheels of rocksdict and lupa. NEWEST=3.13 lowers that bound. Version managers put scripts on the
+# PATH that cannot run, so each candidate is asked.
 #
-#   tools/find_python.sh            all that fit
-#   tools/find_python.sh --first    the path of the one to take; explains itself and fails if there
-#                                   is none
+#   tools/find_python.sh                  all that fit
+#   tools/find_python.sh --first [DIR]    the path of the one to take. If there is none, uv or
+#                                         micromamba installs one into DIR; failing that, the
+#                                         script says what to install, and fails.
 #
 # The one to take is the newest that was built with optimisations: one without, as version managers
 # build them unless told otherwise, is up to a quarter slower.
 
+NEWEST=${NEWEST:-3.14}
+INSTALLED=3.13 # Every dependency and every example has wheels for it.
+
 ask='import platform, sys
-fits = sys.version_info >= (3, 11) and platform.python_implementation() == "CPython"
+fits = (3, 11) <= sys.version_info[:2] <= (3, '${NEWEST#3.}') and platform.python_implementation() == "CPython"
 sys.exit(0 if fits and not print("%d.%d" % sys.version_info[:2], sys.executable) else 1)'
 
 is_optimised='import sys, sysconfig
@@ -29,6 +32,18 @@ candidates() {
     done
     command -v python3
     command -v python
+    [ -z "$folder" ] || echo "$folder/interpreter/bin/python$INSTALLED"
+}
+
+from_uv() {
+    UV_PYTHON_INSTALL_DIR="$folder/interpreter" uv run --no-project --python "$INSTALLED" \
+        python -c 'import sys; print(sys._base_executable)'
+}
+
+from_micromamba() {
+    rm -rf "$folder/interpreter" # Ctrl-C may have left a part of it.
+    micromamba create -y -q -p "$folder/interpreter" -c conda-forge "python=$INSTALLED" >/dev/null &&
+        echo "$folder/interpreter/bin/python$INSTALLED"
 }
 
 fitting() {
@@ -41,6 +56,8 @@ fitting() {
         echo "$found"
     done
 }
+
+case $2 in "" | /*) folder=$2 ;; *) folder=$PWD/$2 ;; esac
 
 if [ "$1" != "--first" ]; then
     fitting
@@ -60,12 +77,20 @@ if [ -n "$found" ]; then
     echo "$first"
     exit
 fi
+for installer in uv micromamba; do
+    if [ -n "$folder" ] && command -v $installer >/dev/null; then
+        echo "No Python from 3.11 to $NEWEST with venv is here, so $installer installs $INSTALLED into $2" >&2
+        "from_$installer" </dev/null && exit
+    fi
+done
 found=$(candidates | while read -r c; do "$c" -c "$ask" 2>/dev/null </dev/null; done | head -n 1)
 if [ -n "$found" ]; then
     echo "${found#* } cannot make virtual environments (ensurepip is missing). Install it:" >&2
     echo "    sudo apt-get install python${found%% *}-venv" >&2
 else
-    echo "Anel needs CPython 3.11 or newer with venv, and found none. Install it:" >&2
-    echo "    sudo apt-get install python3 python3-venv" >&2
+    has=$(python3 --version 2>/dev/null) && has=", only $has"
+    echo "Anel needs CPython 3.11 to $NEWEST with venv, and found none$has. Install one of these, and run make again:" >&2
+    echo "    your system's Python, if it is one of those: sudo apt-get install python3 python3-venv" >&2
+    echo "    uv (https://docs.astral.sh/uv/) or micromamba, which make then uses to get Python $INSTALLED" >&2
 fi
 exit 1

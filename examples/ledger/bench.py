@@ -13,14 +13,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
 
-from btclib.tx import OutPoint, Tx, TxIn, TxOut
+from btclib.tx import OutPoint
 from embit import ec
 from embit import script as scripts
 from embit.networks import NETWORKS
-from embit.transaction import Transaction
 from tests.btcd import Btcd, build
 from tests.miner import Miner, pay
 from tests.running import RunningLedger, wait
+from tests.signing import spend
 
 from anel.testing.free_ports import FreePorts
 
@@ -29,16 +29,6 @@ OWN = scripts.p2wpkh(KEY.get_public_key())
 SPENDS = 10
 COIN = 100_000_000
 OTHER = scripts.p2wpkh(ec.PrivateKey(b"o" * 32).get_public_key())
-
-
-def spend(out_point: OutPoint, value: int, receiver: bytes) -> Tx:
-    """Spend an output of KEY with a signature."""
-    plain = Tx(2, 0, [TxIn(out_point, b"", 0xFFFFFFFF)], [TxOut(value, receiver)])
-    draft = Transaction.parse(plain.serialize(include_witness=False))
-    code = scripts.p2pkh_from_p2wpkh(OWN)
-    signature = KEY.sign(draft.sighash_segwit(0, code, value))
-    draft.vin[0].witness = scripts.witness_p2wpkh(signature, KEY.get_public_key())
-    return Tx.parse(draft.serialize())
 
 
 def chain(blocks: int) -> Miner:
@@ -51,7 +41,7 @@ def chain(blocks: int) -> Miner:
     miner.mine(first)
     coins = [OutPoint(first.id, number) for number in range(SPENDS)]
     for number in range(blocks):
-        spends = [spend(coin, value, OWN.data) for coin in coins]
+        spends = [spend(KEY, coin, value, OWN.data) for coin in coins]
         coins = [OutPoint(tx.id, 0) for tx in spends]
         if number < 100:
             reward = pay(miner.coinbase(number + 2), (50 * COIN, OTHER.data))

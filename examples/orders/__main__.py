@@ -34,6 +34,9 @@ def main(arguments: list[str] | None = None) -> None:
     parser.add_argument("--quix", metavar="PYTHON", help="an interpreter that has Quix Streams")
     quix = parser.parse_args(arguments).quix
     nine_ms = (int(time.time()) * 1_000 // DAY_MS - 1) * DAY_MS + 9 * 3_600_000  # Yesterday.
+    print(
+        "A shop appends eight events to a Kafka topic. Its state is what a replay of them gives."
+    )
     with LocalKafka(nodes=3) as kafka:
         servers = kafka.bootstrap_servers
         kafka.create_topic(TOPIC, PARTITIONS, {"retention.ms": -1})

@@ -23,10 +23,26 @@ import redis
 from kafka import KafkaConsumer, KafkaProducer
 
 from anel.testing import cluster
+from examples.running import expect, say
 
 DOORS = ("aws", "resp", "kafka")
 PATIENCE_S = 60
 Receiver = Iterator[Callable[[], str]]  # While it runs, the function waits for the next order.
+
+PLOT = (
+    "Three orders are sent in four ways: by a direct request, SQS, Redis's publish/subscribe, and Kafka. The "
+    "receiver is down while order 2 is sent, and afterwards a newcomer takes its place."
+)
+EXPECTED = {
+    "request": ("an error", "1 3", "nothing"),
+    "queue": ("accepted", "1 2 3", "nothing"),
+    "publish/subscribe": ("accepted", "1 3", "nothing"),
+    "log": ("accepted", "1 2 3", "1 2 3"),
+}
+LESSON = (
+    "A request needs both sides at once. A queue keeps an order until one receiver has handled it. "
+    "Publish/subscribe reaches only those who listen then. A log keeps every order for every reader."
+)
 
 
 class Request:
@@ -145,6 +161,9 @@ def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser("python -m examples.orders.styles", description=__doc__)
     parser.add_argument("--data", help="the folder of a running `anel up`; default: a new ring")
     data = parser.parse_args(arguments).data
+    if not data:  # Otherwise the walk tells the story.
+        say(PLOT)
+        print()
     with ExitStack() as stack:
         if data:
             try:
@@ -164,7 +183,10 @@ def main(arguments: list[str] | None = None) -> None:
         row = "{:19}{:17}{:19}{}".format
         print(row("style", "sending order 2", "the receiver gets", "a newcomer gets"))
         for title, style in styles.items():
-            print(row(title, *play(style)), flush=True)
+            print(row(title, *(found := play(style))), flush=True)
+            expect(found, EXPECTED[title])
+    if not data:
+        say(LESSON)
 
 
 if __name__ == "__main__":

@@ -3,37 +3,18 @@
 Arguments are passed on to `anel up`.
 """
 
-import json
-import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import boto3
 
 from anel.testing.aws.environment import exported, variables_for
 from examples.pipeline.shop import Shop
+from examples.running import expect, ring, say
 
-ANEL = str(Path(sys.executable).with_name("anel"))
 FUNCTIONS = str(Path(__file__).with_name("functions.toml"))
 PATIENCE_S = 120
-
-
-@contextmanager
-def ring(data: str, options: list[str]) -> Iterator[None]:
-    """Run `anel up`, and point this process's AWS clients at it."""
-    command = [ANEL, "up", "--functions", FUNCTIONS, "--data", data, "--json", *options]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as up:
-        try:
-            assert up.stdout is not None
-            started = up.stdout.readline() or sys.exit("the ring did not start")
-            with exported(variables_for(f"http://{json.loads(started)['nodes'][0]['aws']}")):
-                yield
-        finally:
-            up.terminate()
 
 
 def show(shop: Shop, order: str, *actions: str) -> None:
@@ -48,7 +29,10 @@ def show(shop: Shop, order: str, *actions: str) -> None:
 
 
 def main(options: list[str]) -> None:
-    with TemporaryDirectory() as data, ring(data, options):
+    with (
+        ring("--functions", FUNCTIONS, *options) as nodes,
+        exported(variables_for(f"http://{nodes.nodes[0]['aws']}")),
+    ):
         shop = Shop(boto3.Session())
         print("Ana uploads an order for a book.")
         shop.place("1", ["book"])
@@ -59,9 +43,13 @@ def main(options: list[str]) -> None:
         print("Bia complains. Nothing can be undone, so the shop compensates.")
         shop.complain("2", "lamp")
         show(shop, "2", "refund", "gift")
-        for command in (["functions"], ["functions", "logs"]):
-            print(f"\n$ anel {' '.join(command)}", flush=True)
-            subprocess.run([ANEL, *command, "--data", data], check=False)
+        expect(
+            shop.actions("2"),
+            {"charge": "75", "parcel": "book, lamp", "refund": "45", "gift": "pen"},
+        )
+        say("Uploads to S3, DynamoDB's stream, SNS and SQS have called these functions:")
+        nodes.anel("functions")
+        nodes.anel("functions", "logs")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,8 @@
 """Under test: the shop's shell: orders move out of the monolith and back while people buy."""
 
 import asyncio
+import subprocess
+import sys
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -13,6 +15,7 @@ from buy import check, load
 from cassandra.connection import ConnectionShutdown
 from shell import Shell
 from starlette.responses import JSONResponse
+from store import AskAnotherNode
 
 PATIENCE_S = 120
 
@@ -93,3 +96,17 @@ def test_a_move_goes_on_after_the_monolith_has_failed(plan, monkeypatch) -> None
             await asyncio.sleep(0.05)
 
     asyncio.run(asyncio.wait_for(live(), PATIENCE_S))
+
+
+def test_the_drivers_call_after_a_node_has_failed_asks_the_next_one() -> None:
+    policy = AskAnotherNode()
+    choices = [
+        policy.on_request_error(None, 4, error=OSError(), retry_num=n)[0] for n in (0, 2)
+    ]
+    assert choices == [policy.RETRY_NEXT_HOST, policy.RETHROW]
+
+
+def test_the_story_ends_with_every_order_there_once() -> None:
+    story = [sys.executable, str(Path(__file__).with_name("story.py"))]
+    ended = subprocess.run(story, capture_output=True, text=True, check=False)
+    assert "No order was lost" in ended.stdout, ended.stderr

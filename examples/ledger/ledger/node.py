@@ -59,7 +59,7 @@ class Node:
             async with server, asyncio.TaskGroup() as group:
                 group.create_task(self._follow())
                 for address in peers:
-                    group.create_task(self._keep(address))
+                    group.create_task(self.stay_connected(address))
         finally:
             await runner.cleanup()
 
@@ -71,7 +71,8 @@ class Node:
             except (DriverException, NoHostAvailable) as error:  # No quorum for a while.
                 log.warning("the ring does not answer: %s", error)
 
-    async def _keep(self, address: Address) -> None:
+    async def stay_connected(self, address: Address) -> None:
+        """Talk to another node until cancelled, and connect again when the link is lost."""
         while True:
             try:
                 reader, writer = await asyncio.open_connection(*address)

@@ -37,4 +37,5 @@ def test_a_new_book_knows_the_past_and_refuses_what_contradicts_it(anel_kafka):
 def test_each_style_loses_what_the_walk_says(capsys):
     styles.main([])
     walk = (FOLDER.parents[1] / "docs/course/walk.md").read_text(encoding="utf-8")
-    assert f"examples.orders.styles --data data\n{capsys.readouterr().out}```" in walk
+    table = capsys.readouterr().out.split("\n\n")[1]
+    assert f"examples.orders.styles --data data\n{table}\n```" in walk

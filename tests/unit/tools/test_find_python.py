@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ class Machine:
     def __init__(self, folder: Path) -> None:
         self.bin = folder / "bin"
         self.bin.mkdir()
-        for tool in ("sh", "ls", "head"):
+        for tool in ("sh", "ls", "head", "rm"):
             found = shutil.which(tool)
             assert found is not None
             (self.bin / tool).symlink_to(found)
@@ -110,3 +111,24 @@ def test_no_python_at_all_is_answered_too(machine: Machine) -> None:
     answer = machine.find("--first")
     assert answer.returncode == 1
     assert "sudo apt-get install python3 python3-venv" in answer.stderr
+
+
+def test_without_a_python_that_fits_the_first_installer_that_works_gets_one(
+    machine: Machine, tmp_path: Path
+) -> None:
+    machine.has("micromamba", '#!/bin/sh\necho "$@" >&2\n')
+    machine.has("uv", "#!/bin/sh\nexit 2\n")
+    answer = machine.find("--first", str(tmp_path))
+    assert answer.stdout == f"{tmp_path}/interpreter/bin/python3.13\n"
+    assert f"-p {tmp_path}/interpreter -c conda-forge python=3.13" in answer.stderr
+    machine.has("uv", '#!/bin/sh\necho "$UV_PYTHON_INSTALL_DIR/python"\n')
+    assert machine.find("--first", str(tmp_path)).stdout == f"{tmp_path}/interpreter/python\n"
+
+
+def test_a_python_that_is_too_new_is_named_and_not_taken(machine: Machine) -> None:
+    (machine.bin / "python3").symlink_to(sys.executable)
+    machine.environment["NEWEST"] = f"3.{sys.version_info.minor - 1}"
+    answer = machine.find("--first", "venv")
+    assert (answer.returncode, answer.stdout) == (1, "")
+    assert f"only Python 3.{sys.version_info.minor}" in answer.stderr
+    assert "micromamba" in answer.stderr

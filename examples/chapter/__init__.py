@@ -1,0 +1,1 @@
+"""The DHT, Chord and overlays, as the chapter has them."""

@@ -1,0 +1,32 @@
+"""A distributed hash table on five real nodes: its four calls, a key's place, and a dead node."""
+
+import sys
+
+from examples.running import expect, ring, say
+
+
+def main(options: list[str]) -> None:
+    say("Five equal nodes start, each a process. They form one ring, without a master.")
+    with ring("--nodes", "5", "--protocols", "redis", *options) as nodes:
+        say("put stores a value only if the key has none, and update only if it has one.")
+        expect(nodes.anel("put", "Eva", "1990"), "stored")
+        expect(nodes.anel("put", "Eva", "1985").split()[-1], "1990")
+        expect(nodes.anel("update", "Eva", "1991").split()[-1], "1990")
+
+        say("The key's hash is its place on the ring. The next three nodes keep its copies.")
+        nodes.anel("lookup", "Eva")
+        first = str(nodes.json("lookup", "Eva")["replicas"][0]["node"])
+
+        say("The node with the first copy dies. Any other node still finds the value.")
+        nodes.anel("kill", first)
+        expect(nodes.anel("get", "Eva"), "1991")
+
+        say("The key is deleted meanwhile. The node returns, and the key stays deleted.")
+        expect(nodes.anel("del", "Eva").split()[-1], "1991")
+        nodes.anel("start", first)
+        expect(nodes.anel("get", "Eva"), "(nothing)")
+    say("Every answer was right. The ring has stopped, and its data is deleted.")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

@@ -1,0 +1,76 @@
+"""A part of the monolith becomes a service, fails alone, and returns, while customers buy."""
+
+import asyncio
+import os
+import sys
+import tempfile
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import httpx
+from buy import check, load
+from measure import move, running, say
+from shell import MONOLITH, SERVICE
+
+from anel.testing.programs.running import Services
+
+PATIENCE_S = 120
+ORDERS_PER_STEP = 20
+
+
+def story(services: Services, acknowledged: Path) -> None:
+    def count() -> int:
+        return len(acknowledged.read_text().split()) if acknowledged.exists() else 0
+
+    def await_orders() -> None:
+        wanted, deadline_s = count() + ORDERS_PER_STEP, time.monotonic() + PATIENCE_S
+        while count() < wanted:
+            if time.monotonic() > deadline_s:
+                raise TimeoutError(f"the shop has taken too few orders in {PATIENCE_S} s")
+            time.sleep(0.1)
+        say(f"  {count()} orders so far")
+
+    say("The shop is one program, a monolith. Six customers buy from now on.")
+    await_orders()
+    say("The orders move out into a microservice, with their data, while the shop stays open.")
+    move(services, "orders", SERVICE)
+    await_orders()
+    say("That service is killed. Orders must wait, but the rest of the shop goes on.")
+    services.kill("orders")
+    catalog = httpx.get(
+        f"{services.url('shop')}/catalog", timeout=PATIENCE_S
+    ).raise_for_status()
+    say(f"  the catalog still lists {len(catalog.json()['products'])} products")
+    say("Only that service is started again. The customers retry their orders.")
+    services.start("orders")
+    await_orders()
+    say("The orders move back into the monolith.")
+    move(services, "orders", MONOLITH)
+    await_orders()
+
+
+async def with_customers(services: Services, folder: Path) -> None:
+    buying = asyncio.create_task(load(services.url("shop"), folder))
+    try:
+        await asyncio.to_thread(story, services, folder / "acknowledged")
+    finally:
+        buying.cancel()
+        with suppress(asyncio.CancelledError):
+            await buying
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory(prefix="anel-example-") as name:
+        folder = Path(name)
+        os.environ["PLAN"] = str(folder / "shop.toml")
+        (folder / "shop.toml").write_text(f'orders = "{MONOLITH}"\n')
+        with running("moving.toml") as services:
+            asyncio.run(with_customers(services, folder))
+            if wrong := check(services.url("shop"), folder):
+                sys.exit(f"The example has failed: {'; '.join(wrong)}")
+    say("No order was lost, and none is there twice. For all five services: make shop-up")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""A BitTorrent swarm of libtorrent peers, with a ring as its tracker and first seed."""
