@@ -192,9 +192,9 @@ def test_the_defaults_of_aws_are_noted_at_either_side(source, target, monkeypatc
     answering(monkeypatch, encrypted)
     target.create_bucket(Bucket="paused")
     s3_data.give_defaults_of_aws(target, "paused")
-    assert copy(url(source, "paused"), url(target)).count("AWS's default does not count") == 3
+    assert copy(url(source, "paused"), url(target)).count("as AWS's default") == 3
     back = url(target, "paused"), url(source), "--compare-only"
-    assert copy(*back).count("AWS's default does not count") == 3
+    assert copy(*back).count("as AWS's default") == 3
     algorithm = "aws:kms"
     assert "encryption" in findings(copy(*back, exits=1))[0]
 
@@ -226,8 +226,8 @@ def test_only_a_passing_error_of_a_bucket_ends_the_copy(source, target, monkeypa
     with pytest.raises(CommandFailed, match="run the same command again"):
         copy(url(source), url(target))
     status, code = 301, "PermanentRedirect"
-    (found,) = findings(copy(url(source), url(target), exits=1))
-    assert found.startswith("bucket drafts: left unfinished")
+    (found,) = findings(copy(url(source), url(target), exits=1), "not copied")
+    assert found.startswith(f"bucket drafts: {refused} failed")
     assert "?region=eu-1" in found
     assert target.get_object(**NOTE)["Body"].read() == b"lamp"
 
