@@ -364,6 +364,8 @@ def test_a_bucket_in_an_unlisted_name_never_leads_to_another_bucket(node):
         assert signed(node, "aws", "GET", "/files?list-type=2").status == 200
         s3.delete_bucket(Bucket="files")
     assert signed(node, "aws", "GET", f"/private/{SECRET}").status == 200
+    log = (node.folder / "node/anel.log").read_text()
+    assert log.count("'files.example.test' are read in path style") == 1
 
 
 def test_a_default_user_without_a_password_keeps_its_rules_on_an_open_port(node):

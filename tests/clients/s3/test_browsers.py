@@ -124,6 +124,14 @@ def test_a_preflight_is_answered_by_the_buckets_rules(s3, bucket, url):
         assert "access-control-allow-origin" not in refusal.headers
 
 
+def test_a_rule_may_name_the_default_port(s3, bucket, url):
+    rule = RULE | {"AllowedOrigins": ["https://*:443", "http://app.example:80"]}
+    s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
+    allowed, others = ["https://any", "http://app.example"], ["https://any:444", APP, EVIL]
+    statuses = [send("GET", url, headers={"Origin": each}).status for each in allowed + others]
+    assert statuses == [200, 200, 403, 403, 403]
+
+
 def test_an_allowed_page_reads_objects_and_errors(url):
     got = send("GET", url, headers={"Origin": APP})
     assert (got.body, got.headers["access-control-expose-headers"]) == (b"secret", "ETag")

@@ -183,3 +183,19 @@ def test_minios_call_to_listen_for_events_is_refused_by_name(s3, bucket):
     url = f"{s3.meta.endpoint_url}/{bucket}?events=s3:ObjectCreated:*&ping=1"
     answer = send("GET", url)
     assert (answer.status, answer.code) == (501, "NotImplemented")
+
+
+def test_a_rule_without_a_filter_covers_the_bucket_unless_it_may_have_a_misspelt_one(
+    local, s3, bucket
+):
+    def put(inside="", beside=""):
+        rule = f"<Rule><Status>Enabled</Status><Expiration><Days>3</Days></Expiration>{inside}</Rule>"
+        body = f"<LifecycleConfiguration>{rule}{beside}</LifecycleConfiguration>"
+        return send("PUT", f"{local.url}/{bucket}?lifecycle", body.encode())
+
+    assert put(inside="<Filtre><Prefix>tmp/</Prefix></Filtre>").code == "MalformedXML"
+    assert put(beside="<Filter><Prefix>tmp/</Prefix></Filter>").code == "MalformedXML"
+    assert "Expiration" not in s3.put_object(Bucket=bucket, Key="a")
+    assert put().status == 200
+    assert s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"][0]["Filter"] == {}
+    assert "Expiration" in s3.put_object(Bucket=bucket, Key="a")

@@ -5,11 +5,13 @@ from base64 import b64decode, b64encode
 from hashlib import md5, sha256
 from io import BytesIO
 from random import Random
+from urllib.parse import quote
 
 import pytest
 from boto3.s3.transfer import TransferConfig
 
 from anel.doors.aws.s3.checksums import Hashes
+from tests.clients.s3.kit.raw import send
 from tests.kit import aws
 
 FIRST, LAST = Random(2).randbytes((5 << 20) + 3), b"the last part"
@@ -146,3 +148,12 @@ def test_every_step_of_an_upload_and_a_copy_name_the_encryption(s3, place):
     done = s3.complete_multipart_upload(**upload, MultipartUpload=parts)
     for answer in (copy, begun, copied, part, done):
         assert {name: answer.get(name) for name in asked} == asked
+
+
+def test_an_upload_completes_under_the_root_name_of_early_javascript_sdks(local, s3, place):
+    upload = begin(s3, place)
+    part = f"<Part><ETag>{add(s3, upload, 1, LAST)['ETag']}</ETag><PartNumber>1</PartNumber></Part>"
+    url = f"{local.url}/{place['Bucket']}/{quote(place['Key'])}?uploadId={upload['UploadId']}"
+    for root, code in (("Completed", "MalformedXML"), ("CompletedMultipartUpload", None)):
+        assert send("POST", url, f"<{root}>{part}</{root}>".encode()).code == code
+    assert s3.get_object(**place)["Body"].read() == LAST

@@ -1,5 +1,6 @@
 """Under test: anel.system: each facility behaves alike on the system that runs these tests."""
 
+import errno
 import os
 import selectors
 import socket
@@ -12,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from anel.system import alarms, files, loop, open_files, processes, resources, sockets
+from anel.system import IS_LINUX, alarms, files, loop, open_files, processes, resources, sockets
 from anel.system.children import output_pipe, read_pipe
 from anel.system.in_child import inherited_socket
 from anel.system.watched_groups import WatchedGroups
@@ -157,3 +158,24 @@ def test_a_cgroup_says_whether_it_is_killed_as_a_whole(tmp_path):
     for flag in (0, 1):
         (tmp_path / "sys/fs/cgroup/memory.oom.group").write_text(f"{flag}\n")
         assert resources.is_killed_as_group(tmp_path) == bool(flag)
+
+
+@pytest.mark.only_if(IS_LINUX, reason="containers, which mount a Mac's folders, run Linux")
+def test_a_socket_that_takes_no_chmod_is_private_or_refused(tmp_path, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    def bind(name):
+        with sockets.unix_socket() as listener:
+            sockets.bind_private(listener, tmp_path / name)
+        return (tmp_path / name).stat().st_mode & 0o777
+
+    real_chmod = os.chmod
+    real_chmod(tmp_path, 0o755)
+    monkeypatch.setattr(os, "chmod", refuse)
+    assert bind("private") == 0o600
+    monkeypatch.setattr(os, "fchmod", lambda descriptor, _: real_chmod(descriptor, 0o777))
+    with pytest.raises(OSError, match="Invalid argument"):
+        bind("open")
+    real_chmod(tmp_path, 0o700)
+    assert bind("in a private folder") != 0o600

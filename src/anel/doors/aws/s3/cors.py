@@ -3,6 +3,7 @@
 Source: Amazon S3 User Guide, "Using cross-origin resource sharing"; WHATWG, "Fetch", section 3.3.
 """
 
+import re
 from collections.abc import Sequence
 
 import msgspec
@@ -17,6 +18,7 @@ from anel.doors.kit.objects.records import Bucket
 LISTS = ("CORSRule", "AllowedHeader", "AllowedMethod", "AllowedOrigin", "ExposeHeader")
 _METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")
 _RULES_MAX = 100  # As at AWS.
+_DEFAULT_PORTS = {"http": ":80", "https": ":443"}
 _VARY = "Origin, Access-Control-Request-Headers, Access-Control-Request-Method"
 
 
@@ -65,7 +67,7 @@ def grant(
         origins, allowed_headers = rule["AllowedOrigin"], rule.get("AllowedHeader", ())
         if (
             method in rule["AllowedMethod"]
-            and _matches(origins, origin)
+            and _matches_origin(origins, origin)
             and all(_matches(allowed_headers, name) for name in header_names)
         ):
             headers = {
@@ -79,6 +81,16 @@ def grant(
             given = [(f"Access-Control-{name}", text) for name, text in headers.items() if text]
             return [*given, ("Vary", _VARY)]
     return []
+
+
+def _matches_origin(patterns: Sequence[str], origin: str) -> bool:
+    """A rule may name the scheme's default port, which browsers leave out."""
+    if _matches(patterns, origin):
+        return True
+    port = _DEFAULT_PORTS.get(origin.partition(":")[0])
+    if port is None or re.search(r":[0-9]+$", origin):
+        return False
+    return _matches([each for each in patterns if each.endswith(port)], origin + port)
 
 
 def _matches(patterns: Sequence[str], text: str) -> bool:

@@ -39,6 +39,18 @@ def rules_in(configuration: Json) -> tuple[Rule, ...]:
     )
 
 
+def add_missing_filters(configuration: Json) -> None:
+    """Give an empty Filter to each rule without one, as MinIO's clients send them.
+
+    Any unknown element may be a filter that is misspelt or misplaced. Such a rule stays as it is
+    and is refused, since it would otherwise expire the whole bucket.
+    """
+    if configuration.keys() == {"Rule"}:
+        for rule in map(xml.members, configuration["Rule"]):
+            if rule.keys() <= {"ID", "Status", *_ACTIONS}:
+                rule["Filter"] = ""
+
+
 def expiration(found: Object) -> list[tuple[str, str]]:
     """Return the header that says when an object expires, if it does."""
     if found.expiry is None:

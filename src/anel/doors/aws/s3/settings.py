@@ -148,6 +148,8 @@ async def _put(kind: str, call: Call) -> Response:
     document = await call.document(setting.root, setting.lists)
     if not document:
         raise malformed(f"{setting.root} is empty")
+    if kind == "lifecycle":
+        lifecycle.add_missing_filters(document)
     setting.check(document)
     if kind == "lifecycle":
         return await _put_lifecycle(call, document)
