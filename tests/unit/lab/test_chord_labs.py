@@ -59,7 +59,9 @@ def test_each_omission_gives_so_many_wrong_answers_of_288(
 def test_all_counts_of_the_chapters_figure_are_met() -> None:
     findings = Findings()
     chord_rules.run(Bench(findings, name="chord-rules"))
-    assert len(findings.comparisons) == 8
+    counts = [each.ours.mean for each in findings.comparisons]
+    assert counts == [30, 0, 0, 81, 98, 105, 59, 39]
+    assert [each.ours.mean for each in findings.comparisons if each.published] == [0, 0]
     assert not findings.broken
     pairs = findings.items[-3]
     assert isinstance(pairs, Table)

@@ -52,11 +52,7 @@ which node 1 does not know.
 FIGURE = (1, 4, 9, 11, 14, 18, 20, 21, 28)
 BITS = 5
 SHOWN = ((1, 26), (28, 12), (21, 31))
-PROMISED = {
-    (Omission.NO_LOCAL_CHECK, Rule.BEYOND): 81,
-    (Omission.NO_WRAP, Rule.BEYOND): 98,
-    (Omission.NO_LAST, Rule.BEYOND): 105,
-}
+COUNTED = (Omission.NO_LOCAL_CHECK, Omission.NO_WRAP, Omission.NO_LAST)
 NAMES = {Rule.BEYOND: "chapter (>)", Rule.AT_OR_BEYOND: "paper (>=)"}
 
 
@@ -105,7 +101,7 @@ def _routes(bench: Bench, ring: dict[int, Tables], pairs: Sequence[tuple[int, in
     _plot(bench, ways)
     ours = [ways[f"fingers, {NAMES[rule]}"] for rule in Rule]
     differ = sum(left.path != right.path for left, right in zip(*ours, strict=True))
-    _compare(bench, "look-ups whose path differs between the two rules", 30, differ)
+    _count(bench, "look-ups whose path differs between the two rules", differ)
 
 
 def _plot(bench: Bench, ways: Mapping[str, Sequence[Route]]) -> None:
@@ -133,10 +129,16 @@ def _omissions(bench: Bench, ring: dict[int, Tables], pairs: Sequence[tuple[int,
         rows.append((omission.value, *(wrong[rule] for rule in Rule)))
         for rule in Rule:
             if omission is Omission.NOTHING:
-                _compare(bench, f"wrong answers of 288, {NAMES[rule]}", 0, wrong[rule])
-            elif (omission, rule) in PROMISED:
+                bench.report.compare(
+                    f"wrong answers of 288, {NAMES[rule]}",
+                    "a look-up finds the key's successor",
+                    Estimate(wrong[rule]),
+                    "chapter, Roteamento; Chord, section IV.D",
+                    holds=not wrong[rule],
+                )
+            elif rule is Rule.BEYOND and omission in COUNTED:
                 what = f"wrong answers of 288, {NAMES[rule]}, {omission.value}"
-                _compare(bench, what, PROMISED[omission, rule], wrong[rule])
+                _count(bench, what, wrong[rule])
     bench.report.table(
         "Wrong answers of 288, by what is left out",
         ("what is left out", *(NAMES[rule] for rule in Rule)),
@@ -162,10 +164,8 @@ def _straight(bench: Bench, ring: dict[int, Tables], pairs: Sequence[tuple[int, 
                 tuple(found),
                 is_detail=True,
             )
-    _compare(bench, "pairs whose entry found is not the owner, chapter (>)", 59,
-             counted[Rule.BEYOND])  # fmt: skip
-    _compare(bench, "pairs whose entry found is not the owner, paper (>=)", 39,
-             counted[Rule.AT_OR_BEYOND])  # fmt: skip
+    for rule in Rule:
+        _count(bench, f"pairs whose entry found is not the owner, {NAMES[rule]}", counted[rule])
 
 
 def _entry_found(known: Tables, key: int, rule: Rule) -> int | None:
@@ -177,14 +177,8 @@ def _entry_found(known: Tables, key: int, rule: Rule) -> int | None:
     return beyond[0] if beyond else None
 
 
-def _compare(bench: Bench, what: str, known: int, ours: int) -> None:
-    bench.report.compare(
-        what,
-        str(known),
-        Estimate(ours),
-        "chapter, figure 05-04; every pair tried",
-        holds=ours == known,
-    )
+def _count(bench: Bench, what: str, ours: int) -> None:
+    bench.report.compare(what, "", Estimate(ours), "our count, on the chapter's figure 05-04")
 
 
 def _path(found: Route) -> str:
