@@ -33,6 +33,11 @@ _HALF_DONE = (
     "Make the call's writes one transaction or script, or let a second try finish what it finds "
     "half done, without doing any of it twice."
 )
+_ONLY_READ = (
+    "The caller learns of the error and tries again. The first try has only read, so the cause is in "
+    "the program: look for something that the failed call has changed in memory, such as a cache, a "
+    "counter or a flag, or for a check that counts the calls."
+)
 
 
 class Hung(BaseException):
@@ -76,7 +81,10 @@ def judge(
     if trial.struck and trial.struck[-1].failed_call:
         if excuse := _excuse_after_repeat(trial, lines):
             return Outcome("excused", symptom, lines, excuse=excuse)
-        return Outcome("failed", symptom, lines, advice=_HALF_DONE)
+        has_written = any(each.is_write for each in trial.struck[-1].failed_call)
+        return Outcome(
+            "failed", symptom, lines, advice=_HALF_DONE if has_written else _ONLY_READ
+        )
     if isinstance(error, Hung):
         return Outcome("failed", symptom, lines)
     values = " ".join([str(error).partition("\n")[0], *(comparison or ())])

@@ -28,6 +28,9 @@ async def transfer_later(cents):
         await client.decrby("ana", cents)
         await client.incrby("rui", cents)
 
+def numbered():
+    return next(tickets), store.hget("shelf", "tea")
+
 def leased():
     if not store.set("lock", 1, nx=True, ex=30):
         raise ShopError("busy")
@@ -328,6 +331,21 @@ def test_the_summary_has_each_bug_once_at_its_line_and_no_warning_of_a_fault(
         f"{inner} handler raise RuntimeError(error.text)",
     ]
     assert "No test failed by" not in capfd.readouterr().out
+
+
+def test_a_first_try_that_only_read_is_not_said_to_have_left_writes_behind(run):
+    tests = (
+        TESTS
+        + """
+def test_only_read():
+    shop.tickets = iter(range(1, 9))
+    assert shop.numbered() == (1, b"green")
+"""
+    )
+    cases = run(tests, "--anel-explore", "-k", "only_read or (half_done and coroutine)")
+    assert "has only read" in failure_of(cases["test_only_read"])
+    assert "left something behind" not in failure_of(cases["test_only_read"])
+    assert "left something behind" in failure_of(cases["test_half_done_in_a_coroutine"])
 
 
 def test_a_search_without_requests_does_not_ask_for_a_flag_that_it_has(run, capfd):
