@@ -3,7 +3,7 @@
 python -m tests.browser.screenshots             the pictures of the README and the manual
 python -m tests.browser.screenshots --all DIR   every page at both widths and in both themes
 
-Name `traffic`, `data`, `chapter`, `faults`, `health`, `large` or `machines` to take only those. The published
+Name `traffic`, `data`, `chapter`, `figure`, `faults`, `health`, `large` or `machines` to take only those. The published
 pictures use the font Inter (Debian's fonts-inter).
 """
 
@@ -18,6 +18,8 @@ from pathlib import Path
 from PIL import Image
 from playwright.sync_api import Page, sync_playwright
 
+from examples import running
+from examples.chapter.chord import POSITIONS
 from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
 from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring, stand_in_machines
 
@@ -30,6 +32,7 @@ PUBLISHED = {  # The theme of each, and its height or the element below which it
     "record": ("light", 730),
     "backlog": ("light", 338),
     "large-chord": ("light", "main .card"),
+    "lookup": ("light", "main .card"),
 }
 WIDTHS = (1280, 400)
 HEIGHT = 830
@@ -71,7 +74,7 @@ def data(page: Page, ring: SampleRing) -> Iterator[str]:
         page,
         ring,
         ring_page="ring",
-        lookup="ring?key=greeting",
+        direct="ring?key=greeting",
         chord="ring?key=greeting&route=chord",
         top="top",
         data="data",
@@ -104,6 +107,16 @@ def chapter(page: Page, ring: SampleRing) -> Iterator[str]:
         join="chapter?story=join&step=4",
         torus="chapter?story=torus&step=4",
     )
+
+
+def figure(page: Page, _: SampleRing) -> Iterator[str]:
+    """A lookup on nine real nodes, at the positions of the chapter's figure."""
+    with running.ring("--bits", "5", "--node-ids", POSITIONS, "--in-process") as nodes:
+        page.goto(f"http://{nodes.nodes[0]['http']}/#/ring?key=Eva&route=chord")
+        page.get_by_role("cell", name="Hop 4").wait_for()
+        page.wait_for_timeout(SETTLE_MS)
+        yield "lookup"
+        page.goto("about:blank")
 
 
 def faults(page: Page, ring: SampleRing) -> Iterator[str]:
@@ -151,7 +164,8 @@ def machines(page: Page, ring: SampleRing) -> Iterator[str]:
 
 # Each brings the page into one state after the other, and yields the name of the state.
 SCENES = {
-    scene.__name__: scene for scene in (traffic, data, chapter, faults, health, large, machines)
+    scene.__name__: scene
+    for scene in (traffic, data, chapter, figure, faults, health, large, machines)
 }
 
 
