@@ -8,6 +8,7 @@ GROUPS = {
     "Run a ring on this machine": {
         "up": "Start a ring and run it until Ctrl-C.",
         "down": "Stop the ring.",
+        "logs": "Show or follow the nodes' logs, merged by time.",
         "branch": "Make a writable twin of a ring or of a backup.",
     },
     "Look at a ring": {
@@ -20,6 +21,7 @@ GROUPS = {
     },
     "Work with data": {
         "get": "Print the value of a key.",
+        "set": "Set a key.",
         "put": "Set a key unless it exists.",
         "update": "Set a key if it exists.",
         "del": "Delete a key.",
@@ -32,6 +34,7 @@ GROUPS = {
         "kill": "Kill a node, as in a crash.",
         "stop": "Stop a node gracefully.",
         "start": "Start a stopped node.",
+        "restart": "Stop and start nodes, one after another.",
         "pause": "Suspend a node's process.",
         "resume": "Resume a paused node.",
         "chaos": "Inject random faults under load, and check the result.",
@@ -67,6 +70,7 @@ GROUPS = {
     },
     "Other": {
         "completion": "Print a script that lets Tab complete these commands.",
+        "help": "Explain a command.",
         "version": "Show the version.",
     },
 }
@@ -108,6 +112,21 @@ class Commands(click.Group):
 
 def _first_paragraph(command: click.Command) -> str:
     return " ".join((command.help or "").partition("\n\n")[0].split())
+
+
+@click.command(name="help")
+@click.argument("command", nargs=-1)
+@click.pass_context
+def explain(context: click.Context, command: tuple[str, ...]) -> None:
+    """List the commands, or explain one: anel help backup verify."""
+    context = context.find_root()
+    for name in command:
+        group = context.command
+        found = group.get_command(context, name) if isinstance(group, click.Group) else None
+        if found is None:
+            raise click.UsageError(f"No such command {name!r}.", context)
+        context = click.Context(found, context, name)
+    click.echo(context.get_help())
 
 
 @click.command()

@@ -1,6 +1,7 @@
 """Options that many commands share: which ring to use, and the output format."""
 
 import os
+import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -17,6 +18,37 @@ if TYPE_CHECKING:
 F = TypeVar("F", bound=Callable[..., Any])
 
 DATA_HELP = "Data folder of the ring, or of one node."
+
+
+class _NodeNumber(click.ParamType):
+    """A node's number, also in the form of its folder's name."""
+
+    name = "number"
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> int:
+        found = re.fullmatch(r"(?:node ?)?([0-9]{1,9})", str(value))
+        if found is None:
+            self.fail(
+                f"{value!r} is not a node's number, such as 0: see `anel status`", param, ctx
+            )
+        return int(found[1])
+
+
+NODE_NUMBER = _NodeNumber()
+
+
+def address_in(_: click.Context, __: click.Parameter, contact: str | None) -> str | None:
+    """Return the HOST:PORT of a --contact, which may be the URL that `anel up` has printed."""
+    if contact is None or "/" not in contact:
+        return contact
+    url = re.fullmatch(r"(https?)://([^/@]+:[0-9]+)(?:[/?#].*)?", contact)
+    if url is None:
+        raise click.BadParameter("use HOST:PORT or http://HOST:PORT/, and --user for a login")
+    if url[1] == "https" and not os.environ.get("ANEL_TLS_CA"):
+        raise click.BadParameter("https needs the ring's authority: anel --ca FILE ...")
+    return url[2]
 
 
 def _complete_folder(_: click.Context, __: click.Parameter, typed: str) -> list[CompletionItem]:
@@ -57,6 +89,7 @@ def contact_option(function: F) -> F:
     return click.option(
         "--contact",
         metavar="HOST:PORT",
+        callback=address_in,
         help="HTTP address of any node. Default: the nodes in --data, else 127.0.0.1:8500.",
     )(function)
 

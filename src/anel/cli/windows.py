@@ -7,9 +7,9 @@ from anel.system import IS_WINDOWS
 # them, or work on their folders.
 COMMANDS = {
     *("status", "ring", "lookup", "why", "top", "functions"),
-    *("get", "put", "update", "del", "keyspace", "limit"),
+    *("get", "set", "put", "update", "del", "keyspace", "limit"),
     *("explore", "sim", "scenario", "lab"),
-    *("config", "completion", "version"),
+    *("config", "completion", "help", "version"),
 }
 
 

@@ -6,6 +6,7 @@ use it to distinguish a restarted node from its previous run.
 
 import json
 import os
+import shlex
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -115,10 +116,11 @@ def check_data_folder(data: Path) -> None:
         needed = os.R_OK if path.name == _NAME else os.W_OK  # That file is replaced as a whole.
         if os.path.exists(path) and not os.access(path, needed, effective_ids=is_effective):
             owner, user = path.stat().st_uid, user_id()
+            word = shlex.quote(str(data))
             remedy = (
                 "make it writable, and do not mount it read-only"
                 if owner == user
-                else f"as root, run `mkdir -p {data} && chown -R {user} {data}`. If a container "
+                else f"as root, run `mkdir -p {word} && chown -R {user} {word}`. If a container "
                 "mounts the folder, do that to the host's folder, or use a named volume"
             )
             raise ConfigurationError(

@@ -55,9 +55,11 @@ class ControlSocket:
         self._listener.setblocking(False)
         selector.register(self._listener, EVENT_READ, self._accept)
 
-    def close(self) -> None:
+    def close(self, *, is_folder_deleted: bool) -> None:
         self._selector.unregister(self._listener)
         self._listener.close()
+        if is_folder_deleted and not self._made_folder:  # The path may be a new ring's.
+            return
         with contextlib.suppress(OSError):
             os.unlink(self.path)
             if self._made_folder:

@@ -17,6 +17,7 @@ from anel.supervisors.supervision import Supervision
 
 PROBE_SECONDS = 0.004
 SLOW_START_SECONDS = 10.0
+FOLDER_SECONDS = 1.0  # How soon it notices that its folder was deleted.
 
 _GROWS = ("add", "replace")
 _FAULTS = ("slow", "cut", "heal")
@@ -47,7 +48,7 @@ class Supervisor(Supervision[Member]):
         self._slow_told: set[int] = set()
         self._stop_answers: list[Answer] = []
         self._early: list[tuple[dict[str, Any], Answer]] = []
-        self._is_unwritten = False
+        self._is_unwritten = self._is_deleted = False
         self.ready_after: float | None = None
         self._control = ControlSocket(self._selector, folder, self.order)
 
@@ -69,10 +70,25 @@ class Supervisor(Supervision[Member]):
         self._note()
 
     def _look(self, when_started: Callable[[], None]) -> None:
+        self._check_folder()
         self.reap()
         self._probe()
         if self._stopping_since is None and self.ready_after is None:
             self.check_start(when_started)
+
+    def _check_folder(self) -> None:
+        """End a ring whose folder was deleted. A node that drained would write there again."""
+        if self._is_deleted or not self._folder.was_deleted(self._ring):
+            return
+        self._is_deleted, self._all_drained = True, False
+        self._say(f"{self._folder.path} was deleted, so its ring ends")
+        self._stopping_since = time.monotonic()
+        self._on_stopping()
+        for member in self.members:
+            if member.state == STOPPED:
+                member.engine.let_go()
+            else:
+                member.engine.kill()
 
     def check_start(self, when_started: Callable[[], None]) -> None:
         if any(member.state == STARTING for member in self.members):
@@ -90,7 +106,7 @@ class Supervisor(Supervision[Member]):
     def _patience(self) -> float | None:
         if any(member.state == STARTING for member in self.members):
             return PROBE_SECONDS
-        return None
+        return FOLDER_SECONDS
 
     def _begin(self, member: Member) -> None:
         member.begin(self._started_at)
@@ -306,6 +322,8 @@ class Supervisor(Supervision[Member]):
         Args:
             settings: Also write the settings of each node.
         """
+        if self._is_deleted or self._folder.was_deleted(self._ring):
+            return
         try:
             if settings:
                 write_settings(self._folder, self._ring)
@@ -318,7 +336,7 @@ class Supervisor(Supervision[Member]):
             self._is_unwritten = False
 
     def end(self) -> None:
-        self._control.close()
+        self._control.close(is_folder_deleted=self._is_deleted)
         super().end()
         self._ring["up"] = None
         self._write()

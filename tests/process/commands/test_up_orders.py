@@ -15,7 +15,7 @@ from anel.supervisors.node_process import WATCH_FD
 from anel.supervisors.ports import port_of
 from tests.process.kit.live_ring import own_offset
 from tests.process.kit.up_process import UpProcess, anel, is_running
-from tests.process.kit.waiting import wait_until
+from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
 
 @pytest.fixture
@@ -282,3 +282,35 @@ def test_a_very_long_data_folder_still_takes_orders(tmp_path: Path) -> None:
 
 def _state(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+
+
+def test_restart_gives_each_node_a_new_process_and_starts_stopped_ones_first(
+    data: Path,
+) -> None:
+    with UpProcess(data, "--nodes", "2", stand_in=True) as up:
+        first = up.pid(0)
+        assert anel("stop", "node1", "--data", str(data)).returncode == 0
+        restarted = anel("restart", "--data", str(data))
+        assert [line[:13] for line in restarted.stdout.splitlines()] == [
+            "node 1 serves",
+            "node 0 serves",
+        ]
+        assert up.pid(0) not in (0, first)
+        assert "there is no node 5" in anel("restart", "5", "--data", str(data)).stderr
+
+
+def test_a_ring_whose_folder_is_deleted_ends_and_writes_nothing_there(data: Path) -> None:
+    with UpProcess(data, "--nodes", "2", stand_in=True) as up:
+        nodes = up.pid(0), up.pid(1)
+        shutil.rmtree(data)
+        up.process.wait(HANG_SECONDS)
+        assert "was deleted, so its ring ends" in up.output
+        assert not any(map(is_running, nodes))
+        assert not data.exists()
+        data.mkdir()
+        DataFolder(str(data)).write({"format": 1, "nodes": []})  # Which the block's end reads.
+
+
+def test_printed_commands_quote_a_folder_with_a_space(tmp_path: Path) -> None:
+    with UpProcess(tmp_path / "my data", "--nodes", "1", stand_in=True) as up:
+        assert f"anel down --data '{tmp_path}/my data'" in up.output

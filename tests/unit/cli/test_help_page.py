@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import click
+import pytest
 from click.testing import CliRunner
 
 from anel.cli.commands import cli
@@ -55,3 +56,25 @@ def test_bash_completes_commands_options_and_node_numbers(tmp_path: Path) -> Non
         check=True,
     )
     assert done.stdout.splitlines() == ["start status", "--watch", "0 1"]
+
+
+def test_help_is_a_command_too() -> None:
+    for words in ([], ["status"], ["backup", "verify"]):
+        shown = CliRunner().invoke(cli, ["help", *words], terminal_width=78).output
+        assert shown == help_of(*words)
+    assert "No such command 'nope'" in CliRunner().invoke(cli, ["help", "nope"]).output
+
+
+@pytest.mark.parametrize(
+    ("contact", "said"),
+    [
+        ("http://127.0.0.1:1/", "127.0.0.1:1: nothing listens there"),
+        ("http://127.0.0.1:1/#/ring", "127.0.0.1:1: nothing listens there"),
+        ("https://127.0.0.1:1/", "anel --ca FILE"),
+        ("http://ana:secret@127.0.0.1:1/", "--user for a login"),
+    ],
+)
+def test_a_contact_may_be_the_printed_url(contact, said) -> None:
+    result = CliRunner().invoke(cli, ["keyspace", "list", "--contact", contact])
+    assert said in f"{result.output}{result.exception}"
+    assert "secret" not in result.output

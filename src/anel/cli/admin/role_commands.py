@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 import click
 
-from anel.cli.options import data_option, json_option
+from anel.cli.options import address_in, data_option, json_option
 from anel.errors import RequestRefused
 from anel.printable import first_line
 
@@ -16,6 +16,7 @@ def _node_options(function: F) -> F:
     contact_option = click.option(
         "--contact",
         metavar="HOST:PORT",
+        callback=address_in,
         help="HTTP address of any node, instead of --data; it needs a superuser's login.",
     )
     return data_option(contact_option(function))

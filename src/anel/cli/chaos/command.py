@@ -1,6 +1,7 @@
 """`anel chaos`: finds or starts a ring, runs the test, and prints the report."""
 
 import asyncio
+import shlex
 from typing import Any
 
 import click
@@ -57,7 +58,9 @@ def chaos(
         click.echo(f"the ring could not be tested: {error}", err=True)
         return EXIT_USAGE
     progress.end("done")
-    where = f" --data {data}" if data else f" --contact {contact}" if contact else ""
+    where = (
+        f" --data {shlex.quote(data)}" if data else f" --contact {contact}" if contact else ""
+    )
     where += f" --backups {backups}" if backups else ""
     again = f"anel chaos --seed {seed} --minutes {minutes:g}{where}"
     emit(run.facts(), as_json=as_json, text=lambda: report(run.facts(), again))

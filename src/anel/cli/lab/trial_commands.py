@@ -5,7 +5,7 @@ from typing import IO, Any, BinaryIO
 
 import click
 
-from anel.cli.options import data_option, json_option
+from anel.cli.options import address_in, data_option, json_option
 from anel.limits import EXPLORE_PAIRS_DEFAULT
 from anel.printable import decode_text
 from anel.supervisors.up_options import NODES_MAX, ROUTINGS
@@ -190,6 +190,7 @@ def sim(**given: Any) -> int:
 @click.option(
     "--contact",
     metavar="HOST:PORT",
+    callback=address_in,
     help=("HTTP address of a node of such a ring, instead of its folder."),
 )
 @click.option(
