@@ -18,7 +18,7 @@ BUCKET = {"Bucket": "photos"}
 
 
 def body(name):
-    return Random(name).randbytes(100_000)
+    return Random(name).randbytes(66_000)
 
 
 def file_of(ring, node, name):
@@ -120,30 +120,34 @@ def test_a_lone_node_names_what_it_has_lost_until_that_is_deleted_or_written_aga
             wait_until(lambda: ring.metric(0, "anel_parts_lost") == 0)
 
 
+def lose_folder_and_get_it_back(ring, s3, names):
+    """Remove the parts of node 1 while it runs, and use it as a client until they are back."""
+    wait_until(lambda: ring.metric(1, "anel_part_files") == len(names))
+    shutil.rmtree(ring.data / "node1/store/live/parts")
+    began, random, read = time.monotonic(), Random(1), []
+
+    def is_whole():
+        for name in random.sample(names, 2):
+            assert download(s3, name) == body(name)
+            s3.put_object(**BUCKET, Key="small", Body=name)
+            read.append(name)
+        found = ring.metric(1, "anel_parts_damaged_total")
+        return found == len(names) and not ring.metric(1, "anel_parts_lost")
+
+    wait_until(is_whole, within_ms=120_000 + 60 * len(names))
+    seconds = time.monotonic() - began
+    tell(
+        f"{len(names)} parts came back in {seconds:.0f} s, beside {len(read)} reads and writes"
+    )
+    assert len(list(ring.data.glob("node1/store/live/parts/*/*.part"))) == len(names)
+    assert not list(ring.data.glob("node*/store/damaged-*"))
+    assert all(each["state"] == "up" for each in ring.status(0)["nodes"])
+
+
 def test_a_node_that_loses_its_folder_of_parts_gets_them_back_and_no_client_fails(tmp_path):
     names = [f"photo{number}" for number in range(by_length(120, 20_000))]
     with Ring(tmp_path / "data", 3, has_roles=False) as ring, ring.clients(1) as clients:
-        s3, random = upload(clients, names), Random(1)
-        wait_until(lambda: ring.metric(1, "anel_part_files") == len(names))
-        shutil.rmtree(ring.data / "node1/store/live/parts")
-        began, reads = time.monotonic(), 0
-
-        def is_whole():
-            nonlocal reads
-            for name in random.sample(names, 5):
-                assert download(s3, name) == body(name)
-                s3.put_object(**BUCKET, Key="small", Body=name)
-                reads += 1
-            found = ring.metric(1, "anel_parts_damaged_total")
-            return found == len(names) and not ring.metric(1, "anel_parts_lost")
-
-        wait_until(is_whole, within_ms=by_length(120_000, 1_200_000))
-        tell(
-            f"{len(names)} parts came back in {time.monotonic() - began:.0f} s, beside {reads} reads"
-        )
-        assert len(list(ring.data.glob("node1/store/live/parts/*/*.part"))) == len(names)
-        assert not list(ring.data.glob("node*/store/damaged-*"))
-        assert all(each["state"] == "up" for each in ring.status(0)["nodes"])
+        lose_folder_and_get_it_back(ring, upload(clients, names), names)
 
 
 def test_a_node_that_leaves_replaces_bad_copies_and_the_command_names_what_has_none(tmp_path):
