@@ -65,7 +65,7 @@ def add_node(
     give_addresses(ring, node)
     for door in [door for door in base_ports() if door in node]:
         port = int(node[door].rpartition(":")[2])
-        if is_free(port):
+        if ring.get("own_addresses") or is_free(port):  # Such addresses have been checked.
             continue
         if door in required_ports():
             raise PortTaken(f"port {port} of node {number} is taken by {holder(port)}; stop it")

@@ -13,7 +13,8 @@ from typing import Any
 
 from anel.registry import required_ports
 from anel.supervisors.data_folder import DataFolder
-from anel.supervisors.ports import command_of, is_free, port_of
+from anel.supervisors.ports import command_of
+from anel.system.sockets import is_free
 
 PATIENCE_SECONDS = 3.0
 STOP_SECONDS_MAX = 60.0  # The same limit as `anel up` has for its own nodes.
@@ -25,10 +26,9 @@ def clear(ring: dict[str, Any], folder: DataFolder, say: Callable[[str], None]) 
     left = _running(ring, folder)
     if not left:
         return
-    ports = [
-        port_of(door, node, ring["port_offset"])
-        for node, _ in left
-        for door in required_ports()
+    nodes = [node for node in ring["nodes"] if (node["node"], node.get("pid")) in left]
+    addresses = [
+        node[door].split(":") for node in nodes for door in required_ports() if door in node
     ]
     names = ", ".join(f"node {node} (process {pid})" for node, pid in left)
     say(f"waiting for nodes of an earlier run that are still stopping: {names}")
@@ -44,7 +44,9 @@ def clear(ring: dict[str, Any], folder: DataFolder, say: Callable[[str], None]) 
         time.sleep(STEP_SECONDS)
     # A dying process loses its command line before it releases its ports.
     deadline = time.monotonic() + PATIENCE_SECONDS
-    while not all(map(is_free, ports)) and time.monotonic() < deadline:
+    while time.monotonic() < deadline and not all(
+        is_free(host, int(port)) for host, port in addresses
+    ):
         time.sleep(STEP_SECONDS)
 
 

@@ -3,6 +3,8 @@
 For each door of `anel.registry`, and for internode traffic, node k listens on the base port
 plus k plus the ring's offset: Redis is at 6379 + k + offset. If the ports of an optional door
 are taken, that door gets its own offset and the other doors do not move.
+
+With `--own-addresses`, node k listens on 127.0.0.(k + 1) instead, at the ports of node 0.
 """
 
 import socket
@@ -25,6 +27,33 @@ _claimed: list[Callable[[], None]] = []
 def port_of(door: str, node: int, offset: int) -> int:
     """Return the port of a node's door."""
     return base_ports()[door] + node + offset
+
+
+def address_of(door: str, node: int, offset: int, *, has_own_host: bool) -> str:
+    """Return the HOST:PORT of a node's door."""
+    if has_own_host:
+        return f"127.0.0.{node + 1}:{port_of(door, 0, offset)}"
+    return f"{HOST}:{port_of(door, node, offset)}"
+
+
+def check_own_address(node: int, address: str) -> None:
+    """Refuse an address of `--own-addresses` on which a node could not listen.
+
+    Raises:
+        ConfigurationError: The system does not have its host.
+        PortTaken: Its port is in use.
+    """
+    host, _, port = address.partition(":")
+    if not sockets.is_free(host, 0):
+        raise ConfigurationError(
+            f"--own-addresses: node {node} needs the address {host}, which this machine lacks; "
+            f"on macOS, add it with `sudo ifconfig lo0 alias {host}`"
+        )
+    if not sockets.is_free(host, int(port)):
+        raise PortTaken(
+            f"{address} of node {node} is taken by another program; stop it, or choose other "
+            "ports with --port-offset"
+        )
 
 
 def all_ports(nodes: int, offset: int) -> Iterator[int]:

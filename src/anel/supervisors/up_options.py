@@ -39,6 +39,7 @@ class UpOptions:
         "json",
         "node_ids",
         "nodes",
+        "own_addresses",
         "port_offset",
         "protocols",
         "racks",
@@ -66,6 +67,7 @@ class UpOptions:
         self.port_offset: int | None = None
         self.protocols: str | None = None
         self.functions: str | None = None
+        self.own_addresses = False
         self.faults = False
         self.in_process = False
         self.detach = False
@@ -75,6 +77,7 @@ class UpOptions:
 
 
 _FLAGS = {
+    "--own-addresses": "own_addresses",
     "--faults": "faults",
     "--in-process": "in_process",
     "--detach": "detach",

@@ -112,6 +112,26 @@ def test_in_one_process_nodes_are_killed_and_started_likewise(data: Path) -> Non
     assert "node starting" in (data / "node2" / "anel.log").read_text()
 
 
+def test_nodes_may_have_addresses_of_their_own_for_one_run(data: Path) -> None:
+    def addresses(door: str) -> list[tuple[str, int]]:
+        nodes = json.loads((data / "ring.json").read_text())["nodes"]
+        return [(host, int(port)) for host, port in (node[door].split(":") for node in nodes)]
+
+    with started(data, 2, "--own-addresses") as up:
+        assert anel("add", "--data", str(data)).returncode == 0
+        for door in ("resp", "cql", "internode"):
+            port = addresses(door)[0][1]
+            assert addresses(door) == [(f"127.0.0.{host}", port) for host in (1, 2, 3)]
+        wait_until(partial(answers, addresses("resp")[2], b"SET", b"a", b"x", reply=OK))
+        with urllib.request.urlopen(
+            "http://{}:{}/status".format(*addresses("http")[1])
+        ) as page:
+            assert len(json.load(page)["nodes"]) == 3
+        offset = str(up.port(0) - 6379)
+    with UpProcess(data, "--port-offset", offset) as up:
+        wait_until(partial(answers, address(up, 1), b"GET", b"a", reply=X))
+
+
 def test_real_nodes_end_with_an_up_that_is_killed(data: Path) -> None:
     with UpProcess(data, "--nodes", "2") as up:
         pids = [up.pid(0), up.pid(1)]

@@ -31,6 +31,7 @@ def test_the_ports_of_nodes_that_end_by_themselves_are_waited_for(
     looks = chain([[(0, 7)]], repeat([]))  # A dying process forgets its command line first.
     taken = [True, True]  # For two looks.
     monkeypatch.setattr(leftovers, "_running", lambda *_: next(looks))
-    monkeypatch.setattr(leftovers, "is_free", lambda _: not (taken and taken.pop()))
-    leftovers.clear({"port_offset": 0}, DataFolder("/srv/data"), lambda _: None)
+    monkeypatch.setattr(leftovers, "is_free", lambda *_: not (taken and taken.pop()))
+    ring = {"nodes": [{"node": 0, "pid": 7, "resp": "127.0.0.1:6379"}]}
+    leftovers.clear(ring, DataFolder("/srv/data"), lambda _: None)
     assert not taken

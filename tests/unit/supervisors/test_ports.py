@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from anel.errors import ConfigurationError
 from anel.runtime.net.sockets import bind
 from anel.supervisors import ports
 from anel.supervisors.failures import PortTaken
@@ -116,3 +117,13 @@ def test_a_node_may_take_its_port_while_another_ring_looks_whether_it_is_free(
         with bind("listen.resp", (HOST, port)) as node:
             node.listen()
             assert not ports.is_free(port)
+
+
+def test_an_own_address_that_is_missing_or_taken_is_refused_with_advice(monkeypatch) -> None:
+    monkeypatch.setattr(
+        ports.sockets, "is_free", lambda host, port: host == "127.0.0.1" and not port
+    )
+    with pytest.raises(ConfigurationError, match=r"ifconfig lo0 alias 127\.0\.0\.2"):
+        ports.check_own_address(1, "127.0.0.2:9042")
+    with pytest.raises(PortTaken, match=r"127\.0\.0\.1:9042 of node 0 is taken"):
+        ports.check_own_address(0, "127.0.0.1:9042")

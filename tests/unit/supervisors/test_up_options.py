@@ -27,7 +27,9 @@ def test_every_option_is_read_in_both_forms() -> None:
         "--config",
         "mine.toml",
     ]
-    options = read([*numbers, *texts, "--faults", "--in-process", "--detach", "--json"])
+    options = read(
+        [*numbers, *texts, "--own-addresses", "--faults", "--in-process", "--detach", "--json"]
+    )
     assert options is not None
     assert as_dict(options) == {
         "nodes": 5,
@@ -47,6 +49,7 @@ def test_every_option_is_read_in_both_forms() -> None:
         "racks": 3,
         "replication": 2,
         "port_offset": 0,
+        "own_addresses": True,
         "functions": "functions.toml",
         "faults": True,
         "in_process": True,
