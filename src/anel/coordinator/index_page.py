@@ -109,9 +109,9 @@ class IndexPage(PageOperation):
 
         # An ordinary read applies covering tombstones and repairs the replicas.
         extents = [Extent(key, key + b"\0", backward=False, records_max=1) for key in unsure]
-        _read_all(self._services, self._read, extents, end)
+        _read_all(self._services, self._read_extent, extents, end)
 
-    def _read(self, extent: Extent, done: PageDone) -> None:
+    def _read_extent(self, extent: Extent, done: PageDone) -> None:
         services = self._services
         keyspace = services.present(self._keyspace)
         permit = Permit(services.permits, done)
@@ -138,7 +138,7 @@ class IndexPage(PageOperation):
                 resume = resume if resume < extent.end else None
             done(_joined(pages, resume))
 
-        _read_all(self._services, self._read, extents, end)
+        _read_all(self._services, self._read_extent, extents, end)
 
 
 class IndexScan:
