@@ -113,7 +113,9 @@ def plan() -> Iterator[tuple[str, list[str]]]:
     """Yield each page with its commands."""
     seen: set[str] = set()
     for page in pages():
-        found = commands((ROOT / page).read_text("utf-8"), seen)
+        # The README's examples run again, beside the ring that its first command has started.
+        elsewhere = {each for each in seen if page != "README.md" or "make example" not in each}
+        found = commands((ROOT / page).read_text("utf-8"), elsewhere)
         seen.update(found)
         yield page, found
 

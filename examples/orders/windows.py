@@ -4,11 +4,13 @@ It runs in an environment of its own (requirements.txt):  python windows.py HOST
 """
 
 import sys
+import warnings
 from datetime import UTC, datetime, timedelta
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from quixstreams import Application
+with warnings.catch_warnings(record=True):  # One of its dependencies warns of another.
+    from quixstreams import Application
 
 QUIET_S = 60  # It gives up if the events stop coming for this long.
 
