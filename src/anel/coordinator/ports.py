@@ -19,6 +19,14 @@ class SchemaPort(Protocol):
     def digest(self) -> str:
         """The schema's hash. Two nodes have the same one only if their truncations match too."""
 
+    @property
+    def altered_at(self) -> int:
+        """The time of the last change of any table's options."""
+
+    @property
+    def synced_altered_at(self) -> int:
+        """The same, as far as the schema is on disk."""
+
     def keyspace(self, name: str) -> Keyspace | None:
         """Return the keyspace with this name, or None if there is none."""
 

@@ -124,6 +124,7 @@ class SchemaBook(SchemaChanges):
     Attributes:
         schema: The current schema.
         digest: Its hash in hexadecimal, which is equal on nodes with the same schema.
+        altered_at, synced_altered_at: `Schema.altered_at`, and how much of that is on disk.
         tracer: Offers the steps of a change while it is answered; the node sets its own.
         listeners: Called without arguments after each change.
     """
@@ -155,6 +156,7 @@ class SchemaBook(SchemaChanges):
         self._encoder = StatesEncoder()
         self._encoded = encode(self.schema)
         self.digest = digest_of(self._encoded).hex()
+        self.altered_at = self.synced_altered_at = 0
         self._log: SchemaLog
         self._news: LogNews
         self.listeners: list[Callable[[], None]] = []
@@ -193,6 +195,7 @@ class SchemaBook(SchemaChanges):
         kept = self._store.get_meta(META)
         if kept is not None:
             self._index(decode(kept))
+            self.altered_at = self.synced_altered_at = self.schema.altered_at()
 
     def found_redis(self, replication: int | None) -> None:
         """Create keyspace `redis` locally and without the log, unless this node has it already.
@@ -491,11 +494,17 @@ class SchemaBook(SchemaChanges):
         if schema == self.schema:
             return
         dropped = self._index(schema)
+        before, self.altered_at = self.altered_at, schema.altered_at()
         self._store.put_meta(META, self._encoded)
+        if self.altered_at != before:
+            self._store.when_durable(partial(self._on_synced, self.altered_at), forced=True)
         for table in dropped:
             _log.info("table %s.%s was dropped", table.keyspace, table.name)
             self._store.drop(table.id)
         self._tell()
+
+    def _on_synced(self, altered_at: int) -> None:
+        self.synced_altered_at = altered_at
 
     def _tell(self) -> None:
         for listener in list(self.listeners):

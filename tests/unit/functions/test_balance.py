@@ -45,7 +45,9 @@ class Shards:
         monkeypatch.setattr(
             tables,
             "new_stream",
-            lambda *given: msgspec.structs.replace(new_stream(*given), shards=shards),
+            lambda *given, **named: msgspec.structs.replace(
+                new_stream(*given, **named), shards=shards
+            ),
         )
         self.world = World(3)
         self.ring = SimulatedRing(self.world, 3)

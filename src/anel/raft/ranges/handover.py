@@ -40,12 +40,14 @@ class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
         to: The target group.
         source: The id of the source group.
         sealed: The stamp of the seal, or 0 to ask only whether the target has a leader.
+        schema: The version that the target must share first (`anel.raft.leading.schema_check`).
     """
 
     to: Group
     source: int
     sealed: int
     spans: tuple[Span, ...]
+    schema: int = 0
 
 
 class OpenReply(msgspec.Struct, frozen=True, array_like=True):
@@ -84,6 +86,7 @@ class Handover:
         self._move: tuple[Group, tuple[Span, ...]] | None = None
         self.senders: dict[NodeId, SnapshotSender] = {}
         self._ready_ns = -READY_MS * _MS
+        self._schema: int | None = None  # That of the first OPEN after the seal.
 
     def on_timer(self, now_ns: int) -> None:
         """Start, continue or abandon the handover, according to the log and the placement."""
@@ -109,6 +112,7 @@ class Handover:
     def _begin(self, move: tuple[Group, tuple[Span, ...]]) -> None:
         self._move = to, spans = move
         self._ready_ns = -READY_MS * _MS
+        self._schema = None
         group = self._member.group
         self.senders = {
             node: self._new_sender(node, spans)
@@ -134,8 +138,11 @@ class Handover:
             self._request_open(0)
             if now_ns - self._ready_ns < READY_MS * _MS and self._is_copied(now_ns):
                 self._propose(Seal(to, spans))
-        elif self._can_open(to):
-            self._request_open(leaving.sealed)
+        elif self._can_open(to) and self._member.has_current_schema():
+            # It must not rise, or a series of changes could keep the target from catching up.
+            version = self._host.schema.altered_at
+            self._schema = version if self._schema is None else min(self._schema, version)
+            self._request_open(leaving.sealed, self._schema)
 
     def _is_copied(self, now_ns: int) -> bool:
         """Return whether to seal: all target members have nearly all rows, or a majority does.
@@ -158,11 +165,11 @@ class Handover:
         senders = self.senders
         return sum(node not in senders or senders[node].is_done for node in voters) >= majority
 
-    def _request_open(self, sealed: int) -> None:
+    def _request_open(self, sealed: int, schema: int = 0) -> None:
         assert self._move is not None
         to, spans = self._move
         group = self._member.group.id
-        request = OpenRequest(to, group, sealed, spans)
+        request = OpenRequest(to, group, sealed, spans, schema)
         message = pack_control(MessageType.GROUP_OPEN, to.id, request)
         for node in to.members:
             self._host.send(node, message)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 
-from anel.data.mutation import PREFIX_HEAD_SIZE
 from anel.doors.aws.dynamodb.evaluator import (
     Change,
     Put,
@@ -10,13 +9,13 @@ from anel.doors.aws.dynamodb.evaluator import (
     Update,
     Write,
     encode,
+    feed_of,
     stored,
 )
 from anel.doors.aws.dynamodb.expressions.tree import Action, Call, Constant, Path
 from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import ITEM_TOO_LARGE, Item
 from anel.doors.aws.errors import InvalidParameterError, ValidationError
-from anel.doors.kit.changes.outbox import Feed
 from anel.limits import DYNAMODB_ITEM_BYTES_MAX
 from anel.programs.program import Language, Program
 
@@ -38,10 +37,8 @@ def write_program(
 ) -> Program:
     """Return the program for one write; `key` may be the whole item."""
     suffix = table.suffix(key)
-    prefix, feed = table.prefix(key), None
-    if (stream := table.stream) is not None:
-        shard = stream.shard_of(prefix[PREFIX_HEAD_SIZE:])
-        feed = Feed(shard, stream.view_type, stored(table.key.key_of(key)), by_service)
+    prefix = table.prefix(key)
+    feed = feed_of(table, prefix, key, by_service=by_service)
     payload = encode(Write(suffix, change, condition, returns_items, feed))
     return Program(Language.DYNAMODB, prefix, (suffix,), payload, writes=True)
 

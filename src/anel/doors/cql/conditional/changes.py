@@ -9,11 +9,12 @@ Source: `anel.doors.kit.changes`; decision 0049.
 
 from collections.abc import Sequence
 
-import msgspec
+from msgspec.structs import replace
 
 from anel.data import row
 from anel.data.dynamodb_rows import StoredItem
 from anel.data.mutation import STATIC
+from anel.data.schema.table_shape import shape_of
 from anel.doors.cql.conditional.judging import Judge, columns_of
 from anel.doors.cql.conditional.payload import (
     Payload,
@@ -22,9 +23,12 @@ from anel.doors.cql.conditional.payload import (
     Status,
     encode_answer,
 )
+from anel.doors.cql.conditional.recording import member, range_refusal, recording_of
 from anel.doors.cql.statements.select.cell_values import value_of_cells
 from anel.doors.kit.changes.outbox import Feed, change_of, is_backlogged, outbox_in, outbox_row
+from anel.doors.kit.changes.tables import cql_stream
 from anel.limits import CQL_RECORDED_ROWS_MAX, DYNAMODB_OUTBOX_BYTES_MAX
+from anel.programs.current_table import CurrentTable
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 from anel.storage.store import Record
@@ -33,6 +37,19 @@ _TOO_MUCH = (
     f"one request may change at most {CQL_RECORDED_ROWS_MAX} rows of a partition whose table has a "
     f"change topic, with {DYNAMODB_OUTBOX_BYTES_MAX} bytes of JSON before and after: split it"
 )
+
+
+def with_current_recording(asked: Payload, current: CurrentTable | None) -> Payload | str:
+    """Return a payload that records in the stream which the leader knows, or else a refusal."""
+    if current is None or (stream := cql_stream(current.table)) is None:
+        return asked
+    if asked.recording is not None and asked.recording.shard.stream_id == stream.id:
+        return asked
+    keyspace, table, prefix = current
+    if asked.deletions:
+        return range_refusal(table)
+    shape = shape_of(table, keyspace.type)
+    return replace(asked, recording=recording_of(stream, keyspace, shape, prefix, asked.writes))
 
 
 def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Moment) -> Outcome:
@@ -64,11 +81,6 @@ def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Mome
         written[STATIC] = row.merge(written.get(STATIC, b""), outbox_row(outbox, moment))
     answer = ProgramResult(Status.APPLIED, outbox=outbox)
     return Outcome(encode_answer(answer), tuple(written.items()))
-
-
-def member(name: str, value_json: str) -> str:
-    """Return `"name":value`, one member of a JSON object."""
-    return f"{msgspec.json.encode(name).decode()}:{value_json}"
 
 
 def _image(recording: Recording, judge: Judge, suffix: bytes, key: str) -> StoredItem | None:

@@ -3,8 +3,8 @@
 If all checks hold, the program's writes are applied. Otherwise nothing is written, and the
 result contains the rows that were checked.
 
-Evaluation is a pure function of the payload, the rows and the moment. It uses neither the
-schema nor a clock, so it gives the same result on every node and may be repeated.
+Evaluation is a pure function of the payload, the rows and the moment. It reads no clock, and
+of the schema only whether the table has a change topic, so it may be repeated.
 
 Source: Cassandra's `CQL3CasRequest`; CORRECTNESS 16 and 18.
 """
@@ -12,7 +12,7 @@ Source: Cassandra's `CQL3CasRequest`; CORRECTNESS 16 and 18.
 from collections.abc import Mapping
 
 from anel.data.mutation import STATIC
-from anel.doors.cql.conditional.changes import recorded
+from anel.doors.cql.conditional.changes import recorded, with_current_recording
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import (
     ProgramResult,
@@ -21,6 +21,7 @@ from anel.doors.cql.conditional.payload import (
     encode_answer,
 )
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
+from anel.programs.current_table import current_table
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
 
@@ -38,7 +39,10 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     if asked.is_read:
         found = tuple(sorted(rows.items()))
         return Outcome(encode_answer(ProgramResult(Status.APPLIED, rows=found)))
-    present = moment
+    planned = with_current_recording(asked, current_table(rows))
+    if isinstance(planned, str):
+        return Outcome(encode_answer(ProgramResult(Status.REFUSED, planned)))
+    asked, present = planned, moment
     if asked.now_ms is not None:
         moment = moment._replace(now_ms=asked.now_ms, skew_ms=0, relied_on=None)
     judge = Judge(asked, rows, moment)

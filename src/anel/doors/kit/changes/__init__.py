@@ -11,6 +11,9 @@ A change leaves the outbox only once it is in the shard, and is never sent witho
 ones. The node that coordinated the write runs both steps immediately (`relay`). An outbox makes
 its row due, so the sweeper runs them if that node dies.
 
+The leader decides whether a write is recorded, since its coordinator's schema may be older than the
+stream. `enabling` makes sure that the leader's is not.
+
 DynamoDB keeps an outbox in each item's row, and CQL one in each partition's static row.
 DynamoDB Streams, functions and Kafka's topics read the shards.
 

@@ -44,6 +44,7 @@ class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
     Attributes:
         shards: The number of shards. It is fixed when the stream is enabled, so that ring
             changes neither split shards nor invalidate iterators.
+        is_enabling: Some leader may not know of it yet (`anel.doors.kit.changes.enabling`).
     """
 
     id: str
@@ -51,6 +52,7 @@ class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
     shards: int
     enabled_ms: int
     disabled_ms: int | None = None
+    is_enabling: bool = False
 
     def is_readable(self, now_ms: int) -> bool:
         return self.disabled_ms is None or now_ms < self.disabled_ms + RETENTION_MS

@@ -26,13 +26,12 @@ from anel.doors.cql.conditional.payload import (
     Status,
     Wanted,
 )
+from anel.doors.cql.conditional.recording import described, user_types
 from anel.doors.cql.statements.masks import check_restricted, masking, may_unmask
 from anel.doors.cql.statements.modify.conditions import Condition, Conditions
 from anel.doors.cql.statements.modify.program_run import (
     Draft,
     ProgramRun,
-    described,
-    user_types,
 )
 from anel.doors.cql.statements.modify.write_execution import Part
 from anel.doors.cql.statements.select.row_reader import Cells, RowReader, pack_values
@@ -86,7 +85,7 @@ def asked_of(run: ProgramRun, parts: Sequence[Part], *, is_batch: bool) -> Condi
         run.payload(draft),
         checks=checks.all(),
         columns=tuple(map(described, looked_at)),
-        types=user_types(looked_at, shape.table, run.catalog),
+        types=user_types(looked_at, run.catalog.backend.schema.keyspace(shape.keyspace)),
         shown=(
             None if updates_regulars else _cells(looked_at, "regular"),
             None if updates_statics else _cells(looked_at, "static"),

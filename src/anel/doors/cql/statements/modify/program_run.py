@@ -12,18 +12,15 @@ Source: Cassandra's `CQL3CasRequest`.
 
 from collections.abc import Sequence
 
-from anel.data.mutation import PREFIX_HEAD_SIZE
 from anel.data.row import Entry, Kind
-from anel.data.schema.keyspace import Table, UserType, names_in, quoted
 from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
-from anel.doors.cql.change_topics import keys_of, refuse_range_deletion
+from anel.doors.cql.change_topics import refuse_range_deletion
 from anel.doors.cql.conditional.payload import (
     AddTo,
     AnyStep,
     Append,
-    ConditionColumn,
     Count,
     DeleteRow,
     Mark,
@@ -38,6 +35,7 @@ from anel.doors.cql.conditional.payload import (
     Write,
     encode_payload,
 )
+from anel.doors.cql.conditional.recording import recording_of
 from anel.doors.cql.foreign.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing, check_indexed
@@ -125,13 +123,8 @@ class ProgramRun(Run):
         stream = cql_stream(shape.table)
         if stream is None:
             return None
-        columns = (*shape.statics, *shape.regulars)
-        return Recording(
-            stream.shard_of(draft.prefix[PREFIX_HEAD_SIZE:]),
-            tuple(keys_of(shape, draft.prefix, (each.suffix for each in draft.writes)).items()),
-            tuple(map(described, columns)),
-            user_types(columns, shape.table, self.catalog),
-        )
+        keyspace = self.catalog.backend.schema.keyspace(shape.keyspace)
+        return recording_of(stream, keyspace, shape, draft.prefix, draft.writes)
 
 
 class ProgramWriting(Writing):
@@ -218,31 +211,6 @@ class ProgramWriting(Writing):
         """Add a partition or range tombstone to the run's draft."""
         refuse_range_deletion(shape.table)
         self._programs.draft(shape, prefix, suffix).deletions[suffix] = None
-
-
-def described(column: ShapeColumn) -> ConditionColumn:
-    return ConditionColumn(
-        column.name, column.type.name, column.kind == "static", column.dropped_at
-    )
-
-
-def user_types(
-    columns: Sequence[ShapeColumn], table: Table, catalog: Catalog
-) -> dict[str, tuple[tuple[str, str], ...]]:
-    """Return the user types that the columns use, directly or nested."""
-    keyspace = catalog.backend.schema.keyspace(table.keyspace)
-    known: dict[str, UserType] = {}
-    if keyspace is not None:
-        known = {quoted(type_.name): type_ for type_ in keyspace.types}
-    found: dict[str, tuple[tuple[str, str], ...]] = {}
-    names = [column.type.name for column in columns]
-    while known and names:
-        for name in names_in(names.pop()):
-            type_ = known.get(name)
-            if type_ is not None and type_.name not in found:
-                found[type_.name] = type_.fields
-                names += [of for _, of in type_.fields]
-    return found
 
 
 def _dropped(shape: TableShape) -> tuple[tuple[bytes, int], ...]:

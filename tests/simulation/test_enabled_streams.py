@@ -1,0 +1,220 @@
+"""A stream has every write that began after it was reported as enabled (CORRECTNESS 13)."""
+
+from functools import partial
+
+import pytest
+
+from anel.data.dynamodb_rows import KEYSPACE, stored_name
+from anel.doors.aws.dynamodb import evaluator as dynamodb
+from anel.doors.cql.conditional import evaluator as cql
+from anel.doors.kit.changes.tables import streamed, streams_of
+from anel.errors import InvalidRequest, Overloaded
+from anel.internode.messages import MessageType
+from anel.node.own_states import PREVIOUS_LEVEL
+from anel.node.schema_fence import SchemaFence
+from anel.raft.leading.schema_check import SchemaCheck
+from anel.raft.member import Member
+from tests.kit.links import of_kind
+from tests.kit.ring import WAIT_MS
+from tests.process.kit.evidence import by_length
+from tests.simulation.seeds import seeds
+from tests.simulation.storms.stream_storm import StreamRing, StreamStorm
+
+pytestmark = pytest.mark.sim
+
+AWAY = 2
+ALTER = "ALTER TABLE app.table0 WITH change_topic = true"
+
+
+@pytest.mark.parametrize("seed", seeds(by_length(3, 200)))
+def test_streams_that_are_enabled_during_cuts_and_restarts_lack_nothing(seed):
+    assert StreamStorm(seed).run() == []
+
+
+class Story(StreamRing):
+    """A ring with one table of each kind."""
+
+    def __init__(self, nodes=3, copies=3):
+        super().__init__(nodes, copies=copies)
+        self.create_tables()
+        self.world.run(2_000)
+
+    def leave(self, *indexes):
+        """Cut some nodes off until they count as dead. They stay deaf after their return."""
+        self.apart, self.deaf = set(indexes), set(indexes)
+        dead = {self.ids[index] for index in indexes}
+        assert self.world.run(WAIT_MS, lambda: set(self.node(0).membership.dead) == dead)
+
+    def come_back(self):
+        self.apart = set()
+        nodes = [each.node for each in self.ring.living()]
+        assert self.world.run(WAIT_MS, lambda: not any(it.membership.dead for it in nodes))
+
+    def keep_from_leading(self, index):
+        self.delays = of_kind(MessageType.GROUP_VOTE, source=index)
+
+    def enable_all(self):
+        for table in self.tables:
+            self.sdk.wait(partial(self.enable, table, 0))
+
+    def write_all(self, through, count=8):
+        """Write keys of all groups in each way; return how many requests were acknowledged."""
+        answers = []
+
+        async def put(table, form):
+            answers.append(await self.put(table, through, form))
+
+        for table in self.tables:
+            for form in range(count):
+                self.sdk.start(partial(put, table, form))
+        assert self.world.run(WAIT_MS, lambda: len(answers) == count * len(self.tables))
+        return sum(answers)
+
+    def stored(self, table, index=0):
+        name = stored_name(table.name) if table.keyspace == KEYSPACE else table.name
+        return self.node(index).schema.table(table.keyspace, name)
+
+    def is_aware(self, index):
+        return any(streams_of(self.stored(table, index)) for table in self.tables)
+
+
+def a_coordinator_returns():
+    story = Story()
+    story.leave(AWAY)
+    story.enable_all()
+    assert all(table.is_enabled for table in story.tables)
+    story.keep_from_leading(AWAY)
+    story.come_back()
+    assert story.write_all(AWAY) == 16
+    assert not story.is_aware(AWAY)
+    return story
+
+
+def a_node_that_returns_is_elected():
+    story = Story()
+    story.leave(AWAY)
+    story.enable_all()
+    story.come_back()
+    members = [it for it in story.node(AWAY).groups.members.values() if it.log.ownership.owned]
+    story.world.run(WAIT_MS, lambda: any(it.lead for it in members))
+    assert not story.is_aware(AWAY)
+    story.write_all(AWAY)
+    return story
+
+
+def a_whole_group_is_cut_off():
+    story = Story(copies=1)
+    story.leave(AWAY)
+    story.enable_all()
+    assert story.write_all(AWAY)
+    return story
+
+
+def ranges_move_to_a_node_that_has_not_heard():
+    story = Story(copies=1)
+    story.delays = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
+    story.start_enabler(new := story.ring.add())
+    assert story.world.run(WAIT_MS, lambda: story.delayed and story.ring.machines[new].serves)
+    story.world.run(2_000)
+    story.deaf = {new}
+    story.enable_all()
+    assert all(table.is_enabled for table in story.tables)
+    story.deliver()
+    story.world.run(3_000)
+    assert not story.is_aware(new)
+    story.write_all(new, 32)
+    return story
+
+
+def trust_the_payload(patch):
+    for evaluator in (dynamodb, cql):
+        patch.setattr(evaluator, "current_table", lambda _: None)
+
+
+def lead_without_asking(patch):
+    patch.setattr(SchemaCheck, "is_current", lambda *_: True)
+
+
+def skip_the_fence(patch):
+    patch.setattr(SchemaFence, "fence", lambda _, __, done: done(None))
+
+
+def open_with_any_schema(patch):
+    patch.setattr(Member, "shares_schema", lambda *_: True)
+
+
+STORIES = {
+    a_coordinator_returns: trust_the_payload,
+    a_node_that_returns_is_elected: lead_without_asking,
+    a_whole_group_is_cut_off: skip_the_fence,
+    ranges_move_to_a_node_that_has_not_heard: open_with_any_schema,
+}
+
+
+@pytest.mark.parametrize("play", STORIES)
+def test_no_write_misses_its_stream(play):
+    assert play().complaints() == []
+
+
+@pytest.mark.parametrize(("play", "plant"), STORIES.items())
+def test_a_planted_bug_is_caught(play, plant, monkeypatch):
+    plant(monkeypatch)
+    lacking = {it.split()[3] for it in play().complaints() if " lacks " in it}
+    assert lacking == {"dynamodb.table0", "app.table0"}
+
+
+def test_a_stream_is_enabling_while_keys_have_no_leader_and_then_ends_that_by_itself():
+    story = Story(copies=1)
+    story.leave(AWAY)
+    story.enable_all()
+    items, rows = story.tables
+    assert story.sdk.wait(partial(story.status, items, 1)) == "ENABLING"
+    described = story.sdk.wait(partial(story.aws, 1, "DescribeTable", TableName=items.name))
+    assert described["Table"]["TableStatus"] == "UPDATING"
+    (stream,) = streams_of(story.stored(rows))
+    refusal = story.sdk.wait(partial(story.cql, 1, ALTER))
+    assert isinstance(refusal, Overloaded)
+    assert "is not on yet: some keys of the table have no leader" in refusal.text
+    assert not any(streamed(story.stored(table)) for table in story.tables)
+    story.deaf = set()
+    story.come_back()
+    assert story.world.run(
+        WAIT_MS, lambda: all(streamed(story.stored(it, 1)) for it in story.tables)
+    )
+    assert story.sdk.wait(partial(story.status, items, 1)) == "ENABLED"
+    assert streamed(story.stored(rows, 1)).stream.id == stream.id
+
+
+def test_a_topic_is_turned_on_before_the_first_write_to_its_keyspace():
+    story = StreamRing()
+    story.insist("CREATE TABLE app.table0 (p text PRIMARY KEY) WITH serial = true")
+    story.insist(ALTER)
+    assert streamed(story.node(1).schema.table("app", "table0"))
+
+
+def test_a_node_that_has_not_heard_neither_deletes_a_partition_nor_replaces_the_topic():
+    story = Story()
+    story.insist("CREATE TABLE app.wide (p text, c int, PRIMARY KEY (p, c)) WITH serial = true")
+    story.leave(AWAY)
+    story.insist(alter := "ALTER TABLE app.wide WITH change_topic = true")
+    streams = streams_of(story.node(0).schema.table("app", "wide"))
+    story.keep_from_leading(AWAY)
+    story.come_back()
+    refusal = story.sdk.wait(partial(story.cql, AWAY, "DELETE FROM app.wide WHERE p = 'w1'"))
+    assert isinstance(refusal, InvalidRequest)
+    assert "has a change topic" in refusal.text
+    story.sdk.wait(partial(story.cql, AWAY, alter))
+    assert streams_of(story.node(AWAY).schema.table("app", "wide")) == streams
+
+
+def test_beside_the_previous_release_a_stream_is_enabled_at_once_and_refuses_no_write():
+    story = Story(copies=1)
+    story.ring.own_settings = lambda _: {"feature_level": PREVIOUS_LEVEL}
+    story.ring.crash(AWAY)
+    story.restart(AWAY)
+    story.world.run(3_000)
+    story.leave(AWAY)
+    story.enable_all()
+    assert all(table.is_enabled for table in story.tables)
+    story.come_back()
+    assert story.write_all(AWAY) == 16
