@@ -18,7 +18,6 @@ from anel.env import Env, NodeId
 from anel.flow import Flow, pause
 from anel.limits import LEAVES
 from anel.membership.membership import Membership
-from anel.node.own_states import Feature
 from anel.raft.election import QUIET_TIMEOUT_MS
 from anel.raft.groups import Groups
 from anel.raft.member import Member
@@ -106,15 +105,6 @@ class GroupWatch:
             return ()
         is_refilling = any(map(membership.is_recovering, ring.members))
         return () if is_refilling else self.reporting(Trouble.LACKS_LOG)
-
-    def unable_to_report(self) -> tuple[NodeId, ...]:
-        """List the live members that run release 0.7."""
-        return tuple(
-            each.node
-            for each in self._node.membership.endpoints()
-            if each.is_alive and each.node not in self._reports
-            if int(each.states.get("level", Feature.RELEASE_0_8)) < Feature.RELEASE_0_8
-        )
 
     def unreported(self) -> list[NodeId]:
         """List the live members without a report for the present epoch and the present deaths."""

@@ -84,12 +84,6 @@ def judge_mark(node: Judged, dead: NodeId) -> Obstacle | None:
         return Obstacle(Cause.TURNED_OFF, "the setting `pass_dead_nodes` is off")
     if obstacle := _reason_to_wait(node) or outage(node.ring.view, node.membership.dead):
         return obstacle
-    if older := node.group_watch.unable_to_report():
-        text = (
-            f"node {short(older[0])} runs an earlier release, which does not report on its Raft "
-            "groups, and passes nodes by its own rule"
-        )
-        return Obstacle(Cause.OLDER_RELEASE, text, "upgrade it", nodes=older)
     obstacle = next(_harms_of_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
     return obstacle or _blocked_refill(node)
 

@@ -26,9 +26,8 @@ class Cause(StrEnum):
     SHARED_MACHINE = auto()
     NO_ROOM = auto()
     REFUSED = auto()  # The ring's view admits no such change.
-    # These stop only passing:
+    # This stops only passing:
     UNSETTLED = auto()  # Rows are moving.
-    OLDER_RELEASE = auto()
 
 
 class Obstacle(NamedTuple):

@@ -79,11 +79,7 @@ class Pace:
             return False
         rows = self._rows_in_ring()
         period_ms = _period_ms(rows)
-        is_due = (
-            self._credit >= rows
-            or before_ms // period_ms != self._asked_ms // period_ms
-            or not backend.all_nodes_support("RELEASE_0_8")  # Older nodes report no garbage.
-        )
+        is_due = self._credit >= rows or before_ms // period_ms != self._asked_ms // period_ms
         if is_due:
             self._credit = 0
         return is_due

@@ -203,13 +203,6 @@ def test_periodic_sweeps_read_at_the_same_rate_beside_four_times_the_objects():
     assert 0 < objects_read[1] <= 2 * objects_read[0]
 
 
-def test_every_turn_sweeps_while_an_older_node_may_leave_garbage(site, monkeypatch):
-    monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: False)
-    site.run(site.store.write(b"never named"))
-    site.wait(SWEEPS_MS)
-    assert not site.garbage()
-
-
 def test_a_deleted_file_pays_for_a_sweep_of_files(site):
     backend = next(it.backend for it in site.stores if is_first_alive(it.backend))
     files = FileStore(backend, site.store.parts.draw)
