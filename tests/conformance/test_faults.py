@@ -15,6 +15,7 @@ from random import Random
 import pytest
 
 from anel.errors import CorruptData, DiskFailed
+from anel.storage.integrity.notes import MISSED_PURGE
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
 from anel.storage.rocks import RocksStore
@@ -341,7 +342,7 @@ def test_rot_that_nobody_reads_is_found_within_the_scrubs_period(disk: Faulty) -
 
 
 def test_a_store_that_is_an_old_copy_is_set_aside_at_the_next_start(disk: Faulty) -> None:
-    disk.store.distrust("an old copy")
+    disk.store.distrust(MISSED_PURGE)
     assert disk.store.found_corrupt
     disk.restart()
     assert disk.store.recovering

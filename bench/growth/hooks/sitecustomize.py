@@ -40,10 +40,10 @@ def _install(orders: Path) -> None:
     from anel.doors.kit.parts.sweeper import Sweeper
     from anel.doors.kit.ring import is_first_alive, spawn
     from anel.repair.purging import LAG_US, Purging
-    from anel.runtime import own_store
+    from anel.storage.integrity import side_files
     from anel.storage.upkeep import Upkeep
 
-    own_store._PARITY_PERIOD_S = 0.5  # Or the next event would pay for this one's tables.
+    side_files.PARITY_PERIOD_S = 0.5  # Or the next event would pay for this one's tables.
 
     def is_purge_due(_: Purging, last_instant: int) -> bool:
         ordered_us = (orders / "purge").stat().st_mtime_ns // 1000

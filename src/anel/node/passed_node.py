@@ -42,6 +42,7 @@ from anel.raft.ranges.ownership import Span, by_keyspace, without
 from anel.repair.leaves import runs_of
 from anel.repair.serial_purging import SerialPurging
 from anel.ring.ring_view import RingView, encode
+from anel.storage.integrity.notes import MISSED_PURGE
 from anel.storage.store import synced
 
 META = b"lacks-serial"  # Present from the drop until the rows are back. On disk: never change.
@@ -92,7 +93,7 @@ class PassedNode:
         """Follow this node's mark. Call it before a message of the view's epoch is handled."""
         bounds, store = self._bounds, self._node.store
         if self._is_old_copy(view):
-            store.distrust("an old copy of it was put back, without later deletions")
+            store.distrust(MISSED_PURGE)
         self._view = view
         is_marked = self._marked_at(view) is not None
         bounds.is_passed = is_marked or (

@@ -29,7 +29,7 @@ from anel.ring.change_messages import Join, Joined, Verdict
 from anel.ring.next_members import Newcomer
 from anel.ring.ring import Pull, Pulled, Ring
 from anel.ring.ring_view import RING_ID_SIZE, Member, RingView, decode, ring_view
-from anel.storage.folder import LOST
+from anel.storage.integrity.notes import Cause, DamageNote
 from anel.storage.store import Store, synced
 
 _log = logging.getLogger("anel.ring")
@@ -174,7 +174,9 @@ class Joining:
         is_here = known is not None and known.address == own.address
         if is_here and not (self._may_have_asked or self._store.recovering):
             # It must not vote as the member that it was. The node restarts, and is refilled.
-            self._store.distrust(f"{LOST}: the ring has a member with this node's id")
+            self._store.distrust(
+                DamageNote(Cause.LOST, "the ring has a member with this node's id")
+            )
             return "its store has to be set aside first"
         # It was decided before a crash or a lost reply. Or the store was damaged, and the view
         # with it: a member is one wherever it listens by now.

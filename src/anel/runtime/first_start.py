@@ -12,7 +12,7 @@ from pathlib import Path
 
 from anel import __version__
 from anel.config import NodeConfig
-from anel.env import Address
+from anel.env import Address, NodeId
 from anel.errors import AnelError, ConfigurationError, PeerRefused
 from anel.internode.handshake import Hello
 from anel.internode.releases import is_too_old, release_of, upgrade_advice
@@ -32,12 +32,7 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
             the ring has been upgraded, and the old node is only a member that has returned late.
     """
     view = stored_view(Path(config.data))
-    addresses = [
-        *(member.address for member in (view.everyone if view else ())),
-        *(member.endpoint for member in config.initial_ring),
-        *config.seed_addresses,
-    ]
-    others = [each for each in dict.fromkeys(addresses) if each != config.advertised]
+    others = _others(config, view)
     hellos = [
         hello
         for hello in await asyncio.gather(*(_hello_at(config, each) for each in others))
@@ -53,9 +48,29 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
     return hellos
 
 
-async def _hello_at(config: NodeConfig, address: Address) -> Hello | None:
+async def ring_can_refill(config: NodeConfig, node: NodeId) -> bool:
+    """Ask the peers of a node that cannot open its store whether they could replace its data."""
+    others = _others(config, stored_view(Path(config.data)))
+    hellos = await asyncio.gather(*(_hello_at(config, each, node) for each in others))
+    return any(
+        it and it.cluster_name == config.cluster_name and it.can_refill_asker for it in hellos
+    )
+
+
+def _others(config: NodeConfig, view: RingView | None) -> list[Address]:
+    addresses = [
+        *(member.address for member in (view.everyone if view else ())),
+        *(member.endpoint for member in config.initial_ring),
+        *config.seed_addresses,
+    ]
+    return [each for each in dict.fromkeys(addresses) if each != config.advertised]
+
+
+async def _hello_at(
+    config: NodeConfig, address: Address, asker: NodeId | None = None
+) -> Hello | None:
     try:
-        return await ask_hello(config, address)
+        return await ask_hello(config, address, asker)
     except PeerRefused as refusal:
         # Release 0.1 takes the question for the hello of another cluster, and names its own.
         is_ours = f"this node belongs to {config.cluster_name!r}" in refusal.text
@@ -77,5 +92,5 @@ def stored_view(data: Path) -> RingView | None:
         with closing(StoreCopy(database)) as store:
             kept = store.get_meta(META)
         return None if kept is None else decode(kept)
-    except AnelError:
+    except (AnelError, OSError):
         return None  # The node meets the same error when it opens the store, and handles it.

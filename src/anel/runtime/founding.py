@@ -21,7 +21,7 @@ from anel.internode.handshake import Hello
 from anel.node.node import Node
 from anel.ring.first_disks import Marks, has_disk, is_established, marks_of, position_of
 from anel.runtime.born import initial_ring
-from anel.storage.folder import LOST
+from anel.storage.integrity.notes import Cause, DamageNote
 
 
 class Founding:
@@ -73,4 +73,6 @@ class Founding:
         with_rounds = (hello for hello in refused if hello.ring_id == self._id_with_rounds)
         if any(gives_way_to(NodeId(hello.node_id), hello.first_disks) for hello in with_rounds):
             self._has_rounds = True
-            node.store.distrust(f"{LOST}: the ring of initial_ring exists, and uses rounds")
+            node.store.distrust(
+                DamageNote(Cause.LOST, "the ring of initial_ring exists, and uses rounds")
+            )

@@ -9,10 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from importlib import import_module
 from queue import SimpleQueue
-from typing import TypeAlias
+from typing import TypeAlias, TypeVar
 
 from anel.runtime.env import RuntimeEnv
 
+T = TypeVar("T")
 _Job: TypeAlias = tuple[Callable[[], None], Callable[[BaseException | None], None]]
 PASSWORD_THREADS = 2  # Each hash takes 16 MiB and a core for 50 ms.
 
@@ -87,21 +88,29 @@ async def load(loop: asyncio.AbstractEventLoop, modules: Sequence[str]) -> None:
     missing = [module for module in modules if module not in sys.modules]
     if not missing:
         return
-    ended: asyncio.Future[BaseException | None] = loop.create_future()
 
     def import_them() -> None:
         for module in missing:
             import_module(module)
+
+    await in_thread(loop, import_them)
+
+
+async def in_thread(loop: asyncio.AbstractEventLoop, blocking: Callable[[], T]) -> T:
+    """Call a function in a thread of its own, which cannot keep the process from ending."""
+    results: list[T] = []
+    ended: asyncio.Future[BaseException | None] = loop.create_future()
 
     def end(error: BaseException | None) -> None:
         if not ended.done():  # It is cancelled if the node was killed meanwhile.
             ended.set_result(error)
 
     thread = SyncThread(loop)
-    thread.run(import_them, end)
+    thread.run(lambda: results.append(blocking()), end)
     try:
         error = await ended
     finally:
         thread.close(0)
     if error is not None:
         raise error
+    return results[0]

@@ -62,6 +62,9 @@ class Kind(StrEnum):
     FULL_DISK = "full disk"
     ROT = "rot"
     ROTTEN_LOG = "rotten log"
+    BAD_SECTOR = "bad sector"
+    READ_GLITCH = "read glitch"
+    READ_OUTAGE = "read outage"
     CLOCK_JUMP = "clock jump"
     CLOCK_STEP = "clock step"
     JOIN = "join"
@@ -147,6 +150,9 @@ class Step:
             Kind.ROT: f"a bit flips in a record of {node}",
             Kind.ROTTEN_LOG: f"{node} is killed and its commit log damaged; after {self.ms} ms "
             "it restarts",
+            Kind.BAD_SECTOR: f"a record of {node} becomes unreadable",
+            Kind.READ_GLITCH: f"the next {self.amount:g} reads of {node} fail",
+            Kind.READ_OUTAGE: f"all reads of {'all nodes' if others else node} fail for {self.ms} ms",
             Kind.CLOCK_JUMP: f"the clock of {node} jumps to {self.ms:+} ms",
             Kind.CLOCK_STEP: f"{'all clocks are' if others else f'the clock of {node} is'} off by "
             f"{self.amount / 1000:+g} s for {self.ms} ms",
@@ -412,6 +418,34 @@ def with_clock_steps(script: S, *, is_gentle: bool = False) -> S:
     expiring = 0.0 if script.purges else script.options.expiring
     options = replace(script.options, range_delete=0.0, expiring=expiring)
     return replace(script, steps=tuple(steps), options=options)
+
+
+def with_failing_reads(script: S) -> S:
+    """Add read errors that pass, and make half of the flipped bits unreadable sectors instead."""
+    random, nodes = Random(script.seed ^ 0xE10), script.options.nodes
+    steps = [
+        replace(step, kind=Kind.BAD_SECTOR)
+        if step.kind is Kind.ROT and random.random() < 0.5
+        else step
+        for step in script.steps
+    ]
+    every_ms, at_ms = random.choice((1_000, 4_000)), 0.0
+    while (at_ms := at_ms + random.expovariate(1 / every_ms)) < script.duration_ms:
+        node, is_everywhere = random.randrange(nodes), random.random() < 0.3
+        step = Step(
+            round(at_ms, 3),
+            random.choice((Kind.READ_GLITCH, Kind.READ_GLITCH, Kind.READ_OUTAGE)),
+            (14 << 32) + len(steps),
+            node,
+            tuple(other for other in range(nodes) if other != node and is_everywhere),
+            ms=random.choice((50, 400, 3_000)),
+            amount=random.choice((1, 2, 2, 5)),
+        )
+        steps.append(step)
+    steps.sort(key=lambda step: (step.at_ms, step.number))
+    return replace(
+        script, steps=tuple(steps), options=replace(script.options, anti_entropy=True)
+    )
 
 
 def with_buckets(script: S) -> S:

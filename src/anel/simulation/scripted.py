@@ -99,6 +99,9 @@ class Scripted(Storm):
             Kind.FULL_DISK: self._fill_disk,
             Kind.ROT: self._rot,
             Kind.ROTTEN_LOG: self._rot_log,
+            Kind.BAD_SECTOR: self._rot,
+            Kind.READ_GLITCH: self._glitch,
+            Kind.READ_OUTAGE: self._fail_reads,
             Kind.CLOCK_JUMP: self._jump,
             Kind.CLOCK_STEP: self._step_clocks,
             Kind.SWITCH: self._switch,
@@ -330,7 +333,22 @@ class Scripted(Storm):
 
     def _rot(self, step: Step) -> None:
         if self._may_lose(step):
-            self.ring.machines[step.node].store.rot_some(self._random)
+            store = self.ring.machines[step.node].store
+            store.rot_some(self._random, is_unreadable=step.kind is Kind.BAD_SECTOR)
+
+    def _glitch(self, step: Step) -> None:
+        store = self.ring.machines[step.node].store
+        store.glitch(int(step.amount), has_bad_bytes=self._random.random() < 0.5)
+
+    def _fail_reads(self, step: Step) -> None:
+        machines = [self.ring.machines[index] for index in (step.node, *step.others)]
+
+        def switch(*, is_down: bool) -> None:
+            for machine in machines:
+                machine.store.fail_reads(is_down=is_down)
+
+        switch(is_down=True)
+        self._later(step.ms, partial(switch, is_down=False))
 
     def _rot_log(self, step: Step) -> None:
         if self._may_lose(step):
@@ -373,6 +391,7 @@ class Scripted(Storm):
             machine.sync_ms = 0.0
             machine.store.is_full = False
             machine.store.fail_syncs = None
+            machine.store.fail_reads(is_down=False)
             if machine.store.has_refused:
                 ring.crash(machine.index)  # The calm starts it again.
             if machine.env is not None:
@@ -417,7 +436,7 @@ class Scripted(Storm):
                 complaints.append(f"node {node.settings.node!r} considers live nodes dead")
             if node.store.recovering:
                 complaints.append(f"node {node.settings.node!r} is still being refilled")
-            if machine.store.found_corrupt:
+            if machine.store.must_restart or machine.store.triage.unreadable:
                 complaints.append(f"node {node.settings.node!r} runs on a damaged disk")
         return complaints
 
@@ -425,6 +444,9 @@ class Scripted(Storm):
         verdict = super()._judge(healed_ms)
         self.world.run(self.quiet_ms)
         verdict.complaints += self._strangers()
+        verdict.complaints += (
+            f"a sound store was set aside: {it}" for it in self.ring.wrongly_set_aside
+        )
         for machine in self.ring.present:
             node = machine.node
             if node is not None and node.malformed:

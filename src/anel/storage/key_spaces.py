@@ -30,7 +30,7 @@ class KeySpaces(ABC):
 
     @abstractmethod
     def _read(self, key: bytes) -> bytes | None:
-        """Read one record; callers convert its exceptions with `fault`."""
+        """Read one record; callers hand its exceptions to `Triage.reread`."""
 
     def _read_many(self, keys: list[bytes]) -> list[bytes | None]:
         """Read several records as `_read` does."""
@@ -43,10 +43,6 @@ class KeySpaces(ABC):
     @abstractmethod
     def withdraw(self, key: bytes, old: bytes, states: Changes) -> None:
         """Remove a record as if it had never arrived, and write states; this is never Overloaded."""
-
-    @abstractmethod
-    def distrust(self, reason: str) -> None:
-        """Mark the store as corrupt, so that the next open replaces it with an empty one."""
 
     @abstractmethod
     def _put(self, key: bytes, value: bytes) -> None:

@@ -6,19 +6,24 @@ number of the latest of them, as if the kernel had written only part of the comm
     changes    synced ........ | covered by the sync under way .... | not covered
                                `---- a crash keeps any prefix of these ----'
 
-Simulated bit flips make reads fail as a checksum would, and the next start then finds damage.
+Simulated bit flips and I/O errors make reads fail with RocksDB's own words, so that the same
+`Triage` judges them.
 
 Source: CORRECTNESS 5, 6 and 25.
 """
 
+import errno
+import os
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 from typing import NoReturn, TypeAlias
 
 from anel.data.row import merged
-from anel.errors import CorruptData, DiskFailed, Overloaded
+from anel.errors import DiskFailed, Overloaded
 from anel.storage.commit import Durability, GroupCommit
+from anel.storage.integrity.triage import Condition, Triage
 from anel.storage.key_spaces import ENTRY_STATE, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.parts.disk import MemoryDisk
@@ -33,6 +38,30 @@ Undo: TypeAlias = list[tuple[SortedMap, bytes, bytes | None]]
 """How to undo one write: (map, key, previous value) for each key."""
 
 UNDO_MAX = 200_000  # Even without syncs (durability none), a kernel writes back eventually.
+_IO_ERROR = f"IO error: While pread: 000001.sst: {os.strerror(errno.EIO)}"
+
+
+class _ReadError(Exception):
+    """Stands for an exception of rocksdict."""
+
+
+@dataclass
+class ReadFaults:
+    """What is wrong with a simulated disk. It outlives restarts.
+
+    Attributes:
+        rotten: The records with a flipped bit.
+        has_rotten_log: The commit log has one.
+        bad_sectors: The records whose reads fail with EIO.
+        is_down: So do all reads of records, and all scans of states.
+        glitches: The errors of the next reads, one for each.
+    """
+
+    rotten: set[bytes] = field(default_factory=set)
+    has_rotten_log: bool = False
+    bad_sectors: set[bytes] = field(default_factory=set)
+    is_down: bool = False
+    glitches: list[str] = field(default_factory=list)
 
 
 class MemoryStore(RecordStore):
@@ -44,6 +73,7 @@ class MemoryStore(RecordStore):
         sync: Gets a callback to run when the simulated disk has completed a sync. If None,
             syncs complete at once.
         fatal: Called with the error of a failed sync (see `fail_syncs`). If None, it is raised.
+        triage: That of the store which this one follows.
 
     Attributes:
         fail_syncs: When set, each sync that completes from now on fails with it.
@@ -63,10 +93,11 @@ class MemoryStore(RecordStore):
         durability: Durability = "group",
         sync: Callable[[Callable[[], None]], None] | None = None,
         fatal: Callable[[BaseException], None] | None = None,
+        triage: Triage | None = None,
     ) -> None:
         self._records = SortedMap()
         self._states = SortedMap()
-        self._rotten: set[bytes] = set()
+        self._faults = ReadFaults()
         self.undo: list[Undo] = []
         self._undo_first = 0  # The number of the change that `undo` begins with.
         self.sync = sync
@@ -77,7 +108,7 @@ class MemoryStore(RecordStore):
         self._is_open = True
         self.disk = MemoryDisk()
         commit = GroupCommit(durability, fatal or _raise, now_ns=now_ns)
-        super().__init__(now_ns, commit, self.disk, _Filer(self))
+        super().__init__(now_ns, commit, triage or Triage(now_ns), self.disk, _Filer(self))
         self.commit.begin_with(self._begin_sync, lambda: bool(self.undo))
         self._get = self._records.values.get
 
@@ -121,7 +152,7 @@ class MemoryStore(RecordStore):
         store = MemoryStore(self._now_ns, durability=self.commit.durability, sync=self.sync)
         records, states = dict(self._records.values), dict(self._states.values)
         store.disk.files = dict(self.disk.files)
-        store.adopt(SortedMap(records), SortedMap(states), set(self._rotten))
+        store.adopt(SortedMap(records), SortedMap(states), set(self._faults.rotten))
         return store
 
     def fill_disk(self, *, is_full: bool) -> None:
@@ -150,27 +181,50 @@ class MemoryStore(RecordStore):
 
     def rot(self, key: bytes) -> None:
         """Flip a bit of one record: reading it raises CorruptData from now on."""
-        self._rotten.add(key)
+        self._faults.rotten.add(key)
         self._get = self._read
 
-    def rot_some(self, random: Random) -> bytes | None:
-        """Flip a bit of a random record, and return its key; None if there are no records."""
+    def break_sector(self, key: bytes) -> None:
+        """Make every read of one record fail with EIO from now on."""
+        self._faults.bad_sectors.add(key)
+        self._get = self._read
+
+    def fail_reads(self, *, is_down: bool) -> None:
+        """Make all reads fail with EIO, also after restarts, or end that and all glitches."""
+        self._faults.is_down, self._faults.glitches = is_down, []
+        if is_down:
+            self._get = self._read
+
+    def glitch(self, count: int, *, has_bad_bytes: bool = False) -> None:
+        """Make the next reads fail with EIO, or the first of them with a wrong checksum."""
+        first = "Corruption: a read fails its checksum" if has_bad_bytes else _IO_ERROR
+        self._faults.glitches = [first] + [_IO_ERROR] * (count - 1)
+        self._get = self._read
+
+    def rot_some(self, random: Random, *, is_unreadable: bool = False) -> bytes | None:
+        """Damage a random record, and return its key; None if there are no records."""
         keys = self._records.keys(b"", None)
         if not keys:
             return None
         key = random.choice(keys)
-        self.rot(key)
+        (self.break_sector if is_unreadable else self.rot)(key)
         return key
 
     def rot_log(self) -> None:
         """Flip a bit in the commit log, which the next start will detect."""
-        self.found_corrupt = True
+        self.found_corrupt = self._faults.has_rotten_log = True
         self.damage = "the commit log fails its checksum before its end"
+
+    @property
+    def has_flaw(self) -> bool:
+        """Whether the disk has damage that will not pass."""
+        faults = self._faults
+        return bool(faults.rotten or faults.bad_sectors) or faults.has_rotten_log
 
     @property
     def is_rotten(self) -> bool:
         """Whether the store has a flipped bit, detected or not."""
-        return bool(self._rotten) or self.found_corrupt
+        return self.has_flaw or self.found_corrupt
 
     # The `Store` interface.
 
@@ -190,7 +244,7 @@ class MemoryStore(RecordStore):
         assert self._is_open, "closed twice"
         self.commit.close()
         self.parts.queue.close()
-        if flush:
+        if flush and not self.is_halted:
             self.upkeep.checkpoint_all()
             self.undo.clear()
         self._is_open = False
@@ -198,9 +252,34 @@ class MemoryStore(RecordStore):
     # The abstract methods of `RecordStore`.
 
     def _read(self, key: bytes) -> bytes | None:
-        if key in self._rotten:
-            raise CorruptData(f"record {key.hex()} fails its checksum")
+        self._reach_disk()
+        if key in self._faults.bad_sectors:
+            raise _ReadError(_IO_ERROR)
+        if key in self._faults.rotten:
+            raise _ReadError(f"Corruption: record {key.hex()} fails its checksum")
         return self._records.values.get(key)
+
+    def _reach_disk(self) -> None:
+        if self._faults.is_down:
+            raise _ReadError(_IO_ERROR)
+        if self._faults.glitches:
+            raise _ReadError(self._faults.glitches.pop(0))
+
+    def _begin_scan_of_states(self) -> None:
+        try:
+            self._reach_disk()
+        except _ReadError as error:
+            self.triage.reread(error, self._reach_disk)
+
+    def drop_cached(self, file: str) -> None:
+        pass  # It has no cache.
+
+    def examine(self, file: str, done: Callable[[Condition], None]) -> None:
+        faults = self._faults
+        if faults.is_down:
+            done(Condition.DISK_DOWN)
+        else:
+            done(Condition.UNREADABLE if faults.bad_sectors else Condition.READABLE)
 
     def _put(self, key: bytes, value: bytes) -> None:
         self._admit(holds_records=True)
@@ -247,6 +326,7 @@ class MemoryStore(RecordStore):
     def states(
         self, start: bytes, end: bytes, count_max: int, bytes_max: int = 1 << 62
     ) -> list[Record]:
+        self._begin_scan_of_states()
         values = self._states.values
         found: list[Record] = []
         size = 0
@@ -258,6 +338,7 @@ class MemoryStore(RecordStore):
         return found
 
     def _states_back(self, start: bytes, end: bytes, count_max: int) -> list[Record]:
+        self._begin_scan_of_states()
         values = self._states.values
         return [(name, values[name]) for name in self._states.last_keys(start, end, count_max)]
 
@@ -282,15 +363,14 @@ class MemoryStore(RecordStore):
         return Page(records, more=False)
 
     def fault(self, error: Exception) -> Exception:
-        if isinstance(error, CorruptData):
-            self.found_corrupt = True
-            self.damage = str(error)
         return error
 
     # Helpers.
 
     def _admit(self, *, holds_records: bool) -> None:
         assert self._is_open, "a closed store was written to"
+        if self.is_halted:
+            raise self.triage.refusal()
         if self.is_full or self.has_refused:
             self.has_refused = True
             raise DiskFailed("the disk is full; free some space and restart the node")
@@ -329,12 +409,15 @@ class MemoryStore(RecordStore):
         fatal: Callable[[BaseException], None] | None,
     ) -> "MemoryStore":
         durability = self.commit.durability
-        store = MemoryStore(self._now_ns, durability=durability, sync=sync, fatal=fatal)
+        store = MemoryStore(
+            self._now_ns, durability=durability, sync=sync, fatal=fatal, triage=self.triage
+        )
         if self.found_corrupt:
             store.start_recovering(self.damage)
         else:
             store.disk.files = dict(self.disk.files)
-            store.adopt(self._records, self._states, self._rotten)
+            store.adopt(self._records, self._states, set())
+            store._inherit(self._faults)
         return store
 
     def start_recovering(self, damage: str) -> None:
@@ -346,9 +429,14 @@ class MemoryStore(RecordStore):
         """Start with the contents of an earlier store."""
         self._records = records
         self._states = states
-        self._rotten = rotten
-        self._get = self._read if rotten else records.values.get
+        self._get = records.values.get
         self._load()
+        self._inherit(ReadFaults(rotten))
+
+    def _inherit(self, faults: ReadFaults) -> None:
+        self._faults = faults
+        if faults != ReadFaults():
+            self._get = self._read
 
 
 class _Filer:

@@ -7,7 +7,8 @@ The tasks are listed by priority. Each step takes about 0.1 ms, so that `work` c
                  so that a crash re-reads fewer
     scrub        read all leaves within a set period, at a bounded rate, to detect corruption
                  and to correct and count leaves that differ from their records; after the
-                 last table, also read the states (such as Paxos promises and hints)
+                 last table, also read the states (such as Paxos promises and hints); a store on
+                 disk reads its files meanwhile (`anel.storage.integrity.file_scrub`)
 
 Source: CORRECTNESS 7 and 23.
 """
@@ -18,7 +19,9 @@ from enum import Enum, auto
 from itertools import accumulate
 from typing import NamedTuple, Protocol, TypeAlias
 
+from anel.errors import CorruptData
 from anel.limits import LEAVES
+from anel.storage.integrity.triage import Triage
 from anel.storage.store import Page, Record
 from anel.storage.summary import (
     CHUNK_LEAVES,
@@ -44,6 +47,7 @@ SCRUB_LEAF_STEPS = 64
 SCRUB_RECORD_BYTES = 1_024  # This many bytes cost as much as one record: 2 MB a second.
 SCRUB_PERIOD_S_MAX = 86_400  # More than 1.7 * 10**8 records are read faster, to end in a day.
 SCRUB_BURST_NS = 200_000_000  # The most unused time that the scrub may catch up on at once.
+_RETRY_NS = 10 * _S  # After a failed read, which may have held up the event loop for long.
 
 _FIRST_STATE = b"\0"
 _STATES_END = b"\xff"  # Names begin with a letter.
@@ -67,8 +71,25 @@ class ScrubPosition(NamedTuple):
     state: bytes
 
 
+class FilePass(Protocol):
+    """The part of each round of the scrub that reads files.
+
+    Attributes:
+        is_preparing: The records must not be read yet, because a cache would answer.
+    """
+
+    is_preparing: bool
+
+    @property
+    def is_done(self) -> bool: ...
+    def begin(self) -> None: ...
+    def work(self) -> bool: ...
+
+
 class _Kept(Protocol):
     scrub_corrections: int
+    is_halted: bool
+    triage: Triage
 
     def now_ns(self) -> int: ...
     def disk_bytes(self) -> int: ...
@@ -90,6 +111,9 @@ class Upkeep:
     Args:
         scrub_records_per_s: The scrub's rate, unless that is too slow for the period.
         scrub_period_s_max: The time within which the scrub must read all records.
+
+    Attributes:
+        files: A round ends only when this has ended too.
     """
 
     def __init__(self, store: _Kept, scrub_records_per_s: int, scrub_period_s_max: int) -> None:
@@ -98,6 +122,7 @@ class Upkeep:
         self.scrub_period_s_max = scrub_period_s_max
         self.scrub_record_ns = self._scrub_record_ns_max
         self.scrubs_finished = 0
+        self.files: FilePass | None = None
         self._scanned: TableSummary | None = None
         self._scanned_leaf = 0
         self._scan_steps = 0
@@ -107,7 +132,7 @@ class Upkeep:
         self._checkpoint_leaf = 0
         self._checkpoint_due_ns = store.now_ns() + CHECKPOINT_PERIOD_NS
         self._bulk_bytes = 0
-        self._scrub_due_ns = 0
+        self._scrub_due_ns = self._retry_ns = 0
         self._scrub_table = b""
         self._scrub_leaf = 0
         self._singly_until = 0  # The leaves before this one are not read in runs.
@@ -160,10 +185,23 @@ class Upkeep:
 
     def work(self, until_ns: int) -> bool:
         """Do steps until this time; return whether urgent ones remain."""
-        while (step := self._step()) is not WorkKind.IDLE:
-            if self._store.now_ns() >= until_ns:
-                break
-        return step is WorkKind.URGENT
+        store, files = self._store, self.files
+        if self._retry_ns and store.now_ns() < self._retry_ns:
+            return False
+        try:
+            has_files = files is not None and not store.triage.unreadable and files.work()
+            while (step := self._step()) is not WorkKind.IDLE:
+                if store.now_ns() >= until_ns:
+                    break
+        except CorruptData as error:
+            if not store.is_halted:
+                raise
+            self._scrub_leaf = self.scrub_position.leaf  # So that no round ends without it.
+            self._retry_ns = store.now_ns() + _RETRY_NS
+            self.stop_scan()
+            store.triage.dismiss(error)
+            return False
+        return has_files or step is WorkKind.URGENT
 
     def stop_scan(self) -> None:
         """Abandon the current scan, because its bytes are corrupt or the store is closing."""
@@ -259,7 +297,9 @@ class Upkeep:
     def _begin_scrub(self) -> bool:
         """Begin the next scrub step if it is due, and return whether it was."""
         now = self._store.now_ns()
-        if now < self._scrub_due_ns:
+        if now < self._scrub_due_ns or self._store.triage.unreadable:
+            return False
+        if self.files is not None and self.files.is_preparing:
             return False
         if self._scrub_state:
             self._scrub_states(now)
@@ -322,10 +362,14 @@ class Upkeep:
         self._states_read += len(states)
         if states:
             self._scrub_state = states[-1][0] + b"\0"
+        elif self.files is not None and not self.files.is_done:
+            self._scrub_due_ns = now + _S
         else:
             self._states, self._states_read = self._states_read, 0
             self._scrub_state = b""
             self.scrubs_finished += 1
+            if self.files is not None:
+                self.files.begin()
         self._scrubbed(SCRUB_LEAF_RECORDS + len(states), now)
 
     def _scrubbed(self, records: int, now: int) -> None:

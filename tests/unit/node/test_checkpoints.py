@@ -9,6 +9,7 @@ from anel.errors import BackupFailed, DiskFailed
 from anel.limits import BACKUP_PAUSE_MS_MAX, CHECKPOINTS_MAX
 from anel.node.checkpoints import ATTEMPTS, CheckpointStep, Instant, Order, State
 from anel.simulation.ring import Parts
+from anel.storage.integrity.notes import MISSED_PURGE
 from anel.storage.memory import MemoryStore
 from tests.kit.ring import WholeRing
 
@@ -188,7 +189,7 @@ def test_checkpoints_that_nobody_drops_are_bounded_and_ids_name_no_other_folder(
 
 def test_a_store_that_is_being_set_aside_gives_no_checkpoint():
     ring = Ring()
-    ring.node(0).store.distrust("an old copy of it was put back")
+    ring.node(0).store.distrust(MISSED_PURGE)
     report = ring.pause(0)
     assert report.state is State.FAILED
-    assert "an old copy of it was put back" in report.error
+    assert "an old copy: it was put back" in report.error

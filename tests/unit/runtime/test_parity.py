@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from anel.runtime import own_store
+from anel.storage.integrity import side_files
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until
 
 
 def test_parity_follows_the_tables_of_a_running_node(monkeypatch):
-    monkeypatch.setattr(own_store, "_PARITY_PERIOD_S", 0.05)
+    monkeypatch.setattr(side_files, "PARITY_PERIOD_S", 0.05)
     with cluster(1, store="rocksdb", replication=1) as ring:
         node = ring.nodes[0]
         live = Path(node.config.data, "store/live")

@@ -277,7 +277,7 @@ def test_damage_met_at_run_time_is_never_served_and_the_node_starts_over(
         server = ring.servers[0]
         store = server.store
         assert store is not None
-        store.fault(Exception("Corruption: block checksum mismatch"))
+        store.triage.confirm("Corruption: block checksum mismatch")
         first = server.node
         await until(lambda: server.is_running and server.node is not first)
         status = server.node.store
@@ -296,7 +296,7 @@ def test_a_store_that_does_not_open_again_after_damage_ends_the_node(ring: Ring)
         store = server.store
         assert store is not None
         (ring.folder / "node0" / "store" / "FORMAT").write_text("of another release")
-        store.fault(Exception("Corruption: block checksum mismatch"))
+        store.triage.confirm("Corruption: block checksum mismatch")
         await until(lambda: ring.failures)
         assert isinstance(ring.failures[0], UnknownFormat)
         assert not server.is_running
@@ -316,7 +316,7 @@ def test_damage_met_while_a_node_starts_is_set_aside_at_once(
 
         def rotten(store: RocksStore, name: bytes) -> bytes | None:
             if not store.recovering and name.endswith(CEILING_META):
-                raise store.fault(Exception("Corruption: block checksum mismatch"))
+                raise store.triage.confirm("Corruption: block checksum mismatch")
             return read_state(store, name)
 
         monkeypatch.setattr(RocksStore, "read_state", rotten)

@@ -13,7 +13,8 @@ from typing import cast
 import pytest
 
 from anel.errors import ConfigurationError, CorruptData, DiskFailed, UnknownFormat
-from anel.storage.folder import aside_in
+from anel.storage.integrity.notes import aside_in
+from anel.storage.integrity.triage import Unreadable
 from anel.storage.opening import missing_values
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import STATES_FAMILY
@@ -285,10 +286,11 @@ def test_damage_is_damage_also_where_no_note_of_it_finds_room(
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
+    flip(only(path, "*.sst"), 0.2)
     store = open_store(path)
     monkeypatch.setattr("anel.storage.folder.write_durably", refuse)
-    fault = store.fault(Exception("Corruption: block checksum mismatch"))
-    assert isinstance(fault, CorruptData)
+    with pytest.raises(CorruptData):
+        read_all(store)
     assert store.found_corrupt
     store.close(flush=False)
 
@@ -402,7 +404,7 @@ def test_a_disk_that_refuses_a_side_file_is_told_with_the_store_and_its_lock_is_
 
 
 @pytest.mark.parametrize(
-    ("doing", "is_damage"),
+    ("doing", "is_read"),
     [
         ("pread offset 4096 len 3997", True),
         ("reading file sequentially", True),
@@ -410,17 +412,20 @@ def test_a_disk_that_refuses_a_side_file_is_told_with_the_store_and_its_lock_is_
         ("fdatasync", False),
     ],
 )
-def test_eio_is_damage_only_on_a_read(path: Path, doing: str, is_damage: bool) -> None:
+def test_eio_on_a_read_halts_the_store_and_on_a_write_is_fatal(
+    path: Path, doing: str, is_read: bool
+) -> None:
     store = open_store(path)
     fault = store.fault(Exception(f"IO error: While {doing}: 000012.sst: Input/output error"))
-    assert isinstance(fault, CorruptData if is_damage else DiskFailed)
+    assert isinstance(fault, CorruptData if is_read else DiskFailed)
+    assert store.is_halted == is_read
     store.close()
     open_store(path).close()
-    assert (path / "damaged-1").exists() == is_damage
+    assert not (path / "damaged-1").exists()
 
 
 @pytest.mark.parametrize("pattern", ["*.log", "MANIFEST-*", "CURRENT"])
-def test_a_bad_sector_at_the_start_is_damage(path: Path, pattern: str, monkeypatch) -> None:
+def test_eio_at_the_start_changes_nothing(path: Path, pattern: str, monkeypatch) -> None:
     class BadSector(io.BytesIO):
         def read(self, *_):
             raise OSError(errno.EIO, "Input/output error")
@@ -432,9 +437,24 @@ def test_a_bad_sector_at_the_start_is_damage(path: Path, pattern: str, monkeypat
         return BadSector() if is_bad else real(file, *args, **options)
 
     monkeypatch.setattr(Path, "open", opening)
+    with pytest.raises(Unreadable, match=only(path, pattern).name):
+        open_store(path)
+    monkeypatch.undo()
     store = open_store(path)
+    assert (store.damage, numbers_in(store)) == ("", list(range(ROWS)))
     store.close()
-    assert aside_in(store.damage) == str(path / "damaged-1")
+
+
+def test_an_error_that_a_client_still_holds_does_not_keep_the_database_open(path: Path) -> None:
+    flip(only(path, "*.sst"), 0.2)
+    store = open_store(path)
+    with pytest.raises(CorruptData) as held:
+        read_all(store)
+    store.close()
+    store = open_store(path)
+    assert held.traceback
+    assert store.recovering
+    store.close()
 
 
 def test_a_start_that_ended_after_setting_a_store_aside_still_names_salvage(path: Path) -> None:

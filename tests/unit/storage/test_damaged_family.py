@@ -29,7 +29,7 @@ def aged(tmp_path_factory):
     top, draw, truth = tmp_path_factory.mktemp("aged"), Random(0), {}
     (live := top / "live").mkdir()
     write_options(top / "options", TO_LAST_WHOLE, compactions=Compactions.PAUSED)
-    database = open_database(live / "db", top / "options", 1 << 20, create=True)
+    database = open_database(live / "db", top / "options", None, create=True)
     database.set_options({"target_file_size_base": "100000"})
     states = database.get_column_family(STATES_FAMILY)
     for round_, count in enumerate((3_000, 2_000, 300, 300, 50, 50)):

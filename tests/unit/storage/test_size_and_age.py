@@ -26,7 +26,7 @@ DELETED = row.encode([row.row_deletion(2, 2)])
 S = 1_000_000_000
 
 
-def open_store(path: Path, cache_bytes: int = 8 * MIB) -> RocksStore:
+def open_store(path: Path, cache_bytes: int = 8 * MIB, triage=None) -> RocksStore:
     now = ImmediateSyncer()
     return RocksStore.open(
         path,
@@ -35,6 +35,7 @@ def open_store(path: Path, cache_bytes: int = 8 * MIB) -> RocksStore:
         now_ns=count(0, S).__next__,
         fatal=die,
         cache_bytes=cache_bytes,
+        triage=triage,
     )
 
 
@@ -111,7 +112,7 @@ def test_the_size_of_a_large_store_is_known_without_asking_for_each_file(
     assert len(asked) == 1
 
 
-def test_a_compaction_that_meets_damage_reports_it(tmp_path, caplog):
+def test_damage_that_a_compaction_meets_counts_once_it_is_met_after_a_restart(tmp_path, caplog):
     store = open_store(tmp_path)
     for each in range(100):
         store.apply(put(each, Random(each).randbytes(KIB)))
@@ -122,8 +123,12 @@ def test_a_compaction_that_meets_damage_reports_it(tmp_path, caplog):
         file.write(b"damage")
     store.apply(put(100))
     store.reclaim(TABLE)
-    assert store.found_corrupt
     assert "could not compact the store: S2: Corruption" in caplog.text
+    store.close()
+    assert (store.is_halted, store.found_corrupt) == (True, False)
+    store = open_store(tmp_path, triage=store.triage)
+    store.reclaim(TABLE)
+    assert store.found_corrupt
     store.close()
 
 

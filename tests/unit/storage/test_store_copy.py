@@ -19,7 +19,7 @@ class Deferred:
     def __init__(self, folder, batches):
         self.database, self.elsewhere, self.rows = folder / "db", folder / "elsewhere", {}
         write_options(folder / "options", STRICT)
-        database = open_database(self.database, folder / "options", 1 << 20, create=True)
+        database = open_database(self.database, folder / "options", None, create=True)
         for batch in batches:
             for key, value in batch.items():
                 database.delete(key) if value is None else database.put(key, value)

@@ -8,7 +8,6 @@ import msgspec
 from rocksdict import Rdict, WriteOptions
 
 from anel.data.mutation import FIRST_ROW_KIND, TABLE_SIZE
-from anel.limits import CACHE_BYTES
 from anel.storage.key_spaces import META
 from anel.storage.layout.file_names import DATABASE
 from anel.storage.opening import release
@@ -26,9 +25,7 @@ class NewDatabase:
     def __init__(self, copy: Path) -> None:
         with TemporaryDirectory(prefix="anel-") as options:
             write_options(Path(options), STRICT)
-            self.records = open_database(
-                copy / DATABASE, Path(options), CACHE_BYTES, create=True
-            )
+            self.records = open_database(copy / DATABASE, Path(options), None, create=True)
         self.states = self.records.get_column_family(STATES_FAMILY)
         unlogged = WriteOptions()
         unlogged.disable_wal = True  # type: ignore[method-assign,assignment]

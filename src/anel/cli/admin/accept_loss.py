@@ -4,7 +4,7 @@ from anel import manual
 from anel.cli.admin.status import gather, named
 from anel.cli.contact import Contact, ask_all
 from anel.cli.screen import emit
-from anel.storage.folder import aside_in
+from anel.storage.integrity.notes import aside_in
 from anel.supervisors.data_folder import DataFolder
 
 

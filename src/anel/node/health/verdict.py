@@ -21,6 +21,7 @@ from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text, lost_r
 from anel.node.health.detour import Detour
 from anel.node.health.forecast import Forecast
 from anel.node.health.monitor import Monitor
+from anel.node.health.refillable import can_be_refilled
 from anel.node.parts import NodeParts
 
 _JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
@@ -85,10 +86,19 @@ class Health:
         self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple
         self.refused_peers: Callable[[], Iterable[Hello]] = tuple
 
+    def _give_up_unreadable_store(self) -> None:
+        node, triage = self._node, self._node.store.triage
+        is_refillable = triage.is_lasting and can_be_refilled(
+            node, self.monitor, node.settings.node
+        )
+        if note := triage.verdict(can_be_refilled=is_refillable):
+            node.store.distrust(note)
+
     def beat(self) -> None:
         """Do the work of one second."""
         self.monitor.measure(is_detoured=bool(self.detour.reason))
         self.detour.review()
+        self._give_up_unreadable_store()
         self._beats += 1
         signs = len(self._node.membership.dead), self.monitor.has_ailing
         if self._beats % _JUDGE_BEATS == 0 or signs != self._signs:

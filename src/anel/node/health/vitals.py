@@ -41,6 +41,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
         lacks_serial: It was passed, and does not have its serial rows again (`anel.node.passed_node`).
         drop_obstacle: Why it keeps its outdated serial rows, or "" if it does not.
         lacks_parts: Some of its part files were damaged or missing (`anel.node.lost_parts`).
+        fails_reads: A file of its database cannot be read (`anel.storage.integrity.triage`).
     """
 
     disk: Disk = Disk.QUICK
@@ -55,6 +56,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     lacks_serial: bool = False
     drop_obstacle: str = ""
     lacks_parts: bool = False
+    fails_reads: bool = False
 
     def encode(self, leader_datacenter: str = "", groups: GroupReport | None = None) -> str:
         state = _State(

@@ -63,6 +63,13 @@ def _read(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
             return Flaws(is_corrupt=True)
 
 
+def drop_from_cache(database: Path, name: str) -> None:
+    """Make the next read of a file reach the disk; without a name, that of any blob file."""
+    for path in [database / name] if name else sorted(database.glob("*.blob")):
+        with suppress(OSError):  # That read will fail too.
+            drop_cached(path)
+
+
 def condition_of(database: Path, name: str) -> Condition:
     """Examine a file that is in doubt, and if it cannot be read, some others."""
     path = database / name

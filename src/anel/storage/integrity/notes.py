@@ -66,6 +66,9 @@ class DamageNote(NamedTuple):
         return cls(cause, text, disk, aside)
 
 
+MISSED_PURGE = DamageNote(Cause.OUTDATED, "it was put back, and lacks later deletions")
+
+
 def with_aside(note: str, aside: Path | None) -> str:
     """Add to a note where its store was set aside."""
     return f"{note}; {_NOTHING_LEFT if aside is None else f'set aside in {aside}'}"

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from enum import Enum, auto
 from typing import Protocol, TypeVar, TypeVarTuple
 
-from anel.errors import CorruptData
+from anel.errors import CorruptData, DiskFailed
 from anel.storage.commit import GroupCommit
 from anel.storage.integrity.failures import Failure, Symptom, failure_in
 from anel.storage.integrity.notes import Cause, DamageNote
@@ -47,9 +47,12 @@ class Condition(Enum):
     DISK_DOWN = auto()  # None of them can.
 
 
+class Unreadable(DiskFailed):
+    """A store cannot be opened now, because a read has failed. It stays as it is."""
+
+
 class _Store(Protocol):
     commit: GroupCommit
-    found_corrupt: bool
     is_halted: bool
 
     def distrust(self, note: DamageNote) -> None: ...
@@ -76,11 +79,12 @@ class Triage:
         self._new_doubt: Failure | None = None
         self._old_doubt: Failure | None = None
         self._doubted_ns = 0
+        self._dismissible: CorruptData | None = None
 
     def attach(self, store: _Store) -> None:
         """Begin to watch a store that has just been opened."""
         self._store = store
-        self._is_examining, self._due_ns = False, 0
+        self._is_examining, self._due_ns, self._dismissible = False, 0, None
         self._old_doubt, self._new_doubt = self._new_doubt or self._old_doubt, None
         if (doubt := self._old_doubt) is not None:
             store.drop_cached(doubt.file)
@@ -111,11 +115,9 @@ class Triage:
                 raise store.fault(again) from again
             if first.symptom is second.symptom is Symptom.BAD_BYTES:
                 raise self.confirm(second.text) from again
-            if (
-                store.is_halted
-            ):  # So that dismissing this failure does not dismiss an earlier one.
-                store.commit.close()
-            raise self._halt(second) from again
+            was_halted, refusal = store.is_halted, self._halt(second)
+            self._dismissible = None if was_halted else refusal
+            raise refusal from again
         _log.warning("a read has failed, and worked when it was repeated: %s", first.text)
         return found
 
@@ -128,6 +130,10 @@ class Triage:
             doubt = self._old_doubt
             if doubt is not None and doubt.file == failure.file:
                 return self.confirm(failure.text)
+            if self._new_doubt is None:
+                _log.error(
+                    "%s; the node keeps its store until a second read agrees", failure.text
+                )
             self._new_doubt, self._doubted_ns = failure, self._now_ns()
         self._store.commit.close()
         return self._halt(failure)
@@ -138,10 +144,13 @@ class Triage:
         self._store.distrust(DamageNote(Cause.CORRUPT, damage))
         return CorruptData(f"{damage}; the node sets its store aside, see `anel status`")
 
-    def dismiss(self) -> None:
-        """Keep the store running after a failed read. The caller must have changed nothing."""
-        if not self._store.commit.is_closed:
-            self._store.is_halted = False
+    def dismiss(self, error: Exception) -> None:
+        """Keep the store running after a read has raised `error`.
+
+        The caller must have changed nothing, and must not depend on a restart to try again.
+        """
+        if error is self._dismissible and not self._store.commit.is_closed:
+            self._store.is_halted, self._dismissible = False, None
 
     def refusal(self) -> CorruptData:
         """Return the error for a write to a halted store, which then stays halted."""
@@ -173,7 +182,7 @@ class Triage:
         store, self._is_examining = self._store, True
 
         def examined(condition: Condition) -> None:
-            if store is not self._store or store.commit.is_closed:
+            if store.commit.is_closed:
                 return
             self._is_examining, self._due_ns = False, self._now_ns() + _EXAMINE_PERIOD_NS
             if condition is Condition.CORRUPT:

@@ -63,6 +63,7 @@ class _Store(Protocol):
     def disk_bytes(self) -> int: ...
     def free_bytes(self) -> int: ...
     def families(self) -> Sequence[Rdict]: ...
+    def read_from(self, family: Rdict, key: bytes) -> bytes | None: ...
 
 
 class BlobCollector:
@@ -215,7 +216,7 @@ class BlobCollector:
 
     def _move(self, family: Rdict, file: _BlobFile, key: bytes, hashed: int | None) -> None:
         """Write a key's value again, unless it has replaced the one in the file."""
-        value = family.get(key)
+        value = self._store.read_from(family, key)
         self._owed_bytes = max(0, self._owed_bytes - max(len(value or b""), BLOB_BYTES))
         if value is None:
             return

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from anel.storage.integrity.file_scrub import FilePosition, FileScrub
 from anel.storage.layout.file_names import SCRUB
 from anel.storage.syncer import Syncer
 from anel.storage.upkeep import ScrubPosition, Upkeep
@@ -23,6 +24,8 @@ log = logging.getLogger("anel.storage")
 class _Saved(msgspec.Struct):
     position: ScrubPosition
     finished_s: int | None
+    files: FilePosition | None = FilePosition()  # Release 0.8 has no such pass.
+    uncached_s: int | None = None
 
 
 class ScrubProgress:
@@ -34,14 +37,20 @@ class ScrubProgress:
     """
 
     def __init__(
-        self, upkeep: Upkeep, folder: Path, wall_us: Callable[[], int], worker: Syncer
+        self,
+        upkeep: Upkeep,
+        files: FileScrub,
+        folder: Path,
+        wall_s: Callable[[], float],
+        worker: Syncer,
     ) -> None:
-        self._upkeep, self._wall_us, self._worker = upkeep, wall_us, worker
+        self._upkeep, self._files, self._wall_s, self._worker = upkeep, files, wall_s, worker
         self._path = folder / SCRUB
         self._finished_s: int | None = None
         self._scrubs = 0
         self._saved_s = self._now_s()
         self._is_saving = self._has_failed = False
+        files.begin()
         try:
             saved = msgspec.json.decode(self._path.read_bytes(), type=_Saved)
         except FileNotFoundError:
@@ -51,6 +60,8 @@ class ScrubProgress:
             return
         self._finished_s = saved.finished_s
         upkeep.resume_scrub(saved.position)
+        files.position, files.uncached_s = saved.files, saved.uncached_s
+        files.is_preparing = False  # A new process has nothing in its cache.
 
     @property
     def age_s(self) -> int:
@@ -64,7 +75,8 @@ class ScrubProgress:
             self._scrubs, self._finished_s = self._upkeep.scrubs_finished, now_s
         if abs(now_s - self._saved_s) >= SAVE_PERIOD_S and not self._is_saving:
             self._saved_s, self._is_saving = now_s, True
-            saved = _Saved(self._upkeep.scrub_position, self._finished_s)
+            files = self._files.position, self._files.uncached_s
+            saved = _Saved(self._upkeep.scrub_position, self._finished_s, *files)
             self._worker.run(partial(self._write, saved), self._on_written)
 
     def _write(self, saved: _Saved) -> None:
@@ -78,4 +90,4 @@ class ScrubProgress:
         self._is_saving, self._has_failed = False, error is not None
 
     def _now_s(self) -> int:
-        return self._wall_us() // 1_000_000
+        return int(self._wall_s())

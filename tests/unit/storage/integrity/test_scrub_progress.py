@@ -1,8 +1,10 @@
 """Under test: the scrub goes on after a restart, and remembers when it last finished."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from anel.runtime.admin.scrub_progress import SAVE_PERIOD_S, ScrubProgress
+from anel.storage.integrity.scrub_progress import SAVE_PERIOD_S, ScrubProgress
 from anel.storage.memory import MemoryStore
 from anel.storage.syncer import ImmediateSyncer
 from tests.unit.storage.rows import put
@@ -28,8 +30,9 @@ class Machine:
             return page
 
         store.scan = noting
+        files = SimpleNamespace(begin=lambda: None, position=None, uncached_s=None)
         progress = ScrubProgress(
-            store.upkeep, self.folder, lambda: self.ns // 1000, ImmediateSyncer()
+            store.upkeep, files, self.folder, lambda: self.ns / 1e9, ImmediateSyncer()
         )
         for _ in range(10 * seconds):
             self.ns += 100_000_000

@@ -1,0 +1,35 @@
+"""Whether the ring can do without a node's store, which has an unreadable file.
+
+Source: CORRECTNESS 6.
+"""
+
+from anel.env import NodeId
+from anel.membership.endpoint import Standing
+from anel.node.health.monitor import Monitor
+from anel.node.parts import NodeParts
+
+
+def can_be_refilled(node: NodeParts, monitor: Monitor, member: NodeId) -> bool:
+    """Return whether live, undamaged replicas hold all ranges of a member, as far as `node` sees.
+
+    A refill needs all other members, so none may be away. Two nodes with unreadable files both keep
+    their stores, since each sees the other's vitals.
+    """
+    if not node.ring.is_formed or node.store.recovering or member not in node.ring.members:
+        return False
+    view, membership = node.ring.view, node.membership
+    others = [each.node for each in view.members if each.node != member]
+    if not others or view.change is not None or view.passed:
+        return False
+    for other in others:
+        vitals = monitor.vitals_of(other)
+        if vitals.fails_reads or vitals.lacks_parts or vitals.lacks_serial:
+            return False
+        endpoint = membership.endpoint(other)
+        if (
+            not endpoint
+            or endpoint.standing is not Standing.ALIVE
+            or membership.is_recovering(other)
+        ):
+            return False
+    return node.refill.has_other_replicas(member)
