@@ -37,6 +37,7 @@ WALK_MAX = 200_000  # A node has a few hundred objects, and its schema adds more
 
 BOUNDED = {
     "env": "of the world",
+    "timers": "the env of a job",
     "settings": "never change",
     "records": "clients' data",
     "files": "clients' data",
