@@ -92,3 +92,37 @@ def test_a_script_changes_the_settings_of_cjson(
     assert ours == theirs
     theirs, ours = (client.eval(f"return {{cjson.{name}()}}", 0) for client in both)
     assert ours == theirs
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        "own.encode(1 / 3), cjson.encode(1 / 3), own.new().encode(1 / 3)",
+        "own.decode('null') == cjson.null, own.encode({own.null})",
+        "select(2, pcall(own.decode, '[')) ~= nil, cjson.encode(1 / 3)",
+        "own.decode('[1,')",
+    ],
+)
+def test_a_new_cjson_has_its_own_settings(both: Pair, use: str) -> None:
+    script = f"local own = cjson.new() own.encode_number_precision(3) return {{{use}}}"
+    theirs, ours = (answer(client.eval, script, 0) for client in both)
+    assert ours == theirs
+
+
+def test_a_script_asks_what_its_caller_may_do() -> None:
+    def replies(address, **login):
+        script = "return {redis.acl_check_cmd(unpack(ARGV))}"
+        asked = "GET mine", "GET other", "SET mine 1", "NONSENSE", ""
+        with redis_client(address, single_connection_client=True, **login) as client:
+            client.execute_command("ACL SETUSER reader on >word ~mine +get +eval")
+            found = [answer(client.eval, script, 0, *each.split()) for each in asked]
+            client.auth("word", "reader")
+            return found + [answer(client.eval, script, 0, *each.split()) for each in asked]
+
+    with (
+        RedisServer() as server,
+        testing.cluster(1, store="memory", roles={"root": "secret"}) as ring,
+    ):
+        ours = replies(ring.nodes[0].address("resp"), username="root", password="secret")
+        assert ours == replies(server.address)
+        assert ours[5:8] == [[1], [None], [None]]

@@ -9,7 +9,7 @@ local find, gsub, rep, concat = string.find, string.gsub, string.rep, table.conc
 local floor, huge, max = math.floor, math.huge, math.max
 local type, pairs, tostring, tonumber = type, pairs, tostring, tonumber
 local raise, getinfo = error, debug.getinfo
-local select, unpack, newproxy = select, unpack, newproxy
+local select, unpack, newproxy, pcall = select, unpack, newproxy, pcall
 
 -- Fails at the line where the script called a library.
 local function error(text)
@@ -328,6 +328,25 @@ function cjson.decode(...)
   at = skip(text, at)
   if at <= #text and byte(text, at) ~= 0 then unexpected("the end", text, at) end
   return found
+end
+
+local function restore_settings(former, is_done, ...)
+  native.json_settings = former
+  if not is_done then raise((...), 0) end
+  return ...
+end
+
+-- Returns a cjson with settings of its own, which begin as the defaults.
+function cjson.new()
+  local own, copy = setmetatable({}, JSON_DEFAULTS), {null = cjson.null}
+  for name, run in pairs(cjson) do
+    copy[name] = copy[name] or function(...)
+      local former = native.json_settings
+      native.json_settings = own
+      return restore_settings(former, pcall(run, ...))
+    end
+  end
+  return copy
 end
 
 ------------------------------------------------------------------------------- whole numbers
