@@ -98,6 +98,14 @@ def test_what_makes_no_sense_is_refused(anel_aws):
         anel_aws.advance(-1)
 
 
+def test_a_misspelt_operation_is_warned_of(anel_aws):
+    with pytest.warns(UserWarning, match="did you mean PutItem") as caught:
+        anel_aws.fail("put_itme")
+    assert caught[0].filename == __file__
+    for name in ("get_records", "invoke", "list_objects_v2", "put_bucket_cors", "publish", "*"):
+        anel_aws.fail(name)  # A warning would be an error here.
+
+
 def test_eventually_consistent_reads_see_a_frozen_copy(anel_aws, db):
     indexes = [aws.index("by_g", "g", "p")]
     table = aws.create_table(db, types={"p": "S", "g": "S"}, GlobalSecondaryIndexes=indexes)

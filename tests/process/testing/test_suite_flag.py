@@ -337,6 +337,8 @@ def pooled():
 ])
 def test_it_reaches_the_ring(make):
     assert (make().incr("n"), real.get("n")) == (1, b"1")
+    for user in (None, "ana"):
+        assert redis.Redis.from_url(os.environ["REDIS_URL"], username=user, password="any").ping()
 
 def test_asyncio():
     async def main():

@@ -16,6 +16,7 @@ from anel.runtime.host.door_backend import DoorBackend, DoorWorld
 from anel.security.logins import Logins
 from anel.storage.syncer import ImmediateSyncer
 from anel.testing.aws.environment import exported, variables_for
+from anel.testing.aws.operations import canonical, warn_if_unknown
 from anel.testing.faults import dynamodb
 from anel.testing.faults.aws import Intercepted, intercept, lose_answer
 from anel.testing.fresh_ring import FreshRing
@@ -29,11 +30,6 @@ _STATUSES = {
     "InternalError": 500,
     "ServiceUnavailable": 503,
 }
-
-
-def _canonical(operation: str) -> str:
-    """Return one spelling for the API's `PutItem` and boto3's `put_item`."""
-    return operation.replace("_", "").lower()
 
 
 @dataclass(eq=False)
@@ -56,7 +52,7 @@ class Fault:
     def matches(self, operation: str, request: Json) -> bool:
         return (
             (self.times is None or self.met < self.times)
-            and _canonical(self.operation) in ("*", _canonical(operation))
+            and canonical(self.operation) in ("*", canonical(operation))
             and all(request.get(name) == value for name, value in self.where.items())
         )
 
@@ -130,10 +126,11 @@ class LocalAws(FreshRing):
             raise ValueError(
                 "unprocessed must be positive, and excludes error, after and fields"
             )
-        if unprocessed and _canonical(operation) not in map(_canonical, _BATCH_OPERATIONS):
+        if unprocessed and canonical(operation) not in map(canonical, _BATCH_OPERATIONS):
             raise ValueError(
                 f"{operation} has no unprocessed entries: use {', '.join(_BATCH_OPERATIONS)}"
             )
+        warn_if_unknown(operation)
         error = error or ("InternalServerError" if after else "ThrottlingException")
         fault = Fault(operation, error, times, after, unprocessed, where or {}, fields or {})
         self.ring.call(lambda: self._faults.append(fault))

@@ -9,7 +9,10 @@ import socket
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
+from typing import cast
 
+from anel.doors.resp.acl.users import AclUsers
+from anel.doors.resp.client import RespDoor
 from anel.errors import ConfigurationError
 from anel.runtime.net.sockets import bind
 from anel.testing.free_ports import FreePorts
@@ -109,5 +112,7 @@ class RedisRing:
         self._listen()
 
     def _listen(self) -> None:
+        listener = self.node.server.listeners["resp"]
+        cast("AclUsers", cast("RespDoor", listener.door.shared).users).takes_any_login = True
         for each in self._sockets:
-            self.ring.wait(self.node.server.listeners["resp"].start(each.dup()))
+            self.ring.wait(listener.start(each.dup()))

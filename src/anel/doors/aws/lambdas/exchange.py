@@ -24,6 +24,7 @@ _ROUTES = {
     "GetFunctionConfiguration": re.compile(rf"GET {_FUNCTIONS}/([^/]+)/configuration"),
     "Invoke": re.compile(rf"POST {_FUNCTIONS}/([^/]+)/invocations"),
 }
+OPERATIONS = tuple(_ROUTES)
 _HEADERS = {
     "InvocationType": "x-amz-invocation-type",
     "LogType": "x-amz-log-type",

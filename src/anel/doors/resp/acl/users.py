@@ -56,6 +56,7 @@ class AclUsers:
         self.commands = commands
         self.names = CommandNames(commands)
         self.log = AclLog()
+        self.takes_any_login = False  # Under `pytest --anel`, where settings still have theirs.
         self._guards: dict[str, Guard] = {}
         self._guest_guard: Guard | None = None
         logins.roles.listeners.append(self._roles_changed)
@@ -73,7 +74,8 @@ class AclUsers:
         """Return the principal for a name that needs no password, or None if it needs one."""
         role = self.logins.roles.get(name)
         if role is None:
-            return self.logins.without_login("resp") if name == DEFAULT_USER else None
+            may_enter = name == DEFAULT_USER or self.takes_any_login
+            return self.logins.without_login("resp") if may_enter else None
         may_enter = role.can_login and is_open(role)
         return self.logins.roles.principal(name) if may_enter else None
 
