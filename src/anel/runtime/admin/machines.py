@@ -1,9 +1,10 @@
-"""Warns about rows that have two replicas on one machine, since one crash stops both."""
+"""Warns where the loss of one machine would cost more than one replica."""
 
 from functools import lru_cache
 from ipaddress import ip_address
 
 from anel.data.replication import Replication
+from anel.env import short
 from anel.node.node import Node
 from anel.node.own_states import RUNS_ON
 from anel.printable import printable
@@ -46,6 +47,20 @@ def shared_machine_warnings(node: Node) -> list[str]:
     return [
         f"some rows of {', '.join(exposed)} have two copies on one machine, such as "
         f"{min(exposed.values())}: {remedy}"
+    ]
+
+
+def founder_warnings(node: Node) -> list[str]:
+    """Return a warning if this node's settings still say to found a ring, although others have joined."""
+    settings = node.settings
+    if settings.seeds or settings.initial_ring is not None or not node.ring.is_formed:
+        return []
+    machines = {_machine_of(node, each) for each in node.ring.view.members}
+    if len(machines) == 1 or all(map(_is_loopback, machines)):
+        return []
+    return [
+        f"node {short(settings.node)} would found a second ring if it lost its folder: name other "
+        "nodes in its setting `seeds`"
     ]
 
 

@@ -1,4 +1,4 @@
-"""A ring warns exactly when some row has two copies on one machine."""
+"""A ring warns exactly when some row has two copies on one machine, or a node could found another."""
 
 from types import SimpleNamespace
 
@@ -9,7 +9,7 @@ from anel.data.schema.keyspace import Keyspace
 from anel.ring.allocation import initial_tokens
 from anel.ring.ring_view import Location, Member, RingView
 from anel.ring.token_map import TokenMap
-from anel.runtime.admin.machines import shared_machine_warnings
+from anel.runtime.admin.machines import founder_warnings, shared_machine_warnings
 
 BY_RACK = by_datacenter({"dc": 3})
 THREE = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
@@ -71,3 +71,25 @@ def test_pods_with_addresses_of_their_own_are_judged_by_where_they_run() -> None
     assert warnings(THREE, "aaa", simple(3), runs_on="xyz") == []
     (text,) = warnings(THREE, "aaa", simple(3), runs_on="xyy")
     assert "such as y: let the scheduler" in text
+
+
+@pytest.mark.parametrize(
+    ("hosts", "given", "count"),
+    [
+        (THREE, {}, 1),
+        (THREE, {"seeds": [("10.0.0.2", 7000)]}, 0),
+        (THREE, {"initial_ring": object()}, 0),
+        (THREE[:1] * 2, {}, 0),
+        (["127.0.0.1", "127.0.0.2"], {}, 0),
+    ],
+)
+def test_a_founder_without_seeds_warns_once_other_machines_have_joined(hosts, given, count):
+    members = [SimpleNamespace(node=b"", machine="", address=(host, 7000)) for host in hosts]
+    node = SimpleNamespace(
+        ring=SimpleNamespace(is_formed=True, view=SimpleNamespace(members=members)),
+        membership=SimpleNamespace(endpoint={}.get),
+        settings=SimpleNamespace(
+            **{"node": bytes(16), "seeds": (), "initial_ring": None} | given
+        ),
+    )
+    assert len(founder_warnings(node)) == count
