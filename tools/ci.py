@@ -75,6 +75,7 @@ FULL = (
     Part("compare", is_pytest=False),
     Part("clients"),
     Part("howtos"),
+    Part("moves", variables=("LONG=",)),
     Part("ledger", is_pytest=False),
     Part("shop-test", is_pytest=False),
     Part("browser"),

@@ -23,7 +23,7 @@ jobs:
       matrix:
         parts:
           - { short: test test-slow pythons check, full: test-all pythons check }
-          - { short: process, full: process }
+          - { short: process, full: process moves }
           - { short: promises, full: promises howtos }
           - { short: clients browser, full: compare clients ledger shop-test browser }
           - { short: sim, full: sim }
