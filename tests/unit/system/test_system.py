@@ -139,6 +139,14 @@ if sockets.HAS_UNIX_SOCKETS:
         release()
         sockets.claim(name)()
 
+    def test_a_lock_file_goes_with_its_claim(tmp_path, monkeypatch):
+        monkeypatch.setattr(sockets, "IS_LINUX", False)
+        monkeypatch.setattr(sockets, "_SHORT_FOLDER", tmp_path)
+        release = sockets.claim("ring")
+        assert (sockets.claim("ring"), len(os.listdir(tmp_path))) == (None, 1)
+        release()
+        assert not os.listdir(tmp_path)
+
 
 @pytest.mark.parametrize(
     ("total", "free", "expected"),
