@@ -64,3 +64,13 @@ def test_by_default_a_node_refuses_them_and_names_its_setting(default_settings, 
         Queue(sqs, SqsManagedSseEnabled="true")
     with aws.refused(setting, "InvalidParameter"):
         sns.create_topic(Name="t", Attributes={"KmsMasterKeyId": "k"})
+
+
+@pytest.mark.parametrize(("effect", "warnings"), [("Allow", 0), ("Deny", 2)])
+def test_a_policy_that_denies_in_vain_is_logged(anel_aws, clients, effect, warnings):
+    _, sqs, sns = clients
+    policy = f'{{"Statement": [{{"Effect": "{effect}", "Principal": "*", "Action": "*"}}]}}'
+    Queue(sqs, Policy=policy)
+    sns.create_topic(Name="t", Attributes={"Policy": policy})
+    lines = anel_aws.ring.nodes[0].log_lines()
+    assert sum("does NOT ENFORCE" in line for line in lines) == warnings

@@ -172,6 +172,20 @@ def test_records_with_one_offset_do_not_call_a_function_for_ever(anel_kafka, wir
     assert wait_until(lambda: handled(function)) == [b"next"]
 
 
+@pytest.mark.usefixtures("unchecked")
+def test_records_that_go_before_a_function_has_read_them_are_counted(anel_kafka, wire):
+    wire.create("orders", retention_ms=-1)
+    wire.append("orders", b"first")
+    function = anel_kafka.function(ignore, "kafka:orders")
+    wait_until(lambda: handled(function))
+    stuck = [records.Record(0, 1_000, None, b"same offset")] * 3
+    wire.produce("orders", records.pack(batches.Header(last_offset_delta=2), stuck))
+    wire.delete_records("orders", 4)
+    wire.append("orders", b"next")
+    wait_until(lambda: handled(function) == [b"first", b"next"])
+    assert HttpClient(anel_kafka.ring.nodes[0]).get("/functions")[0]["discarded"] == 3
+
+
 def test_a_function_sees_only_committed_transactions(anel_kafka):
     anel_kafka.create_topic("orders")
     function = anel_kafka.function(ignore, "kafka:orders")
