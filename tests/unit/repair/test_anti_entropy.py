@@ -558,3 +558,36 @@ def test_many_tables_are_listed_once_and_compared_once_until_in_sync(monkeypatch
     assert ring.run(60 * SECOND, one.is_in_sync)
     assert len(listed) == 2 * 50
     assert 2 * 50 <= one.anti_entropy.comparisons <= 2 * 50 + 1
+
+
+def test_a_table_at_rest_is_compared_in_shares_unless_it_changes_or_is_swept(monkeypatch):
+    asked, compare_with = [], anti_entropy.compare_with
+
+    def counted(*args, spans, **options):
+        asked.append(sum(last - first + 1 for first, last in spans))
+        return compare_with(*args, spans=spans, **options)
+
+    def next_turn():
+        asked.clear()
+        ring.run(10 * SECOND, lambda: bool(asked))
+        return asked[0]
+
+    def calm_down():
+        ring.run(60 * SECOND)
+        assert next_turn() < LEAVES / 16
+
+    monkeypatch.setattr(anti_entropy, "compare_with", counted)
+    ring = RepairRing(2)
+    one, two = ring.nodes
+    one.anti_entropy.start()
+    calm_down()
+    one.write(put(b"own", b"v", 1))
+    assert next_turn() == LEAVES
+    calm_down()
+    one.anti_entropy.begin_sweep()
+    assert next_turn() == LEAVES
+    ring.run(10 * SECOND, lambda: not one.anti_entropy.unswept(lambda _: True))
+    calm_down()
+    two.write(put(b"unannounced", b"v", 2))  # This peer starts no comparison.
+    ring.run((anti_entropy.CALM_SHARES + 3) * anti_entropy.ROUND_MS, ring.equal)
+    assert ring.equal()
