@@ -216,7 +216,7 @@ def test_every_kind_of_data_is_browsed_and_stays_text(console: Page, ring: Sampl
         (("Kafka consumer groups", "analytics"), "clicks"),
         (("S3 buckets", "receipts", "2026/"), HOSTILE_KEY),
         (("Functions", "mailer"), HOSTILE_VALUE),
-        (("Buckets", "wishes/ana"), "<script>"),
+        (("Multi-value maps", "wishes/ana"), "<script>"),
         (("Files",), "docs/readme.txt"),
     )
     wait_until(lambda: b"HYPERLINK" in ring.http("GET", "functions/logs?name=mailer"))
@@ -457,6 +457,7 @@ def test_the_page_top_names_a_hot_key_as_text_and_the_largest_data(
     follow(console, "Top")
     expect(rows(console, "Hottest keys").filter(has_text=HOSTILE_KEY)).to_have_count(1)
     expect(rows(console, "Largest data").filter(has_text="shop.people")).to_have_count(1)
+    expect(rows(console, "Largest data").filter(has_text="anel_aws.")).to_have_count(0)
     audit(console)
 
 
@@ -479,6 +480,14 @@ def test_a_killed_node_is_shown_suspect_dead_and_back(console: Page) -> None:
     for words in ("One more failure could stop all keys.", "Node 1 is down.", "Start node 1"):
         expect(console.locator("#verdict")).to_contain_text(words)
     audit(console)
+    size, banner = console.viewport_size, console.locator("#verdict details")
+    console.set_viewport_size({"width": 360, "height": 700})
+    assert banner.bounding_box()["height"] < 110  # Three lines.
+    console.set_viewport_size(size)
+    banner.locator("summary").click()
+    with console.expect_response("**/status"):
+        pass  # A refresh must not fold it again.
+    expect(banner.get_by_text("recover-a-dead-node.md")).to_be_visible()
     press(console, "Heal node 1")
     expect(events.get_by_role("listitem")).to_contain_text(
         [

@@ -8,7 +8,7 @@ import msgspec
 
 from anel.data.mutation import PREFIX_HEAD_SIZE, TABLE_SIZE
 from anel.data.schema.keyspace import Keyspace, Table
-from anel.data.schema.schema import REDIS, REDIS_TABLE
+from anel.data.schema.schema import BUCKETS, FILES, OWNERS, REDIS, REDIS_TABLE
 from anel.derived.hot_keys import KEY_BYTES_MAX, ONE_IN, HotKey
 from anel.doors.http.backend import InspectedHost
 from anel.doors.kit.activity import PARTITIONS
@@ -16,9 +16,11 @@ from anel.doors.kit.ring import Ring, call
 from anel.doors.kit.usage import Place, Size, Usage
 from anel.doors.kit.views import Browse, cell
 from anel.errors import RequestFailed
-from anel.limits import TOP_LISTED_MAX
+from anel.limits import MIB, TOP_LISTED_MAX
 from anel.registry import DOORS, load
 from anel.security.roles import ANYONE, Principal
+
+_INTERNAL_BYTES_MIN = MIB  # A smaller internal table is not listed.
 
 
 class Hot(msgspec.Struct):
@@ -74,7 +76,8 @@ class Top:
                 break  # Any load has keys that are sampled once, even if none is used twice.
             table = self._backend.table_by_id(id_)
             place = None if table is None else await self._place_of(table, key)
-            if place is not None:
+            # An internal table matters only if it is busier than all that users have named.
+            if place is not None and not (found and _is_internal(place)):
                 found.append(Hot(*place, reads[id_, key], writes[id_, key]))
             if len(found) == TOP_LISTED_MAX:
                 break
@@ -122,6 +125,7 @@ class Top:
                 sizes += await (await self._usage(keyspace)).sizes(rows)
             except RequestFailed:  # Its list of queues, topics or buckets could not be read.
                 sizes.append(Size("keyspace", keyspace.name, 0, "unknown"))
+        sizes = [it for it in sizes if it.bytes >= _INTERNAL_BYTES_MIN or not _is_internal(it)]
         sizes.sort(key=lambda size: (size.precision != "unknown", -size.bytes, size.name))
         return SpaceReport(sizes[:TOP_LISTED_MAX], len(sizes[TOP_LISTED_MAX:]))
 
@@ -136,3 +140,9 @@ class Top:
                     kind = load(place)
             self._usages[keyspace.name] = kind(shared, self._request, keyspace)
         return self._usages[keyspace.name]
+
+
+def _is_internal(found: Place | Size) -> bool:
+    """Return whether it is a table in which a door keeps its own books."""
+    keyspace = found.name.partition(".")[0]
+    return found.kind == Usage.kind and keyspace in OWNERS and keyspace not in (BUCKETS, FILES)

@@ -40,7 +40,8 @@ function isSameKind(one, other) {
 
 function patchElement(current, next) {
   for (const name of current.getAttributeNames()) {
-    if (!next.hasAttribute(name)) current.removeAttribute(name);
+    // What the reader has unfolded stays open.
+    if (!next.hasAttribute(name) && name !== "open") current.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
     if (current.getAttribute(name) === value) continue;

@@ -5,7 +5,7 @@ import { backlogView } from "./backlog.js";
 import { chart, legendEntry } from "./chart.js";
 import { cluster, isAlone, machineOf, nodeById, ownNode } from "./cluster.js";
 import { h } from "./dom.js";
-import { bytes, capitalized, clock, duration, listed, milliseconds, number, percent } from "./format.js";
+import { bytes, capitalized, clock, duration, listed, milliseconds, number, percent, plural } from "./format.js";
 import { limitsView } from "./limits.js";
 import { band, describeRing, links, nodeDiscs, ringPicture } from "./ring-picture.js";
 import {
@@ -27,6 +27,7 @@ const WINDOWS = { minutes: "5 minutes", hours: "6 hours" };
 const PERCENTILES = ["p50", "p95", "p99"];
 const POINTS_MIN = 15;
 const STATS_PAUSE_MS = 2000;
+const PEERS_PAUSE_MS = 15000; // Every node works out its whole status for this.
 
 export function open(page) {
   const period = page.parameters.get("window") === "hours" ? "hours" : "minutes";
@@ -34,6 +35,7 @@ export function open(page) {
   const traffic = trafficView(page, stats);
   const backlog = backlogView(page);
   const limits = limitsView(page);
+  const peers = page.poll("/statuses", {}, PEERS_PAUSE_MS, { isAwaited: false });
   return () => [
     heading(
       "Overview",
@@ -42,7 +44,7 @@ export function open(page) {
     ),
     functionsBanner(),
     backupBanner(),
-    warningsBanner(),
+    warningsBanner(peers),
     movementCard(),
     isAlone()
       ? [loneNodeCards(), limits(), levelsCard(), traffic(), backlog(), nodesCard(stats.data)]
@@ -53,6 +55,7 @@ export function open(page) {
           nodesCard(stats.data),
           h("div.columns", replicationCard(lastBackup()), levelsCard()),
         ],
+    upkeepCard(peers),
   ];
 }
 
@@ -85,8 +88,15 @@ function loneNodeCards() {
   );
 }
 
-function warningsBanner() {
-  const lines = cluster.status.warnings.map((text) => h("p", withCode(`${capitalized(text)}.`)));
+// Returns a list of the status from all nodes that answer. Those of release 0.8 may lack it.
+function ofAllNodes(peers, field) {
+  const others = Object.entries(peers.data ?? {}).filter(([id]) => id !== cluster.status.node);
+  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field] ?? []);
+}
+
+function warningsBanner(peers) {
+  const ofJobs = ofAllNodes(peers, "jobs").map((job) => job.warning).filter(Boolean);
+  const lines = [...new Set([...cluster.status.warnings, ...ofJobs])].map((text) => h("p", withCode(`${capitalized(text)}.`)));
   return lines.length ? h("div.banner.warn.warnings", lines) : h("div", { hidden: true }); // Keeps the place.
 }
 
@@ -101,7 +111,7 @@ function ringCard() {
     facts([
       ["Nodes up", `${up.length} of ${cluster.nodes.length}`],
       ["On disk", bytes(total("disk_bytes", cluster.nodes))],
-      ["Reclaimable", bytes(total("reclaimable_bytes"))],
+      ...(total("reclaimable_bytes") ? [["Reclaimable", bytes(total("reclaimable_bytes"))]] : []),
       ...(total("waiting_bytes") ? [["Waits for a node", bytes(total("waiting_bytes"))]] : []),
       ...(fullIn.length ? [["First disk full in", duration(Math.min(...fullIn))]] : []),
       ["Writes to repair", number(cluster.status.debt.writes)],
@@ -221,6 +231,33 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     return [h("b", node.machine || node.host || node.address), " ", h("span", { class: !own.every(isUp) && "bad" }, count)];
   };
   return card(isAlone() ? "Node" : "Nodes", table("Nodes", columns, troubledFirst.flat(), { stacks: true, headerBefore }));
+}
+
+// What this node does by itself, and why deleted data still takes disk space.
+function upkeepCard(peers) {
+  const { jobs } = cluster.status;
+  const byStage = Map.groupBy(ofAllNodes(peers, "deleted"), (each) => each.stage);
+  const deleted = [...byStage.values()].map((alike) => alike.reduce((most, each) => (each.bytes > most.bytes ? each : most)));
+  const ago = (seconds) => (seconds == null ? "never" : `${duration(seconds)} ago`);
+  const state = (job) => [
+    job.waiting_for ? withCode(`waits for ${job.waiting_for}`) : job.is_running ? "running" : "idle",
+    job.last_error && h("p", { class: job.warning ? "warn" : "note" }, `Failed ${ago(job.last_error_age_seconds)}: ${job.last_error}`),
+  ];
+  const columns = [
+    { title: "Job", cell: (job) => capitalized(job.name) },
+    { title: "Runs", class: "number", cell: (job) => number(job.runs) },
+    { title: "Failures", class: "number", cell: (job) => number(job.failures) },
+    { title: "Time spent", class: "number", cell: (job) => `${job.spent_seconds.toFixed(1)} s` },
+    { title: "Last run", cell: (job) => ago(job.last_run_age_seconds) },
+    { title: "State", class: "wraps", cell: state },
+  ];
+  const failing = jobs.filter((job) => job.warning).length;
+  const summary = `${plural(jobs.length, "background job")} on this node${failing ? `, ${failing} failing` : ""}`;
+  return card(
+    "Upkeep",
+    h("div.warnings", deleted.map(({ text }) => h("p", withCode(`${capitalized(text)}.`)))),
+    h("details", h("summary", summary), table("Background jobs", columns, jobs, { stacks: true })),
+  );
 }
 
 function lastBackup() {

@@ -13,7 +13,7 @@ const SHORT_CHARS_MAX = 24; // A time fits; a column of such cells is not wrappe
 /** Returns the rows with a footer, which holds `controls` and the export buttons. */
 export function rowsTable({ title, columns, rows, note, total }, ...controls) {
   const cell = (place) => (row) => {
-    const text = row.cells[place] ?? h("span.note", "null");
+    const text = row.cells[place] ?? h("span.note", { title: "No value" }, "–");
     if (place > 0 || !row.path) return text;
     const kind = NUMBER.test(text) ? "numbered" : text.length > SHORT_CHARS_MAX && "long";
     return h("a", { href: pageLink("data", { path: row.path }), class: kind }, text || "(empty)");

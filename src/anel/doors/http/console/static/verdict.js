@@ -22,7 +22,7 @@ export function healthBadges() {
   return stateBadge({ ...LOOKS[status.health.state], state });
 }
 
-/** Returns what is wrong, why, and what to do next; in a ring that is well, only notes. */
+/** Returns what is wrong, why, and what to do next in three lines, which unfold; in a ring that is well, only notes. */
 export function verdictBanner() {
   if (cluster.error) return null;
   const { health, healing, purge, next_step: nextStep } = cluster.status;
@@ -30,18 +30,24 @@ export function verdictBanner() {
   if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence)) : null;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
   const pages = [...new Set(health.causes.map((cause) => cause.page).filter(Boolean))];
+  const gist = [...health.causes.slice(0, 1).map((cause) => cause.text), health.effect];
   const line = (title, content) => h("div", h("dt", title), h("dd", content));
   return h(
-    "div.banner.verdict",
+    "details.banner.verdict",
     { class: LOOKS[health.state].tone },
-    h("p", h("b", `The ${isAlone() ? "node" : "ring"} is ${health.state}`), since),
+    h(
+      "summary",
+      h("span.title", h("b", `The ${isAlone() ? "node" : "ring"} is ${health.state}`), since),
+      h("span.brief", gist.map((text) => withCode(`${capitalized(text)}. `))),
+      h("span.brief", h("strong", "Next: "), withCode(`${nextStep.split(/\.\s/)[0]}.`)),
+    ),
     h(
       "dl",
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
       line("Why", health.causes.map((cause) => sentence(cause.text))),
-      healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
-      purge.notes.length > 0 && line("Purge", purge.notes.map(sentence)),
       line("Next step", sentence(nextStep)),
+      healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
+      purge.notes.length > 0 && line("Deleted data", purge.notes.map(sentence)),
       pages.length > 0 && line("Manual", pages.map((page) => h("p", h("code", page)))),
     ),
   );
