@@ -34,7 +34,7 @@ def purge_report(node: Node) -> PurgeReport:
             report.passes_in_seconds = max(in_s, report.passes_in_seconds or 0)
             when = _when(in_s, is_wanted=node.passing.is_purge_wanted())
             report.notes.append(
-                f"{when}, the others free space without {name}, which then copies its data again"
+                f"{when}, the others purge deleted data without {name}, which must then copy its data again"
             )
     if report.obstacle:
         report.passes_in_seconds = None
@@ -50,7 +50,9 @@ def purge_report(node: Node) -> PurgeReport:
 def _when(in_s: int, *, is_wanted: bool) -> str:
     if is_wanted:
         return f"in {duration_text(in_s)}" if in_s > 1 else "now"
-    return "if it is needed" + (f", but not within {duration_text(in_s)}" if in_s > 1 else "")
+    return "if space is needed" + (
+        f", but not within {duration_text(in_s)}" if in_s > 1 else ""
+    )
 
 
 def _waiting(node: Node, away: Sequence[NodeId], what: str) -> str:

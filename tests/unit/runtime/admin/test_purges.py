@@ -62,7 +62,7 @@ def test_plain_garbage_waits_and_gets_no_node_passed(shown):
     ring.kill(DEAD)
     assert not ring.world.run(1_500 * AFTER_S, ring.passed)
     text = shown(ring)
-    assert "if it is needed, the others free space without node 2, which then" in text
+    assert "if space is needed, the others purge deleted data without node 2" in text
     assert f"{PLAIN}: about 1.9 MiB on node" in text
     assert "is full in" not in text
     assert ring.measured("anel_purge_waiting_bytes")[""] == pytest.approx(2e6, rel=0.05)
@@ -214,7 +214,7 @@ def test_an_order_names_the_dead_node_and_says_when_it_is_passed(gathered):
     ring.node(0).disk_space.reclaim()
     text = reclaim_outcome(gathered(ring))["text"]
     assert "the purge of all tables waits for node 2" in text
-    assert re.search(r"in \d+ seconds, the others free space without node 2", text)
+    assert re.search(r"in \d+ seconds, the others purge deleted data without node 2", text)
 
 
 def test_a_returned_node_is_not_ready_until_it_has_its_serial_rows(shown):
