@@ -104,6 +104,8 @@ class Door(NamedTuple):
             dead node gets few hints (`anel.repair.hint_store`).
         part_users: By the KEYSPACE of those tables, MODULE:FUNCTION that names the things which
             need some parts. It takes a `Backend`, and is otherwise an `anel.node.lost_parts.Namer`.
+        part_references: By KEYSPACE.TABLE of parts, MODULE:FUNCTION that takes a `Backend`, that
+            table and a coroutine, which it awaits with the store key of each part that is listed.
         part_tables: MODULE:NAME of the `PartTable` of each table of parts, by which a backup's lost
             parts are derived (`anel.doors.kit.backups.references`).
         replacing_rows: Its KEYSPACEs whose plain writes take the place of larger rows, so that
@@ -149,6 +151,7 @@ class Door(NamedTuple):
     part_users: Mapping[str, str] = MappingProxyType({})
     checks: tuple[str, ...] = ()
     part_tables: tuple[str, ...] = ()
+    part_references: Mapping[str, str] = MappingProxyType({})
 
     @property
     def modules(self) -> list[str]:
@@ -276,6 +279,7 @@ register(
         holding_parts=("anel_files.lists", "anel_files.parts"),
         part_users={"anel_files": "anel.doors.kit.objects.part_users:files_with"},
         part_tables=("anel.doors.kit.objects.references:FILE_PARTS",),
+        part_references={"anel_files.parts": "anel.doors.kit.objects.part_users:listed_parts"},
         views={
             "buckets": View(
                 "Multi-value maps",
@@ -350,6 +354,7 @@ register(
         holding_parts=("anel_s3.lists", "anel_s3.parts"),
         part_users={"anel_s3": "anel.doors.kit.objects.part_users:objects_with"},
         part_tables=("anel.doors.kit.objects.references:OBJECT_PARTS",),
+        part_references={"anel_s3.parts": "anel.doors.kit.objects.part_users:listed_parts"},
         objects=(
             "anel.doors.aws.sqs.restored:QUEUE",  # An event of S3 is dropped without its queue.
             "anel.doors.aws.restored:SNS_TOPIC",
@@ -444,6 +449,9 @@ register(
         holding_parts=("anel_kafka.log_parts",),
         part_users={"anel_kafka": "anel.doors.kafka.topics.part_users:offsets_in"},
         part_tables=("anel.doors.kafka.references:LOG_PART_TABLE",),
+        part_references={
+            "anel_kafka.log_parts": "anel.doors.kafka.topics.part_users:logged_parts"
+        },
         replacing_rows=("anel_kafka",),  # The parts of logs.
         metrics={
             "anel_kafka_produced_records_total": "Records acknowledged to Kafka producers.",

@@ -101,9 +101,8 @@ def test_a_ring_comes_back_from_s3_and_a_second_backup_sends_only_what_changed(s
     assert [each["name"] for each in run("backup", "list", *target)["backups"]] == [
         second["name"]
     ]
-    assert run("backup", "verify", *target) == {
-        "backups": [{"name": second["name"], "faults": {}}]
-    }
+    (verified,) = run("backup", "verify", *target)["backups"]
+    assert (verified["name"], verified["faults"]) == (second["name"], {})
     with cluster(1) as ring, redis.Redis(*ring.nodes[0].address("resp")) as door:
         run("restore", *target, "--contact", http_of(ring.nodes[0]))
         assert door.mget(values) == list(values.values())

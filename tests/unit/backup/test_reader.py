@@ -37,11 +37,16 @@ class Files:
             return read_part(parts, file)
 
         monkeypatch.setattr(digests, "chunks_of", chunks_of)
+        monkeypatch.setattr(digests, "check_file", lambda _: None)  # These files are made up.
         monkeypatch.setattr(digests, "read_part", part_of)
 
     def back_up(self, *, loses_answers=False):
         """Check a whole listing, and return the files that were read for it."""
-        source, found, self.read = reader.CheckpointReader(self.data, pytest.fail), {}, []
+        source, found, self.read = (
+            reader.CheckpointReader(self.data, pytest.fail, pytest.fail),
+            {},
+            [],
+        )
         lost = set()
         parts = {int(path.stem): path.read_bytes() for path in self.folder.rglob("*.part")}
         listed = [PartFile(number, len(data), crc_of(data)) for number, data in parts.items()]

@@ -26,6 +26,7 @@ import msgspec
 
 from anel.backup.node.checkpoint_files import read_part_list
 from anel.backup.node.chunking import chunk_sizes, value_chunk_sizes
+from anel.backup.node.file_check import check_file
 from anel.errors import StorageError
 from anel.storage.checkpoint import is_table
 from anel.storage.layout.file_names import DATABASE, PARTS
@@ -61,7 +62,14 @@ class Digests:
 
         Args:
             damaged: Gets the numbers of the part files that fail their CRC. They have no chunks.
+
+        Raises:
+            DamagedFileError: A file of the database that was not listed before is damaged.
         """
+
+        def hash_file(path: Path) -> Chunks:
+            check_file(path)
+            return chunks_of(path)
 
         def hash_part(file: PartFile) -> Chunks:
             try:
@@ -72,7 +80,7 @@ class Digests:
             return _hashed(BytesIO(data), value_chunk_sizes(len(data)))
 
         paths = sorted((checkpoint / DATABASE).iterdir())
-        hashers = {f"{DATABASE}/{path.name}": partial(chunks_of, path) for path in paths}
+        hashers = {f"{DATABASE}/{path.name}": partial(hash_file, path) for path in paths}
         yield from self._folder(checkpoint, DATABASE, hashers)
         used = {self._list_of(DATABASE)}
         for shard, files in groupby(
@@ -96,6 +104,9 @@ class Digests:
         for path, hash_file in hashers.items():
             facts = os.stat(f"{checkpoint}/{path}")
             identity = f"{path} {facts.st_ino} {facts.st_size} {facts.st_mtime_ns}"
+            identity += " verified" * is_table(
+                path
+            )  # Release 0.8 hashed its tables unverified.
             chunks = known.get(identity) or hash_file()
             if path.endswith(SUFFIX) or is_table(path):
                 found[identity] = chunks

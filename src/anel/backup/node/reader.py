@@ -11,6 +11,7 @@ from pathlib import Path
 from anel.backup.manifest import MANIFEST, stored_bytes
 from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.node.digests import Digests, Hashed, chunks_of
+from anel.backup.node.file_check import DamagedFileError
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
 from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX
 from anel.storage.layout.file_names import DIGESTS, PARTS
@@ -86,10 +87,13 @@ class CheckpointReader:
 
     Args:
         verify: Has the store read the part files with these numbers, which seem damaged.
+        on_damage: Is called with the name of a database's file that is damaged.
     """
 
-    def __init__(self, data: Path, verify: Callable[[list[int]], None]) -> None:
-        self._data, self._verify = data, verify
+    def __init__(
+        self, data: Path, verify: Callable[[list[int]], None], on_damage: Callable[[str], None]
+    ) -> None:
+        self._data, self._verify, self._on_damage = data, verify, on_damage
         self._digests = Digests(data / "store" / DIGESTS)
         self._hashings: dict[str, _Hashing] = {}
 
@@ -104,8 +108,10 @@ class CheckpointReader:
             self._hashings[instant] = _Hashing(folder, self._digests, skip)
         try:
             listing = self._hashings[instant].listing(skip)
-        except OSError:
+        except OSError as error:
             self._verify(self._hashings[instant].damaged)
+            if isinstance(error, DamagedFileError):
+                self._on_damage(error.name)
             raise
         if listing.is_complete:
             del self._hashings[instant]  # A repeated request begins again.

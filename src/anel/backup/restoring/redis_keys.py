@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, groupby, islice
 from typing import Any
 
-from anel.backup.reading.selection import named_key
+from anel.backup.reading.selection import Keys, named_key
 from anel.backup.restoring.link import Link
+from anel.backup.restoring.plan import Plan
 from anel.data import row
 from anel.data.mutation import TABLE_SIZE
 from anel.data.redis_rows import KEY_EXPIRY
@@ -19,21 +20,31 @@ from anel.errors import CommandFailed
 from anel.limits import RESTORE_GETS_MAX
 from anel.printable import bytes_text
 
+_EXAMPLES_MAX, _EXAMPLE_CHARS_MAX = 5, 40  # Of the keys that a merge would bring, on one line.
 
-def survey_keys(
-    source: Source, table: Table, link: Link, *, by_name: bool, replace: bool
-) -> Iterator[Finding]:
-    """Judge Redis keys, each by its name or else by database."""
-    heads = _heads(source, table, link)
+
+def survey_keys(source: Source, table: Table, link: Link, plan: Plan) -> Counter[Finding]:
+    """Judge Redis keys, each by its name if they were selected, and else by database."""
+    heads, found = _heads(source, table, link), Counter[Finding]()
+    examples: dict[Finding, list[str]] = {}
     while some := list(islice(heads, RESTORE_GETS_MAX)):
         raws = link.get((name_of(table), key) for key, _, _ in some)
         for (_, database, name), raw in zip(some, raws, strict=True):
-            is_kept = not replace and KEY_EXPIRY.resolved(row.decode(raw), link.now_ms())
+            is_kept = not plan.replace and KEY_EXPIRY.resolved(row.decode(raw), link.now_ms())
             verdict = Verdict.CHANGED if is_kept else Verdict.ABSENT
-            if by_name:
-                yield Finding("Redis key", name.decode(errors="backslashreplace"), verdict)
-            else:
-                yield Finding("keys of Redis database", str(database), verdict)
+            text = name.decode(errors="backslashreplace")
+            if isinstance(plan.selection, Keys):
+                found[Finding("Redis key", text, verdict)] += 1
+                continue
+            found[finding := Finding("keys of Redis database", str(database), verdict)] += 1
+            if plan.is_merge and not is_kept and found[finding] <= _EXAMPLES_MAX:
+                examples.setdefault(finding, []).append(text[:_EXAMPLE_CHARS_MAX])
+    for finding, names in examples.items():
+        found[
+            finding._replace(remark=", ".join(names) + ", ..." * (found[finding] > len(names)))
+        ] = found[finding]
+        del found[finding]
+    return found
 
 
 def refuse_database_0(source: Source, table: Table, link: Link, *, is_single: bool) -> None:

@@ -5,6 +5,7 @@ from typing import Any
 
 from anel.backup.restoring.restore import listed
 from anel.cli.screen import table_text
+from anel.doors.kit.backups.objects import Verdict
 from anel.printable import printable
 
 _NOTES = {
@@ -64,7 +65,11 @@ def _objects_text(objects: list[dict[str, Any]], *, is_check: bool) -> str:
     rows = [(_name_of(each), each["outcome"], printable(each["remark"])) for each in objects]
     if is_check:
         return table_text(("object", "would be", ""), rows) if rows else ""
-    return "\n".join(f"{name}: {remark}" for name, _, remark in rows if remark)
+    return "\n".join(
+        f"{name}: {'deleted, since it is ' * (outcome == Verdict.DELETED)}{remark}"
+        for name, outcome, remark in rows
+        if remark
+    )
 
 
 def _name_of(found: dict[str, Any]) -> str:

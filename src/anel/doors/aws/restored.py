@@ -22,6 +22,7 @@ from anel.doors.kit.backups.objects import (
     Position,
     Positions,
     Reader,
+    RingRows,
     Row,
     Small,
     Verdict,
@@ -39,6 +40,13 @@ def newer_document(table: str, document: Document) -> Small:
         return Verdict.ABSENT if is_newer else Verdict.SAME
 
     return _small(table, table.partition(".")[2].encode(), document, judge)
+
+
+def document_names(table: str, scan: RingRows) -> Iterator[str]:
+    """List the documents of the ring's collection that is named like its table."""
+    for _, raw in scan(table, table.partition(".")[2].encode()):
+        if (document := document_in(raw, 0)).content:
+            yield document.name
 
 
 def _small(table: str, key: bytes, document: Document, judge: Judge) -> Small:
@@ -97,5 +105,6 @@ SNS_TOPIC = Kind(
     (_TOPICS,),
     _find_topics,
     advice="was created again without the backup's subscriptions: subscribe them, or delete it",
+    names_in_ring=partial(document_names, _TOPICS),
 )
 CHECKPOINT = Positions(_CHECKPOINTS, _find_checkpoints)

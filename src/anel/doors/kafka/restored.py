@@ -43,6 +43,7 @@ from anel.doors.kit.backups.objects import (
     Position,
     Positions,
     Reader,
+    RingRows,
     Row,
     Small,
     Verdict,
@@ -129,6 +130,10 @@ def _topic(reader: Reader, old: Topic, named: Topic) -> Large:
         return Verdict.OTHER if has_records else Verdict.CHANGED
 
     return Large(named.name, root, contents, judge, claim_row(named.name.encode()))
+
+
+def _topic_names(scan: RingRows) -> Iterator[str]:
+    return (topic.name for each in scan(_TOPICS, CATALOG_KEY) if (topic := topic_in(*each, 0)))
 
 
 def _log_name(topic_id: bytes) -> str:
@@ -307,6 +312,7 @@ TOPIC = Kind(
     partitions=_partitions,
     logs="kafka/",
     has_ids=True,
+    names_in_ring=_topic_names,
 )
 TRANSACTIONAL_ID = Kind("transactional id", (_TRANSACTIONS,), _find_transactional_ids)
 OFFSET = Positions(_GROUPS, _find_offsets)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import Document
-from anel.doors.aws.restored import newer_document
+from anel.doors.aws.restored import document_names, newer_document
 from anel.doors.aws.sqs import commands, moves
 from anel.doors.aws.sqs.commands import Settings, is_fifo
 from anel.doors.aws.sqs.context import is_queue_name
@@ -89,4 +89,5 @@ QUEUE = Kind(
     option="queue",
     advice="was created again: delete it, or restore it under another name with --queue and --as",
     outlives=(HEAD,),
+    names_in_ring=partial(document_names, _NAMES),
 )

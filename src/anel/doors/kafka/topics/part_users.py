@@ -1,5 +1,7 @@
 """Names the offsets that some parts of logs hold; see `Door.part_users`."""
 
+from collections.abc import Awaitable, Callable
+
 from anel.data.mutation import suffix_in
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part
@@ -7,9 +9,25 @@ from anel.doors.kafka.logs.parts import log_key_in, place_of
 from anel.doors.kafka.logs.rows import part_row
 from anel.doors.kafka.tables import own_table, partition_key, partition_prefix
 from anel.doors.kafka.topics.catalog import read_topics
-from anel.doors.kit.backend import Backend
+from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.ring import Ring
+
+
+async def logged_parts(
+    backend: Backend, parts: Table, take: Callable[[bytes], Awaitable[None]]
+) -> None:
+    """See `Door.part_references`."""
+    ring, table = Ring(backend), own_table(backend, LOGS)
+    for topic in (await read_topics(ring, None)).values():
+        for log in map(topic.log_key, range(topic.partitions)):
+            prefix = partition_prefix(table, log)
+            async for page in ring.scan(
+                table, prefix + part_row(0), prefix + part_row(1 << 63)
+            ):
+                for part in filter(None, (object_in(raw, Part, 0) for _, raw in page.rows)):
+                    key, suffix = place_of(log, part.name)
+                    await take(partition_prefix(parts, key) + suffix)
 
 
 async def offsets_in(backend: Backend, parts: list[bytes]) -> dict[bytes, list[str]]:

@@ -1,0 +1,81 @@
+"""Verifies the files of a checkpoint's database, so that no backup holds unnoticed damage.
+
+Such a backup could not be restored, and would replace one that can.
+
+Source: CORRECTNESS 28; decision 0157.
+"""
+
+import logging
+from contextlib import closing
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from rocksdict import Options, Rdict
+
+from anel.errors import CorruptData
+from anel.storage.checkpoint import link
+from anel.storage.integrity.file_checks import flaws_of
+from anel.storage.rocks_files.log_format import broken_header, record_end
+from anel.storage.store_copy import StoreCopy
+from anel.system.files import drop_cached
+
+log = logging.getLogger("anel.server")
+
+
+class DamagedFileError(OSError):
+    """Two reads of a checkpoint's file have found bad bytes."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"the file {name} is damaged")
+        self.name = name
+
+
+def check_file(path: Path) -> None:
+    """Raise `DamagedFileError` if a restore would meet damage in a file. This blocks."""
+    if path.suffix == ".sst":
+        is_damaged = _is_bad_table
+    elif path.suffix == ".blob":
+        is_damaged = _has_bad_value
+    elif path.suffix == ".log" or path.name.startswith("MANIFEST-"):
+        is_damaged = _has_bad_record
+    else:
+        return
+    if is_damaged(path):
+        drop_cached(path)
+        if is_damaged(path):
+            raise DamagedFileError(path.name)
+
+
+def _is_bad_table(path: Path) -> bool:
+    """Let RocksDB verify every block. Only a repair reads one table alone, and rejects it if bad."""
+    try:
+        with TemporaryDirectory(dir=path.parent.parent) as folder:
+            link(path, copy := Path(folder, path.name))
+            Rdict.repair(folder, Options(raw_mode=True))
+            return not copy.exists() and b"Corruption:" in Path(folder, "LOG").read_bytes()
+    except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
+        log.warning("%s is backed up unverified: %s", path.name, error)  # As on a full disk.
+        return False
+
+
+def _has_bad_value(path: Path) -> bool:
+    """A blob file may also hold values that are obsolete, and their damage does no harm."""
+    flaws = flaws_of(path, path.stat().st_size, is_uncached=False)
+    if flaws.is_corrupt or not flaws.keys:
+        return flaws.is_corrupt
+    try:
+        with closing(StoreCopy(path.parent)) as store:
+            for key in flaws.keys:
+                store.hollow_row(key)
+                store.read_state(key)
+    except CorruptData as error:
+        return path.name in error.text or "Blob" in error.text
+    return False
+
+
+def _has_bad_record(path: Path) -> bool:
+    """The last record may be incomplete, as after a crash."""
+    data, at = path.read_bytes(), 0
+    while end := record_end(data, at, checked=True):
+        at = end
+    return record_end(data, at, checked=False) > 0 or broken_header(path) is not None
