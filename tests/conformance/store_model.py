@@ -131,7 +131,7 @@ mutations = st.builds(
 _plain = st.builds(
     mutation.one_row, st.integers(1, 6), _prefixes, st.just(mutation.ROW + b"c"), _rows()
 )
-_names = st.sampled_from([b"clock", b"h/1", b"h/2", b"ring"])
+_names = st.sampled_from([b"clock", b"hint/1", b"hint/2", b"ring"])
 _bounds = st.one_of(
     st.just(TABLES[0]),
     st.just(LAST),
@@ -365,7 +365,7 @@ class StoreMachine(RuleBasedStateMachine):
             check_page(self.store.page_back(first, last, most, size), inside[::-1], most, size)
 
     @rule(
-        prefix=st.sampled_from([b"", b"h", b"h/", b"x"]),
+        prefix=st.sampled_from([b"", b"h", b"hint/", b"x"]),
         start=_names,
         most=st.integers(1, 3),
         size=st.integers(1, 12),

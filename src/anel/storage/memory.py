@@ -23,8 +23,9 @@ from typing import NoReturn, TypeAlias
 from anel.data.row import merged
 from anel.errors import DiskFailed, Overloaded
 from anel.storage.commit import Durability, GroupCommit
+from anel.storage.integrity.named_states import declared
 from anel.storage.integrity.triage import Condition, Triage
-from anel.storage.key_spaces import ENTRY_STATE, RECOVERING
+from anel.storage.key_spaces import ENTRY_STATE, META, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.parts.disk import MemoryDisk
 from anel.storage.parts.stubs import file_of, filled, hollow, is_stub
@@ -289,6 +290,9 @@ class MemoryStore(RecordStore):
 
     def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
         self._admit(holds_records=bool(records) or not is_patient)
+        for name, value in states:
+            if value is not None and name.startswith(META):
+                assert declared(name[1:]), f"declare {name[1:]!r} in `named_states.py`"
         undo: Undo = []
         for where, changes in ((self._records, records), (self._states, states)):
             for key, value in changes:

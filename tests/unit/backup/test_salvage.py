@@ -521,3 +521,12 @@ def test_a_restore_passes_over_one_damaged_copy_and_a_salvage_over_more(ring, tm
         read(tmp_path / "backup")
     assert ring[0].salvage(source=tmp_path / "backup", to=tmp_path / "saved")["is_whole"]
     assert read(tmp_path / "saved") == (ROWS, [])
+
+
+def test_a_node_that_died_while_it_made_its_next_store_has_served_from_no_other(tmp_path):
+    node = Node(tmp_path)
+    aside = node.live.rename(node.live.with_name("damaged-1"))
+    node.live.mkdir()
+    node.live.with_name("CREATING").write_text(f"Corruption; set aside in {aside}")
+    assert node.salvage()["is_whole"]
+    assert node.rows() == ROWS

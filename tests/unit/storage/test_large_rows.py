@@ -140,9 +140,9 @@ def test_truncation_and_removal_take_what_waits(tmp_path: Path) -> None:
         for number in (1, 2):
             store.apply(add(number, range(500), 1))
             store.apply(add(number, range(500, 501), 2))
-        if store.summary(TABLE).rows == 2 and not store.metas(b"done", b"", 1):
+        if store.summary(TABLE).rows == 2 and not store.metas(b"declared", b"", 1):
             store.remove(TABLE, 0, LEAVES - 1)
-            store.put_meta(b"done", b"")
+            store.put_meta(b"declared", b"")
         else:
             store.truncate(TABLE)
         assert span(store) == 0

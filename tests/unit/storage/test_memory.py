@@ -95,7 +95,7 @@ def test_a_full_disk_refuses_writes_and_changes_nothing() -> None:
     writes: list[Callable[[], object]] = [
         lambda: store.apply(put(1, b"new", 2)),
         lambda: store.apply(put(2)),
-        lambda: store.put_meta(b"a", b"b"),
+        lambda: store.put_meta(b"clock", b"b"),
         lambda: store.truncate(TABLE),
     ]
     for write in writes:
@@ -161,9 +161,14 @@ def test_the_undo_log_is_bounded_without_syncs(monkeypatch: pytest.MonkeyPatch) 
 
 def test_an_empty_prefix_of_meta_lists_everything() -> None:
     store = MemoryStore(lambda: 0)
-    store.put_metas([(b"\xff", b"1"), (b"", b"2")])
-    assert store.metas(b"", b"", 9) == [(b"", b"2"), (b"\xff", b"1")]
-    assert store.metas(b"\xff", b"", 9) == [(b"\xff", b"1")]
+    store.put_metas([(b"hint/\xff", b"1"), (b"clock", b"2")])
+    assert store.metas(b"", b"", 9) == [(b"clock", b"2"), (b"hint/\xff", b"1")]
+    assert store.metas(b"hint/\xff", b"", 9) == [(b"hint/\xff", b"1")]
+
+
+def test_a_state_that_has_not_declared_its_loss_is_refused() -> None:
+    with pytest.raises(AssertionError, match="declare b'novel'"):
+        MemoryStore(lambda: 0).put_meta(b"novel", b"")
 
 
 def test_keys_of_different_partitions_do_not_mix() -> None:

@@ -324,7 +324,7 @@ def test_many_records_are_read_again_within_the_greatest_period(
 def test_states_are_read_again_too(store: MemoryStore, clock: Clock) -> None:
     store.apply(put(1))
     for number in range(250):
-        store.put_meta(b"state%d" % number, b"")
+        store.put_meta(b"hint/%d" % number, b"")
     seen: list[bytes] = []
     states = store.states
 
@@ -335,7 +335,7 @@ def test_states_are_read_again_too(store: MemoryStore, clock: Clock) -> None:
 
     store.states = watched  # type: ignore[method-assign, assignment]
     scrub(store, clock)
-    assert sum(name.startswith(b"mstate") for name in seen) >= 250
+    assert sum(name.startswith(b"mhint") for name in seen) >= 250
     assert (
         store.scrub_period_s > (SCRUB_LEAF_RECORDS * LEAVES + 250) / store.SCRUB_RECORDS_PER_S
     )

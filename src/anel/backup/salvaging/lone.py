@@ -11,47 +11,31 @@ from typing import NamedTuple
 from anel.backup.reading.copies import Copies
 from anel.backup.reading.damage import META as DAMAGE_META
 from anel.backup.reading.transactions import committed_writes
-from anel.backup.salvaging.new_database import NewDatabase
 from anel.backup.salvaging.stores import DamagedStore
 from anel.data import row
 from anel.data.log_entry import LOG_TABLE_ID, decode_snapshot
 from anel.data.mutation import merge_record, prefix_of_key, suffix_in
 from anel.doors.kit.backups.mending import Patch
-from anel.metadata import log_program, log_store
-from anel.metadata.roles import META as ROLES_META
-from anel.metadata.schema import META as SCHEMA_META
+from anel.metadata import log_program
 from anel.programs.transactions.locks import lock_in, unlocked
-from anel.raft.groups import INCARNATION
 from anel.raft.log import GROUP, StoredLog
 from anel.raft.messages import ENTRY, step_in
-from anel.raft.ranges.keyspaces import META as KEYSPACES_META
-from anel.ring.ring import META as RING_META
 from anel.storage.damaged.key_ranges import KeyRanges
+from anel.storage.damaged.new_database import NewDatabase
+from anel.storage.integrity.named_states import RING_LOG, Loss, costing
 from anel.storage.key_spaces import META
 from anel.storage.store import Changes, Record
 from anel.storage.summary import after
-
-# The named states without which a node must not start, besides those of its Raft groups.
-_ESSENTIAL = {
-    SCHEMA_META: "schema",
-    RING_META: "list of members",
-    ROLES_META: "roles",
-    log_store.META: "place in the ring's log",
-    log_store.INCARNATION: "place in the ring's log",
-    INCARNATION: "Raft state",
-    KEYSPACES_META: "Raft state",
-}
 
 
 def obstacle(store: DamagedStore, backup: Copies) -> str:
     """Say why a node cannot start on the copy of this store; return "" if it can."""
     (copy,) = backup.copies
     assert copy.damage is not None
-    for name, noun in _ESSENTIAL.items():
-        if store.states.is_lost(META + name) or store.state(META + name) != copy.store.get_meta(
-            name
-        ):
-            return f"the node has lost its {noun}"
+    for state in costing(Loss.START):
+        name = META + state.name
+        if store.states.is_lost(name) or store.state(name) != copy.store.get_meta(state.name):
+            return f"the node has lost its {state.noun}"
     if copy.damage.lacks_entries:
         return "the node has lost its Raft state"
     if any(step_in(entry) is not None for log in _logs(backup) for entry in _unapplied(log)):
@@ -123,7 +107,7 @@ def _ring_log(backup: Copies) -> Patch:
     (copy,), patch = backup.copies, Patch()
     assert copy.damage is not None
     keys = LOG_TABLE_ID, after(LOG_TABLE_ID)
-    stored = copy.store.get_meta(log_store.META)
+    stored = copy.store.get_meta(RING_LOG.name)
     if stored and (copy.damage.behind or KeyRanges(copy.damage.holes).meets(*keys)):
         patch.removed.add(*keys)
         patch.write(*log_program.resumed_head(decode_snapshot(stored).position))

@@ -1,1 +1,1 @@
-"""Reads what is certain in a damaged store, without changing any of its files."""
+"""Reads what is certain in a damaged store, without changing its files, and writes it to a new one."""

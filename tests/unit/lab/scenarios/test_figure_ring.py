@@ -30,6 +30,6 @@ def test_a_loss_of_power_takes_back_what_was_not_synced_and_a_killed_process_doe
         ring = FigureRing(NODES, replication=1)
         store = ring.machine(9).store
         ring.sync_ms[ring.machine(9).index] = 1e6
-        store.put_meta(b"note", b"late")
+        store.put_meta(b"declared", b"late")
         ring.kill(9, forgets=forgets)
-        assert (ring.machine(9).store.get_meta(b"note") is None) == forgets
+        assert (ring.machine(9).store.get_meta(b"declared") is None) == forgets
