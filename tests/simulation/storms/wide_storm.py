@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 from random import Random
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 
@@ -233,7 +233,9 @@ class WideClients(RedisClients):
             return None
         found = decode_rows(outcome)
         if name == "slice":
-            pairs = [[int.from_bytes(value) for value in each.values()] for each in found]
+            pairs = [
+                [int.from_bytes(value or b"") for value in each.values()] for each in found
+            ]
             return [{n for side, n in pairs if side == wanted} for wanted in (0, 1)]
         return [_numbers_in(value, 16 if key == "m" else 8) for key, value in found[0].items()]
 
@@ -243,7 +245,7 @@ class WideClients(RedisClients):
         answered: Signal[Any] = Signal()
         machine, silence = self._ring.machines[through], AnelError("no answer")
         self._world.schedule(PATIENCE_MS * MS * machine.serves, partial(answered.fire, silence))
-        if machine.serves:
+        if machine.serves and machine.env is not None:
             machine.env.post(partial(self._cql.run, machine, text, answered.fire, level=level))
         return answered
 
@@ -263,7 +265,8 @@ def _numbers_in(collection: bytes | None, step: int) -> set[int]:
 class WideStorm(ServiceStorm):
     """A run with `WideClients`, each burst of which contends for two pairs."""
 
-    service, subject, key_counts = "wide", "pair of each kind", (1,)
+    service, subject = "wide", "pair of each kind"
+    key_counts: ClassVar[tuple[int, ...]] = (1,)
     quiet_ms = 2_000
 
     def __init__(self, script: Script) -> None:
