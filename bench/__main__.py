@@ -36,6 +36,7 @@ from bench.s3 import s3, s3_line
 from bench.scaling import scaling, scaling_line
 from bench.sqs import sqs, sqs_idle
 from bench.vectors import vectors
+from bench.wide.table import wide, wide_line
 
 SIZES_DEFAULT = 5
 
@@ -206,6 +207,7 @@ PARTS = {
     "kafka": Part(kafka, kafka_line),
     "kafka-starts": Part(kafka_starts, kafka_start_line),
     "s3": Part(s3, s3_line),
+    "wide": Part(wide, wide_line),
     "sqs": Part(sqs, sqs_line),
     "sqs-idle": Part(sqs_idle, idle_line),
     "floods": Part(floods.floods, floods.flood_line),

@@ -431,6 +431,29 @@ def pops_table(stages: list[dict[str, Any]]) -> str:
     return table(["RF 3, pipelined: CPU us a pair, up to", *popped], rows)
 
 
+def wide_table(results: list[dict[str, Any]]) -> str:
+    """Write what each element of a wide request costs, and the longest turn of a node's loop."""
+    rows = [
+        [
+            each["what"],
+            thousands(each["elements"]),
+            *(f"{each[ring]['cpu_us']:,.1f}" for ring in ("one", "three")),
+            f"{peer['name']}: {peer['cpu_us']:,.1f}" if (peer := each["peer"]) else "-",
+            f"{max(each[ring]['hold_ms'] for ring in ('one', 'three')):.0f}",
+        ]
+        for each in results
+    ]
+    head = [
+        "CPU us an element",
+        "elements",
+        "one node",
+        "three nodes",
+        "peer",
+        "longest hold, ms",
+    ]
+    return table(head, rows)
+
+
 def flood_name(row: dict[str, Any]) -> str:
     name = f"{row['what']}: {row['connections']:,} x {row['depth']}"
     return name + ", giving up" * row["gives_up"] + ", busy machine" * bool(row["busy_loops"])
@@ -554,6 +577,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "kafka": ("Kafka's protocol", kafka_table),
     "kafka-starts": ("The first record of Kafka's protocol", kafka_start_table),
     "s3": ("S3: objects", s3_table),
+    "wide": ("Wide requests", wide_table),
     "sqs": ("SQS: send, receive and delete", sqs_table),
     "sqs-idle": ("SQS: idle long polls", idle_table),
     "floods": ("Floods", flood_table),

@@ -120,6 +120,13 @@ def test_dynamodb_misses_its_aims_beside_dynalite_and_as_it_grows() -> None:
     )
 
 
+def test_a_wide_request_shows_its_peer_and_the_longer_hold() -> None:
+    rings = {"one": {"cpu_us": 5, "hold_ms": 2}, "three": {"cpu_us": 8, "hold_ms": 7}}
+    result = {"what": "Query", "elements": 1000, **rings, "peer": {"name": "x", "cpu_us": 50}}
+    assert "| Query | 1,000 | 5.0 | 8.0 | x: 50.0 | 7 |" in report.wide_table([result])
+    assert "| 8.0 | - | 7 |" in report.wide_table([result | {"peer": None}])
+
+
 def test_a_slow_operation_misses_its_aim(run: dict[str, Any]) -> None:
     run["redis"][0]["cpu_us"] = 20.3
     (what,) = missed(run)
