@@ -54,7 +54,7 @@ def a_moved_part_is_not_tried_again(patch):
     async def nothing(*_):
         pass
 
-    patch.setattr(LostParts, "_hand_over", nothing)
+    patch.setattr(LostParts, "_hands_over", nothing)
 
 
 STORIES = {

@@ -14,6 +14,7 @@ from anel.internode.messages import Origin, Status
 from anel.node import lost_parts
 from anel.simulation.doors import backend_of
 from anel.storage.parts import part_files
+from anel.storage.parts.stubs import is_stub
 from anel.storage.summary import after
 from tests.simulation.parts_storm import hurry
 from tests.simulation.test_parts_beside_a_dead_node import VALUE_BYTES, Site, value
@@ -73,6 +74,32 @@ def test_a_part_that_every_replica_has_lost_stays_on_record_with_all_its_users(
     lost = [key for key in node.store.parts.lost if key.startswith(table_id)]
     assert sorted(site.wire.wait(partial(namer, backend_of(node), lost)).values()) == names
     assert sum("has lost parts" in each.text for each in node.health.findings()) == 3
+
+
+def test_a_part_that_is_lost_during_an_attempt_is_not_named_before_it_was_tried(site):
+    node, asked = site.node(0), []
+    store, table_id = node.store, node.schema.table(S3, PARTS).id
+    stubs = store.scan(table_id, after(table_id), 100, 1 << 30).records
+    first, *_, last = [key for key, value in stubs if is_stub(value)]
+    recover = node.lost_parts._recover
+
+    async def recover_and_lose_another(table, keys):
+        await recover(table, keys)
+        store.get(first)
+
+    async def name(keys):
+        asked.extend(keys)
+        return {}
+
+    node.lost_parts._recover, node.lost_parts.namer_of = (
+        recover_and_lose_another,
+        lambda _: name,
+    )
+    store.parts._begin_audit = lambda: None
+    store.disk.files.clear()
+    store.get(last)
+    site.world.run(5_000)
+    assert (store.parts.losses, len(store.parts.lost), asked) == (2, 0, [])
 
 
 def test_only_the_first_lost_parts_are_named(site, monkeypatch):

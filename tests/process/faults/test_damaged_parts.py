@@ -123,7 +123,7 @@ def test_a_lone_node_names_what_it_has_lost_until_that_is_deleted_or_written_aga
 def lose_folder_and_get_it_back(ring, s3, names):
     """Remove the parts of node 1 while it runs, and use it as a client until they are back."""
     wait_until(lambda: ring.metric(1, "anel_part_files") == len(names))
-    shutil.rmtree(ring.data / "node1/store/live/parts")
+    shutil.rmtree((ring.data / "node1/store/live/parts").rename(ring.data.parent / "gone"))
     began, random, read = time.monotonic(), Random(1), []
 
     def is_whole():

@@ -71,7 +71,7 @@ class Plan(NamedTuple):
         has_lone_keyspace: There is a keyspace of one copy, so no refill ends by itself.
         inline: The index of a machine that keeps its parts in rows, as if it had no inodes.
         loses_a_disk: Another node loses its disk while one is passed.
-        has_restarts: Nodes may restart during changes.
+        is_disturbed: Nodes may restart during changes, and their databases may fail to read.
         episodes: A `Damage` and a `Change` for each; None is drawn when its time has come.
     """
 
@@ -82,7 +82,7 @@ class Plan(NamedTuple):
     has_lone_keyspace: bool = False
     inline: int | None = None
     loses_a_disk: bool = False
-    has_restarts: bool = False
+    is_disturbed: bool = False
     episodes: tuple = ((Damage.ROT, Change.LEAVE),)
 
 
@@ -96,7 +96,7 @@ def draw_plan(random):
         has_lone_keyspace=random.random() < 0.5,
         inline=random.randrange(nodes) if random.random() < 0.25 else None,
         loses_a_disk=random.random() < 0.5,
-        has_restarts=True,
+        is_disturbed=True,
         episodes=(None,) * random.randint(1, 2),
     )
 
@@ -381,11 +381,30 @@ class DamageStorm(WholeRing):
             self._copies = random.choice(counts)
             self._tell(f"{self._copies} copies are wanted")
             self._insist(self._alter)
-        if self.plan.has_restarts and random.random() < 0.4:
-            self.world.run(random.random() * 4_000)
-            victim = random.choice(self.ring.present)
-            self._tell(f"node {victim.index} restarts")
-            self._restart(victim.index)
+        self._disturb()
+
+    def _disturb(self):
+        """Perhaps restart a node, or let the reads of some databases fail for a while."""
+        random = self._random
+        if not self.plan.is_disturbed or random.random() < 0.4:
+            return
+        self.world.run(random.random() * 4_000)
+        present = self.ring.present
+        some = random.sample(present, random.randint(1, len(present)))
+        if random.random() < 0.5:
+            self._tell(f"node {some[0].index} restarts")
+            self._restart(some[0].index)
+            return
+        self._tell(f"the databases of {[each.index for each in some]} fail to read")
+        self.counts["failing databases"] += 1
+        for machine in some:
+            if random.random() < 0.5:
+                machine.store.fail_reads(is_down=True)
+            else:
+                machine.store.glitch(random.randint(1, 5), has_bad_bytes=random.random() < 0.5)
+        self.world.run(random.choice((400, 3_000, 8_000)))
+        for machine in some:
+            machine.store.fail_reads(is_down=False)
 
     def _leave(self, leaver, done):
         leaver.node.change_requests.leave(leaver.settings.node, done)
@@ -417,6 +436,7 @@ class DamageStorm(WholeRing):
             self._owed = self._sound(self.ring.present)
             self.world.run(random.random() * 5_000)
         self.ring.start(victim.index)
+        self._disturb()
         self._reach("the passed node does not return", self._is_stable)
         self._reach("Redis's keys are not served", self._serves_redis, 3_000)
         if has_lost_a_disk and self.plan.has_lone_keyspace:
