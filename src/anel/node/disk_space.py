@@ -359,7 +359,9 @@ class DiskSpace(Job):
         free_bytes = self._purgeable_garbage().size_bytes if set(away) <= set(passed) else 0
         yield Waiting("purge", free_bytes, what, self._outlook(self._purges[-1]))
         names = " and ".join(f"node {short(each)}" for each in away)
-        reason = f"it stays until {names} is back or removed, or it could reappear from there"
+        reason = f"it could reappear from {names}, and so stays until that is back or removed"
+        if self._purgeable_garbage().size_bytes > free_bytes:
+            reason += ", or until the others purge without it"
         yield Waiting("absent node", total_bytes - free_bytes, what, reason)
 
     def _outlook(self, purge: Purging) -> str:

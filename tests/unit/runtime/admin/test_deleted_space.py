@@ -14,7 +14,7 @@ def test_deleted_rows_are_followed_until_they_are_gone(shown):
     assert "deleted about 1.9 MiB of deleted or expired data on node" in text
     assert "the next regular one is within 60 minutes; `anel reclaim` starts it now" in text
     ring.kill(DEAD)
-    assert "it stays until node 2 is back or removed" in shown(ring)
+    assert "reappear from node 2, and so stays until that is back or removed" in shown(ring)
     sizes = {stage: size for _, stage, size in deleted_measures(node) if size}
     assert list(sizes) == ["absent node"]
     ring.ring.start(DEAD)

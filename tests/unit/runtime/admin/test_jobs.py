@@ -1,12 +1,14 @@
 """A failure that is planted in any of a node's background jobs shows in its status."""
 
-from functools import partial
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
+from anel.backup.node.census import Census
 from anel.backup.node.schedule import Schedule
 from anel.cli.admin import status
+from anel.doors.kit.changes import enabling
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.errors import DiskFailed
@@ -14,7 +16,8 @@ from anel.repair.anti_entropy import AntiEntropy
 from anel.repair.exchange import Exchange
 from anel.repair.garbage import GarbageScan
 from anel.runtime.admin.admin import NodeAdmin
-from anel.runtime.admin.jobs import job_measures, job_reports
+from anel.runtime.admin.jobs import job_measures
+from anel.storage.integrity import side_files
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until
 from tests.unit.backup.test_schedule import SETTINGS
@@ -126,7 +129,24 @@ def in_backups(ring, patch):
     Schedule(ring.node(1), msgspec.structs.replace(SETTINGS, interval_s=1), Failed)
 
 
+def in_lost_parts(ring, patch):
+    lost_parts = ring.node(1).lost_parts
+    lost_parts._parts = SimpleNamespace(
+        lost={b"part"},
+        losses=1,
+        tables=[ring.node(1).schema.table("storm", "t").id],
+        lost_pages=fail,
+    )
+
+
+def in_streams(ring, patch):
+    patch.setattr(enabling, "enabling_stream", lambda _: True)
+    patch.setattr(enabling, "finish_enabling", fail)
+
+
 PLANTED = {
+    "repair lost parts": in_lost_parts,
+    "enable streams": in_streams,
     "replay hints": in_hints,
     "replay batches": in_batches,
     "repair replicas": in_repair,
@@ -160,14 +180,53 @@ def test_a_job_that_keeps_failing_is_a_warning(name, gathered, monkeypatch):
     assert report["next_step"]
 
 
-def test_a_compaction_that_keeps_failing_is_a_warning():
+def in_compactor(server, patch):
+    server.store.compactor._compact = fail
+    server.store.compact()
+
+
+def fail_to_read(*_):
+    raise PermissionError("planted")
+
+
+def in_parity(server, patch):
+    patch.setattr(side_files, "update_parity", fail_to_read)
+    server.store.side_files._parity_due_ns, server.store.side_files._complete_at_ns = 0, None
+
+
+def in_scrub(server, patch):
+    scrub = server.store.side_files.file_scrub
+    scrub._read_database, scrub._due_ns = fail_to_read, 0
+    scrub.begin()
+
+
+def in_census(server, patch):
+    [census] = (job for job in server.node.jobs if isinstance(job, Census))
+    census._tables = lambda: [(True, "", "")]
+    census._absent_here = fail
+    census._on_request()
+
+
+PLANTED_ON_DISK = {
+    "compact the store": in_compactor,
+    "write parity": in_parity,
+    "scrub files": in_scrub,
+    "look for missing parts": in_census,
+}
+
+
+def test_so_is_each_job_that_needs_a_real_store(monkeypatch):
     with cluster(1, store="rocksdb", replication=1) as ring:
         server = ring.nodes[0].server
-        server.store.compactor._compact = fail
 
-        def warnings():
-            server.store.compact()
-            return [job.warning for job in job_reports(server.node) if job.warning]
+        def unwarned():
+            """Plant each failure again, which also ends the job's pause after the last one."""
+            warnings = " ".join(server.running._admin.status().warnings)
+            names = [it for it in PLANTED_ON_DISK if f"keeps failing to {it}: " not in warnings]
+            for name in names:
+                PLANTED_ON_DISK[name](server, monkeypatch)
+            return names
 
-        [warning] = wait_until(partial(ring.call, warnings))
-    assert warning.endswith("keeps failing to compact the store: S3: planted")
+        wait_until(lambda: not ring.call(unwarned))
+        # A new job needs a planted failure here.
+        assert {job.name for job in server.node.jobs} <= PLANTED.keys() | PLANTED_ON_DISK.keys()

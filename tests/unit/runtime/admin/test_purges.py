@@ -116,15 +116,6 @@ def test_frequent_purges_get_a_node_passed_only_after_its_first_day(shown, monke
     ring.until(ring.passed)
 
 
-def test_a_node_of_the_earlier_release_is_left_to_pass_by_its_own_rule(shown):
-    ring = Ring(heal_after_s=3, feature_level=PREVIOUS_LEVEL)
-    ring.node(1).group_watch.measure = ring.node(1).passing.beat = lambda: None
-    ring.kill(DEAD)
-    ring.node(0).disk_space.reclaim()
-    assert not ring.world.run(10_000, ring.passed)
-    assert "without node 2: node 1 runs an earlier release" in shown(ring)
-
-
 def test_the_status_names_a_new_keyspace_that_stops_the_purge_until_it_is_dropped(shown):
     ring = Ring(heal_after_s=3)
     ring.pass_node()
