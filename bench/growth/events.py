@@ -275,17 +275,19 @@ class Event(NamedTuple):
         is_small: It should cost what it changes. The others should be linear.
         may_be_linear: It is small, but happens once after a start, and may read all keys if that is cheap.
         sends_logs: It sends the stores' commit logs, whose size varies whatever is stored.
+        checks_target: It reads up to 64 MiB of a target again, and the references to all parts.
     """
 
     steps: Callable[[Life], Iterator[None]]
     is_small: bool = True
     may_be_linear: bool = False
     sends_logs: bool = False
+    checks_target: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
     "first-backup": Event(Life.first_backup, is_small=False),
-    "second-backup": Event(Life.second_backup, sends_logs=True),
+    "second-backup": Event(Life.second_backup, sends_logs=True, checks_target=True),
     "restore-one": Event(Life.restore_one),
     "purge-after-crash": Event(Life.purge_after_crash, is_small=False),
     "deletion": Event(Life.deletion),

@@ -21,7 +21,7 @@ def name_of(data):
     return f"chunks/{digest[:2]}/{digest}"
 
 
-def add(target, name, *pieces, ring="one", path=_PATH, taken_at=None, losses=()):
+def add(target, name, *pieces, ring="one", path=_PATH, taken_at=None, **fields):
     """Add a backup of one file, whose chunks are `pieces`."""
     files = {path: list(map(chunk, pieces))}
     entry = Entry(
@@ -32,8 +32,8 @@ def add(target, name, *pieces, ring="one", path=_PATH, taken_at=None, losses=())
         ring,
         1,
         files,
-        losses=[*losses],
         lacks_parts_of=[],
+        **fields,
     )
     by_chunk = {chunk(data): data for data in pieces}
     Repository(target).add(entry, lambda piece: by_chunk[piece.chunk])

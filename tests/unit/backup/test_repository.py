@@ -464,3 +464,48 @@ def test_a_local_copy_has_no_backups_to_choose_from(root):
     root.mkdir()
     with pytest.raises(CommandFailed, match="is not a target"):
         content(root, datetime.now(UTC))
+
+
+def spoil(root, *pieces):
+    for data in pieces:
+        (root / name_of(data)).write_bytes(bytes(len(data)))
+
+
+def test_backups_read_all_reused_chunks_in_turn_and_after_a_bad_one_all_at_once(
+    root, monkeypatch
+):
+    monkeypatch.setattr(under_test, "_CHECKED_BYTES_MIN", 2)
+    pieces, read, checked_to = [bytes([letter]) for letter in b"abcdef"], [], ""
+
+    class Counting(FolderTarget):
+        def read(self, name):
+            read.append(name)
+            return super().read(name)
+
+    add(FolderTarget(root), "0", *pieces)
+    for name in "123":
+        checked_to = add(Counting(root), name, *pieces, checked_to=checked_to).checked_to
+    assert sorted(read) == sorted(map(name_of, pieces))
+    spoil(root, *pieces[1:])
+    assert add(FolderTarget(root), "4", *pieces).sent_bytes == 5
+    assert content(root, "0") == b"abcdef"
+
+
+def test_a_chunk_that_a_verify_found_damaged_stops_prunes_until_it_is_sent_again(
+    root, monkeypatch
+):
+    monkeypatch.setattr(under_test, "_CHECKED_BYTES_MIN", 0)
+    repository = Repository(target := FolderTarget(root))
+    add(target, "1", b"a")
+    add(target, "2", b"b")
+    spoil(root, b"b")
+    assert verify(repository, None, as_json=True) == 1
+    with pytest.raises(CommandFailed, match="nothing was pruned, because the backup 2 needs"):
+        repository.prune(Keep(1))
+    entry = Entry("3", "3", "0.9.0", "anel", "one", 1, {"node/file": [chunk(b"b")]})
+    with pytest.raises(CommandFailed, match="changed after it was hashed"):
+        repository.add(entry, lambda _: b"c")
+    assert chunks_in(root) == [b"\0", b"a"]
+    add(target, "3", b"b")
+    assert repository.prune(Keep(1)).removed == ["1", "2"]
+    assert (content(root), list(root.glob("suspects/*"))) == (b"b", [])

@@ -2,7 +2,7 @@
 
 Such a backup could not be restored, and would replace one that can.
 
-Source: CORRECTNESS 28; decision 0157.
+Source: CORRECTNESS 28; decision 0153.
 """
 
 import logging

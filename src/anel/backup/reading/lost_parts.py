@@ -2,7 +2,7 @@
 
 No record of a loss is read, so this works on the backups of every release.
 
-Source: CORRECTNESS 28; decision 0157.
+Source: CORRECTNESS 28; decision 0153.
 """
 
 from collections.abc import Collection, Iterator, Sequence

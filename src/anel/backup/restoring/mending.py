@@ -3,7 +3,7 @@
 A part is written with the timestamp of its reference, as the ring has that now. Whoever deletes the
 part uses that timestamp or a later one, so a mend brings nothing back, however late it arrives.
 
-Source: CORRECTNESS 28; decision 0157.
+Source: CORRECTNESS 28; decision 0153.
 """
 
 from anel.backup.restoring.link import Link
