@@ -51,7 +51,7 @@ class Guest(Anyone):
     """The principal of one open port. A role may have the same name, so never look that up.
 
     Attributes:
-        runs_code: It may run Lua scripts and invoke Lambda functions, which no permission confines.
+        runs_code: It may run Lua scripts and invoke Lambda functions.
     """
 
     __slots__ = ("_rule", "door", "runs_code")

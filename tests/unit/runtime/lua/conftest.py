@@ -1,3 +1,5 @@
+"""A pool of Lua processes for each test."""
+
 import pytest
 
 from tests.unit.runtime.lua.running import Running
