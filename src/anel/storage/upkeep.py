@@ -189,7 +189,7 @@ class Upkeep:
         if self._retry_ns and store.now_ns() < self._retry_ns:
             return False
         try:
-            has_files = files is not None and not store.triage.unreadable and files.work()
+            has_files = files is not None and files.work()
             while (step := self._step()) is not WorkKind.IDLE:
                 if store.now_ns() >= until_ns:
                     break

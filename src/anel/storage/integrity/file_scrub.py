@@ -8,7 +8,7 @@
 Files are read in a thread, a few megabytes at a time. A direct read leaves the kernel's cache as it
 is, unless it finds a flaw: then that file is dropped from it, and read again.
 
-Source: CORRECTNESS 6; decision 0153.
+Source: CORRECTNESS 6; decision 0154.
 """
 
 import errno
@@ -123,6 +123,8 @@ class FileScrub(JobRecord):
     def work(self) -> bool:
         """Take one step, and return whether the next can follow at once."""
         if self.position is None or self._store.now_ns() < self._due_ns:
+            return False
+        if self._store.triage.unreadable and not self.is_preparing:
             return False
         steps, self._steps = self._steps or self._pass(), None  # An error begins it anew.
         if (can_go_on := next(steps, None)) is not None:

@@ -11,7 +11,7 @@
 A halted store takes no write and reports no fsync. Whatever its caller made of the failed read
 therefore never reaches the disk. A caller that only read can `dismiss` the failure instead.
 
-Source: CORRECTNESS 6; decision 0153.
+Source: CORRECTNESS 6; decision 0154.
 """
 
 import logging
@@ -30,6 +30,9 @@ LASTING_NS = 120 * _S
 _EXAMINE_PERIOD_NS = 2 * _S
 _DOUBT_NS = 3_600 * _S  # A compaction that has met bad bytes is repeated well within this time.
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.1, 5.0
+_CALM_NS = (
+    15 * _S
+)  # A store that has run for most of this time starts over at the shortest pause.
 
 _log = logging.getLogger("anel.storage")
 
@@ -72,7 +75,8 @@ class Triage:
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self._now_ns = now_ns
         self.unreadable: Failure | None = None
-        self._failed_ns = self._due_ns = 0
+        self._due_ns = self._paused_ns = self._glitches = 0
+        self._pause_s = 0.0
         self._isolated_ns: int | None = None  # Since when that file alone has been unreadable.
         self.is_lasting = self._is_examining = False
         # Bad bytes that a compaction has met since the store was opened, and before that.
@@ -89,11 +93,13 @@ class Triage:
         if (doubt := self._old_doubt) is not None:
             store.drop_cached(doubt.file)
 
-    @property
-    def pause_s(self) -> float:
-        """How long the node waits before it opens its store again: longer, the longer that fails."""
-        failing_s = (self._now_ns() - self._failed_ns) / _S if self.unreadable else 0
-        return min(max(failing_s / 4, _PAUSE_S_MIN), _PAUSE_S_MAX)
+    def next_pause_s(self) -> float:
+        """Return how long to wait before the store is opened again: longer, if it keeps failing."""
+        now_ns = self._now_ns()
+        is_repeated = now_ns - self._paused_ns < _CALM_NS
+        self._pause_s = min(max(2 * self._pause_s * is_repeated, _PAUSE_S_MIN), _PAUSE_S_MAX)
+        self._paused_ns = now_ns
+        return self._pause_s
 
     # Failed reads.
 
@@ -118,7 +124,13 @@ class Triage:
             was_halted, refusal = store.is_halted, self._halt(second)
             self._dismissible = None if was_halted else refusal
             raise refusal from again
-        _log.warning("a read has failed, and worked when it was repeated: %s", first.text)
+        self._glitches += 1
+        if self._glitches.bit_count() == 1:
+            _log.warning(
+                "a read has worked only when it was repeated (%d so far): %s",
+                self._glitches,
+                first.text,
+            )
         return found
 
     def judge(self, failure: Failure) -> CorruptData:
@@ -168,7 +180,7 @@ class Triage:
     def suspect(self, failure: Failure) -> None:
         """Note an I/O error. One file is watched at a time; a later read finds any other again."""
         if self.unreadable is None:
-            self.unreadable, self._failed_ns, self._due_ns = failure, self._now_ns(), 0
+            self.unreadable, self._due_ns = failure, 0
             _log.error("%s; the node keeps its store, and tries again", failure.text)
 
     def work(self) -> None:
