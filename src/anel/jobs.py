@@ -4,6 +4,8 @@ A part that works in the background derives from `Job`, and the node starts it t
 The status and the metrics show that table, so a job's failure is never only in the log.
 
 Raft's and membership's timers are not jobs: they must not wait, and they cannot fail.
+
+Source: decision 0155.
 """
 
 import logging
