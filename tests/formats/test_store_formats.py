@@ -1,6 +1,7 @@
 """Data folders of every released store format are opened and read by this release."""
 
 import json
+import math
 import shutil
 from pathlib import Path
 
@@ -8,7 +9,9 @@ import pytest
 
 from anel.ring import ring_view
 from anel.ring.ring import META
+from anel.storage.integrity.file_checks import flaws_of
 from anel.storage.layout.formats import StoreFormat
+from anel.storage.rocks_files.parity import update_parity
 from tests.formats.make_samples import RELEASES, archive_of, unpack
 from tests.formats.make_store import HERE, content, open_store
 
@@ -24,6 +27,15 @@ def test_a_store_of_this_format_holds_what_was_written(tmp_path: Path, name: str
         pass
     assert content(store) == json.loads((HERE / f"{name}.json").read_text())
     store.close()
+
+
+@pytest.mark.parametrize("name", STORES)
+def test_the_scrub_finds_no_flaw_in_the_files_of_this_format(tmp_path: Path, name: str) -> None:
+    live = shutil.copytree(HERE / name, tmp_path / "store") / "live"
+    open_store(live.parent).close()
+    update_parity(live, math.inf, lambda: True)
+    for path in (*live.glob("db/*.sst"), *live.glob("db/*.blob")):
+        assert not any(flaws_of(path, path.stat().st_size, is_uncached=True)), path
 
 
 def test_each_format_has_a_store() -> None:

@@ -6,7 +6,7 @@ from anel.errors import CorruptData
 from anel.node.health import verdict
 from anel.simulation.ring import suffix_of
 from anel.storage.integrity.triage import LASTING_NS
-from tests.kit.ring import WAIT_MS, WholeRing
+from tests.kit.ring import QUORUM, WAIT_MS, WholeRing
 
 LONG_MS = LASTING_NS // 1_000_000 + 20_000
 
@@ -72,7 +72,12 @@ def test_the_only_copy_is_kept_and_its_other_rows_are_served(nodes):
     meet_bad_sector(town, index)
     town.world.run(LONG_MS)
     assert flawed(town) == [index]
+    machine = town.ring.machines[index]
+    generation = machine.generation
+    town.clients.read(machine, town.keys[0], QUORUM)
+    town.world.run(5_000)
     town.write(b"another", through=index)
+    assert machine.generation == generation
 
 
 def test_both_stores_are_lost_if_nobody_asks_for_the_other_replicas(monkeypatch):

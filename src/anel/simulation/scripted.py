@@ -337,10 +337,12 @@ class Scripted(Storm):
             store.rot_some(self._random, is_unreadable=step.kind is Kind.BAD_SECTOR)
 
     def _glitch(self, step: Step) -> None:
+        self.ring.has_unreadable_only_copy = self.ring.replication == 1
         store = self.ring.machines[step.node].store
         store.glitch(int(step.amount), has_bad_bytes=self._random.random() < 0.5)
 
     def _fail_reads(self, step: Step) -> None:
+        self.ring.has_unreadable_only_copy = self.ring.replication == 1
         machines = [self.ring.machines[index] for index in (step.node, *step.others)]
 
         def switch(*, is_down: bool) -> None:

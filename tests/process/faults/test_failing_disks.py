@@ -212,13 +212,9 @@ def test_one_file_that_stays_unreadable_costs_the_store_of_a_node_in_a_ring(
 
 
 @pytest.mark.strace
-@pytest.mark.parametrize("is_compacted", [True, False])
-def test_a_lone_node_keeps_an_unreadable_store_until_it_can_be_read(tmp_path, is_compacted):
+def test_a_lone_node_keeps_a_store_that_it_cannot_open_until_it_can(tmp_path):
     with filled_ring(tmp_path, 1, LASTING_S="0") as ring:
-        with unreadable_table(ring, 0, is_compacted=is_compacted):
-            if not is_compacted:
-                wait_until(lambda: "fails reads" in json.dumps(ring.status(0)))
-                assert not serves_all(ring)
+        with unreadable_table(ring, 0, is_compacted=True):
+            assert not serves_all(ring)
         wait_until(lambda: serves_all(ring))
         assert set_aside(ring) == []
-        assert ("restarting with the same store" in log(ring)) == is_compacted

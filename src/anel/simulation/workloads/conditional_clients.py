@@ -28,6 +28,7 @@ from anel.doors.resp.programs.payload import (
 from anel.doors.resp.protocol.reply import OK, bulk
 from anel.errors import (
     AnelError,
+    CorruptData,
     OutcomeUnknown,
     Overloaded,
     ReadFailed,
@@ -379,7 +380,9 @@ class ConditionalClients:
         result = Result.UNKNOWN
         if isinstance(failure, ReadTimeout) and not may_write(request.action):
             result = Result.EMPTY
-        elif isinstance(failure, refusals):
+        elif isinstance(failure, refusals) or (
+            isinstance(failure, CorruptData) and self._ring.has_unreadable_only_copy
+        ):
             result = Result.REFUSED
         elif not isinstance(failure, _UNKNOWN_OF_CQL if is_cql else OutcomeUnknown):
             self.complaints.append(f"{request.action} ended with {failure!r}")

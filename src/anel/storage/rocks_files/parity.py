@@ -25,7 +25,7 @@ from anel.storage.layout.file_names import DATABASE, PARITY
 from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import crc_of
 from anel.storage.rocks_files.table_format import MAGIC
-from anel.system.files import sync_file
+from anel.system.files import sync_file, sync_folder
 
 STRIPE_BYTES = 16 * KIB  # Four sectors or a page of flash, and 0.2 % of a full table.
 _CRC_BYTES = 4
@@ -56,6 +56,15 @@ def update_parity(live: Path, written_before_s: float, may_write: Callable[[], b
     return not lacking
 
 
+def remove_stale_parity(live: Path) -> None:
+    """Call this before RocksDB opens, since it may reuse the numbers of files that it has deleted."""
+    tables = {it.stem for it in sorted(live.glob(f"{DATABASE}/*.sst"))}
+    if stale := [it for it in sorted(live.glob(f"{PARITY}/[0-9]*")) if it.name not in tables]:
+        for path in stale:
+            path.unlink(missing_ok=True)
+        sync_folder(live / PARITY)
+
+
 def _parity_of(table: Path, overdue_s: float) -> bytes | None:
     """Return None while RocksDB is writing a table, and b"" if the table is damaged already."""
     xor, crcs, end = 0, [], b""
@@ -84,7 +93,8 @@ def _parity_of(table: Path, overdue_s: float) -> bytes | None:
 def differs_from_parity(table: Path, file: BinaryIO, size_bytes: int) -> bool:
     """Read a table's file, and return whether it has changed since it got its parity.
 
-    A parity that is damaged itself is removed, so that it is written again.
+    A parity that is damaged itself is removed, so that it is written again. So is one of which no
+    stripe matches: it may be that of another table, and RocksDB finds such damage by itself.
     """
     crcs, path = _crcs_in(file), table.parent.with_name(PARITY) / table.stem
     try:
@@ -96,7 +106,11 @@ def differs_from_parity(table: Path, file: BinaryIO, size_bytes: int) -> bool:
             raise
         parity = b""
     if _is_sound(parity, size_bytes):
-        return crcs != parity[STRIPE_BYTES:]
+        kept, places = parity[STRIPE_BYTES:], range(0, len(crcs), _CRC_BYTES)
+        if len(places) == 1 or any(
+            kept.startswith(crcs[at : at + _CRC_BYTES], at) for at in places
+        ):
+            return crcs != kept
     path.unlink(missing_ok=True)
     return False
 
