@@ -18,7 +18,7 @@ from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
-from tests.simulation.storms.stream_storm import StreamRing, StreamStorm
+from tests.simulation.stream_storm import StreamRing, StreamStorm
 
 pytestmark = pytest.mark.sim
 

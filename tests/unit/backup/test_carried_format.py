@@ -7,6 +7,7 @@ from contextlib import closing
 import pytest
 
 from anel.backup.manifest import MANIFEST, SALVAGED
+from anel.backup.salvaging.salvage import Salvage
 from anel.cli.backup.backup import backup
 from anel.cli.backup.branch import branch_ring
 from anel.data.schema.built_in import redis_schema
@@ -76,6 +77,17 @@ def test_a_salvage_that_cannot_read_the_flag_assumes_it(tmp_path):
     flip(table, table.read_bytes().find(PACKED_HASHES_FLAG))
     node.salvage(to=tmp_path / "out", accept_older=True)
     assert numbers_in(tmp_path / "out")[1] == PACKED
+
+
+def test_a_copy_that_has_lost_its_manifest_gets_the_newest_format(tmp_path):
+    node = stopped_node(tmp_path, 1, has_flag=False)
+    backup(str(node.home), None, str(tmp_path / "backup"), as_json=True)
+    (tmp_path / "out").mkdir()
+    with Salvage(tmp_path / "out", None, accepts_older=True) as job:
+        job.add_unlisted_copy(tmp_path / "backup" / node.home.name)
+        job.copy()
+        job.complete(job.judge(0, is_whole_ring=True), 0)
+    assert numbers_in(tmp_path / "out")[1] == SERVING_FORMAT
 
 
 def test_a_copy_with_the_flag_raises_the_format_that_its_manifest_has_lowered(tmp_path):

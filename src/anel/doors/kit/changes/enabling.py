@@ -1,25 +1,42 @@
-"""Ends the enabling of a stream on a table that exists already.
+"""Enables a table's stream.
 
-A node that is cut off, or has just started, may not know of the stream. So the stream `is_enabling`
-at first. Once every leader of the table is certain to record its writes (`Backend.fence_schema`), a
-second change of the schema ends that state. The request that has enabled the stream does this, and
-a job takes over if that request fails.
+A node that is cut off, or has just started, may know a table and not its stream. So the stream of
+an existing table `is_enabling` at first. Once every leader of the table is certain to record its
+writes (`Backend.fence_schema`), a second change of the schema ends that state. The request that has
+enabled the stream does this, and a job takes over if that request fails.
 
 Source: CORRECTNESS 13; decision 0049.
 """
 
 from contextlib import suppress
 from functools import partial
+from hashlib import blake2b
 
 from anel.data.schema.keyspace import Table
 from anel.data.schema.schema import Schema, Stamp
 from anel.doors.kit.backend import Backend
+from anel.doors.kit.changes.outbox import Stream, ViewType
 from anel.doors.kit.changes.tables import enabled_options, enabling_stream
 from anel.doors.kit.ring import Ring, call, is_first_alive
 from anel.errors import Unconfirmed
 from anel.jobs import Job
 
+_NODES_PER_SHARD = 3
 _PAUSE_MS = 2_000  # Nearly always, the request has done the work by then.
+
+
+def new_stream(
+    backend: Backend, door: str, table_name: str, view_type: ViewType, *, is_new_table: bool
+) -> Stream:
+    """Return a stream that starts now, with one shard per three nodes that serve `door`.
+
+    Args:
+        is_new_table: Whoever knows the table then knows the stream, so it is enabled at once.
+    """
+    id_ = blake2b(f"{table_name}/{backend.now()}".encode(), digest_size=16).hexdigest()
+    shards = max(1, len(backend.places(door)) // _NODES_PER_SHARD)
+    is_enabling = not is_new_table and backend.all_nodes_support("RELEASE_0_9")
+    return Stream(id_, view_type, shards, backend.now_ms(), is_enabling=is_enabling)
 
 
 async def finish_enabling(ring: Ring, table: Table) -> None:
