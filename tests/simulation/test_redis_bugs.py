@@ -82,6 +82,7 @@ def transaction_passes_between_two_reads(ring):
 
 def values_come_back_between_the_rounds(ring):
     ring.ask(1, "MSET a 0 b 0")
+    ring.node(0).programs.single_copy.read_replicas = lambda *_: False  # As on two groups.
     a, b = ring.hold(0, Read, "a"), ring.hold(0, Read, "b")
     mget = ring.begin(0, "MGET a b")
     for gate, value in ((a, 1), (b, 0), (a, 1), (b, 0)):

@@ -3,7 +3,7 @@
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.declarations.command import ALL_KEYS, ONE_KEY, READ, SLOW_READ, WRITE, Keys
 
-_BOUND_NOTE = "At most 16 MiB."
+_BOUND_NOTE = "At most 16 MiB. Each change writes the whole string again."
 _PER_BYTE = "O(N) for N bytes of the string"
 _FIELDS = (
     "[GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset "

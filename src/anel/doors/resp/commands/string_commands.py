@@ -21,7 +21,7 @@ _SET = (
     "[EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]"
 )
 _GETEX = "key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]"
-_BOUND_NOTE = "At most 16 MiB."
+_BOUND_NOTE = "At most 16 MiB. Each change writes the whole string again."
 
 COMMANDS = tuple(
     data_command("string", *row)
