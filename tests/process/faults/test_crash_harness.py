@@ -261,7 +261,7 @@ def test_without_the_ledger_a_cut_commit_log_would_pass(
     home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     promised = kill_one(home, "honest", Random(1))
-    monkeypatch.setattr(opening, "read_mark", lambda _: Mark(0, 0, 0, 0))
+    monkeypatch.setattr(opening, "read_mark", lambda *_, **__: Mark(0, 0, 0, 0))
 
     def cut_often() -> None:
         for seed in range(20):

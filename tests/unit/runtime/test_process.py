@@ -26,7 +26,7 @@ def test_damage_that_a_callback_meets_starts_the_node_over_and_a_bug_ends_it(
     def meet_it() -> None:
         store = server.store
         assert store is not None
-        raise store.fault(Exception("Corruption: checksum")) if is_damage else KeyError("bug")
+        raise store.triage.confirm("Corruption: checksum") if is_damage else KeyError("bug")
 
     async def story() -> None:
         await server.start()
