@@ -10,8 +10,8 @@ from anel.repair import refill
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
 from anel.storage.parts.part_files import PartFiles
+from tests.simulation.damage_storm import MANY, Change, Damage, DamageStorm, Plan
 from tests.simulation.seeds import seeds
-from tests.simulation.storms.damage_storm import MANY, Change, Damage, DamageStorm, Plan
 
 pytestmark = pytest.mark.sim
 
