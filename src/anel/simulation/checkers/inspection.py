@@ -65,6 +65,7 @@ BOUNDED = {
     "known_ranges": "by KNOWN_RANGES_MAX",
     "view": "by members of the ring",
     "compared": "by tables and members",
+    "calm": "by tables and members",
     "swept": "by tables and members",
     "pulled": "by tables and members",
     "ledger": "of a partition, by members",
