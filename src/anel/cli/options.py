@@ -20,7 +20,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 DATA_HELP = "Data folder of the ring, or of one node."
 
 
-class _NodeNumber(click.ParamType):
+class _NodeNumber(click.ParamType):  # type: ignore[type-arg]  # Older clicks have no generic one.
     """A node's number, also in the form of its folder's name."""
 
     name = "number"

@@ -61,7 +61,7 @@ class _Contact(NamedTuple):
 
 
 def settings_of(
-    texts: Sequence[str], timeout_ms: float, tls: Tls, user: str | None, password: str | None
+    texts: Sequence[str], timeout_ms: object, tls: Tls, user: str | None, password: str | None
 ) -> Settings:
     """Combine a client's arguments with what its URLs say.
 

@@ -7,6 +7,7 @@ import pytest
 from rocksdict import Options, Rdict
 
 from anel.backup.node.file_check import DamagedFileError, check_file
+from anel.storage.integrity.table_check import is_bad_table
 from anel.storage.rocks_options import STRICT, write_options
 
 VALUES = {
@@ -64,3 +65,8 @@ def test_a_commit_log_may_end_within_a_record(folder):
     path = max(folder.glob("*.log"))
     path.write_bytes(path.read_bytes()[:-10])
     assert damaged_in(folder) == []
+
+
+def test_a_table_that_cannot_be_verified_is_logged_and_not_called_bad(folder, caplog):
+    assert not is_bad_table(folder / "absent.sst")
+    assert "absent.sst is backed up unverified" in caplog.text

@@ -5,21 +5,15 @@ Such a backup could not be restored, and would replace one that can.
 Source: CORRECTNESS 28; decision 0153.
 """
 
-import logging
 from contextlib import closing
 from pathlib import Path
-from tempfile import TemporaryDirectory
-
-from rocksdict import Options, Rdict
 
 from anel.errors import CorruptData
-from anel.storage.checkpoint import link
 from anel.storage.integrity.file_checks import flaws_of
+from anel.storage.integrity.table_check import is_bad_table
 from anel.storage.rocks_files.log_format import broken_header, record_end
 from anel.storage.store_copy import StoreCopy
 from anel.system.files import drop_cached
-
-log = logging.getLogger("anel.server")
 
 
 class DamagedFileError(OSError):
@@ -33,7 +27,7 @@ class DamagedFileError(OSError):
 def check_file(path: Path) -> None:
     """Raise `DamagedFileError` if a restore would meet damage in a file. This blocks."""
     if path.suffix == ".sst":
-        is_damaged = _is_bad_table
+        is_damaged = is_bad_table
     elif path.suffix == ".blob":
         is_damaged = _has_bad_value
     elif path.suffix == ".log" or path.name.startswith("MANIFEST-"):
@@ -44,18 +38,6 @@ def check_file(path: Path) -> None:
         drop_cached(path)
         if is_damaged(path):
             raise DamagedFileError(path.name)
-
-
-def _is_bad_table(path: Path) -> bool:
-    """Let RocksDB verify every block. Only a repair reads one table alone, and rejects it if bad."""
-    try:
-        with TemporaryDirectory(dir=path.parent.parent) as folder:
-            link(path, copy := Path(folder, path.name))
-            Rdict.repair(folder, Options(raw_mode=True))
-            return not copy.exists() and b"Corruption:" in Path(folder, "LOG").read_bytes()
-    except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
-        log.warning("%s is backed up unverified: %s", path.name, error)  # As on a full disk.
-        return False
 
 
 def _has_bad_value(path: Path) -> bool:
