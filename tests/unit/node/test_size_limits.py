@@ -177,7 +177,8 @@ def test_a_burst_waits_for_evictions_which_are_counted_announced_and_free_their_
     assert cache.write(120) == []
     cache.wait()
     kept = int(cache.do("DBSIZE"))
-    assert LIMIT < max(peaks) < 1.2 * LIMIT
+    # Each of database 0's three leaders may let a tenth pass before it sees the others' writes.
+    assert LIMIT < max(peaks) < (1.2 if database else 1.3) * LIMIT
     assert 0.9 * LIMIT < cache.info("used_memory") <= LIMIT
     assert [cache.info("evicted_keys", at) for at in range(3)] == [120 - kept] * 3
     heard = listener.take()
