@@ -23,6 +23,8 @@ def test_keys_in_a_program_is_bounded_by_what_it_matches(monkeypatch, database, 
     *_, held, none = ring.ask(client, "MULTI", *RECOVER, "EXEC")
     assert (sorted(held), none) == (["held:2", "held:3"], [])
     assert ring.ask(client, "LLEN jobs") == "1"
+    both = ring.ask(client, "MULTI", "KEYS cache:[0-4]", "KEYS cache:[4-8]", "EXEC")
+    assert list(map(len, both)) == [5, 5]  # The bound is for each command.
     ring.ask(client, "MULTI", "KEYS cache:*")
     assert b"narrower pattern" in ring.call(client, b"EXEC")
 
