@@ -15,10 +15,11 @@ from tests.simulation.seeds import seeds
 
 pytestmark = pytest.mark.sim
 
+FOUND_BUGS = (328,)  # A node whose store had failed admitted a newcomer with its old view.
 TRIES = 6  # Most seeds of a story catch its bug, and the test ends with the first that does.
 
 
-@pytest.mark.parametrize("seed", seeds(10))
+@pytest.mark.parametrize("seed", [*seeds(10), *FOUND_BUGS])
 def test_unnoticed_damage_costs_no_sound_data_whatever_the_ring_does(seed):
     storm = DamageStorm(seed)
     assert storm.run() == [], storm.played
