@@ -156,6 +156,17 @@ def test_a_follower_asks_only_for_a_read_point(read, wanted):
     assert not {MessageType.GROUP_REQUEST, MessageType.READ_PAGE} & set(sent)
 
 
+@pytest.mark.parametrize("index", [0, 2])
+def test_a_page_comes_from_the_others_while_the_own_disk_hangs(index):
+    ring = one_group()
+    ring.ask(0, "SET a 1")
+    ring.ring.hang_disk(ring.indexes[index])
+    ring.ask(1, "SET b 1")
+    assert sorted(ring.ask(index, "KEYS *")) == ["a", "b"]
+    ring.ring.mend_disk(ring.indexes[index])  # The pages that waited for it are ignored.
+    assert sorted(ring.ask(index, "KEYS *")) == ["a", "b"]
+
+
 def test_a_page_that_does_not_prefer_the_own_replica_finds_a_row_that_it_has_lost():
     ring, pages = one_group(), []
     ring.ask(0, "SET a 1")
