@@ -1,7 +1,8 @@
-"""Runs each test that is marked `promise(OPERATION)` for every sample that the operation covers."""
+"""Runs each test that is marked `promise(OPERATION)` for every sample, and shares the lives' stage."""
 
 import pytest
 
+from tests.promises.life.stage import Stage
 from tests.promises.old_release import RELEASE_0_2, is_in_history
 from tests.promises.sample import samples
 
@@ -12,7 +13,9 @@ collect_ignore = (
     if is_in_history(RELEASE_0_2)
     else [
         "test_copied_parts.py",
+        "test_ordinary_life.py",
         "test_targets.py",
+        "test_troubles.py",
         "test_upgrade.py",
         "test_upgraded_space.py",
     ]
@@ -22,3 +25,8 @@ collect_ignore = (
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     for mark in metafunc.definition.iter_markers("promise"):
         metafunc.parametrize("sample", samples(*mark.args), ids=lambda sample: sample.name)
+
+
+@pytest.fixture(scope="session")
+def stage(tmp_path_factory):
+    return Stage(tmp_path_factory.mktemp("stage"))

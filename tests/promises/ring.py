@@ -13,8 +13,8 @@ from itertools import count
 from pathlib import Path
 from typing import Any, Self
 
-from anel.registry import DOORS
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from anel.registry import DOORS, INTERNODE_PORT
+from tests.process.kit.live_ring import OFFSETS, PATIENT_NODES, own_offset
 from tests.process.kit.up_process import REAL, WITH_US, UpProcess, environment, is_running
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
@@ -36,6 +36,7 @@ class Ring:
         options: Of `anel up`.
         sources: Of the release that runs it and its commands; by default, this one.
         has_roles: False for a release, or a folder of one, without roles: nobody logs in.
+        settles: False for a ring that may start with a node down.
         variables: Of its environment, beside patient timeouts.
 
     Attributes:
@@ -49,6 +50,7 @@ class Ring:
         *options: str,
         sources: Path | None = None,
         has_roles: bool = True,
+        settles: bool = True,
         **variables: str,
     ) -> None:
         self.data = data
@@ -61,11 +63,12 @@ class Ring:
             keys.write_bytes(base64.b64encode(os.urandom(32)))
             self._variables.setdefault("ANEL_ENCRYPTION_KEYS", str(keys))
         self._root = ROOT if has_roles else NO_LOGIN
+        self._settles = settles
         self._running = ExitStack()
 
     def __enter__(self) -> Self:
         is_new = not self.data.exists()
-        offset = own_offset(len(self.members) + _SPARE_NODES)
+        offset = self._choose_offset()
         with ExitStack() as starting:
             self.up = UpProcess(
                 self.data, *self._options, "--port-offset", offset, variables=self._variables
@@ -73,9 +76,18 @@ class Ring:
             starting.enter_context(self.up)
             if is_new and self._root is ROOT:
                 self.add_role(ROOT, "--superuser")
-            self.settle()
+            if self._settles:
+                self.settle()
             self._running = starting.pop_all()
         return self
+
+    def _choose_offset(self) -> str:
+        """Return a free port offset, but for a twin none that its parent has had."""
+        file = self.data / "ring.json"
+        parent = json.loads(file.read_text()).get("parent", {}) if file.exists() else {}
+        hundreds = {(port - INTERNODE_PORT) // 100 for port in parent.get("ports", ())}
+        offsets = (own_offset(len(self.members) + _SPARE_NODES) for _ in OFFSETS)
+        return next(each for each in offsets if int(each) // 100 not in hundreds)
 
     def __exit__(self, *outcome: Any) -> None:
         self._running.__exit__(*outcome)
@@ -104,7 +116,7 @@ class Ring:
         wait_until(lambda: self._run(*command).returncode == 0)
 
     def _facts(self, node: int) -> dict[str, Any]:
-        return next(facts for facts in self.up.ring()["nodes"] if facts["node"] == node)
+        return {facts["node"]: facts for facts in self.up.ring()["nodes"]}[node]
 
     def clients(self, node: int | None = None, login: Login | None = None) -> Clients:
         """Return the clients of a node and a role; by default, of the first node and of root."""
@@ -114,10 +126,10 @@ class Ring:
         return Clients(ports, login or self._root, self.anel, needs_login=needs_login)
 
     def status(self, node: int) -> dict[str, Any]:
-        """Return a node's view of the ring; an empty one while it does not answer."""
+        """Return a node's view of the ring; an empty one if it does not answer or has left."""
         try:
             return json.loads(self.clients(node).http("GET", "/status").body)
-        except (OSError, HTTPException, HttpError):
+        except (OSError, HTTPException, HttpError, KeyError):
             return {"nodes": []}
 
     def metric(self, node: int, name: str) -> float:

@@ -1,0 +1,98 @@
+"""Prepares each kind of ring once, and lets every life begin on a copy of it."""
+
+import os
+import shutil
+from contextlib import contextmanager
+from copy import deepcopy
+from functools import cached_property
+from typing import NamedTuple
+
+from tests.process.kit.up_process import ROOT
+from tests.promises.life.events import pass_node
+from tests.promises.life.life import Life, Memory
+from tests.promises.life.things import CHANGING, FEW
+from tests.promises.old_release import RELEASE_0_8, sources
+from tests.promises.sample import samples
+
+
+class Start(NamedTuple):
+    """A kind of prepared ring.
+
+    Attributes:
+        is_previous: The previous release has made it and its backup, and runs its nodes.
+        has_all: It holds all samples, and has no backup. Otherwise it holds the few.
+        has_passed: Its last node is down and has been passed, which takes a minute.
+    """
+
+    nodes: int
+    is_previous: bool = False
+    has_all: bool = False
+    has_passed: bool = False
+
+
+class Stage:
+    """All lives play in one folder, in turn, because a ring remembers the path of its target."""
+
+    def __init__(self, folder):
+        self._folder, self._place = folder, folder / "life"
+        self._prepared = {}
+        commit = os.environ.get("ANEL_COMMIT")
+        self.sources = sources(folder, commit) if commit else ROOT / "src"
+
+    @cached_property
+    def previous(self):
+        return sources(self._folder / "previous", RELEASE_0_8)
+
+    @contextmanager
+    def life(self, start, remains, **variables):
+        """Yield a running life. If it fails, its folder is moved into `remains`."""
+        try:
+            if start not in self._prepared:
+                self._prepare(start)
+            copy, memory = self._prepared[start]
+            shutil.copytree(copy, self._place, ignore=shutil.ignore_patterns("*.sock"))
+            with self._life(start, deepcopy(memory), self.sources) as life:
+                life.variables |= variables
+                life.start("data")
+                yield life
+            life.check_logs()
+        except BaseException:
+            self._place.rename(remains / "life")
+            raise
+        shutil.rmtree(self._place)
+
+    def _life(self, start, memory, release):
+        chosen = samples() if start.has_all else FEW
+        return Life(self._place, chosen, memory, release, has_all=start.has_all)
+
+    def _prepare(self, start):
+        self._place.mkdir()
+        with self._life(
+            start, Memory(), self.previous if start.is_previous else self.sources
+        ) as life:
+            life.start("data", start.nodes)
+            if start.nodes == 1:  # The samples would ask for three replicas.
+                life.succeed("keyspace", "create", "promises", "--replication", 1)
+            life.ring.write(life.samples)
+            if not start.has_all:
+                _age(life)
+            if start.has_passed:
+                pass_node(life)
+                life.change(CHANGING)
+                life.set_machine(life.nodes[-1], IS_OFF="1")
+            for node in life.nodes if start.is_previous else ():
+                life.set_machine(node, PYTHONPATH=str(self.previous))
+        copy = self._place.rename(self._folder / f"prepared{len(self._prepared)}")
+        self._prepared[start] = copy, life.memory
+
+
+def _age(life):
+    """Take an image of node 0, change everything, take the sound backup, and change some more."""
+    life.memory.image = life.ring.read(FEW)
+    life.stop()
+    shutil.copytree(life.store(0).parent, life.folder / "image")
+    life.start()
+    life.change(FEW)
+    life.remember(life.succeed("backup", "--target", life.target, "--json"))
+    life.memory.untouched = {sample.name for sample in FEW}
+    life.change(CHANGING)

@@ -1,0 +1,41 @@
+"""Without a loss, a prune keeps no more backups than it is asked to."""
+
+from functools import partial
+
+import pytest
+
+from tests.promises.life.events import (
+    come_back,
+    heal,
+    join,
+    kill,
+    leave,
+    refill,
+    restart,
+    upgrade_node,
+)
+from tests.promises.life.operating import back_up
+from tests.promises.life.stage import Start
+from tests.promises.life.things import CHANGING
+
+UPGRADES = [partial(upgrade_node, node=node) for node in range(3)]
+LIVES = {
+    "one": (Start(1, is_previous=True), [restart, kill, UPGRADES[0], restart, kill]),
+    "three": (
+        Start(3, is_previous=True),
+        [kill, *UPGRADES, restart, kill, join, leave, refill],
+    ),
+    "four": (Start(3), [join, heal, come_back]),
+}
+
+
+@pytest.mark.parametrize("name", LIVES)
+def test_a_backup_after_each_event_ends_with_as_many_as_were_asked_for(stage, tmp_path, name):
+    start, events = LIVES[name]
+    with stage.life(start, tmp_path) as life:
+        for event in events:
+            life.change(CHANGING)
+            event(life)
+            back_up(life, "--keep", 2)
+        assert life.kept() == list(life.memory.backups)[-2:]
+        assert life.check() == life.memory.expected
