@@ -82,10 +82,12 @@ def test_a_command_that_is_killed_leaves_nothing(scratch, end):
 @pytest.mark.only_if(sys.platform != "win32", reason="Windows locks no folder")
 def test_only_the_folders_of_commands_that_have_ended_are_removed(scratch, monkeypatch):
     monkeypatch.setattr("anel.backup.targets.scratch._UNLOCKED_S_MIN", -1)
-    abandoned, kept = scratch / "anel-restore-abcd_123", scratch / "anel-restore-0-name"
+    with fetch(scratch) as ended:
+        abandoned = ended.folder
+    kept, users_own = scratch / "anel-restore-0-name", scratch / "anel-restore-20261231"
     with fetch(scratch) as running:
-        for folder in (abandoned, kept):
+        for folder in (abandoned, kept, users_own):
             folder.mkdir(0o700)
         with fetch(scratch):
-            assert (running.folder.exists(), kept.exists()) == (True, True)
+            assert all(each.exists() for each in (running.folder, kept, users_own))
             assert not abandoned.exists()

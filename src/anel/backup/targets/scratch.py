@@ -1,7 +1,6 @@
 """A private folder for a fetched backup, which is deleted even if the command is killed."""
 
 import os
-import re
 import shutil
 import sys
 import tempfile
@@ -21,8 +20,9 @@ signal.signal(signal.SIGTERM, signal.SIG_IGN)
 sys.stdin.read()
 shutil.rmtree(sys.argv[1], ignore_errors=True)
 """
-_SCRATCH_NAME = re.compile(r"anel-restore-\w{8}")
-_UNLOCKED_S_MIN = 86_400  # A running command of release 0.8 holds no lock.
+# The suffix tells these folders from a user's own, and from those that release 0.8 uses unlocked.
+_PREFIX, _SUFFIX = "anel-restore-", ".scratch"
+_UNLOCKED_S_MIN = 86_400  # A folder is locked only after it has been created.
 
 
 @contextmanager
@@ -34,7 +34,7 @@ def scratch_folder(kept: Path | None = None) -> Iterator[Path]:
     """
     try:
         _remove_abandoned()
-        folder = Path(tempfile.mkdtemp(prefix="anel-restore-"))
+        folder = Path(tempfile.mkdtemp(prefix=_PREFIX, suffix=_SUFFIX))
     except OSError as error:
         raise CommandFailed(f"no folder can be created in TMPDIR: {error.strerror}") from error
     janitor = [sys.executable, "-I", "-S", "-c", _JANITOR, str(folder)]
@@ -54,9 +54,9 @@ def scratch_folder(kept: Path | None = None) -> Iterator[Path]:
 
 def _remove_abandoned() -> None:
     """Remove the scratch folders that were left when their machine or container stopped."""
-    for folder in Path(tempfile.gettempdir()).glob("anel-restore-*"):
+    for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*{_SUFFIX}"):
         with suppress(OSError):  # It is in use, or another command has removed it.
-            is_own = _SCRATCH_NAME.fullmatch(folder.name) and is_private_folder(folder)
+            is_own = is_private_folder(folder)
             if is_own and time.time() - folder.stat().st_ctime > _UNLOCKED_S_MIN:
                 with _locked(folder):
                     shutil.rmtree(folder)
