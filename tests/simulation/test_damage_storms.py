@@ -9,6 +9,7 @@ from anel.node.lost_parts import LostParts
 from anel.repair import refill
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
+from anel.runtime.leaving import departure_of
 from anel.storage.parts.part_files import PartFiles
 from tests.simulation.damage_storm import MANY, Change, Damage, DamageStorm, Plan
 from tests.simulation.seeds import seeds
@@ -135,3 +136,15 @@ def test_files_that_were_kept_beside_the_previous_release_go_after_the_upgrade(m
     readings = readings_in(storm, monkeypatch)
     assert (readings["mixed"], readings["upgraded"] > 0, storm.complaints) == (0, True, [])
     assert sum(each.store.parts.count for each in storm.ring.machines) == storm.plan.parts
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+def test_a_leaver_advises_deleting_its_folder_only_if_it_has_kept_no_parts(is_mixed):
+    storm, texts = DamageStorm(0, Plan(is_mixed=is_mixed)), []
+    storm.ring.preparations.append(
+        lambda it: it.ring.when_left.append(lambda: texts.append(departure_of(it, "here").text))
+    )
+    assert storm.run() == []
+    assert [("keep here" in it, "delete here" in it) for it in texts] == [
+        (is_mixed, not is_mixed)
+    ]

@@ -101,4 +101,10 @@ def departure_of(node: Node, data: str) -> Departure:
         return Departure(
             f"node {name} was removed from its ring, or replaced by another node{again}", False
         )
+    if node.leftovers.keeps_parts or node.store.parts.lost:
+        return Departure(
+            f"node {name} has left its ring, but may have the last sound copies of some part "
+            f"files: keep {data} until you have a whole backup",
+            True,
+        )
     return Departure(f"node {name} has transferred its data and left its ring{again}", True)
