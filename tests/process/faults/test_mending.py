@@ -17,7 +17,14 @@ from tests.kit.kafka import checked, records_in
 from tests.kit.s3 import BUCKET as S3_BUCKET
 from tests.kit.s3 import VARIABLES, s3_server
 from tests.kit.targets import KEY
-from tests.process.faults.test_damaged_parts import BUCKET, body, download, file_of, upload
+from tests.process.faults.test_damaged_parts import (
+    BUCKET,
+    body,
+    download,
+    file_of,
+    flip,
+    upload,
+)
 from tests.process.kit.evidence import tell
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
@@ -228,3 +235,13 @@ def test_a_backup_holds_no_unnoticed_damage(tmp_path, suffix):
             tell(back_up(ring, target, code=1))  # The node may find the damage first.
             wait_until(lambda: ring._run("status").returncode)
         run("restore", target, "--check", "--contact", "127.0.0.1:1")
+
+
+def test_replace_deletes_nothing_if_a_local_backup_shares_the_damage_of_its_ring(tmp_path):
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring, ring.clients() as clients:
+        s3 = upload(clients, ["damaged", "sound"])
+        run("backup", "--data", ring.data, "--to", tmp_path / "local")
+        flip(ring, 0, "damaged")
+        refusal = run("restore", tmp_path / "local", "--data", ring.data, "--replace", code=1)
+        assert "nothing was restored" in refusal
+        assert download(s3, "sound") == body("sound")
