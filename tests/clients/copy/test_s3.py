@@ -214,6 +214,33 @@ def test_a_targets_block_stays_and_public_objects_arrive_as_private_ones(source,
     assert list(block.values()) == 4 * [True]
 
 
+def test_acls_that_the_sources_ownership_turns_off_are_not_revived(source, target):
+    source.put_object_acl(**NOTE, ACL="public-read")
+    source.put_bucket_acl(Bucket="paused", ACL="public-read")
+    for bucket in ("plain", "paused"):
+        target.create_bucket(Bucket=bucket)
+        s3_data.set_ownership(source, bucket, "BucketOwnerEnforced")
+        s3_data.set_ownership(target, bucket, "ObjectWriter")
+        copy(url(source, bucket), url(target), exits=1)
+    assert len(target.get_object_acl(**NOTE)["Grants"]) == 1
+    assert len(target.get_bucket_acl(Bucket="paused")["Grants"]) == 1
+
+
+@pytest.mark.parametrize("means", ["policy", "bucket's ACL", "object's ACL"])
+def test_a_default_of_aws_counts_where_it_keeps_something_private(source, target, means):
+    if means != "policy":
+        source.delete_bucket_policy(Bucket="plain")
+    if means == "bucket's ACL":
+        source.put_bucket_acl(Bucket="plain", ACL="public-read")
+    if means == "object's ACL":
+        source.put_object_acl(**NOTE, ACL="public-read")
+    copy(url(source, "plain"), url(target))
+    s3_data.give_defaults_of_aws(source, "plain")
+    for one, other in ((source, target), (target, source)):
+        found = findings(copy(url(one, "plain"), url(other), "--compare-only", exits=1))
+        assert found[0].startswith("bucket plain, public access block")
+
+
 @pytest.mark.parametrize("refused", ["GetBucketVersioning", "ListObjectVersions"])
 def test_only_a_passing_error_of_a_bucket_ends_the_copy(source, target, monkeypatch, refused):
     def refuse(_, operation, parameters):

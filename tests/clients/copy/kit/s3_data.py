@@ -122,7 +122,11 @@ def block(s3, bucket, *names):
 def give_defaults_of_aws(s3, bucket):
     of_acls = "BlockPublicAcls", "IgnorePublicAcls"
     block(s3, bucket, *of_acls, "BlockPublicPolicy", "RestrictPublicBuckets")
-    owner = {"ObjectOwnership": "BucketOwnerEnforced"}
+    set_ownership(s3, bucket, "BucketOwnerEnforced")
+
+
+def set_ownership(s3, bucket, ownership):
+    owner = {"ObjectOwnership": ownership}
     s3.put_bucket_ownership_controls(Bucket=bucket, OwnershipControls={"Rules": [owner]})
 
 
