@@ -296,6 +296,8 @@ def test_restart_gives_each_node_a_new_process_and_starts_stopped_ones_first(
             "node 0 serves",
         ]
         assert up.pid(0) not in (0, first)
+        assert anel("pause", "1", "--data", str(data)).returncode == 0
+        assert anel("restart", "--data", str(data)).stdout.startswith("node 1 serves")
         assert "there is no node 5" in anel("restart", "5", "--data", str(data)).stderr
 
 

@@ -34,9 +34,11 @@ def restart(*, node: tuple[int, ...], data: str) -> None:
     from anel.supervisors.data_folder import DataFolder
 
     folder = DataFolder(data)
-    pids = {each["node"]: each.get("pid") for each in folder.running()["nodes"]}
-    # Those that are stopped come first, so that no further node is down beside them.
-    for number in sorted(node or pids, key=lambda number: bool(pids.get(number))):
+    nodes = folder.running()["nodes"]
+    pids = {each["node"]: each.get("pid") for each in nodes}
+    serving = {each["node"] for each in nodes if each.get("pid") and not each.get("paused")}
+    # Those that are stopped or paused come first, so that no further node is down beside them.
+    for number in sorted(node or pids, key=lambda number: number in serving):
         if pids.get(number):
             tell(folder, {"do": "drain", "node": number})
         click.echo(tell(folder, {"do": "start", "node": number}))
