@@ -4,6 +4,7 @@ import asyncio
 import logging
 import os
 from collections.abc import Callable, Coroutine
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TextIO
 
@@ -135,7 +136,9 @@ class InProcess:
     def _write(self, node: int, line: str) -> None:
         if node not in self._logs:
             self._logs[node] = (self._folder(node) / "anel.log").open("a", encoding="utf-8")
-        self._logs[node].write(line + "\n")
+        # The line begins with the local time of day, but `anel logs` merges by the time in UTC.
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%f}"[:-3]
+        self._logs[node].write(f"{now}Z {line.partition(' ')[2]}\n")
         self._logs[node].flush()
 
 

@@ -110,6 +110,7 @@ def test_in_one_process_nodes_are_killed_and_started_likewise(data: Path) -> Non
         up.process.send_signal(signal.SIGINT)
         assert up.process.wait(60) == 0
     assert "node starting" in (data / "node2" / "anel.log").read_text()
+    assert anel("logs", "-n", "1", *where).stdout.count("Z ") == 1
 
 
 def test_nodes_may_have_addresses_of_their_own_for_one_run(data: Path) -> None:
