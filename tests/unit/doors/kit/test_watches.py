@@ -9,6 +9,8 @@ from tests.unit.doors.resp.fake_node import FakeConnection
 def test_a_room_that_was_left_rings_no_more() -> None:
     client = FakeConnection()
     assert isinstance(client.door.watches, Watches)
+    client.node.settle()
+    client.node.timers.clear()  # Those of the door's start.
     client.send(b"BLPOP k 0")
     client.session.closed()
     for _ in range(2):

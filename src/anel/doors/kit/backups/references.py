@@ -13,7 +13,7 @@ from typing import NamedTuple
 from anel.doors.kit.backups.objects import Reader, Row, Wanted
 from anel.registry import DOORS, load
 
-_NUMBER = re.compile("[0-9]+")
+_NUMBER = re.compile("[0-9]++")
 
 
 class Reference(NamedTuple):

@@ -126,7 +126,7 @@ def test_many_versions_cost_a_read_and_a_listing_nothing(site, monkeypatch):
         count(rows, raw)
 
     first = bucket.put("folder/hot")
-    for more in (2, 100):
+    for more in (5, 100):  # A listing reads a few rows of a folder before it seeks.
         for _ in range(more):
             bucket.put("folder/hot")
         with monkeypatch.context() as patch:
