@@ -37,7 +37,7 @@ def main() -> None:
         show("phone", phone.cart("ana").items, ["book"])
         show("laptop", laptop.cart("ana").items, ["book", "ink", "pen"])
 
-        say("The network heals. Version vectors show that neither write saw the other.")
+        say("The network heals. Neither write saw the other, so the ring keeps both versions.")
         ring.heal()
         carts, deadline_s = clients[1].bucket("carts"), time.monotonic() + PATIENCE_S
         while len(values := carts.get("ana").values) < 2 and time.monotonic() < deadline_s:
@@ -50,7 +50,7 @@ def main() -> None:
         say("The shop takes their union. No addition is lost, but the removed pen is back.")
         show("laptop", laptop.cart("ana").items, ["book", "ink", "pen"])
         expect(len(carts.get("ana").values), 1)
-    say("That is the Dynamo paper's trade. To play it in a browser: make example NAME=cart")
+    say("That is the Dynamo paper's trade-off. To play it in a browser: make example NAME=cart")
 
 
 if __name__ == "__main__":

@@ -7,14 +7,20 @@ from examples.running import expect, ring, say
 POSITIONS = "1,4,9,11,14,18,20,21,28"
 # The story, the key, the node that is asked, and the positions that the lookup must pass.
 LOOKUPS = (
-    ("As in the figure, position 1 looks for key 26.", 26, 0, [1, 18, 20, 21, 28]),
-    ("As in the figure, position 28 looks for key 12.", 12, 8, [28, 4, 9, 11, 14]),
-    ("The chapter's exercise: position 21 looks for key 31, past zero.", 31, 7, [21, 28, 1]),
+    ("As in the figure, position 1 (node 0) looks for key 26.", 26, 0, [1, 18, 20, 21, 28]),
+    ("As in the figure, position 28 (node 8) looks for key 12.", 12, 8, [28, 4, 9, 11, 14]),
+    (
+        "The chapter's exercise: position 21 (node 7) looks for key 31, past zero.",
+        31,
+        7,
+        [21, 28, 1],
+    ),
 )
 
 
 def main(options: list[str]) -> None:
     say(f"Nine nodes start at the positions {POSITIONS.replace(',', ', ')} of a circle of 32.")
+    say("Commands number them from 0 to 8, and name a position an identifier or a point.")
     circle = ("--bits", "5", "--node-ids", POSITIONS)
     with ring(*circle, "--in-process", "--protocols", "redis", *options) as nodes:
         say(

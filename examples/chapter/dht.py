@@ -13,7 +13,9 @@ def main(options: list[str]) -> None:
         expect(nodes.anel("put", "Eva", "1985").split()[-1], "1990")
         expect(nodes.anel("update", "Eva", "1991").split()[-1], "1990")
 
-        say("The key's hash is its place on the ring. The next three nodes keep its copies.")
+        say(
+            "The key's hash, or token, is its place on the ring. The next three nodes keep its copies."
+        )
         nodes.anel("lookup", "Eva")
         first = str(nodes.json("lookup", "Eva")["replicas"][0]["node"])
 

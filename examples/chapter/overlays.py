@@ -6,7 +6,8 @@ from examples.running import anel, say
 def main() -> None:
     say(
         "In an unstructured overlay, nodes link at random and any of them may hold an object. "
-        "A search floods the network, so it costs more messages than there are nodes."
+        "A search floods the network, so it costs more messages than there are nodes. Each row "
+        "is of a few searches; 'expanding rings' repeats the flood with one more hop each time."
     )
     anel("lab", "search-flood", "--quick")
     say(

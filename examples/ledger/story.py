@@ -67,7 +67,8 @@ async def play(nodes: dict[str, Node], tasks: asyncio.TaskGroup) -> None:
         return north.chain.tip.hash == south.chain.tip.hash
 
     say(
-        f"The north mines {MATURITY + 1} blocks, and gives Ana the first reward in two coins of 25. "
+        f"The north mines {MATURITY + 1} blocks, since a reward can be spent only {MATURITY} blocks later, and "
+        "gives Ana the first reward in two coins of 25. "
         "The south learns the chain by Bitcoin's protocol, and checks every block."
     )
     miner = Miner()
@@ -126,7 +127,9 @@ def main() -> None:
             for name in ("north", "south")
         }
         asyncio.run(run(nodes))
-    say("Every balance was right. A seller must wait for more blocks; this says for how many:")
+    say(
+        "Every balance was right. A seller must wait for more blocks. To see for how many, run:"
+    )
     print("    .venv/bin/ledger double-spend")
 
 

@@ -25,7 +25,7 @@ EVENTS = [
 
 
 def show(title: str, state: State) -> None:
-    orders = (f"{order} {state[order]['state']}" for order in sorted(state))
+    orders = (f"order {order} {state[order]['state']}" for order in sorted(state))
     print(f"{title:18}{', '.join(orders)}", flush=True)
 
 
@@ -43,19 +43,26 @@ def main(arguments: list[str] | None = None) -> None:
         with closing(OrderBook(servers)) as book:
             for second, order, kind, product in EVENTS:
                 if second == 70:
-                    print("Node 1 is killed after four events.")
+                    print("Node 1 is killed.")
                     kafka.ring.nodes[1].kill()
                 details = {"product": product} if product else {}
                 book.record(nine_ms + 1_000 * second, order, kind, **details)
+                print(
+                    f"    09:{second // 60:02}:{second % 60:02}  order {order} {kind} {product}".rstrip()
+                )
         kafka.heal()
         replayed = replay(servers)
         show("live state", book.state)
         show("replayed", replayed)
-        show("replayed to 09:01", replay(servers, until_ms=nine_ms + 60_000))
+        show("before 09:01", replay(servers, until_ms=nine_ms + 60_000))
         if replayed != book.state:
             sys.exit("the replay differs from the live state")
+        print("The replay equals the live state, and can stop at any time in the past.")
         if quix:
-            print("Orders in each minute, by Quix Streams:", flush=True)
+            print(
+                "A stream processor, Quix Streams, counts the orders of each minute from the same topic:",
+                flush=True,
+            )
             windows = str(Path(__file__).with_name("windows.py"))
             subprocess.run([quix, windows, servers, str(len(book.state))], check=True)
 

@@ -31,7 +31,7 @@ Receiver = Iterator[Callable[[], str]]  # While it runs, the function waits for 
 
 PLOT = (
     "Three orders are sent in four ways: by a direct request, SQS, Redis's publish/subscribe, and Kafka. The "
-    "receiver is down while order 2 is sent, and afterwards a newcomer takes its place."
+    "receiver is down while order 2 is sent, and returns for order 3. Later a new receiver joins."
 )
 EXPECTED = {
     "request": ("an error", "1 3", "nothing"),

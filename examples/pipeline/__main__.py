@@ -29,6 +29,9 @@ def show(shop: Shop, order: str, *actions: str) -> None:
 
 
 def main(options: list[str]) -> None:
+    print(
+        "Four Lambda functions accept, announce, bill and ship the orders in a DynamoDB table."
+    )
     with (
         ring("--functions", FUNCTIONS, *options) as nodes,
         exported(variables_for(f"http://{nodes.nodes[0]['aws']}")),
@@ -47,7 +50,9 @@ def main(options: list[str]) -> None:
             shop.actions("2"),
             {"charge": "75", "parcel": "book, lamp", "refund": "45", "gift": "pen"},
         )
-        say("Uploads to S3, DynamoDB's stream, SNS and SQS have called these functions:")
+        say(
+            "Each order was charged and shipped once. The table's stream has called announce, and queues have called bill and ship. In the logs, bill@0 ran on node 0."
+        )
         nodes.anel("functions")
         nodes.anel("functions", "logs")
 

@@ -70,7 +70,7 @@ def ask(
 @contextmanager
 def running(name: str) -> Iterator[Services]:
     """Run the programs of a file."""
-    say(f"starting {name}")
+    say(f"starting the programs of {name}")
     with Services(read_plan(HERE / name)) as services:
         yield services
 
@@ -177,7 +177,7 @@ def patiently(step: Callable[[], T]) -> T:
 
 def move(services: Services, part: str, to: str) -> None:
     """Change one line of the plan, and wait until the part has moved."""
-    say(f"{part}: to the {to}")
+    say(f"moving the {part} to the {to}")
     plan = Path(os.environ["PLAN"])
     other = SERVICE if to == MONOLITH else MONOLITH
     plan.write_text(plan.read_text().replace(f'{part} = "{other}"', f'{part} = "{to}"'))

@@ -45,7 +45,9 @@ def main(arguments: list[str] | None = None) -> None:
     options, for_ring = parser.parse_known_args(arguments)
     content = os.urandom(SIZE_MIB * MIB)
 
-    say(f"Three nodes start, and store a file of {SIZE_MIB} MiB. Each of them is its tracker.")
+    say(
+        f"Three nodes start, and store a file of {SIZE_MIB} MiB. Each of them is its tracker, which tells peers of each other."
+    )
     with ring("--protocols", "redis", *for_ring) as nodes, ExitStack() as stack:
         folder = Path(nodes.data).parent
         file, torrent = folder / "film.bin", folder / "film.torrent"
@@ -75,7 +77,7 @@ def main(arguments: list[str] | None = None) -> None:
             print(f"    {name} has the whole file", flush=True)
 
         say(
-            "One seed offers the file, and four libtorrent peers join. The seed gives each of "
+            "One seed, which has the whole file, offers it, and four libtorrent peers join. The seed gives each of "
             "them different pieces, which they then trade among themselves."
         )
         seed = start(stack, ANEL, "seed", "--listen", "127.0.0.1:0", "--data", nodes.data)
@@ -86,15 +88,17 @@ def main(arguments: list[str] | None = None) -> None:
 
         say("The seed leaves. Eva joins late, and gets the file from the other peers alone.")
         seed.terminate()
-        print(f"    the seed has {line_of(seed)}", flush=True)
+        sent_bytes = {"Seed": int(line_of(seed).split()[1])}
         seed.wait()
         await_file("Eva", join("Eva"))
 
-        say(f"Five copies make {5 * SIZE_MIB} MiB. This is what the peers have sent of them:")
         for name, peer in peers.items():
             assert peer.stdin is not None
             peer.stdin.close()
-            print(f"    {name:6}{int(line_of(peer)) / MIB:5.1f} MiB", flush=True)
+            sent_bytes[name] = int(line_of(peer))
+        say(f"Five copies make {5 * SIZE_MIB} MiB. This is who has sent them:")
+        for name, size in sent_bytes.items():
+            print(f"    {name:6}{size / MIB:5.1f} MiB", flush=True)
     say(
         "Every copy equals the file. The ring and the peers have stopped; their data is deleted."
     )

@@ -51,7 +51,7 @@ def _when(in_s: int, *, is_wanted: bool) -> str:
     if is_wanted:
         return f"in {duration_text(in_s)}" if in_s > 1 else "now"
     return "if space is needed" + (
-        f", but not within {duration_text(in_s)}" if in_s > 1 else ""
+        f", and in {duration_text(in_s)} at the earliest" if in_s > 1 else ""
     )
 
 

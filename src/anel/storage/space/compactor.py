@@ -152,7 +152,7 @@ class Compactor(JobRecord):
         if self.blobs.has_left_files:
             return "their files lack the room to be rewritten, or local backups or twins share them"
         return (
-            "they share files with live data, which are rewritten once more has been deleted; "
+            "they share files with live data, which are rewritten after further deletions; "
             "`anel reclaim` does that now"
         )
 
