@@ -159,12 +159,24 @@ def test_a_target_that_fills_up_keeps_its_strings_and_is_told_what_it_loses(sour
         new.rpush("list", bytes(900_000))
         old.mset(dict.fromkeys([*names, "list"], "old"))
         used = int(re.search(rb"used_memory:(\d+)", old.info("memory"))[1])
-        old.config_set("maxmemory", used + 200_000)
+        old.config_set("maxmemory", used + 500_000)
         output = io.StringIO()
         with redirect_stdout(output), pytest.raises(CommandFailed, match="maxmemory"):
             copy_command.main([f"{source}/1", target, "--replace"], standalone_mode=False)
         assert None not in old.mget(names)
         assert "database 1, key 'list': the target's value" in output.getvalue()
+
+
+@pytest.mark.parametrize("rights", ["-unlink", "-unlink (+unlink ~anel-copy:*)"])
+def test_a_key_that_cannot_be_deleted_stays_as_it_was(source, target, rights):
+    send(source, "SELECT 1; RPUSH queue new; SADD team new")
+    send(target, f"SELECT 1; RPUSH queue old; SADD team old; ACL SETUSER default {rights}")
+    before = snapshot(target)
+    output = copy(f"{source}/1", target, "--replace", exits=1)
+    assert "permissions" in findings(output, "not copied")[0]
+    send(target, "ACL SETUSER default +unlink; FUNCTION FLUSH")
+    assert snapshot(target) == before
+    assert not findings(copy(f"{source}/1", target, exits=1), "removing")
 
 
 def test_a_server_that_ignores_select_has_one_database(source, target):

@@ -198,6 +198,15 @@ class RedisCopy:
                 except ResponseError as error:
                     errors[name] = error
 
+        def send(named: list[tuple[bytes, Command]]) -> None:
+            replies = target.pipeline([command for _, command in named])
+            for (name, command), reply in zip(named, replies, strict=True):
+                if isinstance(reply, ResponseError):
+                    errors.setdefault(name, reply)
+                    if command[0] == b"UNLINK":
+                        begun.remove(name)
+
+        self._delete([UNFINISHED])  # A target that refuses this could never end the batch.
         target.call(b"SET", UNFINISHED, msgspec.msgpack.encode([key.name for key in keys]))
         if self._is_source_unfinished():  # Two nodes of one ring, under running writers.
             self._end_batch([])
@@ -207,9 +216,9 @@ class RedisCopy:
             for name in filter(replaced.__contains__, names):
                 replaced.remove(name)
                 self._report.removing(_subject(number, name), "the target's value")
-            for name, reply in zip(names, target.pipeline(commands), strict=True):
-                if isinstance(reply, ResponseError):
-                    errors.setdefault(name, reply)
+            # The deletions go first, or a new value would be added to an old one that stayed.
+            send([(name, each) for name, each in batch if each[0] == b"UNLINK"])
+            send([(n, each) for n, each in batch if each[0] != b"UNLINK" and n not in errors])
             self._report.advance(size_bytes=sum(map(len, chain.from_iterable(commands))))
         self._end_batch([name for name in errors if name in begun])
         return errors
