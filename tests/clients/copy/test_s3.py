@@ -1,5 +1,6 @@
 """Under test: `anel copy` from a lone node's buckets to the default ring's."""
 
+import json
 from contextlib import closing, contextmanager
 from random import Random
 
@@ -239,6 +240,49 @@ def test_a_default_of_aws_counts_where_it_keeps_something_private(source, target
     for one, other in ((source, target), (target, source)):
         found = findings(copy(url(one, "plain"), url(other), "--compare-only", exits=1))
         assert found[0].startswith("bucket plain, public access block")
+
+
+@pytest.mark.parametrize("withheld", ["", "GetBucketPolicy", "GetBucketAcl"])
+def test_what_the_source_blocks_stays_out_of_a_bucket_that_may_be_public(
+    source, target, monkeypatch, withheld
+):
+    def refuse(client, operation, _):
+        if (url(client), operation) == (url(target), withheld):
+            facts = {"HTTPStatusCode": 403, "HTTPHeaders": {}}
+            error = {"Error": {"Code": "AccessDenied"}, "ResponseMetadata": facts}
+            raise ClientError(error, operation)
+
+    s3_data.give_defaults_of_aws(source, "plain")
+    target.create_bucket(Bucket="plain")
+    if withheld == "GetBucketPolicy":
+        target.put_bucket_policy(
+            Bucket="plain", Policy=source.get_bucket_policy(Bucket="plain")["Policy"]
+        )
+    else:
+        target.put_bucket_acl(Bucket="plain", ACL="public-read")
+    s3_data.block(target, "plain", "BlockPublicPolicy")
+    s3_data.set_ownership(target, "plain", "ObjectWriter")
+    answering(monkeypatch, refuse)
+    output = copy(url(source, "plain"), url(target), exits=1)
+    assert not list(entries(target, "plain"))
+    assert "publish what the source blocks" in output
+    s3_data.give_defaults_of_aws(target, "plain")
+    copy(url(source, "plain"), url(target), exits=1)
+    assert target.get_object(**NOTE)["Body"].read() == b"lamp"
+
+
+def test_acls_that_the_sources_policy_may_override_are_not_copied(source, target, monkeypatch):
+    def as_aws(client, operation, _):
+        denial = s3_data.STATEMENT | {"Effect": "Deny", "Resource": "arn:aws:s3:::plain/*"}
+        policy = {"Policy": json.dumps({"Statement": [denial]}), "ResponseMetadata": {}}
+        return (url(client), operation) == (url(source), "GetBucketPolicy") and policy
+
+    source.put_object_acl(**NOTE, ACL="public-read")
+    answering(monkeypatch, as_aws)
+    monkeypatch.setattr(s3_objects.Bucket, "is_anel", lambda it: url(it.client) == url(target))
+    output = copy(url(source, "plain"), url(target), exits=1)
+    assert len(target.get_object_acl(**NOTE)["Grants"]) == 1
+    assert "the object differs in its ACL" in output
 
 
 @pytest.mark.parametrize("refused", ["GetBucketVersioning", "ListObjectVersions"])
