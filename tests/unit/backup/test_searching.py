@@ -5,7 +5,7 @@ from anel.backup.targets.repository import Repository
 from anel.backup.targets.searching import needed_for_restores
 from anel.backup.targets.target import FolderTarget
 from anel.backup.unfinished import Omitted, Unfinished
-from tests.kit.targets import add
+from tests.kit.targets import add, content
 
 
 def needed(root, *restores):
@@ -27,3 +27,23 @@ def test_a_backup_that_cannot_be_searched_is_kept(tmp_path, capsys):
     restore = Unfinished("id", "queue jobs", "elsewhere", [Omitted("queue", "jobs")])
     assert needed(tmp_path, None, None, restore) >= {"0", "1"}
     assert "the backup 0 cannot be searched" in capsys.readouterr().err
+
+
+def test_a_clock_that_has_jumped_back_hides_no_unfinished_restore(tmp_path):
+    restore = Unfinished("id", "everything", "elsewhere")
+    backups = [
+        Heading("8", "first", "one", number=1),
+        Heading("2", "second", "one", number=2),
+        Heading("3", "third", "one", [restore], number=3),
+    ]
+    needed = needed_for_restores(Repository(FolderTarget(tmp_path)), backups)
+    assert needed == {"elsewhere", "second"}
+
+
+def test_a_restore_takes_the_last_backup_even_if_a_clock_has_jumped_back(tmp_path):
+    target = FolderTarget(tmp_path)
+    add(target, "8", b"first", number=1)
+    add(target, "2", b"second", number=2)
+    assert content(tmp_path) == b"second"
+    add(target, "9", b"of release 0.8")
+    assert content(tmp_path) == b"of release 0.8"

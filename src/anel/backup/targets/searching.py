@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from anel.backup.reading.selection import Selection, holds, selection_of
 from anel.backup.targets.entries import Heading
 from anel.backup.targets.fetching import opened
+from anel.backup.targets.histories import in_order, newest_of
 from anel.backup.targets.progress import tell
 from anel.backup.targets.repository import Repository
 from anel.errors import AnelError
@@ -31,9 +32,9 @@ def needed_for_restores(repository: Repository, backups: Sequence[Heading]) -> s
     with each object that the newest omits. One that cannot be read might be that, and is kept too.
     """
     needed: set[str] = set()
-    for newest in {each.ring_id: each for each in sorted(backups)}.values():
-        own = [each for each in sorted(backups) if each.ring_id == newest.ring_id]
-        for restore in newest.unfinished:
+    for ring_id in dict.fromkeys(each.ring_id for each in backups):
+        own = in_order(each for each in backups if each.ring_id == ring_id)
+        for restore in (it for newest in newest_of(own) for it in newest.unfinished):
             before = [
                 each.name for each in own if restore.id not in (it.id for it in each.unfinished)
             ]
@@ -50,7 +51,7 @@ def _search(
 ) -> Iterator[tuple[str, list[Selection] | None]]:
     """Yield the backups that are the newest to hold some selections; None for an unreadable one."""
     missing = list(selections)
-    for heading in sorted(backups, reverse=True):
+    for heading in reversed(in_order(backups)):
         if not missing:
             return
         try:
