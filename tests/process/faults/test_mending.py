@@ -3,16 +3,19 @@
 import json
 from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from functools import partial
 from random import Random
 
 import pytest
 
+from anel.backup.targets.donors import Donors
 from anel.backup.targets.repository import open_repository
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.backup.sending import send
 from anel.cli.options import ring_at
+from anel.data import row
+from anel.doors.kit.backups.rows import partition_prefix
 from tests.kit.kafka import checked, records_in
 from tests.kit.s3 import BUCKET as S3_BUCKET
 from tests.kit.s3 import VARIABLES, s3_server
@@ -245,3 +248,28 @@ def test_replace_deletes_nothing_if_a_local_backup_shares_the_damage_of_its_ring
         refusal = run("restore", tmp_path / "local", "--data", ring.data, "--replace", code=1)
         assert "nothing was restored" in refusal
         assert download(s3, "sound") == body("sound")
+
+
+def test_restored_parts_are_mended_but_none_whose_list_is_lost_too(tmp_path):
+    target, unlisted = tmp_path / "target", "s3://photos/unlisted"
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring:
+        with ring.clients() as clients:
+            upload(clients, ["saved", "unlisted"])
+            wire(clients).create("events", segment_bytes=800)
+            wire(clients).append("events", body("record"))
+            wait_until(lambda: file_of(ring, 0, "record"))
+        back_up(ring, target)
+    with Ring(tmp_path / "new", 1, has_roles=False) as ring:
+        run("restore", target, "--data", ring.data)
+        lose(ring, "saved", "unlisted", "record")
+        repository = open_repository(str(target), None, None)
+        lacking = Donors(repository).lacking_in(repository.entry(back_up(ring, target)["name"]))
+        (origin,) = (each.origin for each in lacking if each.user == unlisted)
+        with closing(RestoreLink(ring_at(str(ring.data), None)[0].own_addresses())) as link:
+            key = partition_prefix(origin.key) + origin.suffix
+            link.put(origin.table, [(key, row.encode([row.row_deletion(1, 1)]))], is_new=True)
+        assert back_up(ring, target, "--mend", code=3)["not_mended"] == [unlisted]
+        with ring.clients() as clients:
+            assert download(client(clients, "s3"), "saved") == body("saved")
+            fetched = checked(wire(clients).fetch("events", 0))["records"]
+            assert records_in(fetched)[0].value == body("record")

@@ -51,6 +51,12 @@ def lacking_large_parts(backup: BackupSet) -> list[Reference]:
     return found
 
 
+def with_origins(backup: BackupSet, references: Sequence[Reference]) -> list[Reference]:
+    """Leave out the references whose `origin` is lost too, which a mend would take for deleted."""
+    reader = Reader(backup, 0, 0)
+    return [each for each in references if reader.row(*each.origin[:3])]
+
+
 def supplied(
     backup: BackupSet, wanted: Sequence[Reference]
 ) -> Iterator[tuple[Reference, bytes]]:
