@@ -14,7 +14,7 @@ from anel.doors.kit.backups.objects import Row
 from anel.doors.kit.backups.references import Reference
 from anel.doors.kit.object_rows import object_row
 from anel.doors.kit.objects.references import OBJECT_PARTS
-from anel.files.rows import ONLY_ROW, written
+from anel.files.rows import ONLY_ROW, cells_of, written
 
 STAMP, ORIGIN = 77, Row("origins", b"key", b"suffix")
 LOGGED = Part(0, 0, 1, 1, 0, 0, [], 0, PartName(3, STAMP))
@@ -41,3 +41,10 @@ def test_a_part_is_written_as_of_its_reference_and_read_back(place, origin):
     assert (is_mended, row.stamp_of(raw)) == (True, STAMP)
     assert mended(place, b"") == (True, b"")
     assert mended(place, origin, takes_writes=False) == (False, b"")
+
+
+def test_a_part_of_a_restored_log_is_newer_than_its_deletion_before_the_restore():
+    place, origin = KINDS["log"]
+    deletion = row.encode([row.row_deletion(STAMP + 1, STAMP + 1)])
+    _, raw = mended(place, row.restamp(origin, STAMP + 2))
+    assert cells_of(row.merge(deletion, raw), 0) == {b"data": b"x"}

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from anel.data import row
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part
@@ -50,7 +51,8 @@ def _stamp(reference: Reference, origin: bytes) -> int | None:
     part = object_in(origin, Part, 0)
     if part is None or place_of(reference.origin.key, part.name) != reference.part[1:3]:
         return None
-    return part.name.timestamp
+    # After a restore, the part's earlier deletion may be newer than its name.
+    return max(part.name.timestamp, row.stamp_of(origin))
 
 
 LOG_PART_TABLE = PartTable(_PARTS, _references, _stamp, _places)
