@@ -80,6 +80,31 @@ def test_the_only_copy_is_kept_and_its_other_rows_are_served(nodes):
     assert machine.generation == generation
 
 
+def keeps_running(town):
+    machine = town.ring.machines[0]
+    generation = machine.generation
+    town.world.run(70_000)
+    return machine.generation == generation
+
+
+@pytest.mark.parametrize("job", ["disk_space", "purging"])
+def test_a_lone_node_goes_on_when_the_removal_of_deleted_data_meets_a_bad_sector(job):
+    town = WholeRing(1, replication=1, rows=1)
+    node = town.node(0)
+    town.clients.write(town.ring.machines[0], town.keys[0], delete=True)
+    town.world.run(1_000)
+    node.store.break_sector(key_in(town))
+    node.store.free_bytes = lambda: 1 << 40
+    if job == "disk_space":
+        node.disk_space.start()
+    else:
+        node.purging.calm_us = 0
+        node.disk_space.reclaim()
+    assert keeps_running(town)
+    assert "keeps its store" in getattr(node, job).last_error
+    town.write(b"another")
+
+
 def test_both_stores_are_lost_if_nobody_asks_for_the_other_replicas(monkeypatch):
     monkeypatch.setattr(verdict, "can_be_refilled", lambda *_: True)
     town = WholeRing(rows=5)

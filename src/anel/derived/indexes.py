@@ -36,6 +36,7 @@ from anel.errors import CorruptData, DiskFailed, Overloaded, RequestRefused
 from anel.flow import Flow, pause
 from anel.limits import SLICE_NS_MAX
 from anel.registry import STATIC_DUE_ROWS, due_handler, index_class, load
+from anel.storage.integrity import triage
 from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer, Syncer
@@ -279,7 +280,9 @@ class Indexes:
                 while self.unbuilt and self._env.now_ns() < until_ns:
                     self._step(*next(iter(self.unbuilt.items())))
             except CorruptData:
-                return  # The node will be refilled, with its indexes.
+                if self._store.must_restart:
+                    return  # The next start goes on.
+                delay_ms = triage.RETRY_MS
             except (DiskFailed, Overloaded):
                 delay_ms = _RETRY_MS
             await pause(self._env, delay_ms)
@@ -288,7 +291,8 @@ class Indexes:
         """Index the next rows of a table."""
         table = name[len(STATE) :][:TABLE_SIZE]
         start = self._store.get_meta(name) or table
-        page = self._store.page(start, after(table), _RECORDS, _BYTES)
+        with self._store.triage.only_reading():
+            page = self._store.page(start, after(table), _RECORDS, _BYTES)
         added = [entry for record in page.records for entry in entries.of(*record)]
         cursor = page.records[-1][0] + b"\0" if page.more else _WHOLE
         self._store.put_entries(added, [(name, cursor)])

@@ -22,6 +22,7 @@ from anel.env import Callback, Env, NodeId
 from anel.errors import CorruptData
 from anel.limits import SIZE_LIMIT_NEAR, SIZE_LIMIT_SLACK
 from anel.printable import bytes_text
+from anel.storage.integrity.triage import RETRY_MS
 from anel.storage.store import Record, Store
 
 _PAGES_PER_TURN = 4  # About a millisecond.
@@ -246,10 +247,10 @@ class LimitedTable:
                 stored_bytes = limited.count.size_of(key, new)
                 limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)
 
-    def _count_soon(self) -> None:
+    def _count_soon(self, delay_ms: int = _TURN_MS) -> None:
         if not self._is_counting:
             self._is_counting = True
-            self._env.set_timer(_TURN_MS, self._count)
+            self._env.set_timer(delay_ms, self._count)
 
     def _count(self) -> None:
         self._is_counting = False
@@ -260,7 +261,10 @@ class LimitedTable:
             for _ in range(_PAGES_PER_TURN):
                 if not count.is_complete:
                     count.count_page()
-        except CorruptData:  # The store has noted it, and the node will be refilled.
+        except CorruptData as error:
+            self._store.triage.dismiss(error)
+            if not self._store.must_restart:
+                self._count_soon(RETRY_MS)
             return
         count.expire(self._env.wall_us() // 1000)
         self._count_soon()

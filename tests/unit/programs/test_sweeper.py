@@ -42,6 +42,18 @@ def test_due_rows_survive_a_restart_of_all_nodes(monkeypatch):
     assert bank.balance(1) == BONUS
 
 
+def test_a_row_in_a_bad_sector_neither_restarts_a_lone_node_nor_holds_up_others(monkeypatch):
+    bank = Bank(monkeypatch, 1, replication=1)
+    bank.wait(bank.single(0, 1, "promise", 1_000))
+    bank.wait(bank.single(0, 2, "promise", 2_000))
+    node, prefix = bank.node(0), bank.prefix(1)
+    for key, _ in node.store.page(prefix, prefix + b"\xff", 10, 1 << 20).records:
+        node.store.break_sector(key)
+    bank.world.run(25_000)
+    assert bank.ring.machines[0].node is node
+    assert bank.balance(2) == BONUS
+
+
 def test_rows_whose_handler_fails_starve_no_others(monkeypatch):
     bank, evaluate = Bank(monkeypatch, 1, replication=1), door.program
     accounts = range(3 * DUE_ROWS_RUNNING_MAX)

@@ -15,7 +15,8 @@ Source: CORRECTNESS 6; decision 0154.
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from enum import Enum, auto
 from typing import Protocol, TypeVar, TypeVarTuple
 
@@ -27,6 +28,7 @@ from anel.storage.integrity.notes import Cause, DamageNote
 _S = 1_000_000_000
 # Longer than a network volume takes to fail over, and long enough for every peer to hear of it.
 LASTING_NS = 120 * _S
+RETRY_MS = 10_000  # After a dismissed read, which may have held up the event loop for long.
 _EXAMINE_PERIOD_NS = 2 * _S
 _DOUBT_NS = 3_600 * _S  # A compaction that has met bad bytes is repeated well within this time.
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.1, 5.0
@@ -163,6 +165,15 @@ class Triage:
         """
         if error is self._dismissible and not self._store.commit.is_closed:
             self._store.is_halted, self._dismissible = False, None
+
+    @contextmanager
+    def only_reading(self) -> Iterator[None]:
+        """Dismiss a failed read of a block that changes nothing. The error is still raised."""
+        try:
+            yield
+        except CorruptData as error:
+            self.dismiss(error)
+            raise
 
     def refusal(self) -> CorruptData:
         """Return the error for a write to a halted store, which then stays halted."""
