@@ -2,7 +2,8 @@
 
 The folder's own mark is not enough, because the ring may since have been restored from a backup that
 has the node. A running member must confirm that its view, which is later than the folder's, lacks it.
-The folder of a node whose place another node has taken is never emptied.
+The folder of a node whose place another node has taken is never emptied, nor is one that may have
+the last sound copies of part files.
 
 Source: decision 0119.
 """
@@ -23,10 +24,9 @@ from anel.runtime.identity import (
     STORE,
     forget_node,
     has_left,
-    is_replaced,
     node_of,
     note_left,
-    replaced_text,
+    reason_to_keep,
 )
 from anel.runtime.log_file import tell
 from anel.runtime.net.asking import ask_hello
@@ -47,8 +47,8 @@ async def reset_if_left(config: NodeConfig) -> None:
     for folder in process_folders(Path(config.data)):
         node = node_of(folder)
         assert node is not None
-        if is_replaced(folder):
-            tell(replaced_text(node, folder))
+        if reason := reason_to_keep(folder):
+            tell(reason)
             continue
         with closing(StoreFolder(folder / STORE)):  # Its lock keeps a node from starting.
             witness = await _wait_for_witness(config, folder, node)
@@ -68,7 +68,7 @@ def were_dropped_while_joining(data: Path) -> bool:
 
     def was_dropped(folder: Path) -> bool:
         view, node = stored_view(folder), node_of(folder)
-        if view is None or node is None or is_replaced(folder):
+        if view is None or node is None or reason_to_keep(folder):
             return False
         return view.uses_raft and view.member(node) is None
 

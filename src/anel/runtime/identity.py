@@ -36,6 +36,7 @@ class Identity(NamedTuple):
         has_left: Whether the node has left its ring permanently.
         is_replaced: Whether it left because another node took its place. Its store may then hold
             writes that no other node has, so it must be kept.
+        has_last_parts: Whether it left with part files that may be the last sound copies.
         release: The version that last started here; releases before 0.6 record none.
     """
 
@@ -46,6 +47,7 @@ class Identity(NamedTuple):
     has_left: bool = False
     release: str = __version__
     is_replaced: bool = False
+    has_last_parts: bool = False
 
 
 def begin_life(
@@ -93,8 +95,8 @@ def begin_life(
                 f"cluster_name is {cluster_name!r} and {data / _NAME} says "
                 f"{kept.cluster_name!r}; use the old name or another data folder"
             )
-        if kept.is_replaced:
-            raise ConfigurationError(replaced_text(node, data))
+        if reason := reason_to_keep(data):
+            raise ConfigurationError(reason)
         if kept.has_left:
             remedy = (
                 shared_folder_remedy(data) or "Delete that folder to let the node join again"
@@ -162,11 +164,12 @@ def outlive(data: Path, identity: Identity, generation: int) -> None:
     _write(data, identity._replace(generation=generation, has_store=True))
 
 
-def note_left(data: Path, *, is_replaced: bool = False) -> None:
+def note_left(data: Path, *, is_replaced: bool = False, has_last_parts: bool = False) -> None:
     """Record durably that the node has left its ring, so that it cannot start here again."""
     identity = identity_in(data)
     if identity is not None:  # A node in memory has no folder.
-        _write(data, identity._replace(has_left=True, is_replaced=is_replaced))
+        left = identity._replace(has_left=True, is_replaced=is_replaced)
+        _write(data, left._replace(has_last_parts=has_last_parts))
 
 
 def has_left(data: Path) -> bool:
@@ -193,9 +196,30 @@ def is_replaced(data: Path) -> bool:
     return identity is not None and identity.is_replaced
 
 
+def reason_to_keep(data: Path) -> str:
+    """Return why the folder of a node that has left must not be emptied, or "" if it may be."""
+    identity = identity_in(data)
+    if identity is None or not (identity.is_replaced or identity.has_last_parts):
+        return ""
+    return (replaced_text if identity.is_replaced else last_parts_text)(identity.node, data)
+
+
+def last_parts_text(node: NodeId, data: Path) -> str:
+    """Return the report on a folder whose node has left with parts that no replica confirmed."""
+    return (
+        f"node {short(node)} has left its ring, but may have the last sound copies of some part "
+        f"files: keep {data} until you have a whole backup. To run a node here again, move "
+        f"{_own_files(data)} elsewhere"
+    )
+
+
+def _own_files(data: Path) -> str:
+    return f"{data / _NAME} and {data / STORE}" if shared_folder_remedy(data) else str(data)
+
+
 def replaced_text(node: NodeId, data: Path) -> str:
     """Return the report on a folder whose node was replaced, with the operator's next step."""
-    own = f"{data / _NAME} and {data / STORE}" if shared_folder_remedy(data) else data
+    own = _own_files(data)
     return (
         f"node {short(node)} cannot serve, because a node with an empty disk took its place while "
         "it was away. Its data is kept, since it may hold writes that no other node has, such as "
@@ -249,6 +273,7 @@ def _write(data: Path, identity: Identity) -> None:
         "release": identity.release,
         **({"has_left": True} if identity.has_left else {}),
         **({"is_replaced": True} if identity.is_replaced else {}),
+        **({"has_last_parts": True} if identity.has_last_parts else {}),
     }
     path = data / _NAME
     try:
@@ -282,6 +307,7 @@ def identity_in(data: Path) -> Identity | None:
                 bool(kept.get("has_left")),
                 str(kept.get("release", "")),
                 bool(kept.get("is_replaced")),
+                bool(kept.get("has_last_parts")),
             )
     except FileNotFoundError:
         return None

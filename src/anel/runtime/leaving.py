@@ -17,7 +17,12 @@ from anel.config import NodeConfig
 from anel.env import NodeId, short
 from anel.errors import DiskFailed, StorageError
 from anel.node.node import Node
-from anel.runtime.identity import note_left, replaced_text, shared_folder_remedy
+from anel.runtime.identity import (
+    last_parts_text,
+    note_left,
+    replaced_text,
+    shared_folder_remedy,
+)
 
 DRAIN_S = 3.0
 
@@ -31,11 +36,13 @@ class Departure(NamedTuple):
         text: A message for the operator, with the next step.
         is_wanted: Whether the node was asked to leave and has handed over its data.
         is_replaced: Whether another node has taken its place, so that its data must be kept.
+        has_last_parts: Whether it may have the last sound copies of some part files.
     """
 
     text: str
     is_wanted: bool
     is_replaced: bool = False
+    has_last_parts: bool = False
 
 
 class Leaver(Protocol):
@@ -65,7 +72,11 @@ def leave(server: Leaver, loop: asyncio.AbstractEventLoop) -> None:
     server.depart(departure)
     _log.warning("%s", departure.text)
     try:
-        note_left(Path(server.config.data), is_replaced=departure.is_replaced)
+        note_left(
+            Path(server.config.data),
+            is_replaced=departure.is_replaced,
+            has_last_parts=departure.has_last_parts,
+        )
     except DiskFailed as error:  # The node will ask its peers again at its next start.
         _log.warning("%s", error)
 
@@ -102,9 +113,6 @@ def departure_of(node: Node, data: str) -> Departure:
             f"node {name} was removed from its ring, or replaced by another node{again}", False
         )
     if node.leftovers.keeps_parts or node.store.parts.lost:
-        return Departure(
-            f"node {name} has left its ring, but may have the last sound copies of some part "
-            f"files: keep {data} until you have a whole backup",
-            True,
-        )
+        text = last_parts_text(node.settings.node, Path(data))
+        return Departure(text, True, has_last_parts=True)
     return Departure(f"node {name} has transferred its data and left its ring{again}", True)

@@ -23,7 +23,7 @@ from anel.doors.kit.http_session import HttpDoor, HttpSession
 from anel.errors import EXIT_FAILED, EXIT_WELL, AnelError, NotReady, RemoteProtocolError
 from anel.limits import HTTP_CONNECTIONS_MAX, HTTP_IDLE_S_MAX
 from anel.runtime.folder_reset import reset_if_left, were_dropped_while_joining
-from anel.runtime.identity import is_replaced, node_of, replaced_text
+from anel.runtime.identity import reason_to_keep
 from anel.runtime.log_file import tell
 from anel.runtime.loop import new_event_loop
 from anel.runtime.machine import THIS_MACHINE
@@ -104,11 +104,7 @@ async def _has_emptied(config: NodeConfig) -> bool:
 
 def _report(data: Path) -> str:
     """Say why the node stands by, and how a node can run here again."""
-    kept = [
-        replaced_text(node, folder)
-        for folder in process_folders(data)
-        if is_replaced(folder) and (node := node_of(folder))
-    ]
+    kept = filter(None, map(reason_to_keep, process_folders(data)))
     return "\n".join(kept) or (
         "this node has left its ring, and waits to be stopped; after `anel node "
         "--reset-if-left` it would join as a new node"

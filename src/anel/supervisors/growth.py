@@ -101,6 +101,13 @@ def _place_for(ring: dict[str, Any], replaces: dict[str, Any] | None) -> dict[st
     return min(places, key=places.count, default={})
 
 
+def reason_to_keep(own: Path) -> str:
+    """Return why the folder of a node that has left must be kept, or "" if it need not be."""
+    from anel.runtime.identity import reason_to_keep as noted  # As below.
+
+    return noted(own) if has_left(own) else ""
+
+
 def has_left(own: Path) -> bool:
     """Return whether the node in folder `own` has recorded that it left the ring."""
     from anel.runtime.identity import has_left as noted  # Needed only after a node has exited.

@@ -9,7 +9,7 @@ from typing import Any
 from anel.errors import AnelError, CommandFailed
 from anel.supervisors.control import Answer, ControlSocket
 from anel.supervisors.data_folder import DataFolder, write_settings
-from anel.supervisors.growth import add_node, drop_node, has_left, numbers_text
+from anel.supervisors.growth import add_node, drop_node, has_left, numbers_text, reason_to_keep
 from anel.supervisors.member import PAUSED, STARTING, STOPPED, STOPPING, Member
 from anel.supervisors.ports import release
 from anel.supervisors.probe import Probe
@@ -295,7 +295,7 @@ class Supervisor(Supervision[Member]):
         drop_node(self._ring, member.facts)
         self._write(settings=True)
         own = self._folder.node_folder(member.number)
-        return f"{member.name} has left the ring; {own} can be deleted"
+        return reason_to_keep(own) or f"{member.name} has left the ring; {own} can be deleted"
 
     def _on_stopping(self) -> None:
         for _, answer in self._early:

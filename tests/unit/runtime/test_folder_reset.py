@@ -54,6 +54,14 @@ def test_any_other_answer_keeps_it(reset, tmp_path, difference):
     assert node_of(tmp_path) is not None
 
 
+def test_a_folder_that_may_have_the_last_copies_of_parts_is_kept(reset, tmp_path):
+    note_left(tmp_path, has_last_parts=True)
+    reset(WITNESS)
+    assert node_of(tmp_path) is not None
+    with pytest.raises(ConfigurationError, match="last sound copies"):
+        begin_life(tmp_path, "anel", None)
+
+
 def test_the_folder_of_a_running_node_is_kept(reset, tmp_path):
     with (
         closing(StoreFolder(tmp_path / STORE)),
