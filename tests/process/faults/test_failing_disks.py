@@ -130,6 +130,17 @@ def test_the_next_scrub_finds_a_flipped_bit_behind_warm_caches(tmp_path, place):
         assert bool(set_aside(ring)) == (place != "part")
 
 
+def test_no_node_is_added_to_a_lone_node_whose_store_is_set_aside(tmp_path):
+    with filled_ring(tmp_path, 1) as ring:
+        path = file_with(ring, "db/*.sst", piece := VALUES["key5"][50:80])
+        flip(path, path.read_bytes().index(piece))
+        wait_until(lambda: set_aside(ring))
+        wait_until(lambda: [it["state"] for it in ring.status(0)["nodes"]] == ["recovering"])
+        with pytest.raises(AssertionError, match="no running node has a whole store"):
+            ring.anel("add")
+        assert not (ring.data / "node1").exists()
+
+
 def test_only_one_scrub_a_day_reads_the_disk(tmp_path):
     def bytes_read_after(seconds):
         """Restart the node as if its last daily pass were so much older, and let it scrub."""
