@@ -47,7 +47,7 @@ def plant(patch: pytest.MonkeyPatch, place: str) -> None:
     [  # Blanks make a text new: a known one is planned already.
         ("cql.door.parse", SELECT + " "),
         ("cql.door.plan", SELECT + "  "),
-        ("cql.statements.select.row_reader.RowReader.read", SELECT),
+        ("cql.statements.select.row_reader.RowReader.packed", SELECT),
         ("cql.statements.select.row_reader.RowReader.read", f"{SELECT} AND c = 1"),
         ("cql.statements.select.select_run.Rows", SELECT),
         (
@@ -78,7 +78,7 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
     ("place", "words"),
     [
         ("resp.scripts.rehearsal.read", (b"INCR", b"a")),
-        ("resp.scripts.rehearsal.read", (b"MGET", b"a", b"b")),
+        ("resp.execution.running.string_in", (b"MGET", b"a", b"b")),
         ("resp.execution.running.one_command", (b"DEL", b"a")),
         ("resp.execution.batching.one_command", (b"INCR", b"a")),
         ("resp.server.scan.head_of", (b"KEYS", b"*")),
