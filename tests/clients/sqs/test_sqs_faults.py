@@ -1,5 +1,6 @@
 """No acknowledged message is lost, and FIFO order holds, while each node in turn is killed."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count, cycle
 from threading import Event
@@ -12,6 +13,8 @@ from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
 
 GROUPS = "abc"
+# A message is not in flight if a killed node has made it visible, and could not answer.
+STALE_HANDLE = re.compile("receipt ?handle|isn't in flight", re.IGNORECASE)
 
 
 class Workload:
@@ -33,7 +36,7 @@ class Workload:
             try:
                 return getattr(client, operation)(QueueUrl=self.queue.url, **request)
             except (BotoCoreError, ClientError) as error:
-                if "receipt handle" in str(error).lower() or "ReceiptHandle" in str(error):
+                if STALE_HANDLE.search(str(error)):
                     return None
                 if self.is_over.wait(0.02):
                     raise
