@@ -206,7 +206,7 @@ class LimitedTable:
 
     def add(self, kind: Limitable, name: str, limit: Limit, node: NodeId) -> Limited:
         self.by_name[name] = Limited(kind, name, limit, self._new_count(name), node)
-        self._count_soon()
+        self._count_soon(_TURN_MS)
         return self.by_name[name]
 
     def remove(self, name: str) -> None:
@@ -236,7 +236,7 @@ class LimitedTable:
         for name, limited in self.by_name.items():
             limited.earlier_bytes = 0 if is_emptied else limited.used_bytes
             limited.count = self._new_count(name)
-        self._count_soon()
+        self._count_soon(_TURN_MS)
 
     def on_change(self, suffix: bytes, old: bytes, new: bytes) -> None:
         key = self._table + suffix
@@ -247,7 +247,7 @@ class LimitedTable:
                 stored_bytes = limited.count.size_of(key, new)
                 limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)
 
-    def _count_soon(self, delay_ms: int = _TURN_MS) -> None:
+    def _count_soon(self, delay_ms: int) -> None:
         if not self._is_counting:
             self._is_counting = True
             self._env.set_timer(delay_ms, self._count)
@@ -267,4 +267,4 @@ class LimitedTable:
                 self._count_soon(RETRY_MS)
             return
         count.expire(self._env.wall_us() // 1000)
-        self._count_soon()
+        self._count_soon(_TURN_MS)
