@@ -5,7 +5,7 @@ import contextlib
 import sys
 import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from importlib import import_module
 from queue import SimpleQueue
@@ -65,10 +65,12 @@ class ThreadPool:
         self, blocking: Callable[[], None], done: Callable[[BaseException | None], None]
     ) -> None:
         """Run `blocking` in a thread, then `done` on the loop with its exception or None."""
-        future = self._pool.submit(blocking)
-        future.add_done_callback(
-            lambda ended: self._env.post_from_thread(partial(done, ended.exception()))
-        )
+
+        def report(ended: Future[None]) -> None:
+            if not ended.cancelled():  # `close` has dropped it, and nobody waits any more.
+                self._env.post_from_thread(partial(done, ended.exception()))
+
+        self._pool.submit(blocking).add_done_callback(report)
 
     def close(self) -> None:
         """Drop the jobs that have not started."""

@@ -2,10 +2,12 @@
 
 import asyncio
 import threading
+from queue import SimpleQueue
+from types import SimpleNamespace
 
 import pytest
 
-from anel.runtime.threads import SyncThread
+from anel.runtime.threads import SyncThread, ThreadPool
 from tests.unit.runtime.world import until
 
 
@@ -73,3 +75,15 @@ def test_an_outcome_after_the_loop_has_closed_is_dropped(
     loop.close()
     release.set()
     assert thread.close()
+
+
+def test_a_pool_that_closes_drops_its_waiting_jobs_without_a_traceback(caplog) -> None:
+    posted, told, began, may_end = SimpleQueue(), [], threading.Event(), threading.Event()
+    pool = ThreadPool(SimpleNamespace(post_from_thread=posted.put), 1, "test")
+    pool.run(lambda: (began.set(), may_end.wait()), told.append)
+    pool.run(lambda: told.append("ran"), told.append)
+    began.wait()
+    pool.close()
+    may_end.set()
+    posted.get()()
+    assert (told, posted.empty(), caplog.text) == ([None], True, "")
