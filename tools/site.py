@@ -1,7 +1,7 @@
 """Builds the manual as a searchable site in build/site/html, with Zensical.
 
 The pages are written to be read in the repository, so they are first copied and adapted. The
-navigation follows the tables of the three index pages. Links to other files lead to the address in
+navigation follows the tables of the index pages. Links to other files lead to the address in
 `ANEL_SOURCE_URL`, such as https://github.com/OWNER/anel/blob/main; without it they become plain text.
 A broken link fails the build.
 """
@@ -22,7 +22,12 @@ CODE_OR_LINK = re.compile(
     r"```.*?```|`[^`\n]*`|!?\[((?:`[^`\n]*`|[^\[\]`])*)\]\(([^)\s]+)\)", re.DOTALL
 )
 HEADING_OR_ROW = re.compile(r"^##+ (.+)|^\| \[([^]]+)\]\(([^)#]+)\)", re.MULTILINE)
-INDEXES = {"Manual": "README.md", "Design": "design/README.md", "Course": "course/README.md"}
+INDEXES = {
+    "Manual": "README.md",
+    "Test tools": "testing/README.md",
+    "Design": "design/README.md",
+    "Course": "course/README.md",
+}
 OUTSIDE_DOCS = {
     "CHANGELOG.md": "changelogs/README.md",
     "CONTRIBUTING.md": "design/contributing.md",

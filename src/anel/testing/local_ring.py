@@ -322,7 +322,7 @@ class LocalRing:
     def verdict(self) -> Verdict:
         """Restore the ring, and check that it has kept every acknowledged write.
 
-        This ends the recording. docs/reference/python.md lists the limits of the check.
+        This ends the recording. docs/testing/fixtures.md lists the limits of the check.
 
         Raises:
             ValueError: `record` was not called before.

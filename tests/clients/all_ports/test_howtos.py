@@ -1,4 +1,4 @@
-"""Under test: the blocks and commands of docs/howto, each page as its reader would follow it.
+"""Under test: the blocks and commands of the how-tos, each page as its reader would follow it.
 
 A page's examples run in order on a shared ring. A page that needs more, such as a dead node or a
 value for a placeholder, has a story: a function with the page's name.

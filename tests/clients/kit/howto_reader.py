@@ -21,7 +21,9 @@ from tools.try_readmes import BLOCK_OR_SPAN, stop
 
 PAGES = {
     path.stem: path.read_text("utf-8")
-    for path in [*sorted(ROOT.glob("docs/howto/*.md")), ROOT / "docs/design/add-a-door.md"]
+    for pattern in ("howto/*.md", "testing/*.md", "design/add-a-door.md")
+    for path in sorted((ROOT / "docs").glob(pattern))
+    if path.stem not in {"README", "faults", "fixtures"}  # An index, and two references.
 }
 NODES_MAX = 8  # That a page's ring reaches.
 

@@ -77,7 +77,7 @@ def ring(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
 def test_the_manuals_celery_test_finds_a_task_that_runs_twice(
     programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = (ROOT / "docs/howto/find-retry-bugs.md").read_text("utf-8")
+    page = (ROOT / "docs/testing/find-retry-bugs.md").read_text("utf-8")
     example = page.partition("## Celery tasks")[2].split("```")[1].removeprefix("python")
     (tmp_path / "pytest.ini").write_text("[pytest]\nanel_redis_ports = none\n")
     (tmp_path / "shop.py").write_text(SHOP)

@@ -14,7 +14,7 @@ from tests.process.kit.waiting import HANG_SECONDS
 pytest_plugins = ["pytester"]
 
 QUICK_START = Path(__file__).parents[3] / "docs" / "quick-start.md"
-HOWTO = QUICK_START.parent / "howto" / "test-with-pytest.md"
+HOWTO = QUICK_START.parent / "testing" / "test-with-pytest.md"
 
 TESTS = """
 from pathlib import Path

@@ -10,7 +10,7 @@
     get = "/products"
     run = "python check.py"
 
-docs/howto/break-your-services.md describes every key.
+docs/testing/break-your-services.md describes every key.
 """
 
 import os

@@ -14,7 +14,7 @@
     excerpts.py   the parts of a long value that differ from others
     plugin.py     `pytest --anel-races`
 
-Replays, markers and the baseline are those of `anel.testing.explore`. docs/howto/find-races.md is
+Replays, markers and the baseline are those of `anel.testing.explore`. docs/testing/find-races.md is
 the manual, and decision 0113 gives the reasons.
 """
 

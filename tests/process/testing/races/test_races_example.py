@@ -30,7 +30,7 @@ def test_each_race_is_found_and_the_manual_shows_the_real_report(tmp_path):
     cases = run(tmp_path, "--anel-races")
     found = {name: values(case, "anel_replay") for name, case in cases.items()}
     assert found == {name: [race] for name, race in RACES.items()}
-    page = (ROOT / "docs/howto/find-races.md").read_text("utf-8")
+    page = (ROOT / "docs/testing/find-races.md").read_text("utf-8")
     assert without_ids(cases["test_secret"].find("failure").text) in without_ids(page)
     assert all(int(*values(case, "anel_race_runs")) <= RUNS_MAX for case in cases.values())
 
