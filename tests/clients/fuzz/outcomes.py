@@ -66,7 +66,7 @@ def kind_of(outcome: Json) -> str:
 
 
 def known_difference(statement: Statement, ours: Json, theirs: Json) -> str | None:
-    """Return the difference from docs/reference/cql.md that two outcomes show; None for none."""
+    """Return the documented difference that two outcomes show; None for none."""
     for name, shows in KNOWN.items():
         if shows(statement.text, ours, theirs):
             return name

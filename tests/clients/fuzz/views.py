@@ -88,7 +88,7 @@ class _Viewed:
         self.keys = Keys(random, table)
         self.writes = Writes(random, table, self.keys)
         self.readers = [Selects(random, table, self.keys)]
-        # Views whose partition key has a DESC column of the table; see docs/reference/cql.md.
+        # Views whose partition key has a DESC column of the table; see docs/design/cql.md.
         self._reversed: list[Selects] = []
 
     def definitions(self) -> Iterator[str]:

@@ -162,7 +162,7 @@ def replay(seed: int, ours: CqlWire) -> Iterator[Compared]:
 
 
 def differs(each: Compared, **held: bool) -> bool:
-    """Return whether answers differ in a way that docs/reference/cql.md does not tell."""
+    """Return whether answers differ in a way that is not documented."""
     _, statement, ours, theirs = each
     return not same(ours, theirs, **held) and not known_difference(statement, ours, theirs)
 
