@@ -13,12 +13,22 @@ from typing import Any
 
 from anel.registry import required_ports
 from anel.supervisors.data_folder import DataFolder
-from anel.supervisors.ports import command_of
+from anel.supervisors.ports import claim_path, command_of
 from anel.system.sockets import is_free
 
 PATIENCE_SECONDS = 3.0
 STOP_SECONDS_MAX = 60.0  # The same limit as `anel up` has for its own nodes.
 STEP_SECONDS = 0.01
+
+
+def await_deleted_ring(folder: DataFolder) -> None:
+    """Wait until the ring of a deleted folder with this path has ended, and freed its ports.
+
+    If that folder was only renamed, its ring goes on, and this one gets other ports.
+    """
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not claim_path(folder.path) and time.monotonic() < deadline:
+        time.sleep(STEP_SECONDS)
 
 
 def clear(ring: dict[str, Any], folder: DataFolder, say: Callable[[str], None]) -> None:

@@ -7,8 +7,11 @@ are taken, that door gets its own offset and the other doors do not move.
 With `--own-addresses`, node k listens on 127.0.0.(k + 1) instead, at the ports of node 0.
 """
 
+import os
 import socket
 from collections.abc import Callable, Iterator
+from pathlib import Path
+from zlib import crc32
 
 from anel.errors import ConfigurationError
 from anel.registry import DOORS, base_ports, data_doors, required_ports
@@ -78,6 +81,11 @@ def claim_ring(cluster_name: str) -> bool:
     The copy's nodes have the same ids, and would take the places of nodes that are down.
     """
     return _claim_name(f"ring-{cluster_name}")
+
+
+def claim_path(folder: Path) -> bool:
+    """Reserve a folder's path. Unlike the folder's lock, this outlasts a deletion of the folder."""
+    return _claim_name(f"folder-{crc32(os.fsencode(folder.resolve())):08x}")
 
 
 def _claim_name(text: str) -> bool:

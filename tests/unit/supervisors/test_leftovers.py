@@ -1,10 +1,12 @@
 """Under test: anel.supervisors.leftovers: nodes of an earlier `anel up`."""
 
 from itertools import chain, repeat
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from anel.supervisors import leftovers
+from anel.supervisors import leftovers, ports
 from anel.supervisors.data_folder import DataFolder
 
 SETTINGS = "/srv/data/node0/anel.toml"
@@ -35,3 +37,27 @@ def test_the_ports_of_nodes_that_end_by_themselves_are_waited_for(
     ring = {"nodes": [{"node": 0, "pid": 7, "resp": "127.0.0.1:6379"}]}
     leftovers.clear(ring, DataFolder("/srv/data"), lambda _: None)
     assert not taken
+
+
+@pytest.mark.parametrize("ends", [True, False])
+def test_the_ring_of_a_deleted_folder_is_waited_for_but_not_for_ever(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: bool
+) -> None:
+    pauses: list[float] = []
+
+    def sleep(seconds: float) -> None:
+        pauses.append(seconds)
+        if ends and len(pauses) == 5:
+            ports.release()
+
+    clock = SimpleNamespace(sleep=sleep, monotonic=lambda: sum(pauses))
+    monkeypatch.setattr(leftovers, "time", clock)
+    folder = DataFolder(str(tmp_path / "data"))
+    try:
+        leftovers.await_deleted_ring(folder)  # The first ring.
+        leftovers.await_deleted_ring(DataFolder(str(tmp_path / "other")))
+        assert not pauses
+        leftovers.await_deleted_ring(folder)
+        assert len(pauses) == 5 if ends else sum(pauses) >= leftovers.PATIENCE_SECONDS
+    finally:
+        ports.release()

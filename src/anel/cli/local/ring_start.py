@@ -46,6 +46,7 @@ def start_ring(
     folder = DataFolder(options.data, options.settings)
     folder.lock()
     try:
+        leftovers.await_deleted_ring(folder)  # First, so that `release` frees the path last.
         ring = make_ring(folder, options)
         _refuse_copy(folder, ring)
         leftovers.clear(ring, folder, say)
