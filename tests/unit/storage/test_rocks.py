@@ -1,5 +1,7 @@
 """What only the store on RocksDB does (anel.storage.rocks): refuse rather than stall."""
 
+import errno
+import os
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -106,6 +108,22 @@ def test_disk_bytes_grow_with_the_data(tmp_path: Path) -> None:
     assert store.disk_bytes() == before  # Looked up once a second.
     clock[0] += 2_000_000_000
     assert store.disk_bytes() >= before + 100_000
+    store.close()
+
+
+def test_disk_bytes_stay_known_while_no_descriptor_is_free(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_: Path) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    clock = [0]
+    store = open_store(tmp_path, now_ns=lambda: clock[0])
+    before = store.disk_bytes()
+    clock[0] += 2_000_000_000
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", refuse)
+        assert store.disk_bytes() == before > 0
     store.close()
 
 
