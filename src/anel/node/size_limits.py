@@ -160,6 +160,13 @@ class SizeLimits(Job):
     # ------------------------------------------------------------------ five times a second
 
     def _tick(self) -> None:
+        try:
+            self._follow_sizes()
+        finally:  # The node survives an OSError, and so must its limits.
+            if self._tables:
+                self.after(SIZE_REPORT_MS, self._tick)
+
+    def _follow_sizes(self) -> None:
         self._ticks += 1
         is_round = self._ticks % _TICKS_PER_SAVE == 0
         oldest_ns = self._env.now_ns() - _REPORT_AGE_NS_MAX
@@ -174,8 +181,6 @@ class SizeLimits(Job):
                 limited.on_tick()
         if is_round or not self._tables:
             self._save()
-        if self._tables:
-            self.after(SIZE_REPORT_MS, self._tick)
 
     def _leaders(self, table: bytes, limited: Limited) -> int:
         is_one_partition = limited.kind is Limitable.DATABASE and (

@@ -230,3 +230,12 @@ def test_so_is_each_job_that_needs_a_real_store(monkeypatch):
         wait_until(lambda: not ring.call(unwarned))
         # A new job needs a planted failure here.
         assert {job.name for job in server.node.jobs} <= PLANTED.keys() | PLANTED_ON_DISK.keys()
+
+
+def test_size_limits_are_followed_again_after_an_error_of_the_system():
+    limits = Ring().node(1).size_limits
+    limits._tables[b"table"] = SimpleNamespace(by_name={})
+    limits._garbage.on_tick = fail_to_read
+    with pytest.raises(PermissionError):
+        limits._tick()
+    assert limits.is_scheduled
