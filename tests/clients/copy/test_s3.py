@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 from botocore.client import BaseClient
-from botocore.exceptions import ClientError, ConnectionClosedError
+from botocore.exceptions import ClientError, ConnectionClosedError, IncompleteReadError
 
 from anel import testing
 from anel.cli.copy import s3_copy, s3_objects
@@ -182,6 +182,67 @@ def answering(monkeypatch, answer):
     )
 
 
+def denied(operation):
+    facts = {"HTTPStatusCode": 403, "HTTPHeaders": {}}
+    return ClientError(
+        {"Error": {"Code": "AccessDenied"}, "ResponseMetadata": facts}, operation
+    )
+
+
+def give_a_denial(monkeypatch, source, target):
+    """Make the source a server that enforces its policy, which has a Deny."""
+
+    def as_aws(client, operation, _):
+        denial = s3_data.STATEMENT | {"Effect": "Deny", "Resource": "arn:aws:s3:::plain/*"}
+        policy = {"Policy": json.dumps({"Statement": [denial]}), "ResponseMetadata": {}}
+        return (url(client), operation) == (url(source), "GetBucketPolicy") and policy
+
+    answering(monkeypatch, as_aws)
+    monkeypatch.setattr(s3_objects.Bucket, "is_anel", lambda it: url(it.client) == url(target))
+
+
+@pytest.mark.parametrize("withheld", ["GetBucketPolicy", "GetObjectAcl", "the bytes"])
+def test_replacing_deletes_nothing_before_it_has_read_all_that_it_needs(
+    source, target, monkeypatch, withheld
+):
+    def refuse(client, operation, _):
+        if (url(client), operation) == (url(source), withheld):
+            raise denied(operation)
+
+    def break_off(*_):
+        raise IncompleteReadError(actual_bytes=0, expected_bytes=4)
+
+    source.put_object_acl(**NOTE, ACL="public-read")
+    target.create_bucket(Bucket="plain")
+    s3_data.set_versioning(target, "plain")
+    s3_data.write_history(target, NOTE, "ab")
+    before = list(entries(target, "plain", NOTE["Key"]))
+    answering(monkeypatch, refuse)
+    monkeypatch.setattr(s3_copy, "ATTEMPTS", 1)
+    if withheld == "the bytes":
+        monkeypatch.setattr(s3_objects.Body, "read", break_off)
+    output = copy(url(source, "plain"), url(target), "--replace", exits=1)
+    assert list(entries(target, "plain", NOTE["Key"])) == before
+    assert not findings(output, "removing")
+
+
+def test_the_order_of_a_websites_rules_counts(source, target, monkeypatch):
+    def website(client, operation, _):
+        rules = [
+            {"Condition": {"KeyPrefixEquals": prefix}, "Redirect": {"ReplaceKeyWith": key}}
+            for prefix, key in (("a/b", "one"), ("a/", "other"))
+        ]
+        rules = rules if url(client) == url(source) else rules[::-1]
+        return operation == "GetBucketWebsite" and {
+            "RoutingRules": rules,
+            "ResponseMetadata": {},
+        }
+
+    answering(monkeypatch, website)
+    (found,) = findings(copy(url(source, "plain"), url(target), exits=1))
+    assert found.startswith("bucket plain, website")
+
+
 def test_the_defaults_of_aws_are_noted_at_either_side(source, target, monkeypatch):
     def encrypted(client, operation, _):
         rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": algorithm}}
@@ -227,8 +288,16 @@ def test_acls_that_the_sources_ownership_turns_off_are_not_revived(source, targe
     assert len(target.get_bucket_acl(Bucket="paused")["Grants"]) == 1
 
 
-@pytest.mark.parametrize("means", ["policy", "bucket's ACL", "object's ACL"])
-def test_a_default_of_aws_counts_where_it_keeps_something_private(source, target, means):
+@pytest.mark.parametrize("means", ["policy", "bucket's ACL", "object's ACL", "another grant"])
+def test_a_default_of_aws_counts_where_it_keeps_something_private(
+    source, target, monkeypatch, means
+):
+    def shared(_, operation, __):
+        grants = [{"Grantee": {"ID": "a partner"}, "Permission": "READ"}]
+        return operation == "GetObjectAcl" and {"Grants": grants, "ResponseMetadata": {}}
+
+    if means == "another grant":
+        answering(monkeypatch, shared)
     if means != "policy":
         source.delete_bucket_policy(Bucket="plain")
     if means == "bucket's ACL":
@@ -248,9 +317,7 @@ def test_what_the_source_blocks_stays_out_of_a_bucket_that_may_be_public(
 ):
     def refuse(client, operation, _):
         if (url(client), operation) == (url(target), withheld):
-            facts = {"HTTPStatusCode": 403, "HTTPHeaders": {}}
-            error = {"Error": {"Code": "AccessDenied"}, "ResponseMetadata": facts}
-            raise ClientError(error, operation)
+            raise denied(operation)
 
     s3_data.give_defaults_of_aws(source, "plain")
     target.create_bucket(Bucket="plain")
@@ -271,15 +338,38 @@ def test_what_the_source_blocks_stays_out_of_a_bucket_that_may_be_public(
     assert target.get_object(**NOTE)["Body"].read() == b"lamp"
 
 
-def test_acls_that_the_sources_policy_may_override_are_not_copied(source, target, monkeypatch):
-    def as_aws(client, operation, _):
-        denial = s3_data.STATEMENT | {"Effect": "Deny", "Resource": "arn:aws:s3:::plain/*"}
-        policy = {"Policy": json.dumps({"Statement": [denial]}), "ResponseMetadata": {}}
-        return (url(client), operation) == (url(source), "GetBucketPolicy") and policy
+@pytest.mark.parametrize("means", ["policy", "ACL"])
+@pytest.mark.parametrize("guard", ["block", "Deny"])
+def test_what_the_source_cannot_publish_stays_out_of_a_public_bucket(
+    source, target, monkeypatch, guard, means
+):
+    policy = source.get_bucket_policy(Bucket="plain")["Policy"]
+    source.delete_bucket_policy(Bucket="plain")
+    target.create_bucket(Bucket="plain")
+    if means == "policy":
+        target.put_bucket_policy(Bucket="plain", Policy=policy)
+    else:
+        target.put_bucket_acl(Bucket="plain", ACL="public-read")
+    if guard == "Deny":
+        give_a_denial(monkeypatch, source, target)
+    else:
+        name = "BlockPublicPolicy" if means == "policy" else "BlockPublicAcls"
+        s3_data.block(source, "plain", name)
+    output = copy(url(source, "plain"), url(target), exits=1)
+    assert not list(entries(target, "plain"))
+    assert f"the target's {means} would publish" in output
 
+
+def test_a_policy_that_is_older_than_the_sources_block_is_no_obstacle(source, target):
+    copy(url(source, "plain"), url(target))
+    s3_data.block(source, "plain", "BlockPublicPolicy")
+    source.put_object(Bucket="plain", Key="public/new")
+    copy(url(source, "plain"), url(target))
+
+
+def test_acls_that_the_sources_policy_may_override_are_not_copied(source, target, monkeypatch):
     source.put_object_acl(**NOTE, ACL="public-read")
-    answering(monkeypatch, as_aws)
-    monkeypatch.setattr(s3_objects.Bucket, "is_anel", lambda it: url(it.client) == url(target))
+    give_a_denial(monkeypatch, source, target)
     output = copy(url(source, "plain"), url(target), exits=1)
     assert len(target.get_object_acl(**NOTE)["Grants"]) == 1
     assert "the object differs in its ACL" in output
