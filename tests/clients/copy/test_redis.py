@@ -179,6 +179,16 @@ def test_a_key_that_cannot_be_deleted_stays_as_it_was(source, target, rights):
     assert not findings(copy(f"{source}/1", target, exits=1), "removing")
 
 
+def test_a_key_stays_if_its_small_replacement_cannot_be_read_to_the_end(source, target):
+    send(source, "SELECT 1; XADD events 1-1 a b; XGROUP CREATE events readers 0")
+    send(source, "ACL SETUSER default -xinfo|consumers")
+    send(target, "SELECT 1; SET events old")
+    output = copy(f"{source}/1", target, "--replace", exits=1)
+    assert "'events'" in findings(output, "not copied")[0]
+    assert send(target, "SELECT 1; GET events") == b"old"
+    assert not findings(output, "removing")
+
+
 def test_a_server_that_ignores_select_has_one_database(source, target):
     renamed = "--rename-command", "SELECT", "", "--rename-command", "ECHO", "SELECT"
     with RedisServer(*renamed) as server:

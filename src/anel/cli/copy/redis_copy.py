@@ -7,7 +7,7 @@ names them. The next run deletes these keys first, so every other key at the tar
 
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
-from itertools import chain, zip_longest
+from itertools import zip_longest
 
 import msgspec
 from redis import ResponseError
@@ -181,30 +181,29 @@ class RedisCopy:
         """
         source, target = self._source, self._target
         errors: dict[bytes, ResponseError] = {}
-        begun: set[bytes] = set()
+        touched: set[bytes] = set()
 
         def named_commands() -> Iterator[tuple[bytes, Command]]:
             for value in read_values(source, keys):
                 name = value.key.name
                 try:
-                    for command in self._commands(value):
+                    for index, command in enumerate(self._commands(value)):
                         if name in errors:
                             break
-                        if name not in begun and not _is_one_command(value.key):
-                            begun.add(name)
-                            if self._replaces:
-                                yield name, (b"UNLINK", name)
+                        if self._replaces and not index and not _is_one_command(value.key):
+                            yield name, (b"UNLINK", name)
                         yield name, command
                 except ResponseError as error:
                     errors[name] = error
 
         def send(named: list[tuple[bytes, Command]]) -> None:
+            named = [(name, command) for name, command in named if name not in errors]
             replies = target.pipeline([command for _, command in named])
-            for (name, command), reply in zip(named, replies, strict=True):
+            for (name, _), reply in zip(named, replies, strict=True):
                 if isinstance(reply, ResponseError):
                     errors.setdefault(name, reply)
-                    if command[0] == b"UNLINK":
-                        begun.remove(name)
+                else:
+                    touched.add(name)
 
         self._delete([UNFINISHED])  # A target that refuses this could never end the batch.
         target.call(b"SET", UNFINISHED, msgspec.msgpack.encode([key.name for key in keys]))
@@ -212,15 +211,15 @@ class RedisCopy:
             self._end_batch([])
             raise CommandFailed("the source and the target share their keys")
         for batch in batches(named_commands(), lambda each: size_of(each[1])):
-            names, commands = zip(*batch, strict=True)
-            for name in filter(replaced.__contains__, names):
-                replaced.remove(name)
-                self._report.removing(_subject(number, name), "the target's value")
+            for name, _ in batch:
+                if name in replaced and name not in errors:
+                    replaced.remove(name)
+                    self._report.removing(_subject(number, name), "the target's value")
             # The deletions go first, or a new value would be added to an old one that stayed.
             send([(name, each) for name, each in batch if each[0] == b"UNLINK"])
-            send([(n, each) for n, each in batch if each[0] != b"UNLINK" and n not in errors])
-            self._report.advance(size_bytes=sum(map(len, chain.from_iterable(commands))))
-        self._end_batch([name for name in errors if name in begun])
+            send([(name, each) for name, each in batch if each[0] != b"UNLINK"])
+            self._report.advance(size_bytes=sum(len(w) for _, each in batch for w in each))
+        self._end_batch([name for name in errors if name in touched])
         return errors
 
     def _end_batch(self, incomplete: list[bytes]) -> None:
