@@ -7,6 +7,7 @@ gets the size limits that it has never had.
 """
 
 from collections.abc import Callable, Mapping
+from typing import TypeVar
 
 import msgspec
 
@@ -25,6 +26,8 @@ from anel.data.schema.schema_state import (
 )
 from anel.data.schema.views import VIEW
 
+T = TypeVar("T")
+
 
 def with_missing(
     present: Schema,
@@ -40,9 +43,10 @@ def with_missing(
         stamp: Of the change; it orders the new tables among all creations (CORRECTNESS 13).
         claim: For the new tables that are not built in (`anel.data.schema.table_claims`).
     """
-    for name, wanted in backup.states.items():
-        if wanted.creation is None:
+    for name, state in backup.states.items():
+        if state.creation is None:
             continue
+        wanted = _not_after(state, stamp)
         known = present.states.get(name, KeyspaceState())
         if known.creation is None:
             settings = msgspec.structs.replace(
@@ -78,6 +82,33 @@ def with_missing(
                 if limits:
                     present = present.set_options(name, table, limits, stamp)
     return present
+
+
+def _not_after(state: KeyspaceState, latest: Stamp) -> KeyspaceState:
+    """Return a keyspace whose settings were changed no later than `latest`.
+
+    The backup's ring may have had a later clock. Its stamps would then outrank this ring's next
+    changes, and would make an outdated schema pass for a current one (`Schema.altered_at`).
+    """
+
+    def one(setting: tuple[Stamp, T]) -> tuple[Stamp, T]:
+        return min(setting[0], latest), setting[1]
+
+    def each(settings: Mapping[str, tuple[Stamp, T]]) -> dict[str, tuple[Stamp, T]]:
+        return {name: one(setting) for name, setting in settings.items()}
+
+    replace = msgspec.structs.replace
+    return replace(
+        state,
+        replication=state.replication and one(state.replication),
+        first_copy=state.first_copy and one(state.first_copy),
+        durable_writes=state.durable_writes and one(state.durable_writes),
+        tables={
+            name: replace(table, options=each(table.options), renames=each(table.renames))
+            for name, table in state.tables.items()
+        },
+        types={name: replace(it, renames=each(it.renames)) for name, it in state.types.items()},
+    )
 
 
 def _named_apart(

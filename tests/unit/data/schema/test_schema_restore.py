@@ -40,6 +40,24 @@ def test_what_is_missing_is_made_as_it_was_with_its_dropped_columns() -> None:
     assert with_missing(made, backup, two_at_most, Stamp(9, bytes(16))) == made
 
 
+def test_settings_from_a_later_clock_can_be_changed_after_the_restore() -> None:
+    def altered(schema: Schema, at: int, old: str, new: str) -> Schema:
+        stamp, is_on = Stamp(at, bytes(16)), new == "b"
+        schema = schema.set_options("shop", "t", {"comment": new}, stamp)
+        schema = schema.rename_columns("shop", "t", [(old or "k", new)], stamp)
+        schema = schema.rename_fields("shop", "place", [(old or "street", new)], stamp)
+        return schema.alter_keyspace(
+            "shop", stamp, replication=simple(1 + is_on), first_copy=is_on, durable_writes=is_on
+        )
+
+    backup = altered(shop(), 1_000, "", "a")
+    made = with_missing(Schema(), backup, lambda was: was, Stamp(9, bytes(16)))
+    assert made.keyspace("shop") == backup.keyspace("shop")
+    assert made.altered_at() == 9  # Or no stream that is enabled later would raise it.
+    changed = altered(made, 10, "a", "b")
+    assert made.merge(changed) == changed
+
+
 def test_a_table_dropped_since_gets_a_new_id_and_others_stay() -> None:
     ring = shop().drop_table("shop", "t")
     ring = ring.create_table("shop", "other", TableDefinition((KEY,)), STAMP)
