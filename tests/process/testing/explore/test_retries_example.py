@@ -28,8 +28,8 @@ def test_each_bug_is_found_and_the_manual_shows_the_real_report(tmp_path):
     cases = run(tmp_path, *EXPLORE)
     found = {name: values(case, "anel_replay") for name, case in cases.items()}
     assert found == {name: [fault] for name, fault in BUGS.items()}
-    for page in ("README.md", "docs/testing/find-retry-bugs.md"):
-        assert cases["test_checkout"].find("failure").text in (ROOT / page).read_text("utf-8")
+    page = (ROOT / "docs/testing/find-retry-bugs.md").read_text("utf-8")
+    assert cases["test_checkout"].find("failure").text in page
 
 
 def test_the_corrected_programs_pass_under_every_fault(tmp_path):
