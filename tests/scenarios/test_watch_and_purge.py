@@ -1,7 +1,15 @@
 """WATCH notices a key that came and went, even if a purge or a flush has removed its tombstone."""
 
+from functools import partial
+
 import pytest
 
+from anel.doors.resp.programs import evaluator
+from anel.programs.program import Language
+from anel.runtime.host.door_backend import DoorBackend
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.workloads.redis_logs import DAWDLE
+from anel.simulation.world import World
 from tests.kit.passing import HEAL_S, PassingRing
 from tests.kit.redis_doors import Doors
 
@@ -50,6 +58,20 @@ def test_exec_fails_on_a_node_that_has_not_heard_of_the_purge() -> None:
     assert ring.ask(client, *TRANSACTION) is None
 
 
+def test_exec_fails_if_a_purge_overtakes_it() -> None:
+    ring = PassingRing(heal_after_s=3 * HEAL_S)
+    watcher = ring.connect(1)
+    ring.ask(watcher, "WATCH lock")
+    ring.ask(0, "SET lock 1", "DEL lock")
+    gate = ring.hold(1, Language.RESP)
+    late = ring.begin(watcher, "MULTI", "GET lock", "EXEC")
+    purge(ring)
+    ring.until(lambda: ring.rows(2) == 2)
+    ((table, request),) = gate.held  # A busy leader extends a deadline in the same way.
+    gate.send(table, request._replace(deadline_ns=2 * ring.node(1).env.now_ns()))
+    assert late.reply() is None
+
+
 def test_a_long_watch_of_an_absent_key_holds_while_nothing_is_purged() -> None:
     ring = PassingRing(heal_after_s=600)
     client = ring.connect(1)
@@ -67,3 +89,66 @@ def test_exec_fails_after_a_set_and_a_flush(flush: str, database: int) -> None:
     ring.ask(ring.connect(0, database), "SET lock 1", flush)
     assert ring.ask(watcher, *TRANSACTION) is None
     assert ring.ask(watcher, flush, "WATCH lock", *TRANSACTION) == ["OK"]
+
+
+class RoundDoors(Doors):
+    """A ring that agrees by Paxos rounds, and so has no group to order its nodes by."""
+
+    def __init__(self, copies=3):
+        self.world = World(7)
+        self.ring = SimulatedRing(self.world, 3, replication=copies, agreement="rounds")
+        self.ring.start_all()
+        self.indexes, self._leases, self._options = [0, 1, 2], False, {}
+        self.doors = [self._open(index) for index in self.indexes]
+
+
+one_group = partial(Doors, ring={"group_layout": "per-set", "bundles": True})
+WAYS = {
+    "one tag": (Doors, Language.RESP, "SET {lock}x 1"),
+    "a read": (Doors, Language.RESP, "GET {lock}x"),
+    "one copy": (partial(Doors, copies=1), Language.RESP, "SET {lock}x 1"),
+    "one group": (one_group, Language.RESP_ACROSS_TAGS, "SET x 1"),
+    "locks": (Doors, Language.TRANSACTION, "SET x 1"),
+    "reads of two tags": (Doors, Language.TRANSACTION, "GET x"),
+    "across tags": (Doors, Language.TRANSACTION, "MSETNX x 1 y 1"),
+    "rounds": (RoundDoors, Language.RESP, "SET {lock}x 1"),
+    "a read with rounds": (RoundDoors, Language.RESP, "GET {lock}x"),
+    "one copy with rounds": (partial(RoundDoors, copies=1), Language.RESP, "SET {lock}x 1"),
+}
+
+
+@pytest.mark.parametrize(("open_ring", "language", "command"), WAYS.values(), ids=list(WAYS))
+def test_exec_fails_if_a_flush_overtakes_it(open_ring, language, command) -> None:
+    ring = open_ring()
+    watcher = ring.connect(1)
+    ring.ask(watcher, "WATCH lock")
+    ring.ask(0, "SET lock 1")
+    gate = ring.hold(1, language)
+    late = ring.begin(watcher, "MULTI", command, "EXEC")
+    assert gate.held
+    assert ring.ask(0, "FLUSHALL") == "OK"
+    gate.open()
+    assert late.reply() is None
+    assert ring.ask(0, "EXISTS {lock}x x y") == "0"
+    assert ring.ask(watcher, "WATCH lock", "MULTI", command, "EXEC") is not None
+
+
+@pytest.mark.parametrize(("open_ring", "log"), [(Doors, "list{lock}"), (one_group, "list0")])
+def test_exec_fails_if_a_flush_overtakes_its_script(open_ring, log) -> None:
+    """The script's check finds no row again, but a long program may have passed it and set one."""
+    ring = open_ring()
+    watcher = ring.connect(1)
+    ring.ask(watcher, "WATCH lock")
+    late = ring.begin(watcher, "MULTI", ["EVAL", DAWDLE, 2, log, log, 1, 900], "EXEC")
+    assert ring.ask(0, "FLUSHALL") == "OK"
+    assert late.reply() is None
+
+
+def test_release_0_8_gets_only_the_versions_that_it_knows(monkeypatch) -> None:
+    ring = Doors()
+    ring.ask(0, "FLUSHALL")
+    monkeypatch.setattr(
+        evaluator, "is_unchanged", lambda watched, version, _: watched == version
+    )
+    monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: False)
+    assert ring.ask(1, "WATCH lock", *TRANSACTION) == ["OK"]

@@ -126,13 +126,14 @@ class Instant(NamedTuple):
         now_ms: The wall clock.
         own_since: Rows with a timestamp from here on were written by this process, so their
             expiry times need no allowance for clock skew.
-        is_full: As in `Moment`.
+        is_full, forgotten_to: As in `Moment`.
     """
 
     timestamp: int
     now_ms: int
     own_since: int
     is_full: bool = False
+    forgotten_to: int = 0
 
 
 def evaluate(
@@ -173,7 +174,13 @@ def evaluate(
                 evaluators[program.language],
                 program.payload,
                 rows,
-                Moment(instant.timestamp + index, instant.now_ms, skew_ms, instant.is_full),
+                Moment(
+                    instant.timestamp + index,
+                    instant.now_ms,
+                    skew_ms,
+                    instant.is_full,
+                    forgotten_to=instant.forgotten_to,
+                ),
             )
             if isinstance(rows, Rows):
                 after.learn(rows, [rows.items()])

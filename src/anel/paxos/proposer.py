@@ -334,7 +334,7 @@ class Proposer:
         if stamp is None:
             self._full(batch, proposal.scope)
             return False
-        evaluated = self._evaluate(batch, proposal.view, stamp)
+        evaluated = self._evaluate(batch, proposal.scope, proposal.view, stamp)
         if evaluated.unsure_until_ms:
             self._wait(batch, evaluated.unsure_until_ms)
             return False
@@ -359,10 +359,13 @@ class Proposer:
             return None
         return time_of(ballot)
 
-    def _evaluate(self, batch: Batch, view: PartitionView, stamp: int) -> Evaluated:
+    def _evaluate(
+        self, batch: Batch, scope: Scope, view: PartitionView, stamp: int
+    ) -> Evaluated:
         now_ms = self._services.env.wall_us() // 1000
         is_full = self._services.replica.room.is_full(self._prefix)
-        instant = Instant(stamp, now_ms, self._own_changes_since(), is_full)
+        forgotten_to = self._services.replica.bounds.forgotten_to(scope.truncated_at)
+        instant = Instant(stamp, now_ms, self._own_changes_since(), is_full, forgotten_to)
         return evaluate(batch, view, self._context.evaluators, instant)
 
     # ------------------------------------------------------------------ the fast path
@@ -379,7 +382,7 @@ class Proposer:
         if stamp is None:
             self._full(batch, lead.scope)
             return
-        evaluated = self._evaluate(batch, lead.view, stamp)
+        evaluated = self._evaluate(batch, lead.scope, lead.view, stamp)
         if evaluated.unsure_until_ms:
             self._wait(batch, evaluated.unsure_until_ms)
         elif evaluated.missing:

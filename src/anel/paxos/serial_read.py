@@ -125,7 +125,8 @@ class SerialRead:
                 value = unpack_value(report.accepted_value)
                 view.merge(records_of(value, scope.truncated_at).items())
         now_ms = self._services.env.wall_us() // 1000
-        instant = Instant(time_of(reports[0].top), now_ms, 0)
+        forgotten_to = self._services.replica.bounds.forgotten_to(scope.truncated_at)
+        instant = Instant(time_of(reports[0].top), now_ms, 0, forgotten_to=forgotten_to)
         evaluated = evaluate(Batch([request]), view, self._context.evaluators, instant)
         request.done(evaluated.answers[0])
 

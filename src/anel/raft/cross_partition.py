@@ -174,7 +174,7 @@ class GroupEvaluation(Evaluation):
         # Few programs meet an expiry so close that the skew matters, so it is assumed at first.
         skew_ms = CLOCK_DRIFT_MS_MAX if program.writes else 0
         while True:
-            moment = self._moment(stamp, skew_ms, is_full, over_limit)
+            moment = self._moment(program.prefix, stamp, skew_ms, is_full, over_limit)
             try:
                 outcome = judged(evaluator, program.payload, partitions, moment)
             except (UnsureError, UnreadyError):

@@ -87,6 +87,10 @@ class PurgeBounds(Bounds):
         """The time up to which either purge has removed rows of serial tables here."""
         return max(self.dropped_to, self.serial.dropped_to)
 
+    def forgotten_to(self, truncated_at: int) -> int:
+        """Return `Moment.forgotten_to` for a table. No node purges before all have raised a fence."""
+        return max(truncated_at, self.fence, self.serial.fence)
+
     def lets_pass(self, read_at: int) -> bool:
         """Return whether rows that were read at or after `read_at` may be written here."""
         return self.is_known and read_at >= self.fence and read_at >= self.serial.fence

@@ -141,7 +141,9 @@ class Unreplicated:
             stamp = max(now_us, view.newest(batch.suffixes) + 1, table.truncated_at + 1)
             wall_ms = context.services.env.wall_us() // 1000
             is_full = context.services.replica.room.is_full(prefix)
-            instant = Instant(stamp, wall_ms, self._own_changes_since(table, now_us), is_full)
+            own_since = self._own_changes_since(table, now_us)
+            forgotten_to = context.services.replica.bounds.forgotten_to(table.truncated_at)
+            instant = Instant(stamp, wall_ms, own_since, is_full, forgotten_to)
             rows_of = partial(HeldRows, self._acceptor.store, prefix)
             evaluated = evaluate(batch, view, context.evaluators, instant, rows_of)
             if evaluated.newest:

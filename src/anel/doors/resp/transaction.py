@@ -11,7 +11,8 @@ The commands of one hash tag are one program, and so are those whose tags share 
 (`programs.in_group`). Otherwise each tag has a program, and these run as one transaction. If a command
 then needs several tags at once, all commands are evaluated together on this node (`across_tags`). WATCH remembers the versions of keys, and each program
 compares them first. A key that was set, deleted and purged has the version of one that was never
-there, so EXEC also fails if such a key has been watched since before a purge or a truncation.
+there, so EXEC also fails if such a key has been watched since before a purge or a truncation. Either
+may overtake the EXEC, so the programs check for that too, once all nodes can.
 
 Paxos rounds limit the keys of a program. There, a MULTI without WATCH that exceeds the limit runs as
 several programs, one after another.
@@ -467,8 +468,8 @@ async def _read_versions(client: Client, keys: list[bytes]) -> bytes:
         return dict(zip(keys, payload.versions_of(await call(run)), strict=True))
 
     if payload.NO_ROW not in client.watched.values():
-        client.watched_from_us = client.backend.wall_us() - 1000 * CLOCK_DRIFT_MS_MAX
-        client.watched_truncation = client.table.truncated_at
+        slowest_clock_us = client.backend.wall_us() - 1000 * CLOCK_DRIFT_MS_MAX
+        client.watched_from_us = max(slowest_clock_us - 1, client.table.truncated_at)
     reads = [partial(read, *item) for item in by_tag.items()]
     for versions in await gather(client.backend, reads, at_most=FANOUT_MAX):
         client.watched |= versions
@@ -492,12 +493,13 @@ def exec_(client: Client, words: list[bytes]) -> bytes | Operation:
         return error("ERR EXEC without MULTI")
     if transaction.is_aborted:
         return ABORTED
-    has_absent_key = payload.NO_ROW in watched.values()
-    if has_absent_key and (
-        client.watched_from_us <= client.backend.purge_horizon_us()
-        or client.watched_truncation != client.table.truncated_at
-    ):
-        return NULL_ARRAYS[client.protocol]
+    if payload.NO_ROW in watched.values():
+        backend, since = client.backend, client.watched_from_us
+        if since < max(backend.purge_horizon_us(), client.table.truncated_at):
+            return NULL_ARRAYS[client.protocol]
+        if backend.all_nodes_support("RELEASE_0_9"):
+            no_row = payload.no_row_since(since)
+            watched |= {key: no_row for key in watched if watched[key] == payload.NO_ROW}
     operation = Execution(client, transaction, watched)
     operation.begin()
     return operation.reply or operation

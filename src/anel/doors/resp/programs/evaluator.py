@@ -21,6 +21,7 @@ from anel.doors.resp.programs.payload import (
     SET_WORDS,
     Flag,
     Kind,
+    is_unchanged,
     read,
 )
 from anel.doors.resp.protocol.reply import OK, bulk
@@ -74,7 +75,7 @@ def execute(execution: Execution, on_script: Callable[[Execution], None]) -> Out
         if payload.kind is Kind.VERSIONS:
             return Outcome(b"".join(map(view.version, payload.commands[0])))
         for key, version in payload.watched:
-            if view.version(key) != version:
+            if not is_unchanged(version, view.version(key), view.forgotten_to):
                 return Outcome(ANOTHER_CAME_FIRST)
         if execution.advance():
             on_script(execution)

@@ -10,7 +10,7 @@
     FETCH       see `fetching`
     words     = count(4) (size(4) bytes)*            of a command: its name in lower case first
     watched   = size(4) key version(9)
-    version   = stamp(8) is_there(1)
+    version   = stamp(8) is_there(1), or in `watched` also since(8) 2; see `no_row_since`
 
     answer of COMMANDS   = DONE (size(4) reply)*, or ANOTHER_CAME_FIRST, or TOO_LARGE
     any answer           = OTHER_TAGS instead, if the flag ANY_TAGS is set; or QUESTIONS
@@ -46,6 +46,7 @@ QUESTIONS = b"\5"  # Nothing was done: a script's questions follow, in MessagePa
 SCRIPT, RAN = b"anel.script", b"anel.ran"  # The commands that stand for scripts.
 
 _KINDS = (1, 2, 3, 5)
+_NO_ROW_SINCE = b"\2"
 _HEAD = Struct(">BBBB")
 _SIZE = Struct(">I")
 SET_WORDS = b"\0\0\0\3\0\0\0\3set"  # The word count and the name of SET key value.
@@ -286,6 +287,21 @@ def untold(answer: bytes, pause: Callback = no_pause) -> tuple[bytes, list[Chang
             "malformed keyspace events in the result of a Redis program"
         ) from error
     return inner, changes
+
+
+def no_row_since(stamp: int) -> bytes:
+    """Return a form of NO_ROW that holds only while no write after `stamp` can have been forgotten.
+
+    Release 0.8 would take it for a key that has changed.
+    """
+    return stamp.to_bytes(8, "big") + _NO_ROW_SINCE
+
+
+def is_unchanged(watched: bytes, version: bytes, forgotten_to: int) -> bool:
+    """Return whether a key with the present `version` has certainly not changed since its WATCH."""
+    if watched.endswith(_NO_ROW_SINCE):
+        return version == NO_ROW and no_row_since(forgotten_to) <= watched
+    return version == watched
 
 
 def versions_of(answer: bytes) -> list[bytes]:

@@ -95,7 +95,7 @@ class Rehearsed(_Ran):
                     raise run_again(payload, at)
         if restamped is None or (restamped and view.reads_stamps):
             return None
-        if not view.expires_alike(moment):
+        if view.forgotten_to != moment.forgotten_to or not view.expires_alike(moment):
             return None
         view.move_to(rows, moment, restamped)
         return self.execution.outcome()
