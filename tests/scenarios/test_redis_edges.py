@@ -4,7 +4,9 @@ import pytest
 
 from anel.doors.resp.execution import across_tags
 from anel.doors.resp.programs import whole_database
+from anel.internode.messages import MessageType
 from anel.limits import ROW_BYTES_MAX
+from tests.kit.links import of_kind
 from tests.kit.redis_doors import Doors
 
 RECOVER = "RPUSH jobs a", "DEL held:1", "SET held:3 1", "KEYS held:*", "KEYS none:*"
@@ -48,3 +50,12 @@ def test_the_classes_of_keyspace_events_survive_a_rolling_restart():
         ring.world.run(2_000)
     for index in range(3):
         assert ring.ask(index, "CONFIG GET notify-keyspace-events")[1] == "AKE"
+
+
+def test_each_replica_serves_a_read_of_some_thousand_elements_without_the_leaders_queue():
+    ring = Doors()
+    ring.ask(ring.connect(0, 1), ["RPUSH", "list", *range(3_000)])
+    ring.world.run(500)
+    ring.loses = of_kind(MessageType.GROUP_REQUEST)
+    for index in range(3):
+        assert len(ring.ask(ring.connect(index, 1), "LRANGE list 0 -1")) == 3_000

@@ -281,7 +281,7 @@ class WideStorm(ServiceStorm):
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(log, "GROUP_LOG_BYTES_MAX", 2_048)
             patch.setattr(hashes, "_PACKED_FIELDS_MAX", 0)
-            patch.setattr(rows, "PROGRAM_READ_STEPS_MAX", 8)
+            patch.setattr(rows, "PROGRAM_STEPS_MAX", 8)
             patch.setattr(rows, "PROGRAM_SLICE_STEPS", 8)
             self._watch_paths(patch)
             return super().run()
