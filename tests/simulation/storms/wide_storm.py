@@ -262,6 +262,16 @@ def _numbers_in(collection: bytes | None, step: int) -> set[int]:
     return {key for key in keys if key > 0}
 
 
+_expect = rows.Rows.expect
+
+
+def _expect_few(self: rows.Rows, count: int, row_bytes_min: int) -> None:
+    """Let a read of a few elements run in slices, while the short writes beside it do not."""
+    if count > 8 and self.pause is rows.too_long:
+        raise rows.TooLongError
+    _expect(self, count, row_bytes_min)
+
+
 class WideStorm(ServiceStorm):
     """A run with `WideClients`, each burst of which contends for two pairs."""
 
@@ -281,7 +291,7 @@ class WideStorm(ServiceStorm):
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(log, "GROUP_LOG_BYTES_MAX", 2_048)
             patch.setattr(hashes, "_PACKED_FIELDS_MAX", 0)
-            patch.setattr(rows, "PROGRAM_STEPS_MAX", 8)
+            patch.setattr(rows.Rows, "expect", _expect_few)
             patch.setattr(rows, "PROGRAM_SLICE_STEPS", 8)
             self._watch_paths(patch)
             return super().run()
