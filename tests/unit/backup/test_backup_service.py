@@ -1,10 +1,17 @@
 """A node serves the files of its checkpoints, and says why if it does not."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from anel.backup.node.backup_service import BackupService
+from anel.backup.node.checkpoint_files import checkpoint_folder
+from anel.backup.targets.entries import Entry, Heading
+from anel.backup.targets.histories import join_history
 from anel.doors.kit.backups.backup_orders import Drop, ListFiles, Read, Take
 from anel.doors.kit.ring import spawn
+from anel.ring.ring_view import Change
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until
 
@@ -26,6 +33,28 @@ def test_a_checkpoint_is_served_until_it_is_dropped(ask):
     assert instant.id.encode() in ask(read).data
     ask(Drop(instant.id))
     wait_until(lambda: "has lost its checkpoint" in str(ask(read)))
+
+
+def test_a_loss_with_paxos_rounds_ends_a_history_although_a_dead_node_returns():
+    def manifest():
+        instant = ring.ask(0, lambda node, done: node.checkpoints.take(done))
+        folder = checkpoint_folder(Path(ring.nodes[0].config.data), instant.id)
+        return json.loads((folder / "manifest.json").read_text())
+
+    def accept_loss(node, done):
+        view = node.ring.view
+        lossy = view.begun(Change("a removal", view.members)).accepting((bytes(16),))
+        for listener in node.ring.listeners:
+            listener(lossy)
+        done(None)
+
+    with cluster(1, replication=1, agreement="rounds") as ring:
+        name, of_dead_node = manifest()["instant"]["id"], manifest()
+        last = Heading("", name, "ring", number=1, history="old", is_witnessed=True)
+        ring.ask(0, accept_loss)
+        new = Entry("new", "", "", "", "ring", 2, {})
+        join_history(new, [manifest(), of_dead_node], [last])
+        assert new.history == "new"
 
 
 def test_the_command_of_release_0_4_gets_no_files(ask):
