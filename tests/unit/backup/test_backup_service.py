@@ -5,12 +5,18 @@ from pathlib import Path
 
 import pytest
 
+from anel.backup.node import digests
 from anel.backup.node.backup_service import BackupService
 from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.targets.entries import Entry, Heading
 from anel.backup.targets.histories import join_history
+from anel.backup.targets.repository import open_repository
+from anel.backup.targets.retention import Keep
+from anel.cli.backup.sending import send
+from anel.cli.options import ring_at
 from anel.doors.kit.backups.backup_orders import Drop, ListFiles, Read, Take
 from anel.doors.kit.ring import spawn
+from anel.errors import DiskFailed
 from anel.ring.ring_view import Change
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until
@@ -60,3 +66,24 @@ def test_a_loss_with_paxos_rounds_ends_a_history_although_a_dead_node_returns():
 def test_the_command_of_release_0_4_gets_no_files(ask):
     instant = ask(Take())
     assert "command of release 0.4" in str(ask(ListFiles(instant.nodes[0], instant.id)))
+
+
+def test_a_backup_whose_files_cannot_be_checked_spares_the_last_verified_one(
+    tmp_path, monkeypatch, capsys
+):
+    def back_up():
+        contact = ring_at(str(tmp_path), "{}:{}".format(*ring.nodes[0].address("http")))[0]
+        repository = open_repository(str(tmp_path / "target"), None, None)
+        send(contact, repository, Keep(1), as_json=True)
+        return json.loads(capsys.readouterr().out)
+
+    def check_file(_):
+        raise DiskFailed("the disk is full")
+
+    with cluster(1, replication=1) as ring:
+        verified = back_up()["name"]
+        with monkeypatch.context() as patch:
+            patch.setattr(digests, "check_file", check_file)
+            made = back_up()
+        assert (made["has_unverified"], made["held"][0]["names"]) == (True, [verified])
+        assert len(back_up()["removed"]) == 2

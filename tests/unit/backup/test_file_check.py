@@ -1,14 +1,19 @@
 """A node finds a flipped bit in each kind of file that a restore would read."""
 
 import shutil
+from contextlib import closing
+from pathlib import Path
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 from rocksdict import Options, Rdict
 
 from anel.backup.node.file_check import DamagedFileError, check_file
-from anel.storage.integrity.table_check import is_bad_table
+from anel.errors import DiskFailed
+from anel.storage.integrity import table_check
 from anel.storage.rocks_options import STRICT, write_options
+from anel.storage.store_copy import StoreCopy
 
 VALUES = {
     name: Random(name).randbytes(size)
@@ -67,6 +72,39 @@ def test_a_commit_log_may_end_within_a_record(folder):
     assert damaged_in(folder) == []
 
 
-def test_a_table_that_cannot_be_verified_is_logged_and_not_called_bad(folder, caplog):
-    assert not is_bad_table(folder / "absent.sst")
-    assert "absent.sst is backed up unverified" in caplog.text
+def flip(path, at):
+    data = bytearray(path.read_bytes())
+    data[at] ^= 1
+    path.write_bytes(data)
+
+
+def test_a_flipped_bit_is_found_all_over_a_table(folder):
+    (path,) = folder.glob("*.sst")
+    for at in range(900, 1_400, 50):  # The end of the rows, then the filter and the indexes.
+        flip(path, at)
+        is_damaged = path.suffix in damaged_in(folder)
+        assert is_damaged or read_all(folder), at
+        flip(path, at)
+
+
+def read_all(folder):
+    with closing(StoreCopy(folder)) as store:
+        return list(store.records(b"a", b"z"))
+
+
+def test_a_value_whose_key_is_damaged_does_not_pass_for_obsolete(folder):
+    (path,) = folder.glob("*.blob")
+    flip(path, path.read_bytes().index(b"blob"))
+    assert damaged_in(folder) == [".blob"]
+
+
+def test_a_table_is_not_called_sound_or_bad_if_rocksdb_could_not_write_its_verdict(
+    folder, monkeypatch
+):
+    def repair(scratch, _):
+        next(Path(scratch).glob("*.sst")).unlink()
+        Path(scratch, "LOG").touch()
+
+    monkeypatch.setattr(table_check, "Rdict", SimpleNamespace(repair=repair))
+    with pytest.raises(DiskFailed):
+        check_file(next(folder.glob("*.sst")))

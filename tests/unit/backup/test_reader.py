@@ -9,6 +9,7 @@ from anel.backup.manifest import with_files, write_manifest
 from anel.backup.node import digests, reader
 from anel.backup.node.checkpoint_files import checkpoint_folder, write_part_list
 from anel.doors.kit.backups.backup_orders import ListFiles
+from anel.errors import DiskFailed
 from anel.storage.parts.folder import crc_of, name_of, read_part
 from anel.storage.parts.stubs import PartFile
 from tests.process.kit.waiting import wait_until
@@ -59,6 +60,7 @@ class Files:
                 lost.update(page.files)
                 return False
             found.update(page.files)
+            self.has_unverified = page.has_unverified
             return page.is_complete
 
         wait_until(is_complete)
@@ -100,6 +102,32 @@ def test_a_damaged_list_is_made_again_and_a_needless_one_goes(files):
     (files.folder / FIXED[-1]).unlink()
     assert files.back_up() == [FIXED[0], *CHANGING]
     assert sorted(os.listdir(lists)) == ["db", "parts-0"]
+
+
+def failing_with(error):
+    def check_file(_):
+        raise error
+
+    return check_file
+
+
+def test_a_file_that_cannot_be_checked_is_reported_and_checked_by_the_next_backup(
+    files, monkeypatch
+):
+    (files.folder / "db/000003.sst").write_text("new")
+    with monkeypatch.context() as patch:
+        patch.setattr(digests, "check_file", failing_with(DiskFailed("the disk is full")))
+        files.back_up()
+    assert files.has_unverified
+    assert files.back_up() == [*CHANGING, "db/000003.sst"]
+    assert not files.has_unverified
+
+
+def test_an_unexpected_error_ends_the_listing(files, monkeypatch):
+    monkeypatch.setattr(digests, "check_file", failing_with(MemoryError()))
+    source = reader.CheckpointReader(files.data, list, pytest.fail)
+    with pytest.raises(OSError, match="MemoryError"):
+        wait_until(lambda: source.listing(ListFiles("", "1")).is_complete)
 
 
 def test_small_pages_are_complete_although_answers_are_lost(files, monkeypatch):

@@ -1,6 +1,7 @@
 """Backups in a target share chunks, and none looks good unless it is whole."""
 
 import errno
+import json
 import os
 import stat
 import threading
@@ -9,6 +10,7 @@ import tracemalloc
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -16,11 +18,12 @@ import pytest
 from anel.backup.targets import repository as under_test
 from anel.backup.targets.entries import Entry, seal
 from anel.backup.targets.repository import Repository
-from anel.backup.targets.retention import Keep
+from anel.backup.targets.retention import Held, Keep
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.backup.target_commands import list_backups, verify
 from anel.cli.failures import CommandFailed
+from anel.doors.kit.backups.held import HeldFor
 from anel.limits import BACKUP_LEASE_S, PRUNE_LEASE_S
 from tests.kit.systems import has_file_modes
 from tests.kit.targets import add, chunk, content, name_of
@@ -489,6 +492,55 @@ def test_backups_read_all_reused_chunks_in_turn_and_after_a_bad_one_all_at_once(
     spoil(root, *pieces[1:])
     assert add(FolderTarget(root), "4", *pieces).sent_bytes == 5
     assert content(root, "0") == b"abcdef"
+
+
+@pytest.mark.parametrize("number", [errno.EIO, errno.EACCES])
+def test_a_chunk_that_cannot_be_read_is_sent_again(root, monkeypatch, capsys, number):
+    add(target := FolderTarget(root), "1", b"a", b"b")
+    bad, read_bytes = (root / name_of(b"a")).stat().st_ino, Path.read_bytes
+
+    def read(path):
+        if path == root / name_of(b"a") and path.stat().st_ino == bad:
+            raise OSError(number, os.strerror(number))
+        return read_bytes(path)
+
+    monkeypatch.setattr(Path, "read_bytes", read)
+    if number == errno.EIO:
+        assert verify(Repository(target), None, as_json=False) == 1
+        assert f"{Path(name_of(b'a'))} is damaged" in capsys.readouterr().out
+    assert add(target, "2", b"a", b"b").sent_bytes == 1
+    assert content(root, "1") == b"ab"
+
+
+def test_a_backup_with_a_truncated_chunk_replaces_none(root):
+    add(target := FolderTarget(root), "1", b"a")
+    add(target, "2", b"bb")
+    (root / name_of(b"bb")).write_bytes(b"b")
+    with pytest.raises(CommandFailed, match="nothing was pruned, because the backup 2 needs"):
+        Repository(target).prune(Keep(1))
+
+
+def test_the_last_verified_backup_stays_until_there_is_another(root):
+    repository = Repository(target := FolderTarget(root))
+    for name in "1234":
+        add(target, name, name.encode(), has_unverified=name > "2")
+    pruned = repository.prune(Keep(1))
+    assert (pruned.removed, pruned.held) == (["1", "3"], [Held(HeldFor.CHECKS, ["2"], 1)])
+    add(target, "5", b"5")
+    assert repository.prune(Keep(1)).removed == ["2", "4"]
+
+
+@pytest.mark.parametrize("command", [list_backups, partial(verify, name=None)])
+def test_backups_are_shown_as_they_were_taken_although_a_clock_has_jumped(
+    root, capsys, command
+):
+    add(target := FolderTarget(root), "2", b"a", number=1)
+    add(target, "1", b"a", number=2)
+    command(Repository(target), as_json=True)
+    assert [each["name"] for each in json.loads(capsys.readouterr().out)["backups"]] == [
+        "2",
+        "1",
+    ]
 
 
 def test_a_chunk_that_a_verify_found_damaged_stops_prunes_until_it_is_sent_again(

@@ -13,7 +13,7 @@ Source: decision 0145.
 
 import logging
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
@@ -57,18 +57,25 @@ class Digests:
     def __init__(self, path: Path) -> None:
         self._path = path
 
-    def files(self, checkpoint: Path, damaged: list[int]) -> Iterator[Hashed]:
+    def files(
+        self, checkpoint: Path, damaged: list[int], unverified: set[str]
+    ) -> Iterator[Hashed]:
         """Yield a checkpoint's database and part files in a fixed order; forget all others.
 
         Args:
             damaged: Gets the numbers of the part files that fail their CRC. They have no chunks.
+            unverified: Gets the paths of the files that could not be checked for damage.
 
         Raises:
             DamagedFileError: A file of the database that was not listed before is damaged.
         """
 
         def hash_file(path: Path) -> Chunks:
-            check_file(path)
+            try:
+                check_file(path)
+            except StorageError as error:  # A full disk must not prevent a backup.
+                log.warning("%s is backed up unverified: %s", path.name, error.text)
+                unverified.add(f"{DATABASE}/{path.name}")
             return chunks_of(path)
 
         def hash_part(file: PartFile) -> Chunks:
@@ -81,7 +88,7 @@ class Digests:
 
         paths = sorted((checkpoint / DATABASE).iterdir())
         hashers = {f"{DATABASE}/{path.name}": partial(hash_file, path) for path in paths}
-        yield from self._folder(checkpoint, DATABASE, hashers)
+        yield from self._folder(checkpoint, DATABASE, hashers, unverified)
         used = {self._list_of(DATABASE)}
         for shard, files in groupby(
             read_part_list(checkpoint), lambda it: it.number // SHARD_FILES
@@ -98,17 +105,20 @@ class Digests:
             self._list_of(folder).unlink(missing_ok=True)
 
     def _folder(
-        self, checkpoint: Path, folder: str, hashers: Mapping[str, Callable[[], Chunks]]
+        self,
+        checkpoint: Path,
+        folder: str,
+        hashers: Mapping[str, Callable[[], Chunks]],
+        unverified: Container[str] = (),
     ) -> Iterator[Hashed]:
         known, found = self._load(folder), {}
         for path, hash_file in hashers.items():
             facts = os.stat(f"{checkpoint}/{path}")
             identity = f"{path} {facts.st_ino} {facts.st_size} {facts.st_mtime_ns}"
-            identity += " verified" * is_table(
-                path
-            )  # Release 0.8 hashed its tables unverified.
+            if is_table(path):  # Release 0.8 hashed its tables unverified.
+                identity += " verified"
             chunks = known.get(identity) or hash_file()
-            if path.endswith(SUFFIX) or is_table(path):
+            if (path.endswith(SUFFIX) or is_table(path)) and path not in unverified:
                 found[identity] = chunks
             yield path, chunks
         if found != known:

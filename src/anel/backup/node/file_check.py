@@ -25,7 +25,12 @@ class DamagedFileError(OSError):
 
 
 def check_file(path: Path) -> None:
-    """Raise `DamagedFileError` if a restore would meet damage in a file. This blocks."""
+    """Read a file of a database. This blocks.
+
+    Raises:
+        DamagedFileError: A restore would meet damage in it.
+        StorageError: That is unknown, as on a full disk.
+    """
     if path.suffix == ".sst":
         is_damaged = is_bad_table
     elif path.suffix == ".blob":
@@ -41,17 +46,20 @@ def check_file(path: Path) -> None:
 
 
 def _has_bad_value(path: Path) -> bool:
-    """A blob file may also hold values that are obsolete, and their damage does no harm."""
+    """A blob file may also hold values that are obsolete, and their damage does no harm.
+
+    Only reading all records tells, because the damage may be in the key that the file has.
+    """
     flaws = flaws_of(path, path.stat().st_size, is_uncached=False)
     if flaws.is_corrupt or not flaws.keys:
         return flaws.is_corrupt
     try:
         with closing(StoreCopy(path.parent)) as store:
-            for key in flaws.keys:
-                store.hollow_row(key)
-                store.read_state(key)
+            store.read_all()
     except CorruptData as error:
-        return path.name in error.text or "Blob" in error.text
+        if any(each in error.text for each in (path.name, "Blob ", "reading blob")):
+            return True
+        raise
     return False
 
 

@@ -1,6 +1,7 @@
 """Lists and reads the files of this node's checkpoints, and hashes them in a thread."""
 
 import json
+import logging
 import threading
 import time
 from collections import deque
@@ -21,6 +22,8 @@ _AHEAD_FILES_MAX = 2 * BACKUP_LISTED_CHUNKS_MAX  # Hashed and not yet asked for.
 _WAIT_S = 0.05
 _UNASKED_S_MAX = 600  # Then the command has died.
 
+log = logging.getLogger("anel.backup")
+
 
 class _Hashing:
     """Hashes one checkpoint's files in a background thread, a little ahead of the requests.
@@ -35,6 +38,7 @@ class _Hashing:
         self._page: list[Hashed] = []  # The last answer, which may be asked for again.
         self._total_bytes = 0
         self.damaged: list[int] = []
+        self._unverified: set[str] = set()
         self._error: OSError | None = None
         self._is_done = self.is_abandoned = False
         threading.Thread(target=self._run, args=[skip], name="anel-backup", daemon=True).start()
@@ -51,7 +55,8 @@ class _Hashing:
         while self._ahead and count < BACKUP_LISTED_CHUNKS_MAX:
             self._page.append(self._ahead.popleft())
             count += len(self._page[-1][1])
-        return Listing(dict(self._page), self._total_bytes, is_done and not self._ahead)
+        is_complete = is_done and not self._ahead
+        return Listing(dict(self._page), self._total_bytes, is_complete, bool(self._unverified))
 
     def _run(self, skip: int) -> None:
         try:
@@ -68,13 +73,16 @@ class _Hashing:
             self._error = error
         except ValueError as error:
             self._error = OSError(f"{MANIFEST} is damaged: {error}")
+        except Exception as error:  # Otherwise the command would wait for ever.
+            log.exception("the files of a checkpoint cannot be listed")
+            self._error = OSError(repr(error))
         else:
             self._is_done = True
 
     def _files(self) -> Iterator[Hashed]:
         text = (self._folder / MANIFEST).read_bytes()
         self._total_bytes = stored_bytes(json.loads(text)) + len(text)
-        yield from self._digests.files(self._folder, self.damaged)
+        yield from self._digests.files(self._folder, self.damaged, self._unverified)
         if self.damaged:
             raise OSError(f"{damage_text(self.damaged)}; see `anel status`")
         yield MANIFEST, chunks_of(self._folder / MANIFEST)

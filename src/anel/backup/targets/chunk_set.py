@@ -24,10 +24,12 @@ class ChunkSet:
             self._run_many("INSERT OR IGNORE INTO chunks VALUES (?, ?)", batch)
 
     def __contains__(self, chunk: Chunk) -> bool:
-        found = self._run(
-            "SELECT 1 FROM chunks WHERE digest = ?", [bytes.fromhex(chunk.digest)]
-        )
-        return found.fetchone() is not None
+        return self.size_of(chunk.digest) is not None
+
+    def size_of(self, digest: str) -> int | None:
+        query = "SELECT size FROM chunks WHERE digest = ?"
+        found = self._run(query, [bytes.fromhex(digest)]).fetchone()
+        return None if found is None else int(found[0])
 
     def __iter__(self) -> Iterator[Chunk]:
         return (Chunk(digest.hex(), size) for digest, size in self._run("SELECT * FROM chunks"))

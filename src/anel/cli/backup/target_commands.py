@@ -9,6 +9,7 @@ import msgspec
 from anel.backup.losses import loss_warning, row_losses
 from anel.backup.targets.donors import Donors
 from anel.backup.targets.entries import Entry, Heading
+from anel.backup.targets.histories import in_order
 from anel.backup.targets.progress import tell
 from anel.backup.targets.repository import BACKUPS, CHUNKS, Pruned, Repository
 from anel.backup.targets.retention import Held, Keep
@@ -22,6 +23,7 @@ from anel.printable import printable
 
 _FAULTS_SHOWN, _NAMES_SHOWN = 20, 10
 ARCHIVE_ADVICE = "exempt the target from the bucket's rules that archive objects"
+UNVERIFIED = "some files were not checked for damage; `anel restore --check` reads them"
 _ADVICE = {
     "archived": f"{ARCHIVE_ADVICE}; a restore needs those chunks brought back first",
     "damaged": "back up: that overwrites the damaged chunks that the ring still has",
@@ -30,7 +32,11 @@ _ADVICE = {
 
 
 def list_backups(repository: Repository, *, as_json: bool) -> None:
-    backups = sorted(map(facts_of, repository.each(Entry)), key=lambda facts: facts["taken_at"])
+    found = {
+        each.name: (msgspec.convert(each, Heading, from_attributes=True), facts_of(each))
+        for each in repository.each(Entry)
+    }
+    backups = [found[it.name][1] for it in in_order(heading for heading, _ in found.values())]
     rows = [
         (
             facts["name"],
@@ -53,6 +59,7 @@ def list_backups(repository: Repository, *, as_json: bool) -> None:
         for facts in backups
         for line in loss_lines(facts["losses"], facts["lacks_parts_of"])
     )
+    lines += (f"{facts['name']}: {UNVERIFIED}" for facts in backups if facts["has_unverified"])
     held = repository.held()
     lines += _held_lines(held, str(repository.target))
     answer = {"backups": backups, "held": msgspec.to_builtins(held)}
@@ -128,7 +135,7 @@ def _verdict_text(facts: dict[str, Any]) -> str:
 def _faults_by_backup(repository: Repository, name: str | None) -> dict[str, dict[str, str]]:
     """Return the bad chunks of one backup or of each, oldest first."""
     names = [repository.entry(name).name] if name else None
-    names = [each.name for each in sorted(repository.each(Heading, names))]
+    names = [each.name for each in in_order(repository.each(Heading, names))]
     if not names:
         raise repository.no_backup()
     faults = repository.faults(names)
@@ -197,5 +204,6 @@ def facts_of(entry: Entry) -> dict[str, Any]:
     return {name: getattr(entry, name) for name in names} | {
         "bytes": entry.size_bytes,
         "lacks_parts_of": entry.lacks_parts_of,
+        "has_unverified": entry.has_unverified,
         "unfinished": msgspec.to_builtins(entry.unfinished),
     }

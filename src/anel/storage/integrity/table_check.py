@@ -1,23 +1,31 @@
 """Verifies one sstable of a checkpoint by its own checksums, without parity. This blocks."""
 
-import logging
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from rocksdict import Options, Rdict
 
+from anel.errors import DiskFailed
 from anel.storage.checkpoint import link
-
-log = logging.getLogger("anel.server")
+from anel.storage.rocks_options import STRICT, write_options
 
 
 def is_bad_table(path: Path) -> bool:
-    """Let RocksDB verify every block. Only a repair reads one table alone, and rejects it if bad."""
+    """Let RocksDB verify every block. Only a repair reads one table alone, and rejects it if bad.
+
+    Raises:
+        DiskFailed: There is no verdict, as on a full disk.
+    """
     try:
-        with TemporaryDirectory(dir=path.parent.parent) as folder:
+        with TemporaryDirectory(dir=path.parent.parent, ignore_cleanup_errors=True) as folder:
             link(path, copy := Path(folder, path.name))
-            Rdict.repair(folder, Options(raw_mode=True))
-            return not copy.exists() and b"Corruption:" in Path(folder, "LOG").read_bytes()
-    except Exception as error:  # noqa: BLE001 - rocksdict has no exception classes.
-        log.warning("%s is backed up unverified: %s", path.name, error)  # As on a full disk.
-        return False
+            # With other options than a store's, RocksDB would not read the table's filters.
+            write_options(settings := Path(folder, "options"), STRICT)
+            Rdict.repair(folder, Options.load_latest(str(settings))[1]["default"])
+            if copy.exists():
+                return False
+            if b"Corruption:" in Path(folder, "LOG").read_bytes():
+                return True
+    except Exception as error:  # rocksdict has no exception classes.
+        raise DiskFailed(str(error)) from error
+    raise DiskFailed("RocksDB has rejected the table without finding damage")

@@ -96,11 +96,16 @@ Order: TypeAlias = Take | ListFiles | Read | Drop | GoodBackup
 
 
 class Listing(msgspec.Struct, tag=True):
-    """A page of files, with each chunk's SHA-256 and size; `total_bytes` covers all files."""
+    """A page of files, with each chunk's SHA-256 and size; `total_bytes` covers all files.
+
+    Attributes:
+        has_unverified: Some file up to here could not be checked for damage.
+    """
 
     files: dict[str, list[tuple[str, int]]]
     total_bytes: int
     is_complete: bool
+    has_unverified: bool = False
 
 
 class Data(msgspec.Struct, tag=True):
