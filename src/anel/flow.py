@@ -7,6 +7,7 @@ than a callback, so Raft, Redis's commands on keys and CQL's plain reads and wri
 callbacks.
 """
 
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Sequence
 from functools import partial
 from itertools import chain
@@ -132,6 +133,44 @@ def next_turn(env: Scheduler) -> Signal[None]:
     signal: Signal[None] = Signal()
     env.post(partial(signal.fire, None))
     return signal
+
+
+class Pace:
+    """Cuts the work of one flow, or of several together, into one slice for each turn of the loop.
+
+    Flows that each yielded after a slice of their own would still all run in the same turn.
+
+    Args:
+        slice_work: The size of a slice, in the unit that the callers count (CORRECTNESS 23).
+    """
+
+    def __init__(self, env: Scheduler, slice_work: int) -> None:
+        self._env = env
+        self._slice_work = self._left = slice_work
+        self._waiting: deque[tuple[int, Signal[None]]] = deque()
+
+    async def spend(self, work: int) -> None:
+        """Count some work, after waiting for a later slice if this one is used up."""
+        if self._left > 0:
+            self._left -= work
+            return
+        if not self._waiting:
+            self._env.post(self._begin_slice)
+        turn: Signal[None] = Signal()
+        self._waiting.append((work, turn))
+        await turn
+
+    def _begin_slice(self) -> None:
+        self._left = self._slice_work
+        turns = []
+        while self._waiting and self._left > 0:
+            work, turn = self._waiting.popleft()
+            self._left -= work
+            turns.append(turn)
+        if self._waiting:
+            self._env.post(self._begin_slice)
+        for turn in turns:
+            turn.fire(None)
 
 
 def drained(steps: Generator[None, None, T]) -> T:

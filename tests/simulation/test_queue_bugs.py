@@ -138,7 +138,10 @@ def ids_are_forgotten(patch):
 
 
 def filters_are_ignored(patch):
-    patch.setattr(publishing._Notification, "is_wanted_by", lambda *_: True)
+    async def is_wanted_by(*_: object) -> bool:
+        return True
+
+    patch.setattr(publishing._Notification, "is_wanted_by", is_wanted_by)
 
 
 def dead_letters_move_early(patch):

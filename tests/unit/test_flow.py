@@ -4,9 +4,10 @@ import gc
 from functools import partial
 from types import SimpleNamespace
 
-from anel.flow import Flow, Signal, gather, pause
+from anel.flow import Flow, Pace, Signal, gather, pause
 from anel.simulation.world import World
 from tests.kit.nodes import BareNode
+from tests.kit.turns import Turns
 
 
 def test_a_flow_whose_world_ended_before_its_first_step_leaves_nothing_behind() -> None:
@@ -97,3 +98,17 @@ def test_gather_raises_an_error_and_ends_the_other_flows():
 
     assert str(gathered(step, 4)) == "the second"
     assert finished == [0]
+
+
+def test_flows_with_one_pace_share_its_slices() -> None:
+    turns = Turns()
+    pace = Pace(turns, 10)
+
+    async def work() -> None:
+        for _ in range(20):
+            await pace.spend(2)
+            turns.count(2)
+
+    turns.finish(*[work] * 8)
+    assert sum(turns.work) == 320
+    assert max(turns.work) <= 20  # A slice may begin in the turn in which another ends.

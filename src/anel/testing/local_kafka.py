@@ -171,7 +171,7 @@ async def _read_topic(name: str, broker: Broker) -> list[TopicRecord]:
         while offset < bounds.stable:
             read = Read(offset, KAFKA_SLICE_BYTES, is_committed=True)
             reply = (await broker.logs.read(key, read)).checked()
-            for record, _ in committed_records(reply, offset):
+            for record, _ in await committed_records(reply, offset, broker.logs.pace):
                 headers = [(n.decode(errors="replace"), v) for n, v in headers_of(record)]
                 found.append(TopicRecord(partition, *record[:4], headers))
             offset = reply.offset

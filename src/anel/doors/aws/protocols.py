@@ -6,7 +6,6 @@ Source: Smithy's specifications of the protocols `awsJson1_0` and `awsQuery`.
 import re
 from collections.abc import Mapping
 from typing import Any, Protocol
-from urllib.parse import parse_qsl
 from xml.etree.ElementTree import Element, SubElement, tostring
 from zlib import crc32
 
@@ -20,6 +19,7 @@ from anel.doors.kit.http import Request, Response
 from anel.limits import AWS_FORM_BYTES_MAX, AWS_FORM_FIELDS_MAX
 from anel.printable import printable
 
+_LONE_PERCENT = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 _CORAL = "com.amazon.coral"  # AWS's framework, which reports these errors for every service.
 _NAMESPACES = {
     "ValidationException": f"{_CORAL}.validate",
@@ -123,16 +123,9 @@ class QueryExchange:
             message = f"A form can have at most {AWS_FORM_BYTES_MAX} bytes"
             raise AwsError("RequestEntityTooLarge", message, 413)
         try:
-            text = request.body.decode()
-            fields = parse_qsl(
-                text,
-                keep_blank_values=True,
-                errors="strict",
-                max_num_fields=AWS_FORM_FIELDS_MAX,
-            )
+            form = decode_form(request.body)
         except ValueError as error:
             raise AwsError("MalformedQueryString", f"Invalid form: {error}") from None
-        form = dict(fields)
         self.api, self.operation = form.pop("Version", ""), form.pop("Action", "")
         return form
 
@@ -178,3 +171,34 @@ def _fill(element: Element, content: Any) -> None:
                 _fill(SubElement(element, name), each)
     else:
         element.text = str(content)
+
+
+def decode_form(body: bytes) -> dict[str, str]:
+    """Return a form's fields, as `parse_qsl` does with blank values kept and strict errors.
+
+    That takes a step in Python for each escape, and a message that is not in ASCII has one for
+    each byte. Python's own escapes are decoded in C, twenty times as fast.
+
+    Raises:
+        ValueError: It is not UTF-8, or has too many fields.
+    """
+
+    def unescaped(text: bytes) -> str:
+        text = text.replace(b"+", b" ")
+        if b"%" in text:
+            text = text.replace(b"\\", b"\\\\")
+            try:
+                plain = text.replace(b"%", b"\\x").decode("unicode_escape")
+            except (
+                UnicodeDecodeError
+            ):  # A percent sign that begins no escape stands for itself.
+                text = _LONE_PERCENT.sub(b"%25", text)
+                plain = text.replace(b"%", b"\\x").decode("unicode_escape")
+            text = plain.encode("latin-1")
+        return text.decode()
+
+    body.decode()  # An escape must not complete a character that is cut short.
+    if body.count(b"&") >= AWS_FORM_FIELDS_MAX:
+        raise ValueError("Max number of fields exceeded")
+    fields = (field.partition(b"=") for field in body.split(b"&") if field)
+    return {unescaped(name): unescaped(value) for name, _, value in fields}

@@ -12,7 +12,8 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
-from anel.flow import Flow
+from anel.flow import Flow, Pace
+from anel.limits import KAFKA_SLICE_RECORDS
 
 
 def clean_overdue(
@@ -33,7 +34,8 @@ async def clean(ring: Ring, key: bytes) -> None:
                 await coordinator.close_in_log(key, decision)
         await keeper.move(reply)
         if reply.compaction is not None:
-            await Compactor(keeper, reply.compaction).run()
+            pace = Pace(ring.backend, KAFKA_SLICE_RECORDS)
+            await Compactor(keeper, reply.compaction, pace).run()
     except (AnelError, KafkaError):
         return  # The row is due again in a second.
     except Exception as error:  # noqa: BLE001 - A bug must not end the node.

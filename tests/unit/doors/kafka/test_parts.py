@@ -15,6 +15,7 @@ from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kafka.tables import partition_prefix
 from anel.doors.kit.object_rows import object_in
 from anel.errors import RequestFailed
+from anel.flow import Pace
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_UNUSED_PARTS_MAX, MIB
 from tests.kit.kafka import batch, records_in
 from tests.process.kit.evidence import by_length
@@ -54,8 +55,9 @@ def fill(log, count=100):
 
 
 def committed(log, bytes_max=1 << 20):
-    replies = log.replies(bytes_max, is_committed=True)
-    return [record for each in replies for record, _ in committed_records(*each)]
+    replies, pace = log.replies(bytes_max, is_committed=True), Pace(log.ring, 10)
+    found = (log.ring.finish(partial(committed_records, *each, pace)) for each in replies)
+    return [record for some in found for record, _ in some]
 
 
 def first_at(log, time_ms):

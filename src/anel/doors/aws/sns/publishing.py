@@ -23,9 +23,14 @@ from anel.doors.aws.sqs.context import queue_in_arn
 from anel.doors.aws.sqs.errors import SqsError
 from anel.doors.aws.sqs.message_operations import check_batch, sequence_number
 from anel.errors import AnelError
-from anel.flow import gather
-from anel.limits import SNS_ATTRIBUTES_MAX
+from anel.flow import Pace, gather
+from anel.limits import KIB, MIB, SNS_ATTRIBUTES_MAX, SNS_FILTER_STEPS_MAX
 from anel.printable import printable
+
+_SLICE_STEPS = SNS_FILTER_STEPS_MAX // 4  # Comparisons that filters make before others run.
+_BYTES_PER_STEP = 256  # Searching so many takes about as long as one comparison.
+_SLICE_BYTES = 2 * MIB  # Of the copies that are sent to queues before others run: about 5 ms.
+_COPY_BYTES_MIN = 16 * KIB  # A smaller copy costs as much.
 
 
 @dataclass
@@ -52,12 +57,23 @@ class _Notification:
         attributes = self.message.attributes.items()
         return {name: _value(each) for name, each in attributes if not contents.is_binary(each)}
 
-    def is_wanted_by(self, subscription: Subscription) -> bool:
+    @cached_property
+    def size_bytes(self) -> int:
+        return self.message.size_bytes
+
+    @cached_property
+    def steps_max(self) -> int:
+        """The most work that one condition can take: it may look at every value of an array."""
+        commas = sum(each.value.count(b",") for each in self.message.attributes.values())
+        return 1 + commas + self.message.body.count(",") + self.size_bytes // _BYTES_PER_STEP
+
+    async def is_wanted_by(self, subscription: Subscription, pace: Pace) -> bool:
         policy, is_for_body = filter_policy(subscription.attributes)
-        if not policy.size:
+        if not (conditions := policy.size):
             return True
         if not (is_for_body or self.message.attributes):  # Not even `exists: false` matches.
             return False
+        await pace.spend(conditions * self.steps_max)
         document = self.parsed_body if is_for_body else self.parsed_attributes
         return isinstance(document, dict) and filters.matches(policy, document)
 
@@ -182,16 +198,24 @@ def _deduplicated(topic: Topic, message: Message) -> str:
 async def _deliver(
     context: Context, name: str, topic: Topic, notifications: list[_Notification]
 ) -> None:
+    backend = context.broker.ring.backend
+    filtering, sending = Pace(backend, _SLICE_STEPS), Pace(backend, _SLICE_BYTES)
+
+    async def send(key: str, wanted: list[_Notification]) -> AnelError | None:
+        await sending.spend(sum(max(each.size_bytes, _COPY_BYTES_MIN) for each in wanted))
+        subscription, arn = topic.subscriptions[key], context.arn(name, key)
+        url = f"{context.caller.endpoint}/?Action=Unsubscribe&SubscriptionArn={arn}"
+        entries = [each.entry_for(subscription, url) for each in wanted]
+        return await _send(context, name, subscription, entries)
+
     sends = []
     for key, subscription in topic.subscriptions.items():  # Filters first: one may refuse.
-        arn = context.arn(name, key)
-        url = f"{context.caller.endpoint}/?Action=Unsubscribe&SubscriptionArn={arn}"
-        wanted = [each for each in notifications if each.is_wanted_by(subscription)]
-        if entries := [each.entry_for(subscription, url) for each in wanted]:
-            sends.append(partial(_send, context, name, subscription, entries))
-        if "FilterPolicy" in subscription.attributes:
-            await context.broker.ring.let_others_run()
-    outcomes = await gather(context.broker.ring.backend, sends)
+        wanted = [
+            each for each in notifications if await each.is_wanted_by(subscription, filtering)
+        ]
+        if wanted:
+            sends.append(partial(send, key, wanted))
+    outcomes = await gather(backend, sends)
     errors = [error for error in outcomes if error]
     if not errors:
         return

@@ -6,6 +6,8 @@ from functools import partial
 from itertools import groupby
 from operator import itemgetter
 
+from msgspec.structs import replace
+
 from anel.doors.kafka.apis.partitions import (
     READ_AGAIN,
     at_once,
@@ -21,7 +23,12 @@ from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Read, Reply
 from anel.doors.kafka.topics.topic import NameOrId, Topic
-from anel.limits import KAFKA_FETCH_BYTES_MAX, KAFKA_PARTITIONS_AT_ONCE, KAFKA_SLICE_BYTES
+from anel.limits import (
+    KAFKA_FETCH_BYTES_MAX,
+    KAFKA_PARTITIONS_AT_ONCE,
+    KAFKA_READ_BATCHES_MAX,
+    KAFKA_SLICE_BYTES,
+)
 from anel.security.permissions import Permission
 
 FETCH = Api(
@@ -75,6 +82,7 @@ FETCH = Api(
     """,
 )
 _TOPIC_IDS_SINCE = 13
+_BATCHES_AT_ONCE = 6_144  # Of the logs that are read concurrently: about 12 ms.
 
 
 @dataclass(slots=True)
@@ -159,7 +167,7 @@ class _Fetch:
                 )
 
     async def _read(self, partitions: list[_Partition]) -> None:
-        logs, steps = self._broker.logs, []
+        logs, reads = self._broker.logs, []
         if self._unused_bytes >= KAFKA_FETCH_BYTES_MAX:
             self._room_bytes = 0  # Or every further log would be read in vain too.
         # In a session that is kept, `due` has waited already.
@@ -172,8 +180,13 @@ class _Fetch:
             command = Read(each.offset, bytes_max, self._is_committed)
             each.bounds = logs.known_end(each.key, command, age_ns) if self.may_wait else None
             if each.bounds is None:
-                steps.append(partial(self._read_one, each, command))
-        if steps:
+                reads.append((each, command))
+        if reads:  # A node may evaluate all of them in one turn of its loop.
+            share = min(_BATCHES_AT_ONCE // len(reads), KAFKA_READ_BATCHES_MAX)
+            steps = [
+                partial(self._read_one, each, replace(command, batches_max=share))
+                for each, command in reads
+            ]
             await at_once(self._broker, steps)
         for each in partitions:
             if each.bounds is not None:

@@ -137,7 +137,7 @@ async def _first_at(logs: Logs, key: bytes, time_ms: int, is_committed: bool) ->
     offset = 0
     while True:
         reply = (await logs.run(key, Search(time_ms, offset, is_committed))).checked()
-        for found, timestamp in _times_in(reply.records):
+        for found, timestamp in await _times_in(logs, reply.records):
             if found >= reply.start and timestamp >= time_ms:
                 return {"offset": found, "timestamp": timestamp, "leader_epoch": 0}
         offset = reply.offset
@@ -145,11 +145,12 @@ async def _first_at(logs: Logs, key: bytes, time_ms: int, is_committed: bool) ->
             return {}
 
 
-def _times_in(batch: bytes) -> list[tuple[int, int]]:
+async def _times_in(logs: Logs, batch: bytes) -> list[tuple[int, int]]:
     if not batch:
         return []
     with suppress(KafkaError):
-        return [(record.offset, record.timestamp) for record in records.unpack(batch)]
+        unpacked = await records.unpack_in_slices(batch, logs.pace)
+        return [(record.offset, record.timestamp) for record in unpacked]
     header = batches.header_of(batch)  # It is too large to unpack.
     return [
         (offset, header.max_timestamp) for offset in (header.base_offset, header.last_offset)
@@ -167,8 +168,8 @@ async def _greatest(logs: Logs, key: bytes, ever_ms: int, is_committed: bool) ->
         return found
     # The log may start inside its first batch, whose header then tells of a deleted record.
     reply = (await logs.run(key, Search(0, 0, is_committed, False))).checked()
-    times = (time_ms for offset, time_ms in _times_in(reply.records) if offset >= reply.start)
-    greatest_ms = max(times, default=-1)
+    times = await _times_in(logs, reply.records)
+    greatest_ms = max((ms for offset, ms in times if offset >= reply.start), default=-1)
     while reply.offset < reply.visible_end(is_committed=is_committed):
         rest = Search(_NEVER_MS, reply.offset, is_committed, False)
         reply = (await logs.run(key, rest)).checked()

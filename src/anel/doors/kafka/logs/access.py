@@ -1,8 +1,10 @@
 """A node's access to the logs: runs commands and reads, and caches each log's end offset."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
+
+from msgspec.structs import replace
 
 from anel.doors.kafka.logs import batches, commands, records
 from anel.doors.kafka.logs.commands import Command, Read, Reply
@@ -12,7 +14,8 @@ from anel.doors.kafka.news import News
 from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
-from anel.limits import KAFKA_PART_CACHE_BYTES, KAFKA_PARTITIONS_MAX
+from anel.flow import Pace
+from anel.limits import KAFKA_PART_CACHE_BYTES, KAFKA_PARTITIONS_MAX, KAFKA_SLICE_RECORDS
 from anel.programs.program import Language, Program
 
 LOGS = "logs"
@@ -63,18 +66,27 @@ def stable_batches(reply: Reply) -> list[tuple[batches.Header, bytes, bool]]:
     return found
 
 
-def committed_records(reply: Reply, offset: int) -> Iterator[tuple[records.Record, int]]:
-    """Yield a read's committed records from `offset` on, each with its batch's attributes."""
+async def committed_records(
+    reply: Reply, offset: int, pace: Pace
+) -> list[tuple[records.Record, int]]:
+    """Return a read's committed records from `offset` on, each with its batch's attributes."""
+    found: list[tuple[records.Record, int]] = []
     for header, batch, is_aborted in stable_batches(reply):
         if not (is_aborted or header.attributes & batches.CONTROL):
-            wanted = (each for each in records.unpack(batch) if each.offset >= offset)
-            yield from ((each, header.attributes) for each in wanted)
+            unpacked = await records.unpack_in_slices(batch, pace)
+            found += [(each, header.attributes) for each in unpacked if each.offset >= offset]
+    return found
 
 
 class Logs:
-    """Runs this node's commands on logs, except appends. A log's key is `Topic.log_key`."""
+    """Runs this node's commands on logs, except appends. A log's key is `Topic.log_key`.
+
+    Attributes:
+        pace: For all who unpack the batches that they have read here.
+    """
 
     def __init__(self, ring: Ring, news: News, tables: TableLogs) -> None:
+        self.pace = Pace(ring.backend, KAFKA_SLICE_RECORDS)
         self._tables = tables
         self._ring = ring
         self._news = news
@@ -125,7 +137,7 @@ class Logs:
         begun_ns = self._ring.backend.now_ns()
         reply = await self._run(key, command)
         while not (reply.code or reply.records) and reply.offset > command.offset:
-            command = Read(reply.offset, command.bytes_max, command.is_committed)
+            command = replace(command, offset=reply.offset)
             reply = await self._run(key, command)
         if not reply.code and self._ends.get(key) is token:
             self._ends[key] = Reply(0, None, reply.start, reply.end, reply.stable), begun_ns

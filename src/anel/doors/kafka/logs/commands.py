@@ -13,6 +13,7 @@ import msgspec
 
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.participant import Decision, TransactionRef
+from anel.limits import KAFKA_READ_BATCHES_MAX
 
 
 class Policy(msgspec.Struct, frozen=True, array_like=True):
@@ -101,12 +102,14 @@ class Read(msgspec.Struct, frozen=True, array_like=True, tag=1):
         bytes_max: The first batch may exceed it, unless it is 0.
         is_committed: Stop at the stable offset, and list the aborted transactions.
         appended_until_ms: Stop at a batch that was appended later.
+        batches_max: Of those that are stored as rows. Release 0.8 ignores it.
     """
 
     offset: int
     bytes_max: int
     is_committed: bool = False
     appended_until_ms: int | None = None
+    batches_max: int = KAFKA_READ_BATCHES_MAX
 
 
 class Describe(msgspec.Struct, frozen=True, array_like=True, tag=2):

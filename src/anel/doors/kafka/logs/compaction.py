@@ -18,21 +18,23 @@ from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Compaction, Part, Reply
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.records import Record
+from anel.flow import Pace
 from anel.limits import (
     KAFKA_COMPACTED_KEYS_MAX,
     KAFKA_SLICE_BYTES,
     KAFKA_UNUSED_PARTS_MAX,
 )
 
-_READ_BYTES = 64 * 1024  # Unpacked before other work runs: about 2 ms of small records.
+_READ_BYTES = 64 * 1024  # Of the batches that one program reads, and one rewrites.
 # Between two turns of retention and moving, which must not wait for a long pass. A read makes at
 # most one part unused.
 _READS_MAX = KAFKA_UNUSED_PARTS_MAX // 2
 
 
 class Compactor:
-    def __init__(self, keeper: Keeper, task: Compaction) -> None:
+    def __init__(self, keeper: Keeper, task: Compaction, pace: Pace) -> None:
         self._keeper = keeper
+        self._pace = pace
         self._task = task
         self._changes = _Changes(keeper, merges_parts=task.merges_parts)
         self._last_offsets: dict[bytes, int] = {}
@@ -63,7 +65,8 @@ class Compactor:
             offset = reply.offset
             for header, batch, is_aborted in stable_batches(reply):
                 if not (is_aborted or header.attributes & batches.CONTROL):
-                    for record in _records_of(batch) or ():
+                    for record in await self._records_of(batch) or ():
+                        await self._pace.spend(1)
                         if record.key is not None:
                             self._last_offsets[_digest(record.key)] = record.offset
         return offset
@@ -86,9 +89,9 @@ class Compactor:
                     new = batch if is_needed or not is_expired else b""
                     has_tombstones |= bool(new) and not is_needed
                 else:
-                    new, has_nulls = (
-                        (b"", False) if is_aborted else self._thinned(header, batch, is_expired)
-                    )
+                    new, has_nulls = b"", False
+                    if not is_aborted:
+                        new, has_nulls = await self._thinned(header, batch, is_expired)
                     has_tombstones |= has_nulls
                     if new:
                         writing.add(header.producer_id)
@@ -99,23 +102,33 @@ class Compactor:
         await self._changes.flush()
         await self._keeper.ask(commands.EndCompaction(task, end, kept_bytes, has_tombstones))
 
-    def _thinned(self, header: Header, batch: bytes, is_expired: bool) -> tuple[bytes, bool]:
+    async def _thinned(
+        self, header: Header, batch: bytes, is_expired: bool
+    ) -> tuple[bytes, bool]:
         """Return what is left of a batch, and whether that has null values."""
-        before = _records_of(batch)
+        before = await self._records_of(batch)
         if before is None:
             self._has_unread_batch = True
             return batch, False
         is_expired = is_expired and not self._has_unread_batch
-        kept = [
-            record
-            for record in before
-            if record.key is not None
-            and record.offset >= self._last_offsets.get(_digest(record.key), 0)
-            and not (is_expired and record.value is None)
-        ]
+        kept = []
+        for record in before:
+            await self._pace.spend(1)
+            if (
+                record.key is not None
+                and record.offset >= self._last_offsets.get(_digest(record.key), 0)
+                and not (is_expired and record.value is None)
+            ):
+                kept.append(record)
         if len(kept) < len(before):
-            batch = records.pack(header, kept) if kept else b""
+            batch = await records.pack_in_slices(header, kept, self._pace) if kept else b""
         return batch, any(record.value is None for record in kept)
+
+    async def _records_of(self, batch: bytes) -> list[Record] | None:
+        """Unpack a batch. One from before the topic was compacted may be too large, and is kept."""
+        with suppress(KafkaError):
+            return await records.unpack_in_slices(batch, self._pace)
+        return None
 
 
 class _Changes:
@@ -177,13 +190,6 @@ class _Changes:
             described = parts.describe(data, old[-1].last_offset, appended_ms, aborts)
             (new,) = await self._keeper.write_parts([(described, data)])
         await self._keeper.ask(commands.ReplaceParts(old, new))
-
-
-def _records_of(batch: bytes) -> list[Record] | None:
-    """Unpack a batch. One from before the topic was compacted may be too large, and is kept."""
-    with suppress(KafkaError):
-        return records.unpack(batch)
-    return None
 
 
 def _digest(key: bytes) -> bytes:

@@ -20,7 +20,6 @@ from anel.doors.kafka.logs.rows import (
 )
 from anel.limits import (
     KAFKA_PRODUCER_EXPIRY_MS,
-    KAFKA_READ_BATCHES_MAX,
     KAFKA_SLICE_BATCHES,
     KAFKA_SLICE_BYTES,
 )
@@ -153,7 +152,7 @@ class Log:
             likely_bytes = len(data) if len(data) >= _LARGE_BYTES else 1  # Of the next batch.
             if (
                 size_bytes + likely_bytes > command.bytes_max
-                or len(found) == KAFKA_READ_BATCHES_MAX
+                or len(found) == command.batches_max
             ):
                 break
         if found:

@@ -10,18 +10,20 @@ codecs are imported at their first use.
 """
 
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from anel.doors.kafka.codec import MalformedError, read_varint, varint
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.batches import Header
+from anel.flow import Pace
 from anel.limits import KAFKA_UNPACKED_BYTES_MAX, KAFKA_UNPACKED_RECORDS_MAX
 
 NONE, GZIP, SNAPPY, LZ4, ZSTD = range(5)
 
 OVERHEAD_BYTES_MAX = 36  # Of a record without headers: its lengths and deltas.
+BYTES_PER_STEP = 256  # Decompressing so many takes about as long as reading one record.
 _GZIP_FORMAT = 16 + zlib.MAX_WBITS
 # Java frames snappy as blocks behind this header; librdkafka sends one block without it.
 _XERIAL_HEADER = b"\x82SNAPPY\0\0\0\0\1\0\0\0\1"
@@ -42,6 +44,12 @@ class Record(NamedTuple):
     value: bytes | None
     headers: bytes = b"\0"
 
+    @property
+    def steps(self) -> int:
+        """The work of unpacking or packing it, of which a slice has `KAFKA_SLICE_RECORDS`."""
+        size_bytes = len(self.key or b"") + len(self.value or b"") + len(self.headers)
+        return 1 + size_bytes // BYTES_PER_STEP
+
 
 def unpack(batch: bytes) -> list[Record]:
     """Return the records of a batch.
@@ -49,11 +57,25 @@ def unpack(batch: bytes) -> list[Record]:
     Raises:
         KafkaError: They are malformed, or too large to unpack.
     """
+    return list(_records_in(batch))
+
+
+async def unpack_in_slices(batch: bytes, pace: Pace) -> list[Record]:
+    """Do the same as `unpack`, for a node: one batch may take a large part of a second."""
+    await pace.spend(1 + len(batch) // BYTES_PER_STEP)
+    records = []
+    for record in _records_in(batch):
+        records.append(record)
+        await pace.spend(record.steps)
+    return records
+
+
+def _records_in(batch: bytes) -> Iterator[Record]:
     header = batches.header_of(batch)
     check_count(header)
     data = decompress(header.attributes & batches.CODEC_BITS, batch[batches.HEADER_SIZE :])
     has_append_time = header.attributes & batches.LOG_APPEND_TIME
-    records, end, last_delta = [], 0, -1
+    end, last_delta = 0, -1
     try:
         for _ in range(header.record_count):
             length, at = _read_number(data, end)
@@ -70,14 +92,11 @@ def unpack(batch: bytes) -> list[Record]:
             if not last_delta < offset_delta <= header.last_offset_delta:
                 raise _malformed()
             last_delta = offset_delta
-            records.append(
-                Record(header.base_offset + offset_delta, time, key, value, data[at:end])
-            )
+            yield Record(header.base_offset + offset_delta, time, key, value, data[at:end])
     except (IndexError, MalformedError):
         raise _malformed() from None
     if end != len(data):
         raise _malformed()
-    return records
 
 
 def check_count(header: Header) -> None:
@@ -102,21 +121,34 @@ def headers_of(record: Record) -> list[tuple[bytes, bytes | None]]:
 
 def pack(header: Header, records: Sequence[Record]) -> bytes:
     """Return a batch of these records, with the header's offsets, producer and compression."""
-    if not records:
-        attributes = header.attributes & ~batches.CODEC_BITS
-        return batches.build(header._replace(attributes=attributes, record_count=0), b"")
-    base_time = records[0].timestamp
-    pieces: list[bytes] = []
+    return _batch_of(header, records, list(_encoded(header, records)))
+
+
+async def pack_in_slices(header: Header, records: Sequence[Record], pace: Pace) -> bytes:
+    """Do the same as `pack`, for a node."""
+    pieces = []
+    for record, piece in zip(records, _encoded(header, records), strict=True):
+        pieces.append(piece)
+        await pace.spend(record.steps)
+    return _batch_of(header, records, pieces)
+
+
+def _encoded(header: Header, records: Sequence[Record]) -> Iterator[bytes]:
     for record in records:
-        deltas = _number(record.timestamp - base_time) + _number(
-            record.offset - header.base_offset
-        )
+        time_delta = _number(record.timestamp - records[0].timestamp)
+        deltas = time_delta + _number(record.offset - header.base_offset)
         body = b"".join(
             (b"\0", deltas, _sized(record.key), _sized(record.value), record.headers)
         )
-        pieces += (_number(len(body)), body)
+        yield _number(len(body)) + body
+
+
+def _batch_of(header: Header, records: Sequence[Record], pieces: list[bytes]) -> bytes:
+    if not records:
+        attributes = header.attributes & ~batches.CODEC_BITS
+        return batches.build(header._replace(attributes=attributes, record_count=0), b"")
     header = header._replace(
-        base_timestamp=base_time,
+        base_timestamp=records[0].timestamp,
         max_timestamp=max(record.timestamp for record in records),
         record_count=len(records),
     )

@@ -17,7 +17,7 @@ async def read_from(logs: Logs, key: bytes, offset: int) -> tuple[list[records.R
     found: list[records.Record] = []
     for header, batch in batches.split(reply.records):
         if not header.attributes & batches.CONTROL:
-            found += records.unpack(batch)
+            found += await records.unpack_in_slices(batch, logs.pace)
         if len(found) > 2 * VIEW_ROWS and header.last_offset >= offset:
             return found, header.last_offset + 1
     return found, reply.offset

@@ -17,7 +17,6 @@ from anel.limits import (
     KAFKA_UNPACKED_BYTES_MAX,
 )
 
-_BYTES_PER_ITEM = 256  # Decompressing so many takes about as long as reading one record.
 _INT_BYTES_MAX = 5  # Of a varint, other than a timestamp's.
 _LZ4_FLAGS_AT, _LZ4_INDEPENDENT_BLOCKS = 4, 0x20
 ANY_TIME = range(-1 << 63, 1 << 63)
@@ -117,10 +116,14 @@ class Validator:
                 if data[at]:
                     size, at = _read_int(data, at)
                     odd |= size
-                    headers += size >> 1
+                    headers += (count := size >> 1)
                     if headers + header.record_count > KAFKA_CHECKED_ITEMS_MAX:
                         raise _too_many()
-                    at = _skip_headers(data, at, size >> 1)
+                    while count >= (room := pause_at - index):  # Each counts as a record.
+                        at, count = _skip_headers(data, at, room), count - room
+                        pause_at = index + KAFKA_SLICE_RECORDS
+                        await self._pause()
+                    at, pause_at = _skip_headers(data, at, count), pause_at - count
                 else:
                     at += 1
                 if odd & 1 or at != end or place != 2 * index:
@@ -155,9 +158,9 @@ class Validator:
         try:
             plain = records.decompress(codec, data)
         except KafkaError:
-            self._work += KAFKA_UNPACKED_BYTES_MAX // _BYTES_PER_ITEM
+            self._work += KAFKA_UNPACKED_BYTES_MAX // records.BYTES_PER_STEP
             raise
-        self._work += len(plain) // _BYTES_PER_ITEM
+        self._work += len(plain) // records.BYTES_PER_STEP
         if codec == records.LZ4 and not data[_LZ4_FLAGS_AT] & _LZ4_INDEPENDENT_BLOCKS:
             raise KafkaError(Code.INVALID_RECORD, "LZ4's blocks must be independent")
         return plain, 0
