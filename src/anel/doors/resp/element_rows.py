@@ -113,6 +113,10 @@ def escaped(part: bytes) -> bytes:
     return part.replace(b"\0", b"\0\xff") if 0 in part else part
 
 
+def unescaped(part: bytes) -> bytes:
+    return part.replace(b"\0\xff", b"\0")
+
+
 def position(number: int) -> bytes:
     """Encode a position or place so that byte order matches numeric order."""
     return _U64.pack(number + MIDDLE)

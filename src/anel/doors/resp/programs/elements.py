@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from itertools import islice
 from math import inf
 
-from anel.data.clustering import decode_bytes
 from anel.data.row import stamp_of
 from anel.doors.resp.element_rows import (
     MEMBER,
@@ -15,6 +14,7 @@ from anel.doors.resp.element_rows import (
     element_row,
     escaped,
     life_start,
+    unescaped,
 )
 from anel.doors.resp.layout import deletion_row
 from anel.programs.rows import Rows, overlaid
@@ -144,15 +144,16 @@ class Elements:
             counts_steps=True,
             is_search=is_search,
         )
+        at = len(prefix)
         if changed:
             if backward:
                 changed.reverse()
-            yield from self._overlaid(found, changed, whole, backward, len(prefix))
+            yield from self._overlaid(found, changed, whole, backward, at)
             return
         for suffix, raw in found:
             element = element_of(raw)
             if element is not None:
-                yield decode_bytes(suffix, len(prefix))[0], element
+                yield unescaped(suffix[at:-2]), element
 
     def _overlaid(
         self,
@@ -174,7 +175,7 @@ class Elements:
             if is_first and has_passed:
                 self._emptied[backward] = _before(suffix, *whole, backward)
             is_first = False
-            yield decode_bytes(suffix, at)[0], element
+            yield unescaped(suffix[at:-2]), element
 
     def everything(self) -> Iterator[tuple[bytes, bytes, Element]]:
         """Read all elements of all kinds: kind, name, element."""

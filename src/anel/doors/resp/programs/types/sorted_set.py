@@ -198,13 +198,15 @@ class SortedSet(Members):
         first, last = max(first, low), high if last is None else min(last, high)
         deleted_max = _FEW_DELETED + self.length if self.length <= _SORTED_MAX else inf
         while first < last:
+            name: bytes | None = None
             try:
                 for name, element in self.elements.scan(
                     SCORE, first, last, backward=backward, deleted_max=deleted_max
                 ):
                     yield name[_SCORE_SIZE:], element.value
-                    first, last = (first, name) if backward else (name + b"\0", last)
             except ManyDeletedError:
+                if name is not None:
+                    first, last = (first, name) if backward else (name + b"\0", last)
                 names = self._names()
                 if names is None:
                     deleted_max = inf

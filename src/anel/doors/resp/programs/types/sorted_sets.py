@@ -58,7 +58,10 @@ def scored_reply(view: KeyView, found: Sequence[Scored], *, has_scores: bool) ->
 
 def nested_reply(view: KeyView, found: Sequence[Scored]) -> bytes:
     """Encode members and scores as an array of pairs."""
-    return array([array([bulk(member), score_reply(view, score)]) for member, score in found])
+    if view.protocol == 3:
+        pairs = [b"*2\r\n$%d\r\n%b\r\n,%b\r\n" % (len(m), m, _shown(s)) for m, s in found]
+        return array(pairs)
+    return array([bulks((member, _shown(score))) for member, score in found])
 
 
 # ------------------------------------------------------------------ members
