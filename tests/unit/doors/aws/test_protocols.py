@@ -1,3 +1,5 @@
+"""The forms of the query protocol."""
+
 from itertools import product
 from urllib.parse import parse_qsl
 
