@@ -188,6 +188,15 @@ class Electorate:
         lost = [node for node in configuration.nodes if self.has_lost_store(node)]
         return lost if len(configuration.voters) - len(lost) < configuration.required else []
 
+    def are_too_few(self) -> bool:
+        """Return whether more members are to vote than do, as just after the ring has grown."""
+        position, ring = self._store.position, self._ring
+        if position is None or not ring.is_formed:
+            return False
+        made = position.configuration
+        chosen = next_voters(made, ring.view, self.stores()) or ()
+        return len(chosen) > sum(node in ring.members for node in made.nodes)
+
     def stores(self) -> dict[NodeId, bytes]:
         """Return the store incarnation that each live member gossips."""
         stores = {self._ring.self_id: self._store.incarnation}

@@ -165,6 +165,15 @@ def test_a_command_ends_once_every_node_knows_the_result(ring, monkeypatch, wait
     assert not looks
 
 
+def test_new_nodes_have_joined_once_the_rings_log_has_its_voters(ring, monkeypatch):
+    after = status_of(6, 0, 1, 2)
+    looks = [{"h:0": after | {"log_lacks_voters": True}}] * 3 + [{"h:0": after}]
+    monkeypatch.setattr(ring_change, "HEARSAY_SECONDS_MAX", math.inf)
+    monkeypatch.setattr(ring_change, "ask_all", lambda *_: looks.pop(0))
+    ring_change.Looker(["h:0"], ring.folder, print).until_in(["id1", "id2"])
+    assert not looks
+
+
 def test_a_node_that_never_hears_the_result_does_not_hold_a_command(ring, monkeypatch):
     answers = {"h:0": status_of(6, 0, 1), "h:1": status_of(5, 0, 1, 7)}
     monkeypatch.setattr(ring_change, "ask_all", lambda *_: answers)

@@ -5,6 +5,7 @@ import pytest
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import by_datacenter
 from anel.errors import Overloaded, Unavailable
+from anel.metadata.log_gossip import LogGossip
 from anel.node.health.availability import Availability
 from anel.node.health.verdict import State
 from anel.ring.ring_view import Location
@@ -50,6 +51,20 @@ def test_with_each_dead_node_the_verdict_gets_graver_and_says_since_when():
     ring.ring.start(3)
     ring.ring.start(4)
     becomes(ring, State.WELL)
+
+
+def test_a_ring_that_has_grown_is_not_well_while_one_node_votes_in_its_log(monkeypatch):
+    ring = ObservedRing(1)
+    with monkeypatch.context() as patch:
+        patch.setattr(LogGossip, "_mend", lambda *_: None)
+        ring.ring.add(), ring.ring.add()
+        ring.becomes(0, 1, 2)
+        becomes(ring, State.AT_RISK, "all its voters")
+        assert ring.status(0).log_lacks_voters
+    becomes(ring, State.WELL)
+    ring.ring.crash(0)
+    becomes(ring, State.FAILING, "is down")  # Its keys have one copy.
+    assert ring.create(1, "another") is None
 
 
 def test_a_node_that_is_only_suspected_is_no_spare_copy_and_fails_no_key():
