@@ -9,6 +9,7 @@ shrinks, grows, changes its number of copies or passes a node, while nodes resta
     what can return does                in the end every part with a sound copy is readable
 """
 
+import errno
 from collections import Counter
 from contextlib import suppress
 from enum import Enum
@@ -72,6 +73,7 @@ class Plan(NamedTuple):
         inline: The index of a machine that keeps its parts in rows, as if it had no inodes.
         loses_a_disk: Another node loses its disk while one is passed.
         is_disturbed: Nodes may restart during changes, and their databases may fail to read.
+        errors_ms: How long part files cannot be read; None is drawn.
         episodes: A `Damage` and a `Change` for each; None is drawn when its time has come.
     """
 
@@ -83,6 +85,7 @@ class Plan(NamedTuple):
     inline: int | None = None
     loses_a_disk: bool = False
     is_disturbed: bool = False
+    errors_ms: int | None = None
     episodes: tuple = ((Damage.ROT, Change.LEAVE),)
 
 
@@ -139,7 +142,7 @@ class DamageStorm(WholeRing):
 
         def read_or_fail(file):
             if index in self._failing:
-                raise CorruptData("a part file cannot be read: Input/output error")
+                raise CorruptData("a part file cannot be read") from OSError(errno.EIO, "")
             return read(file)
 
         disk.read = read_or_fail
@@ -327,7 +330,7 @@ class DamageStorm(WholeRing):
         self._change(change)
         self._reach("the change does not end", self._is_stable)
         self.world.weather = CALM
-        may_stay_behind = self.is_mixed or damage is Damage.ERRORS
+        may_stay_behind = self.is_mixed
         if self.is_mixed:
             self.world.run(3_000)
             self._check_copies(may_stay_behind=True)
@@ -344,7 +347,8 @@ class DamageStorm(WholeRing):
         if damage is Damage.ERRORS:
             some = random.sample(machines, random.randint(1, len(machines)))
             self._failing += [each.index for each in some]
-            self.world.schedule(random.randint(500, 12_000) * MS, self._failing.clear)
+            duration_ms = self.plan.errors_ms or random.randint(500, 12_000)
+            self.world.schedule(duration_ms * MS, self._failing.clear)
         elif damage is Damage.FOLDER:
             victim = random.choice(machines)
             victim.store.disk.files.clear()

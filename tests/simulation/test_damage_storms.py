@@ -3,8 +3,11 @@
 `ANEL_STORM_SEEDS=0-499` plays more seeds, at about half a CPU second each.
 """
 
+from functools import partial
+
 import pytest
 
+from anel.node import lost_parts
 from anel.node.lost_parts import LostParts
 from anel.repair import refill
 from anel.repair.exchange import Exchange
@@ -59,6 +62,10 @@ def a_moved_part_is_not_tried_again(patch):
     patch.setattr(LostParts, "_hands_over", nothing)
 
 
+def a_leaver_waits_for_no_disk(patch):
+    patch.setattr(lost_parts, "may_pass", lambda _: False)
+
+
 STORIES = {
     "leave": (Plan(), stubs_are_taken_for_proof, "last sound copies"),
     "beside 0.8": (Plan(is_mixed=True), stubs_are_taken_for_proof, "last sound copies"),
@@ -92,6 +99,11 @@ STORIES = {
         Plan(1, 1, episodes=((Damage.ERRORS, Change.JOIN),)),
         a_moved_part_is_not_tried_again,
         "stay unreadable",
+    ),
+    "errors on a leaver": (
+        Plan(2, 1, errors_ms=60_000, episodes=((Damage.ERRORS, Change.LEAVE),)),
+        a_leaver_waits_for_no_disk,
+        "last sound copies",
     ),
 }
 
@@ -138,12 +150,19 @@ def test_files_that_were_kept_beside_the_previous_release_go_after_the_upgrade(m
     assert sum(each.store.parts.count for each in storm.ring.machines) == storm.plan.parts
 
 
+@pytest.mark.parametrize("has_restarted", [False, True])
 @pytest.mark.parametrize("is_mixed", [False, True])
-def test_a_leaver_advises_deleting_its_folder_only_if_it_has_kept_no_parts(is_mixed):
+def test_a_leaver_advises_deleting_its_folder_only_if_it_has_kept_no_parts(
+    is_mixed, has_restarted
+):
     storm, texts = DamageStorm(0, Plan(is_mixed=is_mixed)), []
-    storm.ring.preparations.append(
-        lambda it: it.ring.when_left.append(lambda: texts.append(departure_of(it, "here").text))
-    )
+
+    def depart(node):
+        if has_restarted:  # Between its last handover and the news that it has left.
+            node.leftovers.rows_came()
+        texts.append(departure_of(node, "here").text)
+
+    storm.ring.preparations.append(lambda it: it.ring.when_left.append(partial(depart, it)))
     assert storm.run() == []
     assert [("keep here" in it, "delete here" in it) for it in texts] == [
         (is_mixed, not is_mixed)

@@ -83,6 +83,8 @@ async def _wait_for_witness(config: NodeConfig, folder: Path, node: NodeId) -> H
     own = view and view.member(node)
     if not is_marked and (config.place or (own and own.place)):
         return None  # Only once it runs does the node learn whether it was replaced.
+    if not is_marked and view and own and not (own.tokens or node in view.out):
+        return None  # It was leaving, and only its store says whether it has kept parts.
     witness = await _find_witness(config, node, view)
     if witness is None and is_marked:
         tell(

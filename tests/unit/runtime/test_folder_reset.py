@@ -14,7 +14,9 @@ from anel.runtime import folder_reset, standby
 from anel.runtime.identity import STORE, begin_life, node_of, note_left
 from anel.storage.folder import StoreFolder
 
-VIEW = SimpleNamespace(ring_id=b"own ring", epoch=7, uses_raft=True, member=lambda _: None)
+VIEW = SimpleNamespace(
+    ring_id=b"own ring", epoch=7, uses_raft=True, out=(), member=lambda _: None
+)
 WITNESS = replace(QUESTION, cluster_name="anel", ring_id=VIEW.ring_id, epoch_without_asker=8)
 
 
@@ -60,6 +62,17 @@ def test_a_folder_that_may_have_the_last_copies_of_parts_is_kept(reset, tmp_path
     assert node_of(tmp_path) is not None
     with pytest.raises(ConfigurationError, match="last sound copies"):
         begin_life(tmp_path, "anel", None)
+
+
+def test_a_node_that_stopped_on_its_way_out_decides_about_its_folder_itself(
+    reset, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(VIEW, "member", lambda _: SimpleNamespace(place="", tokens=()))
+    reset(WITNESS)
+    assert node_of(tmp_path) is not None
+    note_left(tmp_path)
+    reset(WITNESS)
+    assert node_of(tmp_path) is None
 
 
 def test_the_folder_of_a_running_node_is_kept(reset, tmp_path):
