@@ -49,6 +49,7 @@ class JobRecord:
         last_error: The text of that failure.
         failures_in_a_row: Since the last run that succeeded.
         waiting_for: What keeps it from its work, or "" if nothing does.
+        when_failed: Gets each failure; see `Jobs`.
     """
 
     def __init__(self, name: str, now_ns: Callable[[], int]) -> None:
@@ -58,6 +59,7 @@ class JobRecord:
         self.ended_ns: int | None = None
         self.failed_ns: int | None = None
         self.last_error = self.waiting_for = ""
+        self.when_failed: Callable[[object], None] = _ignore
         self._running = 0
 
     @property
@@ -105,6 +107,11 @@ class JobRecord:
         self.last_error, self.failed_ns = str(error), self._now_ns()
         self.failed_runs += 1
         self.failures_in_a_row += 1
+        self.when_failed(error)
+
+
+def _ignore(_: object) -> None:
+    pass
 
 
 class Job(JobRecord):
@@ -201,9 +208,14 @@ class Job(JobRecord):
 
 
 class Jobs:
-    """The table of one node's jobs."""
+    """The table of one node's jobs.
 
-    def __init__(self) -> None:
+    Args:
+        when_failed: Gets each error that has ended a run, and so needs no other remedy.
+    """
+
+    def __init__(self, when_failed: Callable[[object], None] = _ignore) -> None:
+        self._when_failed = when_failed
         self._by_name: dict[str, JobRecord] = {}
 
     def __iter__(self) -> Iterator[JobRecord]:
@@ -211,7 +223,8 @@ class Jobs:
 
     def add(self, *records: JobRecord) -> None:
         """List work that something else drives."""
-        self._by_name |= {record.name: record for record in records}
+        for record in records:
+            self._by_name[record.name], record.when_failed = record, self._when_failed
 
     def start(self, *jobs: Job) -> None:
         for job in jobs:

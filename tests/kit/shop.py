@@ -14,9 +14,9 @@ from anel.simulation.world import World
 class Shop:
     """The ring, and a client."""
 
-    def __init__(self) -> None:
+    def __init__(self, nodes: int = 3) -> None:
         self.world = World(7)
-        self.ring = SimulatedRing(self.world, 3)
+        self.ring = SimulatedRing(self.world, nodes, replication=min(nodes, 3))
         self.ring.start_all()
         assert self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
         self._clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)

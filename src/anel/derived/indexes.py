@@ -125,7 +125,8 @@ class Indexes:
             end = head + lookup.end if lookup.end else after(head + lookup.value)
             return len(self._store.entries(head + lookup.value, end, _COUNTED_MAX))
 
-        return min(lookups, key=count)
+        with self._store.triage.only_reading():
+            return min(lookups, key=count)
 
     def load(self) -> None:
         """Load the indexes that an earlier process left. Call it before any row is written."""

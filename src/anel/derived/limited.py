@@ -261,8 +261,7 @@ class LimitedTable:
             for _ in range(_PAGES_PER_TURN):
                 if not count.is_complete:
                     count.count_page()
-        except CorruptData as error:
-            self._store.triage.dismiss(error)
+        except CorruptData:
             if not self._store.must_restart:
                 self._count_soon(RETRY_MS)
             return

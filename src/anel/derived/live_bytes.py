@@ -95,7 +95,8 @@ class LiveBytes(ABC):
 
     def page(self, start: bytes, end: bytes) -> tuple[list[Record], bytes | None]:
         """Read some records without the deleted rows; also return where the rest begins, if any."""
-        page = self._store.page(start, end, _PAGE, RANGE_BYTES_MAX)
+        with self._store.triage.only_reading():
+            page = self._store.page(start, end, _PAGE, RANGE_BYTES_MAX)
         runs = self._store.gaps.learn(page, start, end, backward=False) if page.records else []
         records = [record for run in runs if run.newest is None for record in run.records]
         if not page.more:

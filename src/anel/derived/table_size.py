@@ -30,8 +30,10 @@ def size_of(store: Store, table: bytes) -> TableSize:
     """Estimate a table's size on this node from its first partitions."""
     start, end = table, after(table)
     partitions = records = size_bytes = 0
-    while page := store.page(start, end, _RECORDS, _BYTES).records:
-        if partitions == _PARTITIONS or size_bytes >= _BYTES:
+    while True:
+        with store.triage.only_reading():
+            page = store.page(start, end, _RECORDS, _BYTES).records
+        if not page or partitions == _PARTITIONS or size_bytes >= _BYTES:
             break
         prefix = prefix_of_key(page[0][0])
         sizes = [len(key) + len(value) for key, value in page if key.startswith(prefix)]

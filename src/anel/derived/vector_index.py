@@ -28,6 +28,7 @@ from anel.errors import CorruptData
 from anel.flow import Flow, Signal, pause
 from anel.limits import VECTOR_SEARCHES_AT_ONCE, VECTOR_SEARCHES_WAITING_MAX
 from anel.registry import load
+from anel.storage.integrity.triage import RETRY_MS
 from anel.storage.store import Changes, Record, Store
 from anel.storage.syncer import Syncer
 
@@ -104,10 +105,10 @@ class VectorIndex:
 
     def stop(self) -> None:
         self._flow.close()
+        self._is_stopped = True
         self._refuse_all()
 
     def _refuse_all(self) -> None:
-        self._is_stopped = True
         searches, self._running, self._waiting = self._running + self._waiting, [], []
         for _, done in searches:
             done(None)
@@ -118,23 +119,30 @@ class VectorIndex:
         return matrix
 
     async def _run(self) -> None:
-        try:
-            while True:
-                self._wake = Signal()
-                self._running = self._waiting[:VECTOR_SEARCHES_AT_ONCE]
-                del self._waiting[:VECTOR_SEARCHES_AT_ONCE]
-                await self._apply_changes()
-                if self._cursor is not None:
-                    await self._load_page(self._cursor)
-                elif self._running:
-                    await self._answer()
-                else:
-                    await self._wake
-        except CorruptData:  # The node will be refilled, with its indexes.
-            self._refuse_all()
-        except (ImportError, MemoryError) as error:
-            _log.error("a vector index of table %s has stopped: %r", self._table.hex(), error)
-            self._refuse_all()
+        while not self._is_stopped:
+            try:
+                await self._step()
+            except CorruptData as error:
+                self._store.triage.dismiss(error)
+                self._refuse_all()
+                await pause(self._env, RETRY_MS)
+            except (ImportError, MemoryError) as error:
+                _log.error(
+                    "a vector index of table %s has stopped: %r", self._table.hex(), error
+                )
+                self.stop()
+
+    async def _step(self) -> None:
+        self._wake = Signal()
+        self._running = self._waiting[:VECTOR_SEARCHES_AT_ONCE]
+        del self._waiting[:VECTOR_SEARCHES_AT_ONCE]
+        await self._apply_changes()
+        if self._cursor is not None:
+            await self._load_page(self._cursor)
+        elif self._running:
+            await self._answer()
+        else:
+            await self._wake
 
     async def _load_page(self, start: bytes) -> None:
         page = self._store.page(start, after(self._table), _RECORDS, _BYTES)
@@ -144,9 +152,13 @@ class VectorIndex:
     async def _apply_changes(self) -> None:
         keys, self._changed = list(self._changed), {}
         for at in range(0, len(keys), _RECORDS):
-            await self._update(
-                [(key, self._store.get(key) or b"") for key in keys[at : at + _RECORDS]]
-            )
+            try:
+                await self._update(
+                    [(key, self._store.get(key) or b"") for key in keys[at : at + _RECORDS]]
+                )
+            except CorruptData:  # No search may go on without these rows.
+                self._changed |= dict.fromkeys(keys[at:])
+                raise
 
     async def _update(self, records: list[Record]) -> None:
         cells = [

@@ -410,8 +410,7 @@ class DiskSpace(Job):
             self.reclaim()
         instant = self._env.wall_us() - (LAG_US if is_pressing else GARBAGE_AGE_MS * 1_000)
         rounds = self._rounds()
-        with self._store.triage.only_reading():
-            self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
+        self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
         self._estimated_after = rounds
         self._follow_members()
         garbage = self._purgeable_garbage()

@@ -194,7 +194,9 @@ class SortedReads:
         led = _mask_of(leaves)
         try:
             page = index.page(store, query.wanted, lambda key: bool(led >> leaf_of(key) & 1))
-        except CorruptData:  # The store has noted it, and another node will take the lead.
+        except CorruptData as error:
+            if not self._services.liveness.live_peers():  # Or a restart passes the lead on.
+                store.triage.dismiss(error)
             done(_Share())
             return
         share = _Share(leaves, *page)

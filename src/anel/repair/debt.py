@@ -161,6 +161,7 @@ class DebtGauge:
             return 0
         try:
             records = store.page(table, after(table), _SAMPLED_ROWS, _SAMPLED_BYTES).records
-        except (CorruptData, DiskFailed):  # The store has recorded the error.
+        except (CorruptData, DiskFailed) as error:  # The store has recorded it.
+            store.triage.dismiss(error)
             return 0
         return sum(len(key) + len(row) for key, row in records) // max(1, len(records))

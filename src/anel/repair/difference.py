@@ -128,7 +128,8 @@ def _found(services: RepairServices, peer: NodeId, question: HeldRows) -> Lackin
         return Lacking(verdict)
     try:
         return _looked(services, question)
-    except StorageError:
+    except StorageError as error:
+        services.store.triage.dismiss(error)
         return Lacking(ComparisonStatus.DAMAGED)
 
 

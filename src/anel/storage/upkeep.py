@@ -47,7 +47,6 @@ SCRUB_LEAF_STEPS = 64
 SCRUB_RECORD_BYTES = 1_024  # This many bytes cost as much as one record: 2 MB a second.
 SCRUB_PERIOD_S_MAX = 86_400  # More than 1.7 * 10**8 records are read faster, to end in a day.
 SCRUB_BURST_NS = 200_000_000  # The most unused time that the scrub may catch up on at once.
-_RETRY_NS = 10 * _S  # After a failed read, which may have held up the event loop for long.
 
 _FIRST_STATE = b"\0"
 _STATES_END = b"\xff"  # Names begin with a letter.
@@ -132,7 +131,7 @@ class Upkeep:
         self._checkpoint_leaf = 0
         self._checkpoint_due_ns = store.now_ns() + CHECKPOINT_PERIOD_NS
         self._bulk_bytes = 0
-        self._scrub_due_ns = self._retry_ns = 0
+        self._scrub_due_ns = 0
         self._scrub_table = b""
         self._scrub_leaf = 0
         self._singly_until = 0  # The leaves before this one are not read in runs.
@@ -186,21 +185,16 @@ class Upkeep:
     def work(self, until_ns: int) -> bool:
         """Do steps until this time; return whether urgent ones remain."""
         store, files = self._store, self.files
-        if self._retry_ns and store.now_ns() < self._retry_ns:
-            return False
         try:
             has_files = files is not None and files.work()
             while (step := self._step()) is not WorkKind.IDLE:
                 if store.now_ns() >= until_ns:
                     break
-        except CorruptData as error:
-            if not store.is_halted:
-                raise
-            self._scrub_leaf = self.scrub_position.leaf  # So that no round ends without it.
-            self._retry_ns = store.now_ns() + _RETRY_NS
+        except CorruptData:
+            if store.is_halted:
+                self._scrub_leaf = self.scrub_position.leaf  # So that no round ends without it.
             self.stop_scan()
-            store.triage.dismiss(error)
-            return False
+            raise
         return has_files or step is WorkKind.URGENT
 
     def stop_scan(self) -> None:

@@ -131,8 +131,7 @@ class Census(Job):
     def _lacks(self, key: bytes) -> bool:
         if not self._node.lost_parts.is_own(key):
             return False
-        with self._store.triage.only_reading():
-            value = self._store.as_written(key)
+        value = self._store.as_written(key)
         has_part = value and (is_stub(value) or cells_of(value, 0))
         return not has_part and key not in self._store.parts.lost
 

@@ -218,7 +218,8 @@ class RingWideReads:
                 )
                 rows.append(SortedRow(position, key, value))
                 size += len(position) + len(key) + len(value)
-        except CorruptData:
+        except CorruptData as error:
+            store.triage.dismiss(error)
             done(Share(Status.DAMAGED))
             return
         share = Share(Status.OK, SortedPage(rows, resume))

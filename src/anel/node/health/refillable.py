@@ -13,13 +13,14 @@ def can_be_refilled(node: NodeParts, monitor: Monitor, member: NodeId) -> bool:
     """Return whether live, undamaged replicas hold all ranges of a member, as far as `node` sees.
 
     A refill needs all other members, so none may be away. Two nodes with unreadable files both keep
-    their stores, since each sees the other's vitals.
+    their stores, since each sees the other's vitals. A ring change is no obstacle, because it may be
+    waiting for the very rows that cannot be read.
     """
     if not node.ring.is_formed or node.store.recovering or member not in node.ring.members:
         return False
     view, membership = node.ring.view, node.membership
-    others = [each.node for each in view.members if each.node != member]
-    if not others or view.change is not None or view.passed:
+    others = [each for each in node.ring.members if each != member]
+    if not others or view.passed:
         return False
     for other in others:
         vitals = monitor.vitals_of(other)

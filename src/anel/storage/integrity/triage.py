@@ -9,7 +9,9 @@
     EIO lasts               damage, if the other files can be read and replicas can refill the store
 
 A halted store takes no write and reports no fsync. Whatever its caller made of the failed read
-therefore never reaches the disk. A caller that only read can `dismiss` the failure instead.
+therefore never reaches the disk. The failure is dismissed instead where it ends a piece of work that
+leaves nothing half done: a run of a job (`anel.jobs.Jobs`), a slice of the store's own work
+(`RecordStore.work`), or a request.
 
 Source: CORRECTNESS 6; decision 0154.
 """
@@ -158,10 +160,10 @@ class Triage:
         self._store.distrust(DamageNote(Cause.CORRUPT, damage))
         return CorruptData(f"{damage}; the node sets its store aside, see `anel status`")
 
-    def dismiss(self, error: Exception) -> None:
+    def dismiss(self, error: object) -> None:
         """Keep the store running after a read has raised `error`.
 
-        The caller must have changed nothing, and must not depend on a restart to try again.
+        The caller must have left nothing half done, and must not depend on a restart to try again.
         """
         if error is self._dismissible and not self._store.commit.is_closed:
             self._store.is_halted, self._dismissible = False, None

@@ -7,7 +7,10 @@ import pytest
 from anel.errors import CorruptData
 from anel.storage.integrity.triage import LASTING_NS, Condition
 from anel.storage.memory import MemoryStore
+from anel.storage.summary import leaf_of
+from tests.unit.storage.parts import part, write
 from tests.unit.storage.rows import END, TABLE, key_of, put
+from tests.unit.storage.test_large_rows import add
 
 
 @pytest.fixture
@@ -87,3 +90,36 @@ def test_the_scrub_outlives_an_outage_and_ends_no_round_during_it(store, clock):
     work(5_000)
     assert not store.triage.unreadable
     assert store.upkeep.scrubs_finished
+
+
+def work_for(store, clock, seconds):
+    for _ in range(seconds):
+        clock[0] += 10**9
+        store.work(clock[0] + 1)
+        assert not store.must_restart
+
+
+def test_a_large_row_in_a_bad_sector_holds_up_no_other_rewrite(store, clock):
+    for number in (2, 3):
+        store.apply(add(number, range(100), 1))
+        store.apply(add(number, range(100, 101), 2))
+    store.break_sector(key_of(2))
+    work_for(store, clock, 25)
+    assert list(store.large.waiting) == [key_of(2)]
+
+
+def test_an_audit_that_meets_a_bad_sector_holds_up_no_other_upkeep(store, clock):
+    store.parts.takes_table = TABLE.__eq__
+    write(store, 2, part(2))
+    store.upkeep.checkpoint_all()
+    store.apply(put(3))
+    store.when_durable(lambda: None)
+    store.disk.files.clear()
+    store.break_sector(key_of(2))
+    store = store.crash(Random(1))
+    work_for(store, clock, 25)
+    assert store.triage.unreadable
+    assert store.summary(TABLE).is_known(leaf_of(key_of(3)))
+    store._faults.bad_sectors.clear()
+    work_for(store, clock, 25)
+    assert list(store.parts.lost) == [key_of(2)]
