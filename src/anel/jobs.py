@@ -22,6 +22,9 @@ _FAILURES_TOLERATED = 2  # In a row. A peer's restart can cost so many runs.
 # Work may vanish without a successful run, as when another node takes it over. This is longer
 # than any job's pause after a failure.
 _FAILURE_KEPT_NS = 20 * 60_000_000_000
+# A node survives an `OSError`, such as a lack of descriptors, so its jobs must do so too.
+_EXPECTED = AnelError, OSError
+_RETRY_MS = 1_000
 
 _log = logging.getLogger("anel.jobs")
 
@@ -90,11 +93,11 @@ class JobRecord:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Count a block as one run, which fails if it raises an `AnelError` or calls `fail`."""
+        """Count a block as one run, which fails if it raises an expected error or calls `fail`."""
         end_run = self.begin_run()
         try:
             yield
-        except AnelError as error:
+        except _EXPECTED as error:
             self.fail(error)
             raise
         finally:
@@ -117,15 +120,21 @@ def _ignore(_: object) -> None:
 class Job(JobRecord):
     """Background work, with the timer and the flows that drive it.
 
-    An `AnelError` fails only one run of `every` or `spawn`. Any other exception is a bug, and
-    ends the node.
+    An `AnelError` or an `OSError` fails only one run of `every` or `spawn`. Any other exception is
+    a bug, and ends the node.
     """
 
     def __init__(self, name: str, timers: Timers) -> None:
         super().__init__(name, timers.now_ns)
         self._timers = timers
         self._timer: Timer | None = None
-        self._own_flows: list[Flow] = []
+        self._loops: list[Flow] = []
+        self._spawned: list[Flow] = []
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a run is under way, or has been spawned and awaits its first step."""
+        return super().is_running or not all(flow.done for flow in self._spawned)
 
     @property
     def is_scheduled(self) -> bool:
@@ -138,7 +147,7 @@ class Job(JobRecord):
     def stop(self) -> None:
         """Cancel the timer, and end all runs at their present step."""
         self._cancel_timer()
-        flows, self._own_flows = self._own_flows, []
+        flows, self._loops, self._spawned = self._loops + self._spawned, [], []
         for flow in flows:
             flow.close()
 
@@ -172,9 +181,7 @@ class Job(JobRecord):
 
         async def repeat() -> None:
             while True:
-                rested = Signal[None]()
-                self._timers.set_timer(pause_ms, partial(rested.fire, None))
-                await rested
+                await self._sleep(pause_ms)
                 if when():
                     await self._attempt(work)
 
@@ -184,21 +191,29 @@ class Job(JobRecord):
         self, work: Callable[[], Awaitable[object]], when_done: Callback | None = None
     ) -> None:
         """Begin one run, beside any others."""
-        self.drive(partial(self._attempt, work), when_done)
+        self._spawned = [flow for flow in self._spawned if not flow.done]
+        self._spawned.append(Flow(self._timers, partial(self._attempt, work), when_done))
 
-    def drive(
-        self, loop: Callable[[], Awaitable[None]], when_done: Callback | None = None
-    ) -> None:
-        """Run a loop that paces itself and marks its own runs, until `stop`."""
+    def drive(self, loop: Callable[[], Awaitable[None]]) -> None:
+        """Run a loop that paces itself and marks its own runs. After an `OSError` it starts over."""
 
         async def run() -> None:
-            await loop()
+            while True:
+                try:
+                    return await loop()
+                except OSError as error:
+                    self.fail(error)
+                await self._sleep(_RETRY_MS)
 
-        self._own_flows = [flow for flow in self._own_flows if not flow.done]
-        self._own_flows.append(Flow(self._timers, run, when_done))
+        self._loops.append(Flow(self._timers, run))
+
+    def _sleep(self, pause_ms: int) -> Signal[None]:
+        rested = Signal[None]()
+        self._timers.set_timer(pause_ms, partial(rested.fire, None))
+        return rested
 
     async def _attempt(self, work: Callable[[], Awaitable[object]]) -> None:
-        with suppress(AnelError), self.running():  # `running` has recorded the error.
+        with suppress(*_EXPECTED), self.running():  # `running` has recorded the error.
             await work()
 
     def _cancel_timer(self) -> None:

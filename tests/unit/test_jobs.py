@@ -1,5 +1,6 @@
 """A job records its runs, survives expected errors, and stops for good."""
 
+import errno
 from functools import partial
 
 import pytest
@@ -47,6 +48,28 @@ def test_failures_are_a_warning_from_the_third_until_a_run_succeeds(ring, chore,
     assert ring.world.run(10_000, lambda: chore.runs == 4)
     assert (chore.keeps_failing, chore.last_error) == (False, "S3: no room")
     assert chore.spent_ns == pytest.approx(1e9, rel=0.01)
+
+
+@pytest.mark.parametrize("is_self_paced", [False, True])
+def test_a_job_goes_on_after_an_error_of_the_system(ring, chore, is_self_paced):
+    chore.error = OSError(errno.EMFILE, "Too many open files")
+    if is_self_paced:
+        chore.drive(chore.work)
+    else:
+        chore.start()
+    assert ring.world.run(10_000, lambda: chore.keeps_failing)
+    assert "Too many open files" in chore.last_error
+
+
+def test_a_spawned_run_counts_as_running_before_its_first_step(ring, chore):
+    chore.error, ended = OSError(errno.EIO, "Input/output error"), []
+    chore.spawn(chore.work, lambda: ended.append(chore.is_running))
+    assert chore.is_running  # Or a second check in this turn would spawn another.
+    assert ring.world.run(10_000, lambda: ended)
+    assert (ended, chore.failed_runs) == ([False], 1)
+    chore.spawn(chore.work)
+    chore.stop()
+    assert not chore.is_running
 
 
 def test_a_bug_in_a_job_is_not_swallowed(ring, chore):

@@ -50,7 +50,6 @@ class BatchReplay(Job):
         self._env = services.env
         self._batches = batches
         self._tables = tables
-        self._is_busy = False
         self.replayed = 0
         self.put_off = 0
 
@@ -58,12 +57,8 @@ class BatchReplay(Job):
         self.poll(PAUSE_MS, self._look)
 
     def _look(self) -> None:
-        if not self._is_busy and self._batches.is_loaded and self._due() is not None:
-            self._is_busy = True
-            self.spawn(self._run, self._end)
-
-    def _end(self) -> None:
-        self._is_busy = False
+        if not self.is_running and self._batches.is_loaded and self._due() is not None:
+            self.spawn(self._run)
 
     def _due(self) -> bytes | None:
         return self._batches.due(TIMEOUTS * self._services.write_timeout_ms)
