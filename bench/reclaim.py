@@ -19,6 +19,7 @@ from typing import Any, NamedTuple
 
 import boto3
 import redis
+from botocore.config import Config
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
@@ -42,7 +43,10 @@ class Kind(NamedTuple):
 def aws_client(server: Server, service: str) -> Any:
     host, port = server.aws[0]
     keys: dict[str, Any] = {"aws_access_key_id": AWS_KEY, "aws_secret_access_key": AWS_KEY}
-    return boto3.client(service, "us-east-1", endpoint_url=f"http://{host}:{port}", **keys)
+    # boto3 would presign URLs with version 2, and MinIO refuses such a listing.
+    config = Config(signature_version="s3v4") if service == "s3" else None
+    url = f"http://{host}:{port}"
+    return boto3.client(service, "us-east-1", endpoint_url=url, config=config, **keys)
 
 
 def create_table(dynamodb: Any, name: str, id_type: str) -> None:
