@@ -177,7 +177,7 @@ def decode_form(body: bytes) -> dict[str, str]:
     """Return a form's fields, as `parse_qsl` does with blank values kept and strict errors.
 
     That takes a step in Python for each escape, and a message that is not in ASCII has one for
-    each byte. Python's own escapes are decoded in C, twenty times as fast.
+    each byte. Python's own escapes are decoded in C, over ten times as fast.
 
     Raises:
         ValueError: It is not UTF-8, or has too many fields.
