@@ -152,3 +152,16 @@ def test_release_0_8_gets_only_the_versions_that_it_knows(monkeypatch) -> None:
     )
     monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: False)
     assert ring.ask(1, "WATCH lock", *TRANSACTION) == ["OK"]
+
+
+def test_a_watch_just_after_a_purge_holds_even_if_timestamps_lead_the_clocks() -> None:
+    ring = PassingRing()
+    clock = ring.node(0).replica.bounds.clock
+    clock.advance_to(clock.now() + 3_600_000_000)
+    bounds = [ring.node(index).replica.bounds for index in range(3)]
+    wish = ring.wish()
+    for index in range(3):
+        ring.node(index).purging.calm_us = 0
+        ring.node(index).disk_space.wanted_purge = wish
+    ring.until(lambda: all(each.fence > each.purged for each in bounds))
+    assert ring.ask(1, "WATCH lock", *TRANSACTION) == ["OK"]

@@ -88,8 +88,12 @@ class PurgeBounds(Bounds):
         return max(self.dropped_to, self.serial.dropped_to)
 
     def forgotten_to(self, truncated_at: int) -> int:
-        """Return `Moment.forgotten_to` for a table. No node purges before all have raised a fence."""
-        return max(truncated_at, self.fence, self.serial.fence)
+        """Return `Moment.forgotten_to` for a table.
+
+        No node purges before all have raised `purged`. The fence would not do: it comes from
+        timestamps, which may lead the wall clock by days.
+        """
+        return max(truncated_at, self.purged, self.serial.purged)
 
     def lets_pass(self, read_at: int) -> bool:
         """Return whether rows that were read at or after `read_at` may be written here."""
