@@ -173,6 +173,38 @@ class Pace:
             turn.fire(None)
 
 
+class Semaphore:
+    """Admits `count` flows at a time to an `async with` block, in the order in which they came."""
+
+    def __init__(self, count: int) -> None:
+        self._free = count
+        self._waiting: deque[Signal[None]] = deque()
+
+    async def __aenter__(self) -> None:
+        if self._free:
+            self._free -= 1
+            return
+        turn: Signal[None] = Signal()
+        self._waiting.append(turn)
+        try:
+            await turn
+        except GeneratorExit:  # The flow was closed.
+            if turn.is_fired:
+                self._release()
+            else:
+                self._waiting.remove(turn)
+            raise
+
+    async def __aexit__(self, *_: object) -> None:
+        self._release()
+
+    def _release(self) -> None:
+        if self._waiting:
+            self._waiting.popleft().fire(None)
+        else:
+            self._free += 1
+
+
 def drained(steps: Generator[None, None, T]) -> T:
     """Run a generator that yields between slices of work to its end; return its result."""
     while True:

@@ -4,7 +4,7 @@ import gc
 from functools import partial
 from types import SimpleNamespace
 
-from anel.flow import Flow, Pace, Signal, gather, pause
+from anel.flow import Flow, Pace, Semaphore, Signal, gather, next_turn, pause
 from anel.simulation.world import World
 from tests.kit.nodes import BareNode
 from tests.kit.turns import Turns
@@ -112,3 +112,22 @@ def test_flows_with_one_pace_share_its_slices() -> None:
     turns.finish(*[work] * 8)
     assert sum(turns.work) == 320
     assert max(turns.work) <= 20  # A slice may begin in the turn in which another ends.
+
+
+def test_a_semaphore_admits_in_order_and_loses_no_place_to_closed_flows() -> None:
+    turns, semaphore = Turns(), Semaphore(1)
+    admitted = []
+
+    async def work(name: str) -> None:
+        async with semaphore:
+            admitted.append(name)
+            await (Signal() if name == "holding" else next_turn(turns))
+
+    names = "holding", "chosen", "waiting", "first", "second"
+    flows = {name: Flow(turns, partial(work, name)) for name in names}
+    turns.finish()
+    for name in "waiting", "holding", "chosen":
+        flows[name].close()
+    turns.finish()
+    turns.finish(partial(work, "late"))
+    assert admitted == ["holding", "first", "second", "late"]

@@ -1,6 +1,7 @@
 """What the sweeper does with a due log: trim it, close overdue transactions, move and compact."""
 
 from functools import partial
+from weakref import WeakKeyDictionary
 
 from anel.coordinator.fault import fault
 from anel.doors.kafka.errors import KafkaError
@@ -12,8 +13,12 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
 from anel.env import Callback
 from anel.errors import AnelError
-from anel.flow import Flow, Pace
+from anel.flow import Flow, Pace, Semaphore
 from anel.limits import KAFKA_SLICE_RECORDS
+
+# Of one node's compactions, since each may hold 64 MiB and takes a slice of every turn.
+_UNPACKING_MAX = 4
+_UNPACKING: WeakKeyDictionary[Backend, Semaphore] = WeakKeyDictionary()
 
 
 def clean_overdue(
@@ -35,7 +40,8 @@ async def clean(ring: Ring, key: bytes) -> None:
         await keeper.move(reply)
         if reply.compaction is not None:
             pace = Pace(ring.backend, KAFKA_SLICE_RECORDS)
-            await Compactor(keeper, reply.compaction, pace).run()
+            unpacking = _UNPACKING.setdefault(ring.backend, Semaphore(_UNPACKING_MAX))
+            await Compactor(keeper, reply.compaction, pace, unpacking).run()
     except (AnelError, KafkaError):
         return  # The row is due again in a second.
     except Exception as error:  # noqa: BLE001 - A bug must not end the node.

@@ -15,13 +15,39 @@ from anel.doors.kafka.logs.records import Record
 from anel.doors.kafka.topics import table_topics
 from anel.doors.kit.changes.outbox import Feed, ItemChange
 from anel.doors.kit.changes.shards import Records
-from anel.flow import Pace, next_turn
+from anel.flow import Pace, Semaphore, next_turn
 from anel.limits import KAFKA_PARTITIONS_AT_ONCE, KAFKA_READ_BATCHES_MAX, KAFKA_SLICE_RECORDS
 from tests.kit.kafka import batch, records_in
 from tests.kit.turns import Turns
 from tests.unit.doors.kafka.logs_in_memory import EAGER, Log
 
 TWO_SLICES = 2 * KAFKA_SLICE_RECORDS  # A slice may begin in the turn in which another ends.
+
+
+def count_unpacking(monkeypatch):
+    """Return a list that gets the number of batches being unpacked, whenever that changes."""
+    counts, unpack = [0], records.unpack_in_slices
+
+    async def counted(batch, pace):
+        counts.append(counts[-1] + 1)
+        found = await unpack(batch, pace)
+        counts.append(counts[-1] - 1)
+        return found
+
+    monkeypatch.setattr(records, "unpack_in_slices", counted)
+    return counts
+
+
+def test_only_a_few_compactions_of_a_node_have_a_batch_unpacked(monkeypatch):
+    log, turns = Log(monkeypatch, **EAGER), Turns()
+    log.append(*[(b"key", b"v")] * 1_000)
+    unpacking = count_unpacking(monkeypatch)
+    log.ring.post = turns.post
+    log.now_ms += 2_000
+    turns.finish(*[partial(upkeep.clean, log.ring, b"")] * 8)
+    assert max(unpacking) == upkeep._UNPACKING_MAX
+    del log.ring.post
+    assert log.pairs() == [(b"key", b"v")]
 
 
 @pytest.mark.parametrize(("count", "size"), [(1, 3_000), (30, 100)])
@@ -40,17 +66,23 @@ def test_compaction_counts_the_records_of_compressed_batches(monkeypatch, count,
     assert [key for key, _ in log.pairs()] == keys[500:]
 
 
-def test_searches_by_time_in_many_partitions_share_their_slices(monkeypatch):
+def test_searches_by_time_in_many_partitions_share_slices_and_unpack_one_batch_at_a_time(
+    monkeypatch,
+):
     log, turns = Log(monkeypatch), Turns()
     log.append(*[b"v"] * 1_500, time_ms=0)
 
     async def run(key, command):
         return log.run_command(command)
 
-    logs = SimpleNamespace(run=run, pace=Pace(turns, KAFKA_SLICE_RECORDS))
+    logs = SimpleNamespace(
+        run=run, pace=Pace(turns, KAFKA_SLICE_RECORDS), searching=Semaphore(1)
+    )
+    unpacking = count_unpacking(monkeypatch)
     turns.count_calls(monkeypatch, records, "Record")
     found = turns.finish(*[partial(offsets._first_at, logs, b"", 1_400, False)] * 4)
     assert [each["offset"] for each in found] == [1_400] * 4
+    assert max(unpacking) == 1
     assert max(turns.work) <= TWO_SLICES
 
 

@@ -149,8 +149,9 @@ async def _times_in(logs: Logs, batch: bytes) -> list[tuple[int, int]]:
     if not batch:
         return []
     with suppress(KafkaError):
-        unpacked = await records.unpack_in_slices(batch, logs.pace)
-        return [(record.offset, record.timestamp) for record in unpacked]
+        async with logs.searching:
+            unpacked = await records.unpack_in_slices(batch, logs.pace)
+            return [(record.offset, record.timestamp) for record in unpacked]
     header = batches.header_of(batch)  # It is too large to unpack.
     return [
         (offset, header.max_timestamp) for offset in (header.base_offset, header.last_offset)

@@ -14,7 +14,7 @@ from anel.doors.kafka.news import News
 from anel.doors.kafka.tables import own_table, partition_prefix
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.ring import Ring
-from anel.flow import Pace
+from anel.flow import Pace, Semaphore
 from anel.limits import KAFKA_PART_CACHE_BYTES, KAFKA_PARTITIONS_MAX, KAFKA_SLICE_RECORDS
 from anel.programs.program import Language, Program
 
@@ -83,10 +83,12 @@ class Logs:
 
     Attributes:
         pace: For all who unpack the batches that they have read here.
+        searching: Held by the search that has a batch unpacked, which may take 64 MiB.
     """
 
     def __init__(self, ring: Ring, news: News, tables: TableLogs) -> None:
         self.pace = Pace(ring.backend, KAFKA_SLICE_RECORDS)
+        self.searching = Semaphore(1)
         self._tables = tables
         self._ring = ring
         self._news = news

@@ -18,7 +18,7 @@ from anel.doors.kafka.logs.batches import Header
 from anel.doors.kafka.logs.commands import Compaction, Part, Reply
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.records import Record
-from anel.flow import Pace
+from anel.flow import Pace, Semaphore
 from anel.limits import (
     KAFKA_COMPACTED_KEYS_MAX,
     KAFKA_SLICE_BYTES,
@@ -32,9 +32,14 @@ _READS_MAX = KAFKA_UNUSED_PARTS_MAX // 2
 
 
 class Compactor:
-    def __init__(self, keeper: Keeper, task: Compaction, pace: Pace) -> None:
+    """One pass over a log. It holds `unpacking` while it has a batch's records in memory."""
+
+    def __init__(
+        self, keeper: Keeper, task: Compaction, pace: Pace, unpacking: Semaphore
+    ) -> None:
         self._keeper = keeper
         self._pace = pace
+        self._unpacking = unpacking
         self._task = task
         self._changes = _Changes(keeper, merges_parts=task.merges_parts)
         self._last_offsets: dict[bytes, int] = {}
@@ -63,12 +68,13 @@ class Compactor:
             if reply.offset == offset:
                 break
             offset = reply.offset
-            for header, batch, is_aborted in stable_batches(reply):
-                if not (is_aborted or header.attributes & batches.CONTROL):
-                    for record in await self._records_of(batch) or ():
-                        await self._pace.spend(1)
-                        if record.key is not None:
-                            self._last_offsets[_digest(record.key)] = record.offset
+            async with self._unpacking:
+                for header, batch, is_aborted in stable_batches(reply):
+                    if not (is_aborted or header.attributes & batches.CONTROL):
+                        for record in await self._records_of(batch) or ():
+                            await self._pace.spend(1)
+                            if record.key is not None:
+                                self._last_offsets[_digest(record.key)] = record.offset
         return offset
 
     async def _rewrite(self, offset: int, end: int) -> None:
@@ -79,25 +85,26 @@ class Compactor:
             reply = await self._read(offset)
             offset = reply.offset
             changes = []
-            for header, batch, is_aborted in stable_batches(reply):
-                if header.last_offset >= end:
-                    break
-                is_expired = header.last_offset < task.tombstones_before
-                if header.attributes & batches.CONTROL:
-                    is_needed = header.producer_id in writing
-                    writing.discard(header.producer_id)
-                    new = batch if is_needed or not is_expired else b""
-                    has_tombstones |= bool(new) and not is_needed
-                else:
-                    new, has_nulls = b"", False
-                    if not is_aborted:
-                        new, has_nulls = await self._thinned(header, batch, is_expired)
-                    has_tombstones |= has_nulls
-                    if new:
-                        writing.add(header.producer_id)
-                kept_bytes += len(new)
-                if new is not batch:
-                    changes.append((header.last_offset, header.crc, new))
+            async with self._unpacking:
+                for header, batch, is_aborted in stable_batches(reply):
+                    if header.last_offset >= end:
+                        break
+                    is_expired = header.last_offset < task.tombstones_before
+                    if header.attributes & batches.CONTROL:
+                        is_needed = header.producer_id in writing
+                        writing.discard(header.producer_id)
+                        new = batch if is_needed or not is_expired else b""
+                        has_tombstones |= bool(new) and not is_needed
+                    else:
+                        new, has_nulls = b"", False
+                        if not is_aborted:
+                            new, has_nulls = await self._thinned(header, batch, is_expired)
+                        has_tombstones |= has_nulls
+                        if new:
+                            writing.add(header.producer_id)
+                    kept_bytes += len(new)
+                    if new is not batch:
+                        changes.append((header.last_offset, header.crc, new))
             await self._changes.add(reply.part, changes)
         await self._changes.flush()
         await self._keeper.ask(commands.EndCompaction(task, end, kept_bytes, has_tombstones))
