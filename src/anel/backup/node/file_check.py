@@ -6,14 +6,19 @@ Source: CORRECTNESS 28; decision 0153.
 """
 
 from contextlib import closing
+from functools import lru_cache
 from pathlib import Path
 
 from anel.errors import CorruptData
 from anel.storage.integrity.file_checks import flaws_of
 from anel.storage.integrity.table_check import is_bad_table
 from anel.storage.rocks_files.log_format import broken_header, record_end
+from anel.storage.rocks_files.manifest import blob_families
 from anel.storage.store_copy import StoreCopy
 from anel.system.files import drop_cached
+
+# Some of RocksDB's errors about a blob file do not name it.
+_BLOB_ERRORS = "Blob ", "reading blob", "blob record", "Column family ID mismatch"
 
 
 class DamagedFileError(OSError):
@@ -45,19 +50,24 @@ def check_file(path: Path) -> None:
             raise DamagedFileError(path.name)
 
 
-def _has_bad_value(path: Path) -> bool:
-    """A blob file may also hold values that are obsolete, and their damage does no harm.
+@lru_cache(maxsize=1)  # A checkpoint never changes.
+def _blob_families(database: Path) -> dict[int, int]:
+    manifests = sorted(database.glob("MANIFEST-*"))
+    return blob_families(manifests[-1]) if manifests else {}
 
-    Only reading all records tells, because the damage may be in the key that the file has.
-    """
-    flaws = flaws_of(path, path.stat().st_size, is_uncached=False)
-    if flaws.is_corrupt or not flaws.keys:
-        return flaws.is_corrupt
+
+def _has_bad_value(path: Path) -> bool:
+    """A blob file may also hold values that are obsolete, and their damage does no harm."""
+    size_bytes, family = path.stat().st_size, _blob_families(path.parent).get(int(path.stem))
+    if not any(flaws_of(path, size_bytes, family, is_uncached=False)):
+        return False
+    if flaws_of(path, size_bytes, is_uncached=False).is_corrupt:  # Whatever its family is.
+        return True
     try:
         with closing(StoreCopy(path.parent)) as store:
             store.read_all()
     except CorruptData as error:
-        if any(each in error.text for each in (path.name, "Blob ", "reading blob")):
+        if any(each in error.text for each in (path.name, *_BLOB_ERRORS)):
             return True
         raise
     return False

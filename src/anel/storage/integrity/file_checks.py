@@ -1,53 +1,82 @@
 """Verifies a database's files by reading them whole. Every function blocks.
 
 An sstable is compared with the checksums in its parity, because RocksDB offers no read that passes
-its cache. A blob file has checksums of its own.
+its cache. A blob file has checksums of its own. Damage to its header or footer costs all its values.
+A damaged record matters only if its value is in use. Its key may be wrong too, so only a read of all
+the store's records can show that it is obsolete.
 """
 
 import errno
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from rocksdict import Rdict
+
 from anel.limits import KIB, MIB
 from anel.storage.integrity.triage import Condition
-from anel.storage.rocks_files.blob_format import BrokenFileError, bad_keys
+from anel.storage.rocks_files.blob_format import FRAME_BYTES, BrokenFileError, bad_keys
 from anel.storage.rocks_files.parity import differs_from_parity
+from anel.storage.rocks_options import FAMILIES
 from anel.system.files import drop_cached, open_uncached, read_at
 
 _CHUNK_BYTES = 256 * KIB
 _WITNESSES = 4  # The other files that tell a bad sector from a failing disk.
+_BLOB_FILE = re.compile(r"blob_file_number: (\d+) .*?total_blob_bytes: (\d+)")
 
 
 class Flaws(NamedTuple):
     """What is wrong with a file.
 
     Attributes:
-        keys: The keys of the bad values in a blob file. They do no harm if they are obsolete.
+        keys: What a blob file's damaged records give as their keys; see `bad_keys`.
     """
 
     is_corrupt: bool = False
     keys: tuple[bytes, ...] = ()
 
 
-def flaws_of(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
+class DatabaseFile(NamedTuple):
+    number: int
+    name: str
+    size_bytes: int | None  # None while it grows.
+    family: int | None = None  # The id of a blob file's column family.
+
+
+def blob_files(families: Sequence[Rdict]) -> Iterator[DatabaseFile]:
+    """List the blob files that a database uses, given its families in the order of `FAMILIES`."""
+    for id_, family in enumerate(families):
+        if family.property_int_value("rocksdb.num-blob-files"):
+            listed = _BLOB_FILE.findall(family.property_value("rocksdb.sstables") or "")
+            for number, size in listed:
+                name = f"{int(number):06}.blob"
+                yield DatabaseFile(int(number), name, int(size) + FRAME_BYTES, id_)
+
+
+def flaws_of(
+    path: Path, size_bytes: int | None, family: int | None = None, *, is_uncached: bool
+) -> Flaws:
     """Read a file, and repeat that past the kernel's cache if it seems bad.
 
     Args:
         size_bytes: The size that it should have; None for a file that still grows.
+        family: The column family that a blob file should name, if that is known.
 
     Raises:
         OSError: The file is missing, or cannot be read.
     """
     with suppress(OSError):  # The second read raises it, unless it has passed.
-        if not any(flaws := _read(path, size_bytes, is_uncached=is_uncached)):
+        if not any(flaws := _read(path, size_bytes, family, is_uncached=is_uncached)):
             return flaws
     drop_cached(path)  # From now on, RocksDB too reads what the disk has.
-    return _read(path, size_bytes, is_uncached=False)
+    return _read(path, size_bytes, family, is_uncached=False)
 
 
-def _read(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
+def _read(
+    path: Path, size_bytes: int | None, family: int | None, *, is_uncached: bool
+) -> Flaws:
     with open_uncached(path) if is_uncached else path.open("rb") as file:
         if size_bytes is None:
             while file.read(_CHUNK_BYTES):
@@ -57,8 +86,9 @@ def _read(path: Path, size_bytes: int | None, *, is_uncached: bool) -> Flaws:
             return Flaws(is_corrupt=True)
         if path.suffix == ".sst":
             return Flaws(differs_from_parity(path, file, size_bytes))
+        families = range(len(FAMILIES)) if family is None else [family]
         try:
-            return Flaws(keys=tuple(bad_keys(file, size_bytes)))
+            return Flaws(keys=tuple(bad_keys(file, size_bytes, families)))
         except BrokenFileError:
             return Flaws(is_corrupt=True)
 

@@ -13,7 +13,6 @@ Source: CORRECTNESS 6; decision 0154.
 
 import errno
 import logging
-import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -27,14 +26,13 @@ from anel.errors import CorruptData
 from anel.jobs import JobRecord
 from anel.limits import KIB, MIB
 from anel.storage.integrity.failures import io_failure
-from anel.storage.integrity.file_checks import Flaws, flaws_of
+from anel.storage.integrity.file_checks import DatabaseFile, Flaws, blob_files, flaws_of
 from anel.storage.integrity.triage import Triage
 from anel.storage.layout.file_names import DATABASE, PARTS
 from anel.storage.parts.folder import name_of, verified
 from anel.storage.parts.part_files import PartFiles
 from anel.storage.parts.states import FILE_STATE, entry_name, read_entry
 from anel.storage.parts.stubs import PartFile
-from anel.storage.rocks_files.blob_format import FRAME_BYTES
 from anel.storage.store import Record
 from anel.storage.summary import after
 from anel.storage.syncer import Syncer
@@ -46,7 +44,6 @@ _BATCH_BYTES = 4 * MIB
 _FILE_BYTES_MIN = 64 * KIB  # What a smaller file costs the disk.
 _EVICTED_BYTES = 4 * MIB  # Of RocksDB's cache in one step: about 1 ms.
 _RETRY_NS = 10_000_000_000
-_BLOB_FILE = re.compile(r"blob_file_number: (\d+) .*?total_blob_bytes: (\d+)")
 
 _log = logging.getLogger("anel.storage")
 
@@ -61,13 +58,7 @@ class FilePosition(NamedTuple):
     is_uncached: bool = False
 
 
-class _File(NamedTuple):
-    number: int
-    name: str
-    size_bytes: int | None  # None while it grows.
-
-
-_AnyFile = TypeVar("_AnyFile", _File, PartFile)
+_AnyFile = TypeVar("_AnyFile", DatabaseFile, PartFile)
 
 
 class _Store(Protocol):
@@ -180,15 +171,18 @@ class FileScrub(JobRecord):
             if not (database / file.name).exists():
                 raise self._store.triage.confirm(f"the file {file.name} is missing")
 
-    def _judge(self, file: _File, flaws: Flaws) -> None:
+    def _judge(self, file: DatabaseFile, flaws: Flaws) -> None:
         store = self._store
         if flaws.is_corrupt:
             raise store.triage.confirm(f"{file.name} fails its checksum")
-        for key in flaws.keys:
+        for key in flaws.keys:  # A shortcut: the scrub of the records reads every value in use.
             for family in store.families():
-                store.read_from(family, key)  # This finds the damage, if the value is in use.
+                store.read_from(family, key)
         if flaws.keys:
-            _log.warning("%s has a damaged value, which is obsolete: check the disk", file.name)
+            _log.warning(
+                "%s has a damaged value: check the disk; the scrub finds out whether it is in use",
+                file.name,
+            )
 
     def _read_parts(self) -> _Steps:
         """Only for the kernel's cache: the scrub of the records verifies the parts."""
@@ -215,29 +209,24 @@ class FileScrub(JobRecord):
         if errors[0] is not None:
             raise errors[0]
 
-    def _live_files(self) -> list[_File]:
+    def _live_files(self) -> list[DatabaseFile]:
         families, files = self._store.families(), []
         for table in families[0].live_files():  # Of all families.
             name = Path(table["name"]).name
-            files.append(_File(int(Path(name).stem), name, table["size"]))
-        for family in families:
-            if family.property_int_value("rocksdb.num-blob-files"):
-                listed = _BLOB_FILE.findall(family.property_value("rocksdb.sstables") or "")
-                files += (
-                    _File(int(number), f"{int(number):06}.blob", int(size) + FRAME_BYTES)
-                    for number, size in listed
-                )
-        return sorted(files)
+            files.append(DatabaseFile(int(Path(name).stem), name, table["size"]))
+        return sorted([*files, *blob_files(families)])
 
 
-def _growing_files(database: Path) -> list[_File]:
+def _growing_files(database: Path) -> list[DatabaseFile]:
     """List the commit logs and the manifest. Their checksums are verified at each start."""
     paths = sorted(database.glob("*.log")) + sorted(database.glob("MANIFEST-*"))
     numbered = ((it.stem.removeprefix("MANIFEST-"), it.name) for it in paths)
-    return [_File(int(number), name, None) for number, name in numbered if number.isdecimal()]
+    return [
+        DatabaseFile(int(number), name, None) for number, name in numbered if number.isdecimal()
+    ]
 
 
-def _cost(file: _File | PartFile) -> int:
+def _cost(file: DatabaseFile | PartFile) -> int:
     return max(_BATCH_BYTES if file.size_bytes is None else file.size_bytes, _FILE_BYTES_MIN)
 
 
@@ -251,12 +240,18 @@ def _batches(files: Sequence[_AnyFile]) -> Iterator[Sequence[_AnyFile]]:
 
 
 def _verify(
-    database: Path, files: Sequence[_File], found: list[Flaws | None], *, is_uncached: bool
+    database: Path,
+    files: Sequence[DatabaseFile],
+    found: list[Flaws | None],
+    *,
+    is_uncached: bool,
 ) -> None:
     for file in files:
         try:
             found.append(
-                flaws_of(database / file.name, file.size_bytes, is_uncached=is_uncached)
+                flaws_of(
+                    database / file.name, file.size_bytes, file.family, is_uncached=is_uncached
+                )
             )
         except FileNotFoundError:
             found.append(None)

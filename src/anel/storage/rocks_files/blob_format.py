@@ -11,8 +11,7 @@ Source: RocksDB 9.8 (db/blob/blob_log_format.h, util/compression.h).
 """
 
 import os
-import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from struct import Struct
 from typing import BinaryIO, NamedTuple
 
@@ -22,15 +21,17 @@ from anel.storage.rocks_files.log_format import masked_crc32c
 
 _HEADER_BYTES, _FOOTER_BYTES = 30, 32
 FRAME_BYTES = _HEADER_BYTES + _FOOTER_BYTES  # RocksDB leaves them out of a file's size.
-# The header has no checksum: magic, version, column family, no expiry, any compression.
-_HEADER = re.compile(rb"7\x8f\$\x00\x01\x00{3}[\x00\x01]\x00{4}[\x00-\x07]\x00{16}")
+# The header has no checksum: magic, version, column family, no expiry, LZ4, no expiries.
+_HEADER = Struct("<4sIIxB16x")
+_MAGIC, _VERSION, _LZ4 = b"7\x8f$\0", 1, 4
+_SKIPPED_BYTES = 1 << 20  # In one read.
 _RECORD = Struct("<QQ16x")
 _CRC_BYTES = 4
 _VARINT_BYTES_MAX = 4  # For 256 MiB, which no value reaches.
 
 
 class BrokenFileError(Exception):
-    """A blob file is damaged outside its keys and values."""
+    """A blob file is damaged in its header or footer, so that none of its values can be read."""
 
 
 class BlobRecord(NamedTuple):
@@ -54,23 +55,33 @@ def blob_records(file: BinaryIO) -> Iterator[BlobRecord]:
         start = end
 
 
-def bad_keys(file: BinaryIO, size_bytes: int) -> Iterator[bytes]:
+def bad_keys(file: BinaryIO, size_bytes: int, families: Iterable[int]) -> Iterator[bytes]:
     """Read a file from its start to its end, and yield the keys of the records that are damaged.
 
+    Such a key may be damaged itself. An empty one stands for all records from one whose sizes are.
+
+    Args:
+        families: The ids of the column families to which it may belong.
+
     Raises:
-        BrokenFileError: Some other part of it is.
+        BrokenFileError: Its header or footer is damaged.
     """
-    if not _HEADER.fullmatch(file.read(_HEADER_BYTES)):
+    headers = [_HEADER.pack(_MAGIC, _VERSION, family, _LZ4) for family in families]
+    if file.read(_HEADER_BYTES) not in headers:
         raise BrokenFileError
     left_bytes = size_bytes - FRAME_BYTES
     while left_bytes > 0:
-        head = file.read(_RECORD.size)
+        head = file.read(min(left_bytes, _RECORD.size))
+        left_bytes -= _RECORD.size
         if len(head) < _RECORD.size or not _has_crc(head[:-8], head[-8:-_CRC_BYTES]):
-            raise BrokenFileError
+            yield b""
+            break
         key_bytes, value_bytes = _RECORD.unpack(head)
         if not _has_crc(rest := file.read(key_bytes + value_bytes), head[-_CRC_BYTES:]):
             yield rest[:key_bytes]
-        left_bytes -= _RECORD.size + key_bytes + value_bytes
+        left_bytes -= key_bytes + value_bytes
+    for rest_bytes in range(left_bytes, 0, -_SKIPPED_BYTES):  # A direct read cannot seek.
+        file.read(min(rest_bytes, _SKIPPED_BYTES))
     footer = file.read(_FOOTER_BYTES)
     if not _has_crc(footer[:-_CRC_BYTES], footer[-_CRC_BYTES:]):
         raise BrokenFileError
