@@ -52,6 +52,7 @@ NOT_RUN = [
         "tests/process/doors/test_aws_port.py sets it",
     ),
     ("come-from-localstack", "anel up --detach", "tests/process/commands/test_up.py runs it"),
+    ("come-from-cassandra", "anel up --own", "tests/clients/cql/test_workflows.py runs it"),
     ("find-retry-bugs", "", "tests/process/testing/explore runs it"),
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
