@@ -2,9 +2,11 @@
 
 import os
 import shutil
+import time
 from contextlib import contextmanager
 from copy import deepcopy
 from functools import cached_property
+from itertools import count
 from typing import NamedTuple
 
 from tests.process.kit.up_process import ROOT
@@ -13,6 +15,9 @@ from tests.promises.life.life import Life, Memory
 from tests.promises.life.things import CHANGING, FEW
 from tests.promises.old_release import RELEASE_0_8, sources
 from tests.promises.sample import samples
+
+# One of all the samples is an open Kafka transaction, which the ring aborts after 15 minutes.
+_ALL_SAMPLES_LAST_S = 600
 
 
 class Start(NamedTuple):
@@ -35,7 +40,7 @@ class Stage:
 
     def __init__(self, folder):
         self._folder, self._place = folder, folder / "life"
-        self._prepared = {}
+        self._prepared, self._numbers = {}, count()
         commit = os.environ.get("ANEL_COMMIT")
         self.sources = sources(folder, commit) if commit else ROOT / "src"
 
@@ -47,9 +52,9 @@ class Stage:
     def life(self, start, remains, **variables):
         """Yield a running life. If it fails, its folder is moved into `remains`."""
         try:
-            if start not in self._prepared:
+            if not self._is_prepared(start):
                 self._prepare(start)
-            copy, memory = self._prepared[start]
+            copy, memory, _ = self._prepared[start]
             shutil.copytree(copy, self._place, ignore=shutil.ignore_patterns("*.sock"))
             with self._life(start, deepcopy(memory), self.sources) as life:
                 life.variables |= variables
@@ -65,7 +70,14 @@ class Stage:
         chosen = samples() if start.has_all else FEW
         return Life(self._place, chosen, memory, release, has_all=start.has_all)
 
+    def _is_prepared(self, start):
+        if start not in self._prepared:
+            return False
+        *_, began = self._prepared[start]
+        return not start.has_all or time.monotonic() - began < _ALL_SAMPLES_LAST_S
+
     def _prepare(self, start):
+        began = time.monotonic()
         self._place.mkdir()
         with self._life(
             start, Memory(), self.previous if start.is_previous else self.sources
@@ -82,8 +94,8 @@ class Stage:
                 life.set_machine(life.nodes[-1], IS_OFF="1")
             for node in life.nodes if start.is_previous else ():
                 life.set_machine(node, PYTHONPATH=str(self.previous))
-        copy = self._place.rename(self._folder / f"prepared{len(self._prepared)}")
-        self._prepared[start] = copy, life.memory
+        copy = self._place.rename(self._folder / f"prepared{next(self._numbers)}")
+        self._prepared[start] = copy, life.memory, began
 
 
 def _age(life):
