@@ -53,6 +53,7 @@ NOT_RUN = [
     ),
     ("come-from-localstack", "anel up --detach", "tests/process/commands/test_up.py runs it"),
     ("come-from-cassandra", "anel up --own", "tests/clients/cql/test_workflows.py runs it"),
+    ("come-from-cassandra", "hosts: ", "it needs Temporal's server"),
     ("find-retry-bugs", "", "tests/process/testing/explore runs it"),
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
