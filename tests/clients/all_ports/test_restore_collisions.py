@@ -144,7 +144,8 @@ def test_a_topic_that_a_client_has_created_again_is_refused_until_it_is_deleted(
 
 def test_a_table_with_another_stream_is_refused_until_it_is_deleted(site, backups):
     site.create_table()
-    (line,) = refusal(site, backups[0], replace=True)
+    progress, line = refusal(site, backups[0], replace=True)
+    assert progress == "reading the whole backup before anything is deleted"
     assert line.startswith(
         "the stream shard orders/0 is not in the stream that the ring's table"
     )
