@@ -109,6 +109,47 @@ def test_a_new_cjson_has_its_own_settings(both: Pair, use: str) -> None:
     assert ours == theirs
 
 
+@pytest.mark.parametrize("library", ["bit", "cjson", "cmsgpack", "string", "struct", "table"])
+@pytest.mark.parametrize("loop", ["pairs({})", "next, {}"])
+def test_a_script_lists_a_library(both: Pair, library: str, loop: str) -> None:
+    script = f"""
+        local names = {{}}
+        for name, value in {loop.format(library)} do
+          if type(value) == 'function' and rawget({library}, name) == value then
+            names[#names + 1] = name
+          end
+        end
+        return names
+    """
+    theirs, ours = (sorted(client.eval(script, 0)) for client in both)
+    assert ours == theirs
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "for _ in pairs(nil) do end",
+        "for _ in next, 1 do end",
+        "local list = pairs\nreturn list('text')",
+        "return {pcall(pairs)}",
+        "return {pcall(function() next() end)}",
+        "return next({}, 'absent')",
+        "return rawget({})",
+        "return {next({7})}",
+        "return rawget(setmetatable({}, {__index = string}), 'len') == nil",
+        "return rawget(_G, 'absent') == nil",
+    ],
+)
+def test_raw_reads_answer_as_in_redis(both: Pair, script: str) -> None:
+    theirs, ours = (answer(client.eval, script, 0) for client in both)
+    assert ours == theirs
+
+
+def test_listing_a_library_gives_no_means_to_change_it(both: Pair) -> None:
+    both[1].eval("local _, listed = pairs(string) listed.len = nil", 0)
+    assert both[1].eval("return string.len('abc')", 0) == 3
+
+
 def test_a_script_asks_what_its_caller_may_do() -> None:
     def replies(address, **login):
         script = "return {redis.acl_check_cmd(unpack(ARGV))}"
