@@ -32,6 +32,8 @@ from bench.servers import (
 )
 
 KEYS = 100_000
+# These figures are published with their range, of which three turns would show little.
+TURNS_A_ROUND = 3
 _HEALTH = b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
 
 
@@ -87,7 +89,7 @@ def etcd(
 
 
 def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure one copy beside Kvrocks and three beside etcd, in turns; medians count."""
+    """Measure one copy beside Kvrocks and three beside etcd, and keep the figures of each turn."""
     for copies, durability, start in zip(COPIES, DURABILITIES, (kvrocks, etcd), strict=True):
         with (
             ring(folder, copies, replication=copies, durability=durability) as ours,
@@ -100,7 +102,7 @@ def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]
                 work = Workload([], operation, options.seconds, keys=KEYS)
                 theirs = replace(work, protocol="etcd") if start is etcd else work
                 turns: dict[str, list[dict[str, float]]] = defaultdict(list)
-                for _ in range(options.rounds):
+                for _ in range(TURNS_A_ROUND * options.rounds):
                     for server, load in ((ours, work), (peer, theirs), (redis, work)):
                         if server:
                             turns[server.name].append(measure(server, load))
@@ -108,18 +110,20 @@ def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]
                     "copies": copies,
                     "durability": durability,
                     "operation": operation,
-                    **_medians(turns[ours.name]),
+                    **summarised(turns[ours.name]),
                     "peer": peer and _named(peer.name, turns),
                     "in_memory": redis and _named(redis.name, turns),
                 }
 
 
-def _medians(turns: list[dict[str, float]]) -> dict[str, float]:
-    return {name: median(turn[name] for turn in turns) for name in turns[0]}
+def summarised(turns: list[dict[str, float]]) -> dict[str, Any]:
+    """Return the median of each figure, and under `turns` all its values in order."""
+    values = {name: [turn[name] for turn in turns] for name in turns[0]}
+    return {name: median(each) for name, each in values.items()} | {"turns": values}
 
 
 def _named(name: str, turns: dict[str, list[dict[str, float]]]) -> dict[str, Any]:
-    return {"name": name, **_medians(turns[name])}
+    return {"name": name, **summarised(turns[name])}
 
 
 def peers_line(result: dict[str, Any]) -> str:

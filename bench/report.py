@@ -117,6 +117,19 @@ def beside_peers(result: dict[str, Any], names: Iterable[str]) -> list[str]:
     return [f"{each:.2f} ({each * result['cpu_us']:,.0f})" if each else "-" for each in ratios]
 
 
+def with_range(middle: float, values: list[float], form: str = ",.0f", unit: str = "") -> str:
+    """Write a figure, and in parentheses the least and the greatest of its turns."""
+    return f"{middle:{form}}{unit} ({min(values):{form}}-{max(values):{form}})"
+
+
+def ratio_to_peer(result: dict[str, Any]) -> str:
+    """Write the ratio of the medians of CPU, with the range of the ratios of neighbouring turns."""
+    peer = result["peer"]
+    pairs = zip(peer["turns"]["cpu_us"], result["turns"]["cpu_us"], strict=True)
+    ratios = [theirs / ours for theirs, ours in pairs]
+    return with_range(peer["cpu_us"] / result["cpu_us"], ratios, ".2f")
+
+
 def summary_table(results: list[dict[str, Any]]) -> str:
     """Write what SET and GET cost beside the peers that promise the same; three copies first."""
     rows = [
@@ -126,7 +139,7 @@ def summary_table(results: list[dict[str, Any]]) -> str:
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.0f}",
             f"{peer['name']}: {peer['cpu_us']:.0f}" if (peer := each["peer"]) else "-",
-            f"{peer['cpu_us'] / each['cpu_us']:.2f}" if peer else "-",
+            ratio_to_peer(each) if peer else "-",
         ]
         for each in sorted(results, key=lambda each: -each["copies"])
     ]
@@ -141,7 +154,7 @@ def headline_table(results: list[dict[str, Any]]) -> str:
         [
             label.format(each["operation"]),
             *(
-                thousands(server[name]) + unit if server else "-"
+                with_range(server[name], server["turns"][name], unit=unit) if server else "-"
                 for server in (each, each["peer"], each["in_memory"])
             ),
         ]
@@ -615,8 +628,10 @@ def tables(run: dict[str, Any]) -> str:
 def write_page(run: dict[str, Any]) -> None:
     """Put the summaries and the tables of a run into their pages, each between its two marks."""
     if "peers" in run:
+        turns = len(run["peers"][0]["turns"]["cpu_us"])
+        caption = f"Medians of {turns} turns, and their range. {made(run['made']['peers'])}"
         for page, write in ((SUMMARY_PAGE, summary_table), (HEADLINE_PAGE, headline_table)):
-            summary = f"{write(run['peers'])}\n\n{made(run['made']['peers'])}"
+            summary = f"{write(run['peers'])}\n\n{caption}"
             _replace_part(page, SUMMARY_BEGIN, summary, SUMMARY_END)
     if "applications" in run:
         summary = f"{queues_table(run['applications'])}\n\n{made(run['made']['applications'])}"

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bench import aims, report
+from bench import aims, peers, report
 
 
 def load(copies: int, durability: str, operation: str, cpu_us: float) -> dict[str, Any]:
@@ -189,24 +189,29 @@ def test_a_run_without_redis_server_still_makes_its_tables(run: dict[str, Any]) 
     assert "| - |" in report.tables(kept(run))
 
 
+def turns(*figures):
+    return peers.summarised([{"ops_per_s": rate, "cpu_us": cpu} for rate, cpu in figures])
+
+
 def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
     run, page, monkeypatch
 ):
     for name in ("SUMMARY_PAGE", "HEADLINE_PAGE"):
         monkeypatch.setattr(report, name, page.with_name(name))
         page.with_name(name).write_text(report.SUMMARY_BEGIN + report.SUMMARY_END)
-    peer = {"name": "etcd", "ops_per_s": 4_000.0, "cpu_us": 447.0}
-    run["peers"] = [load(3, "group", "SET", 300.0) | {"peer": peer, "in_memory": None}]
+    ours = turns((9_000, 400), (10_000, 300), (12_000, 250))
+    peer = {"name": "etcd"} | turns((4_000, 440), (3_000, 600), (5_000, 447))
+    run["peers"] = [load(3, "group", "SET", 0) | ours | {"peer": peer, "in_memory": None}]
     report.keep(run)
     report.write_page(report.latest(["peers", *report.TABLES]))
     summary, rest = report.SUMMARY_PAGE.read_text(), page.read_text()
-    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 |" in summary
+    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 (1.10-2.00) |" in summary
     assert "c0ffee" in summary
     assert rest.count("c0ffee") == 1
     headline = report.HEADLINE_PAGE.read_text("utf-8")
-    assert "| `SET`s a second | 10,000 | 4,000 | - |" in headline
-    assert "| Server CPU for a `SET` | 300 µs | 447 µs | - |" in headline
-    assert "c0ffee" in headline
+    assert "| `SET`s a second | 10,000 (9,000-12,000) | 4,000 (3,000-5,000) | - |" in headline
+    assert "| Server CPU for a `SET` | 300 µs (250-400) | 447 µs (440-600) | - |" in headline
+    assert "Medians of 3 turns, and their range. Measured on commit c0ffee" in headline
     assert missed(run) == ["SET, RF 3: to etcd"]
 
 
