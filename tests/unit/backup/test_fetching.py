@@ -1,6 +1,7 @@
 """A restore of one thing fetches little, and a target's bad chunk leaves the rest to a salvage."""
 
 import re
+import shlex
 import tempfile
 from contextlib import closing, nullcontext
 from pathlib import Path
@@ -87,7 +88,9 @@ def test_a_bad_chunk_is_refused_with_a_command_that_saves_the_rest(
     (tmp_path / "target" / name_of(bad)).write_bytes(b"rotten")
     with pytest.raises(CommandFailed) as refusal, local_backup(str(tmp_path / "target")):
         pass
-    kept = Path(re.search(r"anel salvage --from (\S+)", refusal.value.text)[1])
+    (kept,) = map(
+        Path, shlex.split(re.search("salvage --from (.+) --to", refusal.value.text)[1])
+    )
     assert node.salvage(source=kept, to=tmp_path / "saved", accept_older=True)["losses"]
     rows = read(tmp_path / "saved")[0]
     assert rows.items() < (ROWS | {b"new": fresh(0)}).items()

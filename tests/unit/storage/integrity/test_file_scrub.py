@@ -10,6 +10,7 @@ import pytest
 from anel.storage.integrity.file_scrub import BYTES_PER_S
 from anel.storage.rocks_files.parity import update_parity
 from anel.storage.syncer import ImmediateSyncer
+from anel.system import IS_WINDOWS
 from tests.unit.storage.rows import open_store, put
 
 BEAT_NS = 100_000_000
@@ -53,6 +54,7 @@ def machine(tmp_path):
     machine.store.close()
 
 
+@pytest.mark.only_if(not IS_WINDOWS, reason="Windows may keep an open file until it is closed")
 @pytest.mark.parametrize("pattern", ["db/*.sst", "db/*.blob"])
 def test_a_file_that_is_deleted_while_it_is_open_is_damage(machine, pattern):
     machine.write([1], 40_000)
@@ -88,7 +90,8 @@ def test_a_bad_large_value_is_damage_only_while_it_is_in_use(machine, is_obsolet
 def test_the_parity_of_another_table_of_the_same_size_blames_nothing(machine):
     machine.write(range(300))
     table = machine.file("db/*.sst")
-    other = shutil.copytree(machine.live, machine.root / "other")
+    locked = shutil.ignore_patterns("LOCK")  # Windows lets nobody else read it.
+    other = shutil.copytree(machine.live, machine.root / "other", ignore=locked)
     data = table.read_bytes()
     (other / "db" / table.name).write_bytes(data[-9::-1] + data[-8:])
     shutil.rmtree(other / "parity")
