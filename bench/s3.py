@@ -64,6 +64,8 @@ def _small(servers: list[Server], options: argparse.Namespace) -> Iterator[dict[
     servers = [replace(server, addresses=server.aws) for server in servers]
     for server in servers:
         request(server.aws[0], "PUT", f"/{BUCKET}", b"", S3_HEADERS)
+        # A new SeaweedFS makes one upload wait for its volumes, but fails many at once.
+        request(server.aws[0], "PUT", f"/{BUCKET}/first", bytes(SMALL_BYTES), S3_HEADERS)
         generate(replace(load, addresses=server.aws))
     for method, operation in METHODS.items():
         rounds = [
