@@ -14,12 +14,15 @@ memory and cost no compaction at all. The folder that GROWTH_ORDERS names has th
 import os
 import sys
 import time
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 _TICK_MS = 25  # A stall is overestimated by at most this much.
 _ORDERS_MS = 500
 _SHRINKAGE = 8
+_PARITY_PERIOD_S = 0.5  # Or the next event would pay for this one's tables.
 _SIZES = ("write_buffer_size", "target_file_size_base", "max_bytes_for_level_base")
 
 
@@ -36,14 +39,29 @@ def _shrink_store() -> None:
     rocks_options.LOGS_BYTES_MAX //= _SHRINKAGE
 
 
+def _control_side_files() -> None:
+    """Hurry the parity, and turn off the scrub's pass over the files."""
+    if (
+        find_spec("anel.storage.integrity") is None
+    ):  # Before release 0.9, which added that pass.
+        vars(import_module("anel.runtime.own_store"))["_PARITY_PERIOD_S"] = _PARITY_PERIOD_S
+        return
+    from anel.storage.integrity import file_scrub, side_files
+
+    side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
+    _replace(file_scrub.FileScrub, "work", lambda _: False)
+
+
+def _replace(owner: type, name: str, hook: object) -> None:
+    assert hasattr(owner, name), name
+    setattr(owner, name, hook)
+
+
 def _install(orders: Path) -> None:
     from anel.doors.kit.parts.sweeper import Sweeper
     from anel.doors.kit.ring import is_first_alive, spawn
     from anel.repair.purging import LAG_US, Purging
-    from anel.storage.integrity import side_files
     from anel.storage.upkeep import Upkeep
-
-    side_files.PARITY_PERIOD_S = 0.5  # Or the next event would pay for this one's tables.
 
     def is_purge_due(_: Purging, last_instant: int) -> bool:
         ordered_us = (orders / "purge").stat().st_mtime_ns // 1000
@@ -86,15 +104,12 @@ def _install(orders: Path) -> None:
             backend.set_timer(_TICK_MS, lambda: tick(time.thread_time()))
             look()
 
-    for owner, name, hook in (
-        (Upkeep, "_begin_scrub", lambda _: False),
-        (Purging, "_is_due", is_purge_due),
-        (Sweeper, "start", start),
-    ):
-        assert hasattr(owner, name), name
-        setattr(owner, name, hook)
+    _replace(Upkeep, "_begin_scrub", lambda _: False)
+    _replace(Purging, "_is_due", is_purge_due)
+    _replace(Sweeper, "start", start)
 
 
 if __name__ == "sitecustomize" and any("node_shell" in word for word in sys.orig_argv):
     _shrink_store()
+    _control_side_files()
     _install(Path(os.environ["GROWTH_ORDERS"]))
