@@ -119,7 +119,7 @@ def beside_peers(result: dict[str, Any], names: Iterable[str]) -> list[str]:
 
 def with_range(middle: float, values: list[float], form: str = ",.0f", unit: str = "") -> str:
     """Write a figure, and in parentheses the least and the greatest of its turns."""
-    return f"{middle:{form}}{unit} ({min(values):{form}}-{max(values):{form}})"
+    return f"{middle:{form}}{unit} ({min(values):{form}}\N{EN DASH}{max(values):{form}})"
 
 
 def ratio_to_peer(result: dict[str, Any]) -> str:

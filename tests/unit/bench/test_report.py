@@ -205,12 +205,21 @@ def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
     report.keep(run)
     report.write_page(report.latest(["peers", *report.TABLES]))
     summary, rest = report.SUMMARY_PAGE.read_text(), page.read_text()
-    assert "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 (1.10-2.00) |" in summary
+    assert (
+        "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 (1.10\N{EN DASH}2.00) |"
+        in summary
+    )
     assert "c0ffee" in summary
     assert rest.count("c0ffee") == 1
     headline = report.HEADLINE_PAGE.read_text("utf-8")
-    assert "| `SET`s a second | 10,000 (9,000-12,000) | 4,000 (3,000-5,000) | - |" in headline
-    assert "| Server CPU for a `SET` | 300 µs (250-400) | 447 µs (440-600) | - |" in headline
+    assert (
+        "| `SET`s a second | 10,000 (9,000\N{EN DASH}12,000) | 4,000 (3,000\N{EN DASH}5,000) | - |"
+        in headline
+    )
+    assert (
+        "| Server CPU for a `SET` | 300 µs (250\N{EN DASH}400) | 447 µs (440\N{EN DASH}600) | - |"
+        in headline
+    )
     assert "Medians of 3 turns, and their range. Measured on commit c0ffee" in headline
     assert missed(run) == ["SET, RF 3: to etcd"]
 
