@@ -14,7 +14,6 @@ memory and cost no compaction at all. The folder that GROWTH_ORDERS names has th
 import os
 import sys
 import time
-from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
@@ -41,15 +40,15 @@ def _shrink_store() -> None:
 
 def _control_side_files() -> None:
     """Hurry the parity, and turn off the scrub's pass over the files."""
-    if (
-        find_spec("anel.storage.integrity") is None
-    ):  # Before release 0.9, which added that pass.
-        vars(import_module("anel.runtime.own_store"))["_PARITY_PERIOD_S"] = _PARITY_PERIOD_S
-        return
-    from anel.storage.integrity import file_scrub, side_files
+    if find_spec("anel.storage.integrity"):
+        from anel.storage.integrity import file_scrub, side_files
 
-    side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
-    _replace(file_scrub.FileScrub, "work", lambda _: False)
+        side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
+        _replace(file_scrub.FileScrub, "work", lambda _: False)
+    else:  # Releases before 0.9 have no such pass.
+        from anel.runtime import own_store
+
+        own_store._PARITY_PERIOD_S = _PARITY_PERIOD_S
 
 
 def _replace(owner: type, name: str, hook: object) -> None:
