@@ -3,7 +3,7 @@
 import re
 
 import anel
-from anel.internode.releases import floor_of, release_of
+from anel.internode.releases import FLOOR, release_of
 from anel.node.own_states import Feature
 from tests.process.kit.up_process import ROOT
 from tests.promises import old_release
@@ -37,4 +37,4 @@ def test_the_present_gate_is_caught_in_the_next_release():
 
 def test_the_floor_is_the_last_release_that_was_recorded():
     recorded = [name for name in vars(old_release) if name.startswith("RELEASE_")]
-    assert recorded[-1] == "RELEASE_{}_{}".format(*floor_of(anel.__version__))
+    assert recorded[-1] == "RELEASE_{}_{}".format(*FLOOR)

@@ -13,8 +13,7 @@ from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import NamedTuple
 
-from anel import __version__
-from anel.internode.releases import floor_of
+from anel.internode.releases import FLOOR
 from anel.registry import DOORS
 from tests.promises.clients import Clients
 
@@ -81,5 +80,5 @@ def samples(*operations: str) -> list[Sample]:
         for module in modules().values()
         for sample in module.SAMPLES
         if sample.exempt.keys().isdisjoint(operations)
-        if "upgrade" not in operations or sample.since <= floor_of(__version__)
+        if "upgrade" not in operations or sample.since <= FLOOR
     ]

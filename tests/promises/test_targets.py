@@ -1,4 +1,4 @@
-"""Release 0.8 shares targets with this one, and release 0.4 does no harm in them."""
+"""Release 0.9 shares targets with this one, and release 0.4 does no harm in them."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY, add
 from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS
-from tests.promises.old_release import RELEASE_0_4, RELEASE_0_8, sources
+from tests.promises.old_release import RELEASE_0_4, RELEASE_0_9, sources
 from tests.promises.ring import Ring
 
 
@@ -118,7 +118,7 @@ def test_large_values_pass_between_the_releases(tmp_path, old):
         return anel(*map(str, words))
 
     values = {b"%d" % size: Random(size).randbytes(size) for size in (MIB // 3, MIB, 3 * MIB)}
-    previous = sources(tmp_path / "old", RELEASE_0_8)
+    previous = sources(tmp_path / "old", RELEASE_0_9)
     old_anel, release = command_in(previous), previous if old == "nodes" else None
     with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
         redis.Redis(*ring.clients().address("resp")).mset(values)

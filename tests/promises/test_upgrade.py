@@ -1,4 +1,4 @@
-"""Every kind of data outlasts an upgrade: node by node from 0.8, with downtime from 0.2 to 0.7."""
+"""Every kind of data outlasts an upgrade: node by node from 0.9, with downtime from 0.2 to 0.8."""
 
 from contextlib import ExitStack
 from functools import partial
@@ -19,6 +19,7 @@ from tests.promises.old_release import (
     RELEASE_0_6,
     RELEASE_0_7,
     RELEASE_0_8,
+    RELEASE_0_9,
     sources,
 )
 from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival, node_of_this_release
@@ -121,22 +122,22 @@ def restore_backup_of(old_ring, chosen, folder):
 
 
 @pytest.fixture(scope="module")
-def from_0_8(tmp_path_factory):
+def from_0_9(tmp_path_factory):
     folder, chosen = tmp_path_factory.mktemp("ring"), samples("upgrade")
-    old = sources(folder, RELEASE_0_8)
+    old = sources(folder, RELEASE_0_9)
     with Ring(folder / "data", 3, *FUNCTIONS, sources=old, **LONG_SESSIONS) as ring:
         ring.write(chosen)
         return Upgrade(restore_backup_of(ring, chosen, folder), upgrade(ring, chosen))
 
 
 @pytest.mark.promise("upgrade", "restore")
-def test_a_backup_of_0_8_restores_it(from_0_8, sample):
-    from_0_8.restored.check(sample)
+def test_a_backup_of_0_9_restores_it(from_0_9, sample):
+    from_0_9.restored.check(sample)
 
 
 @pytest.mark.promise("upgrade")
-def test_it_survives_a_rolling_upgrade_from_0_8(from_0_8, sample):
-    for step in from_0_8.steps:
+def test_it_survives_a_rolling_upgrade_from_0_9(from_0_9, sample):
+    for step in from_0_9.steps:
         step.check(sample)
 
 
@@ -148,8 +149,9 @@ def test_it_survives_a_rolling_upgrade_from_0_8(from_0_8, sample):
         ((0, 5), RELEASE_0_5, LONG_SESSIONS),
         ((0, 6), RELEASE_0_6, LONG_SESSIONS),
         ((0, 7), RELEASE_0_7, LONG_SESSIONS),
+        ((0, 8), RELEASE_0_8, LONG_SESSIONS),
     ],
-    ids=["0.3", "0.4", "0.5", "0.6", "0.7"],
+    ids=["0.3", "0.4", "0.5", "0.6", "0.7", "0.8"],
 )
 def test_an_older_ring_is_restored_or_upgraded_with_downtime(
     release, commit, variables, tmp_path

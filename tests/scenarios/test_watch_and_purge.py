@@ -4,9 +4,7 @@ from functools import partial
 
 import pytest
 
-from anel.doors.resp.programs import evaluator
 from anel.programs.program import Language
-from anel.runtime.host.door_backend import DoorBackend
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.redis_logs import DAWDLE
 from anel.simulation.world import World
@@ -142,16 +140,6 @@ def test_exec_fails_if_a_flush_overtakes_its_script(open_ring, log) -> None:
     late = ring.begin(watcher, "MULTI", ["EVAL", DAWDLE, 2, log, log, 1, 900], "EXEC")
     assert ring.ask(0, "FLUSHALL") == "OK"
     assert late.reply() is None
-
-
-def test_release_0_8_gets_only_the_versions_that_it_knows(monkeypatch) -> None:
-    ring = Doors()
-    ring.ask(0, "FLUSHALL")
-    monkeypatch.setattr(
-        evaluator, "is_unchanged", lambda watched, version, _: watched == version
-    )
-    monkeypatch.setattr(DoorBackend, "all_nodes_support", lambda *_: False)
-    assert ring.ask(1, "WATCH lock", *TRANSACTION) == ["OK"]
 
 
 def test_a_watch_just_after_a_purge_holds_even_if_timestamps_lead_the_clocks() -> None:

@@ -261,16 +261,12 @@ class DamageStorm(WholeRing):
         held = set(values)
         return [number for number in self._owed if bytes_of(number) in held]
 
-    def _check_copies(self, *, may_stay_behind):
-        """Complain of parts that have lost their last sound copy.
-
-        Args:
-            may_stay_behind: A node that has left may have kept it in its folder.
-        """
-        kept = self._sound(self.ring.machines if may_stay_behind else self.ring.present)
+    def _check_copies(self):
+        """Complain of parts that have lost their last sound copy."""
+        kept = self._sound(self.ring.present)
         if gone := [number for number in self._owed if number not in kept]:
             self.complaints.append(f"the last sound copies of parts {gone} were deleted")
-        self._owed = self._sound(self.ring.present)
+        self._owed = kept
 
     def _look_at_stores(self):
         for machine in self.ring.machines:
@@ -306,7 +302,7 @@ class DamageStorm(WholeRing):
 
         self._reach("parts with a sound copy stay unreadable", are_readable, 3_000)
         self._reach("Redis's keys are not served", self._serves_redis, 3_000)
-        self._check_copies(may_stay_behind=False)
+        self._check_copies()
 
     # ------------------------------------------------------------------ an episode
 
@@ -330,17 +326,16 @@ class DamageStorm(WholeRing):
         self._change(change)
         self._reach("the change does not end", self._is_stable)
         self.world.weather = CALM
-        may_stay_behind = self.is_mixed
         if self.is_mixed:
             self.world.run(3_000)
-            self._check_copies(may_stay_behind=True)
+            self._check_copies()
             self._tell("node 0 is upgraded")
             self.is_mixed = False
             if not self.ring.machines[0].is_gone:
                 self._restart(0)
         self._reach("errors do not pass", lambda: not self._failing)
         self._settle()
-        self._check_copies(may_stay_behind=may_stay_behind)
+        self._check_copies()
 
     def _damage(self, damage):
         random, machines = self._random, self.ring.present
@@ -430,7 +425,7 @@ class DamageStorm(WholeRing):
             return all(each.serial_dropped_to >= self._wanted_us for each in bounds)
 
         self._reach("no purge without the dead node", has_purged)
-        self._check_copies(may_stay_behind=False)
+        self._check_copies()
         self._wanted_us, emptied = 0, random.choice(others)
         if has_lost_a_disk := self.plan.loses_a_disk and not self._emptied:
             self._tell(f"node {emptied.index} loses its disk")

@@ -68,7 +68,7 @@ def a_leaver_waits_for_no_disk(patch):
 
 STORIES = {
     "leave": (Plan(), stubs_are_taken_for_proof, "last sound copies"),
-    "beside 0.8": (Plan(is_mixed=True), stubs_are_taken_for_proof, "last sound copies"),
+    "mixed releases": (Plan(is_mixed=True), stubs_are_taken_for_proof, "last sound copies"),
     "fewer copies": (
         Plan(episodes=((Damage.ROT, Change.COPIES),)),
         stubs_are_taken_for_proof,
@@ -150,20 +150,12 @@ def test_files_that_were_kept_beside_the_previous_release_go_after_the_upgrade(m
     assert sum(each.store.parts.count for each in storm.ring.machines) == storm.plan.parts
 
 
-@pytest.mark.parametrize("has_restarted", [False, True])
-@pytest.mark.parametrize("is_mixed", [False, True])
-def test_a_leaver_advises_deleting_its_folder_only_if_it_has_kept_no_parts(
-    is_mixed, has_restarted
-):
-    storm, texts = DamageStorm(0, Plan(is_mixed=is_mixed)), []
+def test_a_leaver_that_has_handed_over_all_parts_advises_deleting_its_folder():
+    storm, texts = DamageStorm(0, Plan()), []
 
     def depart(node):
-        if has_restarted:  # Between its last handover and the news that it has left.
-            node.leftovers.rows_came()
         texts.append(departure_of(node, "here").text)
 
     storm.ring.preparations.append(lambda it: it.ring.when_left.append(partial(depart, it)))
     assert storm.run() == []
-    assert [("keep here" in it, "delete here" in it) for it in texts] == [
-        (is_mixed, not is_mixed)
-    ]
+    assert [("keep here" in it, "delete here" in it) for it in texts] == [(False, True)]

@@ -10,7 +10,6 @@ from anel.doors.cql.conditional import evaluator as cql
 from anel.doors.kit.changes.tables import streamed, streams_of
 from anel.errors import InvalidRequest, Overloaded
 from anel.internode.messages import MessageType
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.node.schema_fence import SchemaFence
 from anel.raft.leading.schema_check import SchemaCheck
 from anel.raft.member import Member
@@ -205,16 +204,3 @@ def test_a_node_that_has_not_heard_neither_deletes_a_partition_nor_replaces_the_
     assert "has a change topic" in refusal.text
     story.sdk.wait(partial(story.cql, AWAY, alter))
     assert streams_of(story.node(AWAY).schema.table("app", "wide")) == streams
-
-
-def test_beside_the_previous_release_a_stream_is_enabled_at_once_and_refuses_no_write():
-    story = Story(copies=1)
-    story.ring.own_settings = lambda _: {"feature_level": PREVIOUS_LEVEL}
-    story.ring.crash(AWAY)
-    story.restart(AWAY)
-    story.world.run(3_000)
-    story.leave(AWAY)
-    story.enable_all()
-    assert all(table.is_enabled for table in story.tables)
-    story.come_back()
-    assert story.write_all(AWAY) == 16

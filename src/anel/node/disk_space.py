@@ -84,9 +84,8 @@ class Space(NamedTuple):
         reclaimable_bytes: An estimate of what a purge and compactions would free now.
         full_in_s: When it will be full at its present pace, or -1 if it is not filling.
         purge_wanted: It asks for a purge up to this time, in microseconds; 0 if for none.
-        waiting_bytes: An estimate of the garbage that waits for a member. Release 0.6 omits it.
+        waiting_bytes: An estimate of the garbage that waits for a member.
         own_percent: How much of the filling is its own store's growth, or -1 if that is unknown.
-            Release 0.8 omits and ignores it.
     """
 
     level: int

@@ -58,7 +58,7 @@ class HeldRows(Struct, array_like=True, frozen=True):
         xor: The XOR of the hashes of all the asker's records, or empty if `digests` is used.
         digests: DIGEST_SIZE bytes of each record's hash, in key order.
         part: The offset of those bytes within each record's hash.
-        reads_files: The peer must read its part files. Release 0.8 would ignore this.
+        reads_files: The peer must read its part files.
     """
 
     epoch: int

@@ -13,8 +13,7 @@ of serial tables. A node that is short of space waits only for the live ones, if
 it may hold what a change brought it before that was rolled back. Nor does it wait for any reading.
 
 Equal stubs do not show that a replica's files are sound. Where the number of copies stays, a new
-replica has just received them. Release 0.8 cannot be asked to read its files, so beside it this node
-keeps its own.
+replica has just received them.
 
 Source: CORRECTNESS 21, 31 and 33; Cassandra's `nodetool cleanup`, which needs an operator and hands
 nothing over.
@@ -39,10 +38,6 @@ from anel.storage.summary import leaf_bounds
 
 LOOK_MS = 1_000
 TRIES = 10  # Attempts while an owner replies BUSY.
-KEEPS_PARTS = (
-    "{node} keeps the part files of ranges that now have fewer copies, since release 0.8 cannot "
-    "confirm that those copies are sound"
-)
 
 _log = logging.getLogger("anel.repair")
 
@@ -61,7 +56,6 @@ class Leftovers(Job):
         is_claimed: Returns whether a Raft group still needs a table's leaves from first to
             last.
         is_short: Returns whether this node is short of disk space.
-        can_ask_for_reads: Returns whether all members know `HeldRows.reads_files`.
 
     Attributes:
         removed: The number of rows removed since the process started.
@@ -73,7 +67,6 @@ class Leftovers(Job):
         states: StatesRemover,
         is_claimed: Callable[[bytes, int, int], bool] = lambda *_: False,
         is_short: Callable[[], bool] = lambda: False,
-        can_ask_for_reads: Callable[[], bool] = lambda: True,
     ) -> None:
         super().__init__("hand over rows", services.env)
         self._services = services
@@ -81,10 +74,9 @@ class Leftovers(Job):
         self._states = states
         self._is_claimed = is_claimed
         self._is_short = is_short
-        self._can_ask_for_reads = can_ask_for_reads
         self._totals = Totals()
-        self.clean_epoch = self._serial_clean_epoch = self._kept_epoch = 0
-        self._has_news = self._has_kept = False
+        self.clean_epoch = self._serial_clean_epoch = 0
+        self._has_news = False
         self._copies: dict[bytes, int] = {}  # By table; see `_note_copies`.
         self._copies_basis: object = None
         self.removed = 0
@@ -96,7 +88,7 @@ class Leftovers(Job):
     def rows_came(self) -> None:
         """Look for leftovers again, because rows have arrived from a node whose view may be old."""
         self._has_news = True
-        self.clean_epoch = self._serial_clean_epoch = self._kept_epoch = 0
+        self.clean_epoch = self._serial_clean_epoch = 0
 
     @property
     def is_clean(self) -> bool:
@@ -106,16 +98,7 @@ class Leftovers(Job):
     @property
     def is_serial_clean(self) -> bool:
         """Whether it holds none of serial tables; those of others may wait for a passed node."""
-        return self.has_handed_over or self._serial_clean_epoch == self._services.ring.epoch
-
-    @property
-    def keeps_parts(self) -> bool:
-        """Whether it has handed over everything, but keeps parts because of an earlier release."""
-        return self._kept_epoch == self._services.ring.epoch and not self.is_clean
-
-    @property
-    def has_handed_over(self) -> bool:
-        return self.is_clean or self.keeps_parts
+        return self.is_clean or self._serial_clean_epoch == self._services.ring.epoch
 
     def unconfirmed_parts(self) -> int:
         """Count the rows of parts and their lists that stay until a replica has read its own."""
@@ -164,8 +147,6 @@ class Leftovers(Job):
         if services.ring.token_map.is_moving or services.store.recovering:
             return False
         self._note_copies()
-        if self.keeps_parts:
-            return self._can_ask_for_reads() or self._is_short()
         return not self.is_clean
 
     async def _run(self) -> None:
@@ -178,18 +159,13 @@ class Leftovers(Job):
                 self._serial_clean_epoch = epoch
             elif self._is_short():
                 await self._cleans([table for table in tables if not table.is_serial])
-        elif not await self._cleans(tables):
-            self._kept_epoch = 0
-        elif self._has_kept:
-            _log.warning("%s", KEEPS_PARTS.format(node="this node"))
-            self._kept_epoch = epoch
-        else:
+        elif await self._cleans(tables):
             self.clean_epoch = epoch
 
     async def _cleans(self, tables: list[RepairTable]) -> bool:
         """Clear some tables; return whether they have no leftovers at the present epoch."""
         epoch = self._services.ring.epoch
-        self._has_news = self._has_kept = False
+        self._has_news = False
         self.waiting_for = await self._look(tables)
         return not (self.waiting_for or self._has_news) and self._services.ring.epoch == epoch
 
@@ -222,12 +198,10 @@ class Leftovers(Job):
                 return missing
             until_ns = self._env.now_ns() + SLICE_NS_MAX
             for span in spans:
-                if self._needs_reading(table, part):
-                    if not self._can_ask_for_reads():
-                        self._has_kept = True
-                        break
-                    if missing := await self._have_read(table, owners[0], span):
-                        return missing
+                if self._needs_reading(table, part) and (
+                    missing := await self._have_read(table, owners[0], span)
+                ):
+                    return missing
                 has_more = True
                 while has_more:
                     if self._services.ring.epoch != epoch:

@@ -40,7 +40,7 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
         and hello.cluster_name == config.cluster_name
         and (view is None or hello.ring_id in (view.ring_id, b""))
     ]
-    old = next((hello for hello in hellos if is_too_old(hello.release, __version__)), None)
+    old = next((hello for hello in hellos if is_too_old(hello.release)), None)
     own = release_of(__version__)
     if old is not None and all(release_of(hello.release) < own for hello in hellos):
         advice = upgrade_advice(old.name, old.release, __version__)

@@ -112,8 +112,8 @@ def departure_of(node: Node, data: str) -> Departure:
         return Departure(
             f"node {name} was removed from its ring, or replaced by another node{again}", False
         )
-    parts = node.store.parts  # After a restart, only its files show that it has kept some.
-    if node.leftovers.keeps_parts or parts.lost or parts.count:
+    parts = node.store.parts
+    if parts.lost or parts.count:
         text = last_parts_text(node.settings.node, Path(data))
         return Departure(text, True, has_last_parts=True)
     return Departure(f"node {name} has transferred its data and left its ring{again}", True)

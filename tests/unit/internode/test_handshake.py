@@ -17,7 +17,7 @@ from anel.internode.handshake import (
     is_own,
 )
 
-OWN = Hello("anel", b"r" * 16, b"a" * 16, 3, b"12345678", "127.0.0.1", 7000, 10**15, "0.1.0")
+OWN = Hello("anel", b"r" * 16, b"a" * 16, 3, b"12345678", "127.0.0.1", 7000, 10**15, "1.0.0")
 PEER = msgspec.structs.replace(OWN, node_id=b"b" * 16, process=b"abcdefgh", port=7001)
 
 
@@ -111,15 +111,13 @@ def test_a_node_knows_itself() -> None:
     assert not is_own(OWN, msgspec.structs.replace(OWN, process=b"other..."))
 
 
-@pytest.mark.parametrize("release", ["0.5.0", "0.5.12", "0.6.3", "0.7.0", "0.10.0"])
+@pytest.mark.parametrize("release", ["0.9.0", "0.9.12", "0.10.0", "1.0.0", "1.1.0"])
 def test_the_previous_release_and_later_ones_are_welcome(release: str) -> None:
-    own = msgspec.structs.replace(OWN, release="0.6.0")
-    check_hello(own, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
+    check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
 
 
-@pytest.mark.parametrize("release", ["0.1.0", "0.4.0", "0.4.99"])
+@pytest.mark.parametrize("release", ["0.1.0", "0.8.0", "0.8.99"])
 def test_an_older_release_is_refused_by_name_with_the_way_to_upgrade(release: str) -> None:
-    own = msgspec.structs.replace(OWN, release="0.6.0")
-    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.5"
+    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.9"
     with pytest.raises(PeerRefused, match=named):
-        check_hello(own, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
+        check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))

@@ -126,7 +126,7 @@ def _answer_of(config: NodeConfig, name: str, heard: Heard) -> Finding:
             f"{config.cluster_name!r}: correct seeds or cluster_name"
         )
         return Finding("problem", "network", text)
-    if is_too_old(heard.hello.release, __version__):
+    if is_too_old(heard.hello.release):
         text = upgrade_advice(name, heard.hello.release, __version__)
         return Finding("problem", "network", text)
     if abs(heard.ahead_ms) > CLOCK_DRIFT_MS_MAX:

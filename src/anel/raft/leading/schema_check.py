@@ -15,7 +15,7 @@ from anel.env import NodeId
 
 
 def pack_version(version: int) -> int:
-    """Return a version as a reply to a heartbeat has it. Release 0.8 sends 0, for none."""
+    """Return a version as a reply to a heartbeat has it. Between nodes: never change."""
     return version + 1
 
 
@@ -28,11 +28,11 @@ class SchemaCheck:
 
     def __init__(self, needed: int) -> None:
         self._needed = needed
-        self._reported: dict[NodeId, int | None] = {}
+        self._reported: dict[NodeId, int] = {}
         self._was_current = False
 
     def on_reply(self, follower: NodeId, packed: int) -> None:
-        self._reported[follower] = packed - 1 if packed else None
+        self._reported[follower] = packed - 1
 
     def is_current(self, own: int) -> bool:
         """Return whether the leader has all that a majority had at some moment of its term.
@@ -41,10 +41,10 @@ class SchemaCheck:
         """
         if not self._was_current:
             versions = self._reported.values()
-            self._was_current = sum(it is None or it <= own for it in versions) >= self._needed
+            self._was_current = sum(it <= own for it in versions) >= self._needed
         return self._was_current
 
     def is_shared(self, version: int, own_synced: int) -> bool:
         """Return whether a majority has a version on disk, the leader among them."""
-        having = sum(it is None or it >= version for it in self._reported.values())
+        having = sum(it >= version for it in self._reported.values())
         return not version or (own_synced >= version and having >= self._needed)

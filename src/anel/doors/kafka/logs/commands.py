@@ -102,7 +102,7 @@ class Read(msgspec.Struct, frozen=True, array_like=True, tag=1):
         bytes_max: The first batch may exceed it, unless it is 0.
         is_committed: Stop at the stable offset, and list the aborted transactions.
         appended_until_ms: Stop at a batch that was appended later.
-        batches_max: Of those that are stored as rows. Release 0.8 ignores it.
+        batches_max: Of those that are stored as rows.
     """
 
     offset: int

@@ -35,8 +35,7 @@ def new_stream(
     """
     id_ = blake2b(f"{table_name}/{backend.now()}".encode(), digest_size=16).hexdigest()
     shards = max(1, len(backend.places(door)) // _NODES_PER_SHARD)
-    is_enabling = not is_new_table and backend.all_nodes_support("RELEASE_0_9")
-    return Stream(id_, view_type, shards, backend.now_ms(), is_enabling=is_enabling)
+    return Stream(id_, view_type, shards, backend.now_ms(), is_enabling=not is_new_table)
 
 
 async def finish_enabling(ring: Ring, table: Table) -> None:
