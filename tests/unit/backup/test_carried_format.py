@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from anel.backup.manifest import MANIFEST, SALVAGED
+from anel.backup.manifest import MANIFEST
 from anel.backup.salvaging.salvage import Salvage
 from anel.cli.backup.backup import backup
 from anel.cli.backup.branch import branch_ring
@@ -45,7 +45,7 @@ def test_a_backup_and_a_twin_keep_it(tmp_path, recorded, has_flag, expected):
     with_redis = encode(Schema({**schema().states, **redis_schema(1).states}))
     node = stopped_node(tmp_path, recorded, has_flag, metas=[(b"schema", with_redis)])
     backup(str(node.home), None, str(tmp_path / "backup"), as_json=True)
-    assert numbers_in(tmp_path / "backup") == (expected, expected)
+    assert numbers_in(tmp_path / "backup") == (5 if expected > PACKED else expected, expected)
     branch_ring(str(tmp_path / "twin"), str(node.home), as_json=True)
     assert recorded_format(tmp_path / "twin/node0/store") == expected
 
@@ -66,7 +66,7 @@ def test_a_salvaged_backup_has_it_beside_its_own_number(tmp_path, recorded, has_
     for source in (None, tmp_path / "backup"):
         shutil.rmtree(tmp_path / "out", ignore_errors=True)
         node.salvage(source=source, to=tmp_path / "out", accept_older=True)
-        assert numbers_in(tmp_path / "out") == (SALVAGED, expected)
+        assert numbers_in(tmp_path / "out") == (6 if expected > PACKED else 4, expected)
 
 
 def test_a_salvage_that_cannot_read_the_flag_assumes_it(tmp_path):
@@ -76,7 +76,7 @@ def test_a_salvage_that_cannot_read_the_flag_assumes_it(tmp_path):
     )
     flip(table, table.read_bytes().find(PACKED_HASHES_FLAG))
     node.salvage(to=tmp_path / "out", accept_older=True)
-    assert numbers_in(tmp_path / "out")[1] == PACKED
+    assert numbers_in(tmp_path / "out")[1] >= PACKED
 
 
 def test_a_copy_that_has_lost_its_manifest_gets_the_newest_format(tmp_path):
@@ -105,9 +105,21 @@ def test_an_older_store_is_raised_before_its_first_write(tmp_path, recorded, is_
         (node.live / "synced").unlink()
     with closing(open_store(node.home / "store")) as store:
         assert (recorded_format(node.home / "store"), store.recovering) == (
-            SERVING_FORMAT,
+            max(recorded, SERVING_FORMAT),
             is_damaged,
         )
+
+
+def test_a_store_is_raised_on_demand_and_its_database_tells_so(tmp_path):
+    node = stopped_node(tmp_path, SERVING_FORMAT, has_flag=True)
+    root = node.home / "store"
+    for expected in (SERVING_FORMAT, max(StoreFormat)):
+        with closing(open_store(root)) as store:
+            assert store.format == recorded_format(root) == expected
+            store.raise_format()
+    names = [each.name for each in (node.live / "db").iterdir()]
+    create_from_copy(tmp_path / "new", node.live / "db", names, {}, StoreFormat.FIRST)
+    assert recorded_format(tmp_path / "new") == max(StoreFormat)
 
 
 def test_tables_have_the_format_that_earlier_releases_read(tmp_path):

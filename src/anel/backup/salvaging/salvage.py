@@ -222,7 +222,7 @@ class Salvage(ExitStack):
                 manifest_for(folder, origin.cluster_name, origin.node, format_, now_s), folder
             )
             if self._settlement is None:
-                manifest["format"] = SALVAGED
+                manifest["format"] = SALVAGED[format_]
                 manifest |= {"losses": origin.losses, "may_be_torn": origin.may_be_torn}
             elif verdict.losses:
                 manifest["losses"] = [

@@ -76,6 +76,7 @@ NAMED_STATES = (
     NamedState(b"declared", Loss.NOTHING),
     NamedState(b"last-backup", Loss.NOTHING),
     NamedState(b"forms-of-0.8", Loss.NOTHING),  # A salvage takes it for present.
+    NamedState(b"forms-of-0.10", Loss.NOTHING),  # Likewise.
     NamedState(b"index", Loss.NOTHING, is_prefix=True, is_salvaged=False),
     NamedState(b"checkpoints-taken", Loss.NOTHING, is_salvaged=False),
     NamedState(b"census", Loss.NOTHING, is_salvaged=False),

@@ -18,6 +18,7 @@ class StoreFormat(IntEnum):
     FIRST = 1
     PENDING_CHANGES = 2  # Of large rows.
     PART_FILES_AND_PACKED_HASHES = 3
+    RELEASE_0_10 = 4  # Data format 8. A store gets it with its first such form.
 
 
 # Every release with which a node links may send it these forms, so opening a store raises it to this.
@@ -25,6 +26,8 @@ SERVING_FORMAT = StoreFormat.PART_FILES_AND_PACKED_HASHES
 
 # The named state by which release 0.8 knows that a store may have packed hashes.
 PACKED_HASHES_FLAG = b"forms-of-0.8"
+# The named state that `Store.raise_format` writes, so that a copy of the database tells its format.
+RELEASE_0_10_FLAG = b"forms-of-0.10"
 
 
 def format_of(
@@ -38,6 +41,8 @@ def format_of(
     Args:
         recorded: What the store's file FORMAT, or the copy's manifest, says.
     """
+    if read_state(META + RELEASE_0_10_FLAG) is not None:
+        return max(recorded, StoreFormat.RELEASE_0_10)
     if any(read_state(name) is not None for name in (META + PACKED_HASHES_FLAG, TOTALS_STATE)):
         return max(recorded, StoreFormat.PART_FILES_AND_PACKED_HASHES)
     return recorded
