@@ -212,6 +212,14 @@ groups:
           summary: "The ring's scheduled backups fail"
           description: "`anel status` shows the error: docs/howto/backup-and-restore.md."
 
+      - alert: AnelJobFails
+        expr: anel_job_failing{task!="back up"} == 1  # That one has the alert above.
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing to {{ $labels.task }}"
+          description: "`anel status --jobs` shows the error: docs/reference/health.md."
+
       - alert: AnelCertificateEnds
         expr: anel_certificate_ends_seconds > 0 and anel_certificate_ends_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 from heapq import heappush
+from importlib.util import find_spec
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -200,7 +201,10 @@ def _open_doors(machine: Machine) -> None:
         memory_bytes=int,
         partitions=node.coordinator.services.hot_keys,
     )
-    # It starts the ring's chores, such as the sweep of objects' parts.
+    if find_spec("anel.runtime.host.chores"):  # Up to release 0.9, the admin starts them.
+        from anel.runtime.host.chores import start_chores
+
+        start_chores(node, DoorBackend(node, env, logins))
     admin = NodeAdmin(
         node,
         DoorBackend(node, env, logins),

@@ -79,3 +79,9 @@ class Env(Protocol):
 
     def post(self, callback: Callback) -> None:
         """Run a callback soon, after what runs now has returned."""
+
+    def report_bug(self, error: Exception) -> None:
+        """Report an unexpected exception that the node has survived.
+
+        A real node logs its traceback, and a simulation fails with it.
+        """

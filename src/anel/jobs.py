@@ -12,10 +12,10 @@ import logging
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Protocol
+from typing import Protocol, TypeGuard
 
 from anel.env import Callback, Timer
-from anel.errors import AnelError
+from anel.errors import AnelError, DoorError
 from anel.flow import Flow, Signal
 
 _FAILURES_TOLERATED = 2  # In a row. A peer's restart can cost so many runs.
@@ -23,10 +23,21 @@ _FAILURES_TOLERATED = 2  # In a row. A peer's restart can cost so many runs.
 # than any job's pause after a failure.
 _FAILURE_KEPT_NS = 20 * 60_000_000_000
 # A node survives an `OSError`, such as a lack of descriptors, so its jobs must do so too.
-_EXPECTED = AnelError, OSError
+_EXPECTED = AnelError, DoorError, OSError
 _RETRY_MS = 1_000
 
 _log = logging.getLogger("anel.jobs")
+
+
+def is_bug(error: object) -> TypeGuard[Exception]:
+    return isinstance(error, Exception) and not isinstance(error, _EXPECTED)
+
+
+def failure_text(error: object) -> str:
+    """Describe a failure for the status. A bug's own message is left out, as it may quote data."""
+    if is_bug(error):
+        return f"internal error ({type(error).__name__}); the node's log has the traceback"
+    return str(error)
 
 
 class Timers(Protocol):

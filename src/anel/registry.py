@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 
 INTERNODE = "internode"  # Listens likewise, but for the other nodes.
 INTERNODE_PORT = 7000
-LOCKS_ONLY = "anel.programs.sweeper:ignore"  # For tables whose only due rows are transactions'.
 STATIC_DUE_ROWS = ("redis",)  # Keyspaces whose other rows are never due, and so skip the index.
 
 
@@ -24,16 +23,35 @@ def load(place: str) -> Any:
     return getattr(import_module(module), name)
 
 
+class Due(NamedTuple):
+    """Background work on the rows that have become due (`anel.programs.sweeper`).
+
+    Attributes:
+        name: Its name in the table of jobs, as in "could not *clean Kafka's logs*".
+        handler: MODULE:FUNCTION of a coroutine, which takes the node's `Backend`, the table, the
+            store key and the raw row. It raises if it fails, and is then called again. Its door
+            may be closed on that node.
+    """
+
+    name: str
+    handler: str
+
+
+# For tables whose only due rows are those of transactions.
+LOCKS_ONLY = Due("recover transactions", "anel.programs.sweeper:ignore")
+_RELAY = Due("relay changes to streams", "anel.doors.kit.changes.relay:relay_overdue")
+
+
 class IndexClass(NamedTuple):
     """A kind of sorted index (`anel.derived.sorted_index`), named by `Index.class_name`.
 
     Attributes:
         sort_key: MODULE:FUNCTION, which takes a `Table` and an `Index` and returns a `SortKey`.
-        on_due: If the sort key is a time: MODULE:FUNCTION of the handler, as in `Door.due_rows`.
+        on_due: If the sort key is a time: the work on a row once that time has passed.
     """
 
     sort_key: str
-    on_due: str = ""
+    on_due: Due | None = None
 
 
 class Sized(NamedTuple):
@@ -85,10 +103,8 @@ class Door(NamedTuple):
             imports it on the event loop when the first program arrives, so keep its imports
             light.
         index_classes: Its kinds of sorted index, by class name.
-        due_rows: By KEYSPACE, KEYSPACE.TABLE or WITH OPTION, MODULE:FUNCTION of the handler for
-            rows whose due cell has passed (`anel.programs.sweeper`). It takes the node's
-            `Backend`, the table, the store key, the raw row, and a callback for when it has
-            ended.
+        due_rows: By KEYSPACE, KEYSPACE.TABLE or WITH OPTION, the work on rows whose due cell has
+            passed.
         not_restored: KEYSPACE.TABLE of its tables whose rows make sense only in the ring that
             wrote them. A restore creates these tables empty.
         objects: MODULE:NAME of each `Kind` of object in its tables (`anel.doors.kit.backups.objects`), in
@@ -132,7 +148,7 @@ class Door(NamedTuple):
     is_optional: bool = False
     evaluators: Mapping[str, str] = MappingProxyType({})
     index_classes: Mapping[str, IndexClass] = MappingProxyType({})
-    due_rows: Mapping[str, str] = MappingProxyType({})
+    due_rows: Mapping[str, Due] = MappingProxyType({})
     not_restored: tuple[str, ...] = ()
     metrics: Mapping[str, str] = MappingProxyType({})
     views: Mapping[str, View] = MappingProxyType({})
@@ -206,8 +222,8 @@ def index_class(name: str) -> IndexClass | None:
     return next(found, None)
 
 
-def due_handler(keyspace: str, table: str, options: Iterable[str] = ()) -> str | None:
-    """Return the handler of a table's due rows, or None if its rows are never due."""
+def due_work(keyspace: str, table: str, options: Iterable[str] = ()) -> Due | None:
+    """Return the work on a table's due rows, or None if its rows are never due."""
     names = (f"{keyspace}.{table}", keyspace, *(f"WITH {option}" for option in options))
     found = (door.due_rows.get(name) for name in names for door in DOORS.values())
     return next(filter(None, found), None)
@@ -240,7 +256,11 @@ register(
         metrics={
             "anel_resp_non_atomic_total{reason}": "Commands on several hash tags that ran tag by tag."
         },
-        due_rows={"redis.data": "anel.doors.resp.state.leases:sweep_due"},
+        due_rows={
+            "redis.data": Due(
+                "requeue Redis's leased elements", "anel.doors.resp.state.leases:sweep_due"
+            )
+        },
         checks=("anel.doors.resp.salvaged:KEYS", "anel.doors.resp.salvaged:FUNCTIONS"),
         merged_by_row=("anel_redis.functions",),
         usage={"redis": "anel.doors.resp.console.usage:RedisUsage"},
@@ -304,7 +324,7 @@ register(
         declared="anel.doors.cql.statements.ddl.declared:wanted",
         is_slow=True,
         evaluators={"CQL": "anel.doors.cql.conditional.evaluator:evaluate"},
-        due_rows={"WITH change_topic": "anel.doors.kit.changes.relay:relay_overdue"},
+        due_rows={"WITH change_topic": _RELAY},
         metrics={
             "anel_cql_statements_total": "CQL statements and batches executed.",
             "anel_cql_prepared": "Prepared statements in the cache.",
@@ -343,10 +363,14 @@ register(
             "OBJECTS": "anel.doors.kit.objects.evaluator:evaluate",
         },
         due_rows={
-            "dynamodb": "anel.doors.kit.changes.relay:relay_overdue",
-            "anel_aws.queues": "anel.doors.aws.sqs.follow_ups:resume_overdue",
+            "dynamodb": _RELAY,
+            "anel_aws.queues": Due(
+                "maintain SQS's queues", "anel.doors.aws.sqs.follow_ups:resume_overdue"
+            ),
             "anel_aws.transactions": LOCKS_ONLY,
-            "anel_s3.objects": "anel.doors.aws.s3_upkeep:handle_due",
+            "anel_s3.objects": Due(
+                "maintain S3's buckets", "anel.doors.aws.s3_upkeep:handle_due"
+            ),
             "anel_s3.transactions": LOCKS_ONLY,
         },
         not_restored=("anel_aws.transactions", "anel_s3.transactions"),
@@ -375,7 +399,10 @@ register(
             "dynamodb": IndexClass("anel.doors.aws.dynamodb.indexes:sort_key_of"),
             "dynamodb_ttl": IndexClass(
                 "anel.doors.aws.dynamodb.time_to_live:sort_key_of",
-                on_due="anel.doors.aws.dynamodb.time_to_live:delete_expired",
+                on_due=Due(
+                    "expire DynamoDB's items",
+                    "anel.doors.aws.dynamodb.time_to_live:delete_expired",
+                ),
             ),
         },
         size_limits={"bucket": Sized("anel.doors.kit.objects.sizes:BucketBytes")},
@@ -430,10 +457,19 @@ register(
             "KAFKA_TRANSACTION": "anel.doors.kafka.transactions.record:evaluate",
         },
         due_rows={
-            "anel_kafka.logs": "anel.doors.kafka.upkeep:clean_overdue",
-            "anel_kafka.topics": "anel.doors.kafka.topics.catalog:finish_overdue",
-            "anel_kafka.groups": "anel.doors.kafka.transactions.upkeep:clean_group",
-            "anel_kafka.transactions": "anel.doors.kafka.transactions.upkeep:recover_transaction",
+            "anel_kafka.logs": Due(
+                "clean Kafka's logs", "anel.doors.kafka.upkeep:clean_overdue"
+            ),
+            "anel_kafka.topics": Due(
+                "change Kafka's topics", "anel.doors.kafka.topics.catalog:finish_overdue"
+            ),
+            "anel_kafka.groups": Due(
+                "clean Kafka's groups", "anel.doors.kafka.transactions.upkeep:clean_group"
+            ),
+            "anel_kafka.transactions": Due(
+                "recover Kafka's transactions",
+                "anel.doors.kafka.transactions.upkeep:recover_transaction",
+            ),
         },
         objects=(
             "anel.doors.kafka.restored:GROUP",

@@ -12,10 +12,11 @@ from anel.data.schema.schema_state import Column, IndexDefinition, TableDefiniti
 from anel.data.token import murmur3_token, prefix_of
 from anel.derived.due_index import due_cell
 from anel.derived.sorted_index import SortedRange
+from anel.doors.kit.ring import Ring
 from anel.errors import AnelError
 from anel.programs.program import Language, Outcome, Program
 from anel.programs.transactions.locks import lock_in
-from anel.registry import DOORS, Door, IndexClass
+from anel.registry import DOORS, Door, Due, IndexClass
 from anel.storage.summary import after
 from tests.kit.ring import WholeRing
 
@@ -36,7 +37,7 @@ DOOR = Door(
     "",
     evaluators={LANGUAGE.name: f"{__name__}:evaluate"},
     index_classes={"by_balance": IndexClass(f"{__name__}:by_balance")},
-    due_rows={BANK: f"{__name__}:pay_bonus"},
+    due_rows={BANK: Due("pay bonuses", f"{__name__}:pay_bonus")},
 )
 
 
@@ -76,11 +77,8 @@ def program(prefix: bytes, operation: str, amount: int = 0) -> Program:
     return Program(LANGUAGE, prefix, (SUFFIX,), payload, writes=operation != "get")
 
 
-def pay_bonus(backend, table, key, value, done):
-    serial = ConsistencyLevel.SERIAL
-    backend.programs.run(
-        table, program(prefix_of_key(key), "pay"), serial, serial, lambda _: done()
-    )
+async def pay_bonus(backend, table, key, value):
+    await Ring(backend).run(table, program(prefix_of_key(key), "pay"))
 
 
 class Bank(WholeRing):

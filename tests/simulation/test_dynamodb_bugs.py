@@ -401,11 +401,11 @@ def too_old_means_aborted(patch):
 
 @caught(commit_is_lost_with_its_only_copy, "not applied exactly once")
 def sweeper_trusts_its_copy_of_a_record(patch):
-    def recover(real, self, key, value, done):
+    async def recover(real, self, key, value):
         if (status := steps.status_in(value)) is not None:
             for prefix, stamp in status.locks.items():
                 self._step(Finish(status.attempt, stamp), prefix)
-        real(self, key, value, done)
+        await real(self, key, value)
 
     wrap(patch, Transactions, "recover", recover)
 

@@ -14,6 +14,7 @@ from anel.doors.kafka import upkeep
 from anel.doors.kafka.logs import appends, keeper, moving, parts
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
+from anel.doors.kit.ring import spawn
 from anel.errors import Overloaded
 from anel.flow import Flow, Signal
 from anel.simulation.workloads.client_flows import Try
@@ -258,7 +259,7 @@ def test_the_logs_of_a_node_move_in_turn(monkeypatch):
         go_on = run.stall_after(Keeper, "write_parts")
         await run.append()
         ring, key = run.stalled._ring, run.stalled._key
-        Flow(ring.backend, partial(upkeep.clean, ring, key))
+        spawn(partial(upkeep.clean, ring, key), lambda _: None, ring.backend)
         await run.wire.sleep(_MOVED_MS)
         assert len(keeper._MOVERS[ring.backend]) == 2
         go_on.fire(None)

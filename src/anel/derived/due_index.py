@@ -12,6 +12,7 @@ Source: decision 0046.
 from anel.data import row
 from anel.derived.sorted_index import SortedIndex, SortKey
 from anel.env import Callback
+from anel.registry import Due
 from anel.storage.store import Record
 
 DUE = b"\0due"  # On disk: never change. No CQL column can have this name.
@@ -68,16 +69,16 @@ class DueIndex(SortedIndex):
     """A sorted index by time that remembers when its first entry is due.
 
     Attributes:
-        handler: MODULE:FUNCTION of the door's handler.
+        work: What its door does with a due row.
         earliest_ms: No entry is due before this. Reads start here, and so skip the tombstones
             that RocksDB keeps for earlier entries.
     """
 
     def __init__(
-        self, table: bytes, index: bytes, sort_key: SortKey, handler: str, on_earlier: Callback
+        self, table: bytes, index: bytes, sort_key: SortKey, work: Due, on_earlier: Callback
     ) -> None:
         super().__init__(table, index, sort_key)
-        self.handler = handler
+        self.work = work
         self.earliest_ms = 0
         self._on_earlier = on_earlier
 

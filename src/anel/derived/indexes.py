@@ -35,7 +35,7 @@ from anel.env import Callback, Env
 from anel.errors import CorruptData, DiskFailed, Overloaded, RequestRefused
 from anel.flow import Flow, pause
 from anel.limits import SLICE_NS_MAX
-from anel.registry import STATIC_DUE_ROWS, due_handler, index_class, load
+from anel.registry import STATIC_DUE_ROWS, Due, due_work, index_class, load
 from anel.storage.integrity import triage
 from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
@@ -161,7 +161,7 @@ class Indexes:
             if (
                 table.indexes
                 or table.views
-                or due_handler(keyspace.name, table.name, table.options)
+                or due_work(keyspace.name, table.name, table.options)
             ):
                 try:
                     self._followed[table.id] = self._derive(keyspace, table)
@@ -220,11 +220,11 @@ class Indexes:
             else:
                 sort_key = load(kind.sort_key)(table, index)
                 sorted_[index.id] = self._sorted(table, index.id, sort_key, kind.on_due)
-        if handler := due_handler(keyspace.name, table.name, table.options):
-            sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, handler)
+        if work := due_work(keyspace.name, table.name, table.options):
+            sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, work)
         found: dict[bytes, Entries] = dict(sorted_)
         derives += [index.changes for index in sorted_.values()]
-        if handler:
+        if work:
             derives.append(self.locked.changes)
         if of_cql:
             found |= {index.id: IndexEntries(shape, [index]) for index in of_cql}
@@ -252,7 +252,7 @@ class Indexes:
         return self._vectors[name]
 
     def _sorted(
-        self, table: Table, index: bytes, sort_key: SortKey, on_due: str
+        self, table: Table, index: bytes, sort_key: SortKey, on_due: Due | None
     ) -> SortedIndex:
         if not on_due:
             return SortedIndex(table.id, index, sort_key)

@@ -6,6 +6,7 @@ simulation can run this same code on a simulated loop and machine.
 
 import asyncio
 import contextlib
+import logging
 from collections.abc import Callable
 from random import Random
 
@@ -13,6 +14,8 @@ from anel.env import Address, Callback, NodeId, Timer
 from anel.errors import DiskFailed
 from anel.runtime.machine import THIS_MACHINE, Machine
 from anel.runtime.net.transport import Transport
+
+_log = logging.getLogger("anel.server")
 
 
 class _NoTimer:
@@ -92,6 +95,9 @@ class RuntimeEnv:
         # A flow that is garbage collected after its loop has closed may wake others.
         if not self._is_closed:
             self._loop.call_soon(self._run, callback)
+
+    def report_bug(self, error: Exception) -> None:
+        _log.error("internal error; the node goes on", exc_info=error)
 
     def post_from_thread(self, callback: Callback) -> None:
         """Schedule a callback on the loop from another thread."""

@@ -449,6 +449,14 @@ class SimEnv:
         """Run a callback soon."""
         self.world.schedule(0, callback, self)
 
+    def report_bug(self, error: Exception) -> None:
+        """Raise the exception from the world's next event, where nothing catches it."""
+
+        def fail() -> None:
+            raise error
+
+        self.world.schedule(0, fail)
+
     def stall(self, duration_ns: int) -> None:
         """Pause the node: its callbacks wait while the clock advances."""
         self._be_busy_until(self.world.now_ns + duration_ns)

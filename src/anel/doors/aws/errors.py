@@ -8,6 +8,7 @@ from typing import Any
 
 from anel.errors import (
     AnelError,
+    DoorError,
     NoSpace,
     NotAuthorised,
     NotReady,
@@ -24,7 +25,7 @@ _SHOWN_CHARS_MAX = 1_024  # Of a client's own text in a message.
 NOT_APPLIED = (Overloaded, Unavailable, NotReady, NoSpace)
 
 
-class AwsError(Exception):
+class AwsError(DoorError):
     """A request is refused, or has failed.
 
     Attributes:

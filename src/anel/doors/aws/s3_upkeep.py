@@ -8,28 +8,17 @@ from anel.doors.kit.objects import commands
 from anel.doors.kit.objects.records import Event, Upload
 from anel.doors.kit.objects.rows import EVENT, LIFECYCLE, UPLOAD, kind_of
 from anel.doors.kit.objects.store import ObjectStore
-from anel.doors.kit.ring import spawn
-from anel.env import Callback
 
 
-def handle_due(
-    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
-) -> None:
-    """Handle a due row of an S3 bucket; see `Door.due_rows`.
-
-    After an error the row stays due. The door may be closed on this node.
-    """
+async def handle_due(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
+    """Handle a due row of an S3 bucket; see `Door.due_rows`."""
     store = ObjectStore(backend, bytes)  # Nothing here draws random bytes.
     shard, suffix = prefix_of_key(key)[PREFIX_HEAD_SIZE:], suffix_in(key)
-
-    async def handle() -> None:
-        if suffix == LIFECYCLE:
-            # One step only: a whole pass would keep other due rows of this node waiting.
-            await store.run(shard, commands.Expire(), type(None))
-        elif kind_of(suffix) == UPLOAD and (upload := object_in(value, Upload, 0)):
-            abort = commands.Abort(upload.key, upload.id, only_if_due=True)
-            await store.run(shard, abort, type(None))
-        elif kind_of(suffix) == EVENT and (event := object_in(value, Event, 0)):
-            await deliver(store, event)
-
-    spawn(handle, lambda _: done(), backend)
+    if suffix == LIFECYCLE:
+        # One step only: a whole pass would keep other due rows of this node waiting.
+        await store.run(shard, commands.Expire(), type(None))
+    elif kind_of(suffix) == UPLOAD and (upload := object_in(value, Upload, 0)):
+        abort = commands.Abort(upload.key, upload.id, only_if_due=True)
+        await store.run(shard, abort, type(None))
+    elif kind_of(suffix) == EVENT and (event := object_in(value, Event, 0)):
+        await deliver(store, event)

@@ -6,7 +6,7 @@ Code that runs at the leader uses this module.
 from enum import IntEnum
 
 from anel.coordinator.fault import fault
-from anel.errors import NoSpace, RequestFailed, StorageError, UnknownTable
+from anel.errors import DoorError, NoSpace, RequestFailed, StorageError, UnknownTable
 
 _MESSAGE_CHARS_MAX = 1_000  # A message may quote a request, and a string has 32,767 bytes.
 
@@ -106,7 +106,7 @@ RETRIABLE_CODES = (
 )
 
 
-class KafkaError(Exception):
+class KafkaError(DoorError):
     """Fails a request, or one topic or partition of it."""
 
     def __init__(self, code: int, message: str | None = None) -> None:

@@ -1,6 +1,7 @@
 """However much a batch or a change holds, one turn of the loop does only a slice of the work."""
 
 import json
+from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace
 
@@ -9,6 +10,7 @@ import pytest
 from anel.data.dynamodb_rows import StoredItem
 from anel.doors.kafka import upkeep
 from anel.doors.kafka.apis import fetch, offsets
+from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.logs import batches, compaction, records, validation
 from anel.doors.kafka.logs.commands import Read
 from anel.doors.kafka.logs.records import Record
@@ -44,7 +46,12 @@ def test_only_a_few_compactions_of_a_node_have_a_batch_unpacked(monkeypatch):
     unpacking = count_unpacking(monkeypatch)
     log.ring.post = turns.post
     log.now_ms += 2_000
-    turns.finish(*[partial(upkeep.clean, log.ring, b"")] * 8)
+
+    async def clean():
+        with suppress(KafkaError):  # Another pass has overtaken this one.
+            await upkeep.clean(log.ring, b"")
+
+    turns.finish(*[clean] * 8)
     assert max(unpacking) == upkeep._UNPACKING_MAX
     del log.ring.post
     assert log.pairs() == [(b"key", b"v")]

@@ -9,6 +9,7 @@ from anel.backup.node.census import Census
 from anel.backup.node.schedule import Schedule
 from anel.cli.admin import status
 from anel.doors.kit.changes import enabling
+from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.errors import DiskFailed
@@ -17,6 +18,7 @@ from anel.repair.exchange import Exchange
 from anel.repair.garbage import GarbageScan
 from anel.runtime.admin.admin import NodeAdmin
 from anel.runtime.admin.jobs import job_measures
+from anel.runtime.host.chores import start_chores
 from anel.storage.integrity import side_files
 from anel.testing import cluster
 from tests.process.kit.waiting import wait_until
@@ -30,10 +32,12 @@ def fail(*_, **__):
 
 
 class WatchedRing(Ring):
-    """Its nodes keep their admins, and with them their sweepers."""
+    """Its nodes have admins, and do the ring's chores."""
 
     def __init__(self):
         super().__init__(heal_after_s=3)
+        for node in map(self.node, range(3)):
+            start_chores(node, backend_of(node))
         self.admins = [
             NodeAdmin(
                 node,
@@ -144,7 +148,14 @@ def in_streams(ring, patch):
     patch.setattr(enabling, "finish_enabling", fail)
 
 
+def in_dropped_streams(ring, patch):
+    [job] = (job for job in ring.node(1).jobs if isinstance(job, DroppedStreams))
+    job._streams, job._erase = dict.fromkeys("abc", (bytes(16), None)), fail
+    job._on_schema_change()
+
+
 PLANTED = {
+    "erase dropped streams": in_dropped_streams,
     "repair lost parts": in_lost_parts,
     "enable streams": in_streams,
     "replay hints": in_hints,

@@ -4,7 +4,6 @@ Enabling it adds a due index by that attribute (`anel.derived.due_index`). Until
 deleted it can be read, as at AWS, and its deletion reaches the table's stream like any other.
 """
 
-from contextlib import suppress
 from decimal import Decimal
 from math import ceil
 
@@ -24,9 +23,6 @@ from anel.doors.aws.shapes import Boolean, Json, Structure, Text
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
-from anel.env import Callback
-from anel.errors import AnelError
-from anel.flow import Flow
 from anel.security.permissions import Permission
 
 INDEX_CLASS = "dynamodb_ttl"
@@ -78,13 +74,10 @@ def sort_key_of(table: Table, index: Index) -> SortKey:
     return sort_key
 
 
-def delete_expired(
-    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
-) -> None:
+async def delete_expired(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
     """Delete a due item, unless its expiry has changed meanwhile; see `IndexClass.on_due`."""
     index, item = _index_of(table), attributes_of(read_item(value))
     if index is None or not item:
-        done()
         return
     bounds = {":since": index.options["since_s"], ":now": f"{backend.now_ms()}e-3"}
     expired = {
@@ -97,13 +90,8 @@ def delete_expired(
         ItemTable(table), item, Delete(), condition, by_service=True
     )
     ring = Ring(backend)
-
-    async def run() -> None:
-        with suppress(AnelError):  # The item stays due.
-            result = decode_result(await ring.run(table, program))
-            await Relay(ring).publish([(program, result)])
-
-    Flow(backend, run, done)
+    result = decode_result(await ring.run(table, program))
+    await Relay(ring).publish([(program, result)])
 
 
 def _index_of(table: Table) -> Index | None:

@@ -5,7 +5,6 @@ due, and the sweeper of the queue's leader calls `resume_overdue`.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from typing import NamedTuple, TypeAlias
 
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key, suffix_in
@@ -19,9 +18,7 @@ from anel.doors.aws.sqs.rows import HEAD, SETTINGS
 from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.peer_calls import broadcast
 from anel.doors.kit.ring import Ring
-from anel.env import Callback
-from anel.errors import AnelError, OutcomeUnknown
-from anel.flow import Flow
+from anel.errors import OutcomeUnknown
 from anel.programs.program import Language, Program
 
 QUEUE_NAMES = "queue_names"
@@ -68,22 +65,15 @@ async def follow_up(ring: Ring, run: Run, name: str, reply: Reply) -> None:
         await run(name, commands.EndMove(parcel.receipt, has_arrived))
 
 
-def resume_overdue(
-    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
-) -> None:
-    """Handle a due row of a queue; see `Door.due_rows`. The door may be closed on this node."""
+async def resume_overdue(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
+    """Handle a due row of a queue; see `Door.due_rows`."""
     ring, name = Ring(backend), prefix_of_key(key)[PREFIX_HEAD_SIZE:].decode()
     run = LoneBroker(ring).run
-
-    async def resume() -> None:
-        with suppress(AnelError):  # The row stays due.
-            while backend.ready:
-                reply = await run(name, commands.Resume(suffix_in(key)))
-                await follow_up(ring, run, name, reply)
-                if not reply.is_unfinished:
-                    return
-
-    Flow(backend, resume, done)
+    while backend.ready:
+        reply = await run(name, commands.Resume(suffix_in(key)))
+        await follow_up(ring, run, name, reply)
+        if not reply.is_unfinished:
+            return
 
 
 class LoneBroker(NamedTuple):

@@ -5,20 +5,20 @@ The live node with the lowest id does this. If it fails, the records expire with
 
 from functools import partial
 
-from anel.coordinator.fault import log
 from anel.data.schema.schema import AWS
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.changes.outbox import Stream
 from anel.doors.kit.changes.shards import STREAMS, Erase, shard_program
 from anel.doors.kit.changes.tables import streams_of
-from anel.doors.kit.ring import Ring, is_first_alive, spawn
-from anel.errors import AnelError
+from anel.doors.kit.ring import Ring, is_first_alive
+from anel.jobs import Job
 
 
-class DroppedStreams:
+class DroppedStreams(Job):
     """Follows one node's schema."""
 
     def __init__(self, backend: Backend) -> None:
+        super().__init__("erase dropped streams", backend)
         self._backend = backend
         self._streams = self._present()
 
@@ -39,7 +39,7 @@ class DroppedStreams:
         before, self._streams = self._streams, self._present()
         for table_id, stream in before.values():
             if backend.table_by_id(table_id) is None:
-                spawn(partial(self._erase, stream), _on_erased, backend)
+                self.spawn(partial(self._erase, stream))
 
     async def _erase(self, stream: Stream) -> None:
         backend = self._backend
@@ -50,8 +50,3 @@ class DroppedStreams:
                     await Ring(backend).run(
                         table, shard_program(table, stream.shard(index), Erase())
                     )
-
-
-def _on_erased(error: AnelError | None) -> None:
-    if error is not None:
-        log.warning("the stream of a dropped table stays until it expires: %s", error)

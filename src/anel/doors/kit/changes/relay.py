@@ -1,7 +1,6 @@
 """Moves changes from outboxes to the shards of their streams."""
 
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
@@ -13,10 +12,10 @@ from anel.doors.kit.changes.outbox import ItemChange, Shard, decode_outbox
 from anel.doors.kit.changes.shards import Append, Clear, shard_program, streams_table
 from anel.doors.kit.changes.watches import shard_watches, watch_key
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
-from anel.doors.kit.ring import Ring, call
+from anel.doors.kit.ring import Ring, call, spawn
 from anel.env import Callback
 from anel.errors import AnelError
-from anel.flow import Flow, Signal
+from anel.flow import Signal
 from anel.programs.port import Ran
 from anel.programs.program import Language, Program
 
@@ -54,26 +53,23 @@ class Relay:
 
         for program, outbox in outboxes:
             key = program.prefix + program.suffixes[0]
-            Flow(backend, partial(self.relay, key, outbox, appended))
+            # After a failure the row stays due, and the sweeper relays it.
+            spawn(partial(self.relay, key, outbox, appended), lambda _: None, backend)
         timer = backend.set_timer(_WAIT_MS, partial(ended.fire, None))
         await ended
         timer.cancel()
 
     async def relay(self, key: bytes, outbox: list[ItemChange], appended: Callback) -> None:
-        """Append the changes in a row's outbox to their shards, then clear the outbox.
-
-        After a failure the row stays due, so it is relayed again later.
-        """
+        """Append the changes in a row's outbox to their shards, then clear the outbox."""
         by_shard: dict[Shard, list[ItemChange]] = {}  # Two if the stream was re-enabled.
         for change in outbox:
             by_shard.setdefault(change.feed.shard, []).append(change)
-        with suppress(AnelError):
-            try:
-                for shard, changes in by_shard.items():
-                    await call(partial(self._submit, shard, changes))
-            finally:
-                appended()
-            await self.clear(key, outbox[-1].stamp)
+        try:
+            for shard, changes in by_shard.items():
+                await call(partial(self._submit, shard, changes))
+        finally:
+            appended()
+        await self.clear(key, outbox[-1].stamp)
 
     async def clear(self, key: bytes, up_to: int) -> list[ItemChange]:
         """Remove the changes up to a stamp from a row's outbox, and return the others."""
@@ -99,16 +95,9 @@ class Relay:
         self._ring.submit(table, shard_program(table, shard, append), ended)
 
 
-def relay_overdue(
-    backend: Backend, table: Table, key: bytes, value: bytes, done: Callback
-) -> None:
+async def relay_overdue(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
     """Relay an outbox that its writer has not cleared; see `Door.due_rows`."""
     relay = Relay(Ring(backend))
-
-    async def run() -> None:
-        # `value` may not be durable yet, so a program reads the outbox again.
-        with suppress(AnelError):  # The row stays due.
-            if outbox := await relay.clear(key, up_to=0):
-                await relay.relay(key, outbox, lambda: None)
-
-    Flow(backend, run, done)
+    # `value` may not be durable yet, so a program reads the outbox again.
+    if outbox := await relay.clear(key, up_to=0):
+        await relay.relay(key, outbox, lambda: None)

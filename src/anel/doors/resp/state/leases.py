@@ -29,7 +29,6 @@ from anel.doors.resp.layout import LEASES
 from anel.doors.resp.plan import items_of
 from anel.doors.resp.programs.leased_pops import SWEEP_MS
 from anel.doors.resp.programs.payload import one_command
-from anel.env import Callback
 from anel.errors import NotReady
 from anel.flow import next_turn
 
@@ -133,14 +132,14 @@ class Leases:
         return await _run(self._backend, Place(database, database.tag), *words)
 
 
-def sweep_due(backend: Backend, table: Table, key: bytes, value: bytes, done: Callback) -> None:
+async def sweep_due(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
     """Sweep the leases of one hash tag.
 
     The node's sweeper calls this for each partition of `redis.data` that has become due.
     """
     del table, value
     place = Place(SPREAD, prefix_of_key(key)[PREFIX_HEAD_SIZE:])
-    spawn(partial(_run, backend, place, b"anel.sweep"), lambda _: done())
+    await _run(backend, place, b"anel.sweep")
 
 
 async def _run(backend: Backend, place: Place, *words: bytes) -> bytes:

@@ -1,0 +1,73 @@
+"""The record of one kind of work on due rows, which judges each row by itself.
+
+Counting failures in a row would not do: an election fails many rows at once, and the successes of
+other rows would hide one that always fails.
+"""
+
+import logging
+from collections.abc import Callable
+from typing import NamedTuple
+
+from anel.jobs import JobRecord
+
+_S = 1_000_000_000
+LASTING_NS = 30 * _S  # Longer than an election, or the restart of a peer.
+# A row rests for this fraction of the time for which it has failed. That saves most attempts at a
+# hopeless row, and adds little to an outage.
+_REST_DIVISOR = 16
+_REST_NS_MAX = 10 * _S
+# A row that is not tried again within this time was deleted, or has another leader.
+_FORGOTTEN_NS = 120 * _S
+_ROWS_MAX = 10_000  # Further failing rows are retried without a rest, and add no warning.
+
+_log = logging.getLogger("anel.jobs")
+
+
+class _Failure(NamedTuple):
+    first_ns: int
+    last_ns: int
+
+    @property
+    def is_lasting(self) -> bool:
+        return self.last_ns - self.first_ns >= LASTING_NS
+
+
+class DueJob(JobRecord):
+    """A job that keeps failing while any one row has failed for `LASTING_NS`."""
+
+    def __init__(self, name: str, now_ns: Callable[[], int]) -> None:
+        super().__init__(name, now_ns)
+        self._failures: dict[bytes, _Failure] = {}  # By store key, the latest failure last.
+
+    @property
+    def keeps_failing(self) -> bool:
+        self._forget_old_failures()
+        return any(failure.is_lasting for failure in self._failures.values())
+
+    def is_resting(self, key: bytes) -> bool:
+        """Return whether it is too early to try a failed row again."""
+        if (failure := self._failures.get(key)) is None:
+            return False
+        rest_ns = min((failure.last_ns - failure.first_ns) // _REST_DIVISOR, _REST_NS_MAX)
+        return self._now_ns() < failure.last_ns + rest_ns
+
+    def note_success(self, key: bytes) -> None:
+        self._failures.pop(key, None)
+
+    def note_failure(self, key: bytes, text: str) -> None:
+        self._forget_old_failures()
+        now_ns = self._now_ns()
+        before = self._failures.pop(key, _Failure(now_ns, now_ns))
+        failure = before._replace(last_ns=now_ns)
+        if failure.is_lasting and not before.is_lasting and not self.keeps_failing:
+            _log.warning("could not %s: %s", self.name, text)
+        if len(self._failures) < _ROWS_MAX:
+            self._failures[key] = failure
+        self.fail(text, is_logged=False)
+
+    def _forget_old_failures(self) -> None:
+        while self._failures:
+            key, failure = next(iter(self._failures.items()))
+            if self._now_ns() - failure.last_ns < _FORGOTTEN_NS:
+                return
+            del self._failures[key]
