@@ -20,6 +20,10 @@ def job_warnings(jobs: dict[str, list[Report]]) -> list[str]:
 
 
 def jobs_text(jobs: dict[str, list[Report]], nodes: list[Node]) -> str:
+    """Format the jobs that have something to report, and count the others."""
+    every = [(node, job) for node in nodes for job in jobs.get(node["id"], ())]
+    if not every:
+        return "No node that answered reports background jobs."
     rows = [
         (
             printable(short_name(node) or node["id"][:8]),
@@ -30,12 +34,15 @@ def jobs_text(jobs: dict[str, list[Report]], nodes: list[Node]) -> str:
             _ago(job["last_run_age_seconds"]),
             printable(by_number(_state(job), nodes)),
         )
-        for node in nodes
-        for job in jobs.get(node["id"], ())
+        for node, job in every
+        if job["runs"] or _state(job) != "idle"
     ]
-    if not rows:
-        return "No node that answered reports background jobs."
-    return table_text(_COLUMNS, rows, right=(2, 3, 4))
+    lines = [table_text(_COLUMNS, rows, right=(2, 3, 4))] if rows else []
+    if unused := len(every) - len(rows):
+        lines.append(
+            f"  Idle jobs that have not run yet: {unused}. `anel status --json` lists all."
+        )
+    return "\n".join(lines)
 
 
 def _state(job: Report) -> str:

@@ -17,6 +17,8 @@ _POLL_S = 0.2
 _FIRST_BYTES = 1 << 16  # Of a file's end; more is read if that holds too few events.
 # An event begins with its time, in the text form or in JSON. Other lines belong to a traceback.
 _TIME = re.compile(r'(?:\{"time": ?")?(\d{4}-\d\d-\d\dT[\d:.]+)Z')
+# A short id, as in `node 29276808` or `peer=29276808`, but not as a part of a path or a name.
+_SHORT_ID = re.compile(r"(?<![\w/.-])[0-9a-f]{8}(?![\w/-])")
 
 
 class _Event(NamedTuple):
@@ -83,6 +85,7 @@ class Logs:
     def __init__(self, folder: DataFolder, numbers: Sequence[int]) -> None:
         self._folder, self._numbers = folder, numbers
         self._logs: dict[int | None, _Log] = {}
+        self._numbers_by_id: dict[str, str] = {}
         self._find_nodes()
         if (own := folder.path / "anel.log").exists() and not self._logs:
             self._logs[None] = _Log("", own)
@@ -98,7 +101,7 @@ class Logs:
         """Yield the lines of the last events."""
         events = _merged(log.last(count) for log in self._logs.values())
         for event in deque(events, maxlen=count):
-            yield from event.lines
+            yield from map(self._with_numbers, event.lines)
 
     def follow(self) -> Iterator[str]:
         """Yield the lines that are written from now on, for ever."""
@@ -106,11 +109,19 @@ class Logs:
             time.sleep(_POLL_S)
             self._find_nodes()
             for event in _merged(log.new() for log in self._logs.values()):
-                yield from event.lines
+                yield from map(self._with_numbers, event.lines)
+
+    def _with_numbers(self, line: str) -> str:
+        """Call nodes by their numbers, as the other commands do. JSON is left for programs."""
+        if '{"time"' in line:
+            return line
+        return _SHORT_ID.sub(lambda found: self._numbers_by_id.get(found[0], found[0]), line)
 
     def _find_nodes(self) -> None:
         for node in (self._folder.read() or {"nodes": []})["nodes"]:
             number = node["node"]
+            if node_id := node.get("node_id"):
+                self._numbers_by_id[node_id[:8]] = str(number)
             if number not in self._logs and number in (self._numbers or [number]):
                 self._logs[number] = _Log(f"node {number}  ", self._folder.node_log(number))
 

@@ -67,3 +67,10 @@ def test_a_wrong_node_or_folder_is_named(folder):
     with pytest.raises(CommandFailed, match="there is no log in"):
         shown(DataFolder(str(folder.path / "other")))
     assert len(list(logs.Logs(DataFolder(str(folder.node_folder(1))), ()).last(9))) == 2
+
+
+def test_nodes_are_called_by_their_numbers_but_paths_stay(folder):
+    folder.write({"format": 1, "nodes": [{"node": 0}, {"node": 2, "node_id": "abcd1234" * 4}]})
+    write(folder, 0, event(9, "node abcd1234 is dead peer=abcd1234 in hints/abcd1234 12345678"))
+    (line,) = logs.Logs(folder, [0]).last(1)
+    assert line.endswith("node 2 is dead peer=2 in hints/abcd1234 12345678")

@@ -188,6 +188,7 @@ def test_a_job_that_keeps_failing_is_a_warning(name, gathered, monkeypatch):
         f"keeps failing to {name}: " in it and "planted" in it for it in lead.split("\n")
     )
     assert any(name in row and "planted" in row for row in table.split("\n"))
+    assert not any(row.split()[-2:] == ["never", "idle"] for row in table.split("\n"))
     assert report["next_step"]
 
 

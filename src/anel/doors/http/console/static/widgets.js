@@ -111,7 +111,9 @@ export function levelsCard() {
   const works = (keyspace) =>
     !keyspace.full_share && Object.entries(keyspace.levels).every(([level, part]) => part >= 1 || !applies(keyspace, level));
   if (isAlone() && keyspaces.every(works)) return null;
-  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share]));
+  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share, each.needs_majority]));
+  // Redis and the like need a majority, however few copies a level would ask for.
+  const share = ({ levels, needs_majority: needsMajority }, level) => Math.min(levels[level], needsMajority ? levels.QUORUM : 1);
   const columns = [
     { title: "Keyspaces", class: "wraps", cell: (group) => group.map((each) => each.name).join(", ") },
     { title: "Copies", cell: ([keyspace]) => keyspace.replication },
@@ -119,7 +121,7 @@ export function levelsCard() {
       title: level,
       cell: ([keyspace]) =>
         applies(keyspace, level)
-          ? availability(keyspace.levels[level], keyspace.full_share)
+          ? availability(share(keyspace, level), keyspace.full_share)
           : h("span.note", "too few copies"),
     })),
   ];
