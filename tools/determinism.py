@@ -24,6 +24,7 @@ from tools.source import Complaint, Source, sources
 REAL_WORLD = (
     "src/anel/backup/node/",
     "src/anel/backup/reading/backup_set.py",
+    "src/anel/backup/taking/",
     "src/anel/backup/targets/",
     "src/anel/chaos/",
     "src/anel/cli/",

@@ -17,7 +17,7 @@ def backup(port: BackupPort | None, body: bytes, respond: Respond) -> None:
 
     async def answer() -> Response:
         reply = await port.carry_out(order)
-        if isinstance(reply, Data) and isinstance(order, Read) and order.is_raw:
+        if isinstance(reply, Data) and (not isinstance(order, Read) or order.is_raw):
             return Response(reply.data, BYTES)
         return Response(msgspec.json.encode(reply))
 

@@ -13,25 +13,29 @@ from anel.doors.kafka.topics.evaluator import topic_in
 from anel.doors.kafka.topics.part_users import offsets_name
 from anel.doors.kit.backups.objects import Reader, Row, Wanted
 from anel.doors.kit.backups.references import PartTable, Reference
+from anel.doors.kit.backups.rows import partition_prefix
 from anel.doors.kit.object_rows import object_in
 
 _TOPICS, _LOGS, _PARTS = (f"{KAFKA}.{name}" for name in (TOPICS, LOGS, LOG_PARTS))
+_PART_KIND = part_row(0)[1:2]
 
 
 def _references(reader: Reader, wanted: Wanted | None, bytes_min: int) -> Iterator[Reference]:
-    for topic in (topic_in(*each, 0) for each in reader.rows(_TOPICS, CATALOG_KEY)):
-        if topic is None or (wanted and wanted.name != topic.name):
-            continue
-        for number in range(topic.partitions):
-            log = topic.log_key(number)
-            for suffix, raw in reader.rows(_LOGS, log, part_row(0)[:-1], writer_row(0)):
-                if (part := object_in(raw, Part, 0)) and part.size_bytes >= bytes_min:
-                    yield Reference(
-                        offsets_name(topic.name, number, part),
-                        Row(_PARTS, *place_of(log, part.name)),
-                        part.crc.to_bytes(4, "big"),
-                        Row(_LOGS, log, suffix),
-                    )
+    logs = {
+        topic.log_key(number): (topic.name, number)
+        for topic in (topic_in(*each, 0) for each in reader.rows(_TOPICS, CATALOG_KEY))
+        if topic is not None and (wanted is None or wanted.name == topic.name)
+        for number in range(topic.partitions)
+    }
+    for log in sorted(logs, key=partition_prefix):
+        for suffix, raw in reader.rows(_LOGS, log, part_row(0)[:-1], writer_row(0)):
+            if (part := object_in(raw, Part, 0)) and part.size_bytes >= bytes_min:
+                yield Reference(
+                    offsets_name(*logs[log], part),
+                    Row(_PARTS, *place_of(log, part.name)),
+                    part.crc.to_bytes(4, "big"),
+                    Row(_LOGS, log, suffix),
+                )
 
 
 def _identity(reference: Reference) -> tuple[bytes, bytes, bytes]:
@@ -55,4 +59,6 @@ def _stamp(reference: Reference, origin: bytes) -> int | None:
     return max(part.name.timestamp, row.stamp_of(origin))
 
 
-LOG_PART_TABLE = PartTable(_PARTS, _references, _stamp, _places)
+LOG_PART_TABLE = PartTable(
+    _PARTS, {_TOPICS: b"", _LOGS: _PART_KIND}, _references, _stamp, _places
+)

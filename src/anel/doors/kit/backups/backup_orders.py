@@ -5,11 +5,12 @@
     {"do": "take"}                                                    -> {"id", "nodes", ...}
     {"do": "list", "node": ID, "instant": NAME, "skip": 0}            -> Listing
     {"do": "read", "node": ID, "instant": NAME, "path": "db/000009.sst", "offset": 0} -> Data
+    {"do": "query", "node": ID, "instant": NAME, "question": {...}}   -> Page, as MessagePack
     {"do": "drop", "instant": NAME}                                   -> {}
     {"do": "record", "name": NAME, "target": "s3://b/p", "taken_s": 1798350000.5} -> {}
 
-`list` and `read` are forwarded to their node in the same form, as MessagePack, so new fields must
-have defaults.
+`list`, `read` and `query` are forwarded to their node in the same form, as MessagePack, so new fields
+must have defaults.
 """
 
 import math
@@ -69,6 +70,41 @@ class Read(msgspec.Struct, tag_field="do", tag="read"):
     has_changed: bool = False
 
 
+class Scan(msgspec.Struct, tag=True):
+    """Asks for the first records or states with start <= key < end.
+
+    Attributes:
+        kinds: If there are any, rows whose clustering keys begin with another byte are skipped.
+    """
+
+    start: bytes
+    end: bytes
+    kinds: bytes = b""
+    of_states: bool = False
+
+
+class Find(msgspec.Struct, tag=True):
+    """Asks whether the rows of some parts have values."""
+
+    keys: list[bytes]
+
+
+class Query(msgspec.Struct, tag_field="do", tag="query"):
+    """Asks about the store in a node's checkpoint. Without a question, it closes that store."""
+
+    node: _NodeId
+    instant: _Name
+    question: Scan | Find | None = None
+
+
+class Page(msgspec.Struct):
+    """The answer to a `Query`: a scan's records below `stop`, or the verdicts on the first keys."""
+
+    records: list[tuple[bytes, bytes]] = []
+    stop: bytes = b""
+    verdicts: list[bool | None] = []
+
+
 class Drop(msgspec.Struct, tag_field="do", tag="drop"):
     """Asks all nodes to delete a checkpoint."""
 
@@ -92,7 +128,7 @@ class GoodBackup(msgspec.Struct, frozen=True, omit_defaults=True, tag_field="do"
     held: Annotated[tuple[HeldCount, ...], msgspec.Meta(max_length=len(HeldFor))] = ()
 
 
-Order: TypeAlias = Take | ListFiles | Read | Drop | GoodBackup
+Order: TypeAlias = Take | ListFiles | Read | Query | Drop | GoodBackup
 
 
 class Listing(msgspec.Struct, tag=True):

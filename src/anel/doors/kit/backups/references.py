@@ -7,7 +7,7 @@ Source: CORRECTNESS 28; decision 0153.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from anel.doors.kit.backups.objects import Reader, Row, Wanted
@@ -40,6 +40,8 @@ class PartTable(NamedTuple):
     """A table of parts; `Door.part_tables` names it.
 
     Attributes:
+        sources: The tables that `references` reads, best in the order of their keys. Each has the
+            first bytes of the clustering keys that matter, or none if all rows do.
         references: Yields a backup's references, or those of the wanted object. It may leave out
             the parts that it knows to be smaller than the given number of bytes.
         stamp: Takes the ring's raw row at `Reference.origin`, and returns the timestamp for a
@@ -49,6 +51,7 @@ class PartTable(NamedTuple):
     """
 
     name: str
+    sources: Mapping[str, bytes]
     references: Callable[[Reader, Wanted | None, int], Iterable[Reference]]
     stamp: Callable[[Reference, bytes], int | None]
     places: Callable[[Reader, Sequence[Reference]], Iterable[tuple[Reference, Row]]] = (

@@ -11,7 +11,8 @@ from anel.data import row
 from anel.data.schema.schema import FILES, S3
 from anel.doors.kit.backups.objects import Reader, Row, Small, Wanted
 from anel.doors.kit.backups.references import PartTable, Reference
-from anel.doors.kit.object_rows import object_in, suffix_of
+from anel.doors.kit.backups.rows import partition_prefix
+from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects import rows
 from anel.doors.kit.objects.part_users import file_name, object_name
 from anel.doors.kit.objects.records import Object, UploadedPart
@@ -32,6 +33,7 @@ from anel.files.rows import (
 from anel.files.torrent import PIECE_BYTES_MIN
 
 _OBJECTS = f"{S3}.{rows.OBJECTS}"
+_REFERRING = rows.PART + rows.OBJECT + rows.VERSION
 _SOUGHT_LISTS_MAX = 1_000  # Beyond that, one scan of all lists costs less than a seek for each.
 _FIRST_PART = list_suffix(0)
 _TORRENT_SHARE = PIECE_BYTES_MIN // 20  # A torrent has one SHA-1 for each piece of its file.
@@ -80,12 +82,7 @@ def _object_rows(reader: Reader, wanted: Wanted | None) -> Iterator[Row]:
             assert isinstance(found, Small)
             yield from found.rows
         return
-    for shard in reader.keys(_OBJECTS):
-        for kind in (rows.PART, rows.OBJECT, rows.VERSION):
-            span = suffix_of(kind), rows.row_of(kind, "", rows.PAST)
-            yield from (
-                Row(_OBJECTS, shard, *each) for each in reader.rows(_OBJECTS, shard, *span)
-            )
+    yield from reader.all_rows(_OBJECTS)
 
 
 def _file_uses(reader: Reader, bytes_min: int) -> Iterator[_Use]:
@@ -129,7 +126,8 @@ def _lists(
 ) -> Iterator[tuple[bytes, dict[bytes, bytes]]]:
     """Yield at least those of some versions that have a list, with its rows by suffix."""
     if len(versions) <= _SOUGHT_LISTS_MAX:
-        yield from ((each, dict(reader.rows(table, each))) for each in versions)
+        for version in sorted(versions, key=partition_prefix):
+            yield version, dict(reader.rows(table, version))
         return
     for version, some in groupby(reader.all_rows(table), lambda each: each.key):
         yield version, {each.suffix: each.raw for each in some}
@@ -148,5 +146,9 @@ def _stamp(reference: Reference, origin: bytes) -> int | None:
     return row.stamp_of(origin) if is_listed else None
 
 
-OBJECT_PARTS = PartTable(f"{S3}.{PARTS}", _of_objects, _stamp)
-FILE_PARTS = PartTable(f"{FILES}.{PARTS}", _of_files, _stamp)
+OBJECT_PARTS = PartTable(
+    f"{S3}.{PARTS}", {_OBJECTS: _REFERRING, f"{S3}.{LISTS}": b""}, _of_objects, _stamp
+)
+FILE_PARTS = PartTable(
+    f"{FILES}.{PARTS}", {f"{FILES}.{NAMES}": b"", f"{FILES}.{LISTS}": b""}, _of_files, _stamp
+)
