@@ -25,6 +25,7 @@ from tests.simulation.storms.health_storm import HealthStorm, health_storm
 from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.outage_storm import outage_storm
 from tests.simulation.storms.passing_storm import passing_storm
+from tests.simulation.storms.redis_groups_storm import redis_groups_storm
 from tests.simulation.storms.restore_storm import restore_storm
 from tests.simulation.storms.script_storm import script_storm
 from tests.simulation.storms.twin_storm import twin_storm
@@ -286,6 +287,7 @@ COURSES = {
     "disk-batches": Course(SimOptions, count_batches, batch_storm),
     "health": Course(SimOptions, count_health, health_storm),
     "healing": Course(SimOptions, count_healing, healing_storm),
+    "redis-groups": Course(SimOptions, count_healing, redis_groups_storm),
     "endings": Course(SimOptions, count_healing, ending_storm),
     "passing": Course(SimOptions, count_healing, passing_storm),
     "outages": Course(SimOptions, count_healing, outage_storm),

@@ -6,6 +6,11 @@ imagePullSecrets: []
 # The number of nodes. Change it with `helm upgrade`, which moves the rows before it removes a pod.
 replicas: 3
 
+# Redis's Raft groups once there are more than three nodes. With `one`, transactions and scripts take no
+# locks, but one node leads all keys, and they must fit on one volume. `many` spreads them over all nodes.
+# Only the ring's founding reads this; afterwards, use `anel ring --redis-groups`.
+redisGroups: one
+
 storage:
   size: 20Gi
   # Empty: the cluster's default class.

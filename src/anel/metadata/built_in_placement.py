@@ -18,7 +18,13 @@ from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.replication import Replication
 from anel.data.schema.built_in import RANK_CHOSEN, RANK_GUESSED
 from anel.data.schema.schema import OWNERS, REDIS, Keyspace, Schema, Stamp
-from anel.ring.placement import REDIS_COPIES, like_redis, redis_home
+from anel.ring.placement import (
+    REDIS_COPIES,
+    has_one_redis_group,
+    like_redis,
+    redis_home,
+    with_redis_groups,
+)
 from anel.ring.ring_view import Placed, RingView, machines_of
 
 BUILT_IN = (*OWNERS, DYNAMODB)  # The keyspaces of the doors.
@@ -59,7 +65,9 @@ def with_built_in_recorded(schema: Schema, view: RingView, following: RingView) 
             defined = Placed(name, default.drops, keyspace.replication, grows(schema, name))
             present[name] = _find(view.placed, schema, name) or defined
             target.setdefault(name, present[name])
-    change = replace(following.change, placed=tuple(target[name] for name in sorted(target)))
+    is_one = has_one_redis_group(following.change.placed)
+    targets = with_redis_groups([target[name] for name in sorted(target)], is_one=is_one)
+    change = replace(following.change, placed=targets)
     placed = tuple(present[name] for name in sorted(present))
     return replace(following, placed=placed, change=change)
 

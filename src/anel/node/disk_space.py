@@ -35,6 +35,7 @@ from anel.limits import (
 )
 from anel.node.health.disk_trend import DiskTrend
 from anel.node.own_states import rows_in
+from anel.node.redis_size import RedisSize
 from anel.node.settings import NodeSettings
 from anel.printable import bytes_text, duration_text
 from anel.repair.garbage import Estimate, Garbage, GarbageScan
@@ -86,6 +87,7 @@ class Space(NamedTuple):
         purge_wanted: It asks for a purge up to this time, in microseconds; 0 if for none.
         waiting_bytes: An estimate of the garbage that waits for a member.
         own_percent: How much of the filling is its own store's growth, or -1 if that is unknown.
+        redis_bytes: An estimate of Redis's part of `live_bytes`. Release 0.9 omits and ignores it.
     """
 
     level: int
@@ -97,6 +99,7 @@ class Space(NamedTuple):
     purge_wanted: int
     waiting_bytes: int = 0
     own_percent: int = -1
+    redis_bytes: int = 0
 
     @property
     def room_bytes(self) -> int:
@@ -154,6 +157,8 @@ class DiskSpace(Job):
         self._waited_ms = self._rest_ms = 0  # Since the last estimate, and the least after it.
         self._used_bytes = 0
         self._garbage = Estimate()
+        self._redis_size = RedisSize(services)
+        self._redis_share = 0.0
         self._estimated_after = 0  # So many purges had ended when that estimate began.
         self._trend = DiskTrend()
         self._level = Level.ROOMY
@@ -191,6 +196,7 @@ class DiskSpace(Job):
     def refresh(self) -> None:
         """Measure everything, and gossip it."""
         self._used_bytes = self._store.disk_bytes()
+        self._redis_share = self._redis_size.share()
         if self.own is not None:
             self._follow_members()
         self.look()
@@ -239,7 +245,7 @@ class DiskSpace(Job):
         unused_bytes = max(self._store.garbage_bytes(), self._store.erased_bytes())
         purgeable_bytes = self._purgeable_garbage().size_bytes
         full_in_s = self._trend.full_in_s(free_bytes - headroom)
-        self.own = Space(
+        space = Space(
             self._level,
             self._used_bytes,
             free_bytes,
@@ -250,6 +256,8 @@ class DiskSpace(Job):
             min(self._garbage.total.size_bytes - purgeable_bytes, self._used_bytes),
             self._trend.own_percent if full_in_s >= 0 else -1,
         )
+        database_bytes = min(space.live_bytes, self._used_bytes - self._store.parts.size_bytes)
+        self.own = space._replace(redis_bytes=int(self._redis_share * max(0, database_bytes)))
         if self._level != former:
             self._on_level(former, self.own)
 
@@ -389,6 +397,7 @@ class DiskSpace(Job):
         scan = GarbageScan(self._services)
         try:
             await self._collect(scan)
+            await self._redis_size.sample(self._used_bytes)
         finally:
             self._waited_ms, self._rest_ms = 0, _SCAN_DUTY * scan.busy_ns // 1_000_000
 

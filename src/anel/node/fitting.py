@@ -4,6 +4,8 @@ An operator may fill a node until it is exhausted, and the estimate takes rows t
 over the tokens. Healing must leave every node able to take writes, so its estimate is cautious:
 what all replicas of a range hold beyond an even share may be one large partition in that range.
 
+Redis in one Raft group is not spread evenly, so it is counted apart, by the sizes that nodes gossip.
+
 Source: CORRECTNESS 31 and 32.
 """
 
@@ -14,6 +16,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from anel.data.replication import MovingReplication, Replication, target_of
+from anel.data.schema.schema import REDIS
 from anel.env import NodeId, short
 from anel.limits import LEAVES
 from anel.metadata.built_in_placement import may_hold_rows
@@ -22,6 +25,7 @@ from anel.printable import bytes_text
 from anel.repair.services import RepairServices
 from anel.ring.healed import is_healing
 from anel.ring.obstacle import Cause, Obstacle
+from anel.ring.placement import MANY_GROUPS_COMMAND, has_one_redis_group, redis_placement
 from anel.ring.ring_view import Change, RingView
 from anel.ring.token_map import TokenMap
 
@@ -64,7 +68,13 @@ class Fitting:
         Args:
             newcomers: The room of the nodes that ask to join, in bytes.
         """
-        rooms = {node: space.room_bytes for node, space in self._spaces(view).items()}
+        is_one = has_one_redis_group(change.placed)
+        # Nothing forces a move into one group, so it must leave Redis able to take writes.
+        is_optional = is_one and not has_one_redis_group((view.change or view).placed)
+        rooms = {
+            node: space.writable_bytes if is_optional else space.room_bytes
+            for node, space in self._spaces(view).items()
+        }
         if not rooms:
             return ""
         gains, granted = self._gains(view, change), self._gains(view, view.change)
@@ -73,8 +83,41 @@ class Fitting:
             granted_bytes = max(0, granted.get(node, _Gain()).net_bytes)
             gain_bytes = gains.get(node, _Gain()).net_bytes - granted_bytes
             if gain_bytes > room_bytes:
-                return f"{_lack(node, 'would get about', gain_bytes, room_bytes)}: {_REMEDY}"
+                text = f"{_lack(node, 'would get about', gain_bytes, room_bytes)}: {_REMEDY}"
+                if is_one and self.redis_gains(view, change).get(node, 0) > 0:
+                    text += ". It would hold all of Redis"
+                    text += (
+                        "" if is_optional else f", unless you run {MANY_GROUPS_COMMAND} first"
+                    )
+                return text
         return ""
+
+    def redis_gains(self, view: RingView, change: Change) -> dict[NodeId, int]:
+        """Return by how many bytes Redis grows or shrinks on each node whose share changes.
+
+        This is empty unless Redis has one Raft group before the change, or after it.
+        """
+        redis = self._services.schema().keyspace(REDIS)
+        if redis is None or not _counts_redis_apart(view, change):
+            return {}
+        present = TokenMap(replace(view, change=None))
+        future = TokenMap(replace(view, members=change.members, change=None))
+        nodes = dict.fromkeys((*present.nodes, *future.nodes))
+        shares = {node: present.share(node, redis.replication) for node in nodes}
+        held = {
+            node: it.redis_bytes for node, it in self._spaces(view).items() if shares.get(node)
+        }
+        whole_bytes = max(held.values(), default=0)
+        if held:
+            whole_bytes = max(
+                whole_bytes, int(sum(held.values()) / sum(shares[it] for it in held))
+            )
+        gains = {}
+        for node, had in shares.items():
+            share = future.share(node, redis_placement(change.placed))
+            if share != had:
+                gains[node] = int(share * whole_bytes - held.get(node, had * whole_bytes))
+        return gains
 
     def crowding(self, view: RingView, change: Change) -> Obstacle | None:
         """Name a node that a healing might leave without room for writes."""
@@ -134,6 +177,18 @@ class Fitting:
         """Return the gain of each node that receives some range in a change."""
         if change is None:
             return {}
+        gains = self._even_gains(view, change)
+        for node, redis_bytes in self.redis_gains(view, change).items():
+            if redis_bytes >= 0 or node in gains:
+                grows, net_bytes, peak_bytes = gains.get(node, _Gain())
+                peak_bytes += max(0, redis_bytes)
+                gains[node] = _Gain(
+                    grows or redis_bytes > 0, net_bytes + redis_bytes, peak_bytes
+                )
+        return gains
+
+    def _even_gains(self, view: RingView, change: Change) -> dict[NodeId, _Gain]:
+        """Return the gains from the keyspaces that are placed by token."""
         present = TokenMap(replace(view, change=None))
         moving = TokenMap(replace(view, change=change))
         held: dict[NodeId, float] = dict.fromkeys(moving.nodes, 0)
@@ -157,6 +212,8 @@ class Fitting:
             growing |= dict.fromkeys(+leaves, True)
         spaces = self._spaces(view)
         live = {node: spaces[node].live_bytes for node in present.owners if node in spaces}
+        if _counts_redis_apart(view, change):
+            live = {node: max(0, live[node] - spaces[node].redis_bytes) for node in live}
         row_bytes = sum(live.values()) / max(1, sum(held[node] for node in live))
         least_bytes = min((live[it] / held[it] for it in live if held[it]), default=0)
         excess = {node: live[node] - least_bytes * held[node] for node in live}
@@ -175,16 +232,22 @@ class Fitting:
         found: dict[Replication, float] = {}
         for keyspace in filter(may_hold_rows, services.schema().keyspaces()):
             now = keyspace.replication
+            target = placed.get(keyspace.name, target_of(now))
+            if now.has_one_group or target.has_one_group:
+                continue
             # A node without tokens has no sample, and takes all keyspaces to be alike.
             rows = 1.0
             if services.node in present.owners:
                 share = present.share(services.node, now)
                 held = sum(services.store.summary(each.id).rows for each in keyspace.tables)
                 rows = held / share if share else 0
-            target = placed.get(keyspace.name, target_of(now))
             replication = MovingReplication(now.factors, now.strategy, target)
             found[replication] = found.get(replication, 0) + rows
         return found
+
+
+def _counts_redis_apart(view: RingView, change: Change) -> bool:
+    return has_one_redis_group(view.placed) or has_one_redis_group(change.placed)
 
 
 def _overflows(gain: _Gain, space: Space) -> bool:

@@ -2,7 +2,14 @@
 
 from dataclasses import dataclass, field
 
-from anel.config import Agreement, GroupLayout, RedisDatabase0, Routing, TokenLayout
+from anel.config import (
+    Agreement,
+    GroupLayout,
+    RedisDatabase0,
+    RedisGroups,
+    Routing,
+    TokenLayout,
+)
 from anel.env import Address, NodeId
 from anel.limits import (
     ANTI_ENTROPY_BYTES_PER_S,
@@ -53,6 +60,7 @@ class NodeSettings:
         routing: Whether requests find replicas in the full token map or by Chord lookups.
         agreement: Whether a new ring uses Raft groups or Paxos rounds for its tables.
         redis_database_0: Whether a new ring spreads that database or keeps it in one partition.
+        redis_groups: Whether a new ring keeps Redis in one Raft group as it grows.
         group_layout: Whether a new ring has a Raft group for each set of replicas, or for each
             primary of a set.
         bundles: Whether its transactions use cross-partition programs where they can.
@@ -92,6 +100,7 @@ class NodeSettings:
     routing: Routing = "one-hop"
     agreement: Agreement = "groups"
     redis_database_0: RedisDatabase0 = "spread"
+    redis_groups: RedisGroups = "many"
     group_layout: GroupLayout = "per-set"
     bundles: bool = True
     feature_level: int | None = None

@@ -4,6 +4,7 @@ Source: CORRECTNESS 32.
 """
 
 from anel.env import NodeId
+from anel.ring.placement import is_placed_anew
 from anel.ring.ring_view import RingView
 
 
@@ -31,4 +32,4 @@ def is_only_healing(view: RingView) -> bool:
         {each.node: bool(each.tokens) for each in side.members if each.node not in healed}
         for side in (view, change)
     )
-    return before == after and all(each.grows or each in view.placed for each in change.placed)
+    return before == after and not is_placed_anew(view)

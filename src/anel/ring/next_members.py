@@ -30,7 +30,7 @@ from anel.errors import ConfigurationError, InvalidRequest
 from anel.limits import NODES_MAX, VNODES_PER_NODE
 from anel.ring.allocation import peers_of, tokens_for_joiner
 from anel.ring.layout import next_chain
-from anel.ring.placement import grown
+from anel.ring.placement import grown, is_placed_anew
 from anel.ring.ring_view import Location, Member, RingView, in_order
 
 Members: TypeAlias = tuple[Member, ...]
@@ -359,8 +359,7 @@ def given_up_for(
     if change.is_chain:
         members = next_chain(view, members, replications)
     members = in_order(members)
-    is_placed_anew = any(not each.grows and each not in view.placed for each in change.placed)
-    if members == view.members and not is_placed_anew:
+    if members == view.members and not is_placed_anew(view):
         return view.given_up(dead)
     what = f"{change.what}; without {', '.join(map(short, dead))}, which died"
     placed = grown(change.placed, members)

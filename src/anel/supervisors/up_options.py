@@ -14,6 +14,7 @@ AGREEMENTS = ("rounds", "groups")
 AGREEMENT_DEFAULT = "groups"
 GROUP_LAYOUTS = ("per-set", "per-primary")
 REDIS_DATABASE_0 = ("spread", "single")
+REDIS_GROUPS = ("many", "one")
 NODES_DEFAULT = 3
 NODES_MAX = 100  # Ports are given out in steps of 100.
 BITS_MIN, BITS_MAX = 3, 14  # With more bits than a leaf number has, tokens would split leaves.
@@ -44,6 +45,7 @@ class UpOptions:
         "protocols",
         "racks",
         "redis_database_0",
+        "redis_groups",
         "replication",
         "routing",
         "settings",
@@ -54,6 +56,7 @@ class UpOptions:
         self.agreement: str | None = None
         self.group_layout: str | None = None
         self.redis_database_0: str | None = None
+        self.redis_groups: str | None = None
         self.bits: int | None = None
         self.node_ids: str | None = None
         self.capacity: str | None = None
@@ -88,6 +91,7 @@ _VALUES = {
     "--agreement": "agreement",
     "--group-layout": "group_layout",
     "--redis-database-0": "redis_database_0",
+    "--redis-groups": "redis_groups",
     "--bits": "bits",
     "--node-ids": "node_ids",
     "--capacity": "capacity",
@@ -106,6 +110,7 @@ _CHOICES = {
     "agreement": AGREEMENTS,
     "group_layout": GROUP_LAYOUTS,
     "redis_database_0": REDIS_DATABASE_0,
+    "redis_groups": REDIS_GROUPS,
     "durability": DURABILITIES,
     "routing": ROUTINGS,
 }

@@ -30,6 +30,7 @@ def cluster(
     bundles: bool = True,
     lease_pops: bool = False,
     roles: Mapping[str, str] | None = None,
+    redis_groups: Literal["many", "one"] = "many",
 ) -> "LocalRing":
     """Start a ring in this process; use it in a `with` block, or call `stop()` yourself.
 
@@ -50,6 +51,7 @@ def cluster(
             transactions and scripts can use any of them. Needs `groups`.
         group_layout: `per-set` has one Raft group for each set of replicas, so one of three
             nodes leads everything. With `per-primary` each node leads a share.
+        redis_groups: `one` keeps Redis in one Raft group, however many nodes there are.
         bundles: With False, transactions and scripts always take locks, as on a larger ring.
         lease_pops: The setting `resp.lease_pops`: BLPOP and BRPOP deliver at least once.
         roles: Superusers to create, as passwords by name; they can create further roles. If
@@ -70,6 +72,7 @@ def cluster(
         agreement=agreement,
         redis_database_0=redis_database_0,
         group_layout=group_layout,
+        redis_groups=redis_groups,
         bundles=bundles,
         lease_pops=lease_pops,
         roles=roles or {},

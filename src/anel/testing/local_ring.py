@@ -19,6 +19,7 @@ from anel.config import (
     NodeConfig,
     Passwords,
     RedisDatabase0,
+    RedisGroups,
     Routing,
 )
 from anel.data.schema.schema import Table
@@ -102,6 +103,7 @@ class LocalRing:
         lease_pops: bool = False,
         roles: Mapping[str, str] | None = None,
         machine: Machine | None = None,
+        redis_groups: RedisGroups = "many",
         first_ports: Mapping[str, int] | None = None,
         on_door_open: Callable[[object], None] | None = None,
         twin_of: Stores | None = None,
@@ -137,6 +139,7 @@ class LocalRing:
                     agreement=agreement,
                     redis_database_0=redis_database_0,
                     group_layout=group_layout,
+                    redis_groups=redis_groups,
                     bundles=bundles,
                     resp=msgspec.structs.replace(config.resp, lease_pops=lease_pops),
                     passwords=passwords,

@@ -116,6 +116,18 @@ def everything():
     return render(EVERYTHING)
 
 
+def test_only_the_founding_keeps_redis_in_one_group_unless_told_otherwise(default):
+    def is_founded_so(objects):
+        variables = pod_of(objects)["spec"]["initContainers"][0]["env"]
+        return {"name": "ANEL_REDIS_GROUPS", "value": "one"} in variables
+
+    assert is_founded_so(default)
+    assert not is_founded_so(render(OWN_TLS | {"redisGroups": "many"}))
+    assert not is_founded_so(render(OWN_TLS | {"settings": {"agreement": "rounds"}}))
+    # A pod of release 0.9 that restarts during an upgrade would refuse the setting.
+    assert "redis_groups" not in default["ConfigMap", "shop-anel"]["data"]["anel.toml"]
+
+
 def test_the_chart_lints_and_has_the_version_of_anel():
     done = helm("lint", "--strict", values=EVERYTHING)
     assert done.returncode == 0, done.stdout + done.stderr

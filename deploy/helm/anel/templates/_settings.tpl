@@ -1,7 +1,7 @@
 {{/* The nodes' anel.toml. It does not depend on `replicas`, so that scaling restarts no pod. */}}
 {{- define "anel.settings" -}}
 {{- $name := include "anel.name" . -}}
-{{- range list "advertise" "backup" "cluster_name" "data" "declare" "encryption_keys" "has_served" "initial_ring" "listen" "node_id" "number" "passwords" "place" "processes" "replaces" "seeds" "tls" "tokens" -}}
+{{- range list "advertise" "backup" "cluster_name" "data" "declare" "encryption_keys" "has_served" "initial_ring" "listen" "node_id" "number" "passwords" "place" "processes" "redis_groups" "replaces" "seeds" "tls" "tokens" -}}
   {{- if hasKey $.Values.settings . -}}
     {{- fail (printf "settings.%s cannot be set: the chart decides it, or has a value of its own for it" .) -}}
   {{- end -}}

@@ -131,6 +131,10 @@ spec:
           {{- include "anel.container" . | nindent 10 }}
           command: [python, -u, /scripts/prepare_volume.py, {{ $name }}]
           env:
+            {{- if and (eq (toString .Values.redisGroups) "one") (ne (toString .Values.settings.agreement) "rounds") }}
+            # Only this container founds a ring.
+            - {name: ANEL_REDIS_GROUPS, value: one}
+            {{- end }}
             {{- include "anel.env" . | nindent 12 }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:

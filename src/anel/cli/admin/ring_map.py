@@ -35,6 +35,10 @@ def _text(report: dict[str, Any], names: dict[str, str], bits: int | None) -> st
     ]
     layout = " in a chain" if report.get("token_layout") == "chain" else ""
     table = table_text((*head, "node", "id"), rows, right=(0, 1))
+    if report.get("redis_groups") == "one":
+        table += (
+            "\n\nRedis's keys do not follow these ranges: `anel status` names their replicas"
+        )
     return (
         f"{len(ranges)} ranges{layout}, epoch {report['epoch']}, {report['partitioner']}{kind}; each "
         f"node is the first replica of its ranges, the next nodes hold the others\n\n{table}"

@@ -1,4 +1,4 @@
-"""Where things are, in `anel status`: the datacenters with their distances, and the leaders."""
+"""Where things are, in `anel status`: the datacenters with their distances, the leaders, and Redis."""
 
 from anel.cli.admin.verdict import Report
 from anel.cli.node_numbers import Node, short_name
@@ -33,6 +33,17 @@ def leaders_text(report: Report, nodes: list[Node]) -> str:
     return ", ".join(
         f"node {name} leads {count} group{'s' * (count > 1)}" for name, count in counts
     )
+
+
+def redis_text(report: Report, nodes: list[Node]) -> str:
+    """Say how many Raft groups Redis has, and whether that lasts when the ring grows."""
+    redis = report["redis"]
+    if redis["keeps_one_group"]:
+        names = [_name(node) for node in nodes if node.get("redis_share")]
+        return f"kept in one Raft group, on node{'s' * (len(names) > 1)} {', '.join(names)}"
+    if redis["groups"] == 1:
+        return "in one Raft group, until the ring has more nodes than copies"
+    return f"spread over {redis['groups']} Raft groups"
 
 
 def _name(node: Node) -> str:

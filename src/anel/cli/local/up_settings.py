@@ -25,6 +25,7 @@ _OPTIONS = (
     "faults",
     "group_layout",
     "redis_database_0",
+    "redis_groups",
     "replication",
     "routing",
 )

@@ -42,6 +42,8 @@ def set_up(
     settings = {} if config is None else read_shared_settings(config)
     backup_files = {} if config is None else _take_backup_files(settings, config.parent)
     machines = [parse_machine(word) for word in words]
+    if len({each.site for each in machines}) == 1 and settings.get("agreement") != "rounds":
+        settings.setdefault("redis_groups", "one")
     plan = Plan(name, port_offset, machines, settings | _processes(processes))
     _check_sites(machines)
     plan.check()

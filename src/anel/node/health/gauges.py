@@ -27,6 +27,12 @@ _LEADERLESS_READINGS = 3  # An election takes less.
 _REQUEST_READINGS = 12  # A client that waits for each timeout fails twice within these.
 _FAILING_READINGS = 3  # Failures must be this far apart: those of one failover are not.
 
+_FADING = 59 / 60  # So a sum stands for about a minute.
+_LOCKED_MIN = 30  # Transactions in that time,
+_LOCKED_SHARE = (
+    0.01  # and their share of all requests. Each costs as much as ten or more others.
+)
+
 _MS = 1_000_000
 _READING_NS = 1_000 * _MS
 
@@ -148,3 +154,22 @@ class FailureGauge:
         if failing[-1] - failing[0] < _FAILING_READINGS:
             return 0.0, ""
         return float(f"{self.share:.1g}"), by_code.most_common(1)[0][0]
+
+
+class LockGauge:
+    """Whether many of this node's recent requests were Redis transactions that took locks."""
+
+    def __init__(self, counts: Permits) -> None:
+        self._counts = counts
+        self._begun = 0
+        self._locked = self._requests = 0.0  # Sums in which earlier seconds fade.
+
+    def add(self, locked: int) -> None:
+        """Record the transactions of one second."""
+        former, self._begun = self._begun, sum(self._counts.begun.values())
+        self._locked = _FADING * self._locked + locked
+        self._requests = _FADING * self._requests + self._begun - former
+
+    @property
+    def are_frequent(self) -> bool:
+        return self._locked >= max(_LOCKED_MIN, _LOCKED_SHARE * self._requests)

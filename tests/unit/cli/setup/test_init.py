@@ -62,6 +62,21 @@ def test_each_machine_gets_all_ports_with_tls_passwords_and_the_same_keys(ring):
     assert (ring / "db1/anel.service").read_text() == (ROOT / "deploy/anel.service").read_text()
 
 
+@pytest.mark.parametrize(
+    ("sites", "settings", "groups"),
+    [
+        ("aaa", "", "one"),
+        ("abc", "", "many"),
+        ("aaa", 'redis_groups = "many"', "many"),
+        ("aaa", 'agreement = "rounds"', "many"),
+    ],
+)
+def test_a_ring_in_one_site_keeps_redis_in_one_group_by_default(ring, sites, settings, groups):
+    Path("shared.toml").write_text(settings)
+    init("--config", "shared.toml", *map("{}@{}".format, THREE, sites))
+    assert load(ring / "db1/anel.toml").redis_groups == groups
+
+
 def test_the_founder_has_seeds_too_and_founds_only_by_its_command(ring):
     commands = json.loads(init("--json", *THREE).output)["commands"]
     assert load(ring / "db1/anel.toml").seeds == ["10.0.0.2:7000", "10.0.0.3:7000"]

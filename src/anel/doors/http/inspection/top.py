@@ -121,6 +121,8 @@ class Top:
                 table.id: sum(each.get(table.id, 0) for each in answers) / (copies or 1)
                 for table in keyspace.tables
             }
+            if keyspace.replication.has_one_group:  # A node has all of its rows, or none.
+                rows = {id_: max((it.get(id_, 0) for it in answers), default=0) for id_ in rows}
             try:
                 sizes += await (await self._usage(keyspace)).sizes(rows)
             except RequestFailed:  # Its list of queues, topics or buckets could not be read.

@@ -108,7 +108,7 @@ async def _compare(
     if isinstance(tree, syntax.CreateKeyspace):
         if (found := schema.keyspace(tree.name)) is None:
             return None
-        present = target_of(found.replication)
+        present = target_of(found.replication).by_token()
         if present != replication_in(
             tree, door, Call((), ConsistencyLevel.QUORUM, lambda _: None)
         ):
