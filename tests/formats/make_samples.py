@@ -81,7 +81,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.8 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.9 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -128,6 +128,9 @@ RELEASES = {
     ),
     "a09223ba": Release(
         "a09223ba", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
+    ),
+    "69f354f0": Release(
+        "69f354f0", gained=_SINCE_0_7, has_backup=True, has_target=True, has_healed=True, declares=True
     ),
 }
 

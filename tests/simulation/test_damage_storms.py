@@ -143,10 +143,10 @@ def test_a_node_that_is_short_of_space_waits_for_no_reading(monkeypatch):
     assert readings_in(storm, monkeypatch) == {"mixed": 0, "upgraded": 0}
 
 
-def test_files_that_were_kept_beside_the_previous_release_go_after_the_upgrade(monkeypatch):
+def test_files_are_read_and_then_deleted_beside_the_previous_release_too(monkeypatch):
     storm = DamageStorm(0, Plan(is_mixed=True, episodes=((Damage.ROT, Change.COPIES),)))
     readings = readings_in(storm, monkeypatch)
-    assert (readings["mixed"], readings["upgraded"] > 0, storm.complaints) == (0, True, [])
+    assert (readings["mixed"] > 0, storm.complaints) == (True, [])
     assert sum(each.store.parts.count for each in storm.ring.machines) == storm.plan.parts
 
 
