@@ -23,7 +23,7 @@ class SharedLog:
         self._applied = 0
         self._at = 0
 
-    def propose(self, kind: EntryKind, make: Make, done: Decided) -> None:
+    def propose(self, kind: EntryKind, make: Make, done: Decided, spare_bytes: int = 0) -> None:
         """Decide."""
         assert kind is EntryKind.SCHEMA
         self._env.set_timer(1, lambda: self._decide(make, done))

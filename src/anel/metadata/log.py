@@ -110,6 +110,7 @@ class _Proposal:
     done: Decided
     deadline_ns: int
     reads_before: int  # The number of reads of the log that had begun when it was proposed.
+    spare_bytes: int
     known: int = -1  # The index of the last entry when this one was built.
     jumps: int = 0  # The number of snapshots installed by then.
     entry: LogEntry | None = None
@@ -210,7 +211,7 @@ class RingLog:
 
     # ------------------------------------------------------------------ proposing
 
-    def propose(self, kind: EntryKind, make: Make, done: Decided) -> None:
+    def propose(self, kind: EntryKind, make: Make, done: Decided, spare_bytes: int = 0) -> None:
         """Propose an entry.
 
         Args:
@@ -221,6 +222,7 @@ class RingLog:
                 only once this node has all entries that were decided before this call.
                 `LogUnavailable` and `NotReady` mean that nothing was done. After
                 `ChangeUnknown` the entry may still be decided.
+            spare_bytes: By how much the entry may exceed its limit.
         """
         if self.position is None or self.halted:
             done(NotReady(self.halted or "this node does not know the ring's log yet"))
@@ -234,7 +236,9 @@ class RingLog:
             return
         self.proposed += 1
         deadline_ns = self._env.now_ns() + LOG_PROPOSE_MS * _NS
-        self._queue.append(_Proposal(kind, make, done, deadline_ns, self._reads_begun))
+        self._queue.append(
+            _Proposal(kind, make, done, deadline_ns, self._reads_begun, spare_bytes)
+        )
         self._next()
 
     def _next(self) -> None:
@@ -292,7 +296,7 @@ class RingLog:
             return None
         proposal.entry = LogEntry(proposal.kind, stamp, *made)
         proposal.data = encode_entry(proposal.entry)
-        if len(proposal.data) > LOG_ENTRY_BYTES_MAX:
+        if len(proposal.data) > LOG_ENTRY_BYTES_MAX + proposal.spare_bytes:
             proposal.entry = None
             return InvalidRequest(
                 f"the change has {len(proposal.data)} bytes and an entry of the ring's log "

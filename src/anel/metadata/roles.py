@@ -17,7 +17,7 @@ from anel.data.schema.schema_state import Stamp
 from anel.env import Callback
 from anel.errors import CorruptData, InvalidRequest, RequestFailed, RequestRefused
 from anel.internode.requests import Requests
-from anel.limits import ROLES_BYTES_MAX, WRITE_TIMEOUT_MS
+from anel.limits import RESTORE_SPARE_BYTES, ROLES_BYTES_MAX, WRITE_TIMEOUT_MS
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
 from anel.security.role import Role
@@ -80,7 +80,7 @@ class RoleBook(Roles):
     def catch_up(self, done: Done) -> None:
         self._log.propose(EntryKind.ROLES, lambda _: None, done)
 
-    def _decide(self, summary: str, make: Make, done: Done) -> None:
+    def _decide(self, summary: str, make: Make, done: Done, *, is_restore: bool) -> None:
         """Change roles. `done` receives None once the change is durable here and sent to peers."""
         has_entry = False
 
@@ -91,7 +91,8 @@ class RoleBook(Roles):
             if not changes:
                 return None
             body = _encoder.encode(changes)
-            if len(self._encoded) + len(body) > ROLES_BYTES_MAX and any(changes.values()):
+            is_too_large = len(self._encoded) + len(body) > ROLES_BYTES_MAX
+            if is_too_large and any(changes.values()) and not is_restore:
                 raise InvalidRequest(
                     f"the roles take {len(self._encoded)} bytes, at most {ROLES_BYTES_MAX} "
                     "are allowed: drop roles, or grant permissions on keyspaces and prefixes "
@@ -113,7 +114,7 @@ class RoleBook(Roles):
             else:
                 done(outcome)
 
-        self._log.propose(EntryKind.ROLES, entry, decided)
+        self._log.propose(EntryKind.ROLES, entry, decided, RESTORE_SPARE_BYTES * is_restore)
 
     # ------------------------------------------------------------------ the log's applier
 

@@ -52,7 +52,7 @@ from anel.errors import (
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
-from anel.limits import DROPPED_TABLES_REMEMBERED, SCHEMA_BYTES_MAX
+from anel.limits import DROPPED_TABLES_REMEMBERED, RESTORE_SPARE_BYTES, SCHEMA_BYTES_MAX
 from anel.metadata.built_in_placement import BUILT_IN, first_placement, with_first_placements
 from anel.metadata.log import Decided, Make
 from anel.metadata.log_gossip import LogReport
@@ -100,7 +100,7 @@ class Agreed(msgspec.Struct, frozen=True, array_like=True):
 class SchemaLog(Protocol):
     """The log that orders schema changes (`anel.metadata.log.RingLog`)."""
 
-    def propose(self, kind: EntryKind, make: Make, done: Decided) -> None:
+    def propose(self, kind: EntryKind, make: Make, done: Decided, spare_bytes: int = 0) -> None:
         """Propose an entry, and call `done` once it is decided and applied here."""
 
 
@@ -242,7 +242,9 @@ class SchemaBook(SchemaChanges):
         if known is not None:
             self._take(self.schema.truncated(known, at))
 
-    def change(self, what: str, change: Change, done: Done) -> None:
+    def change(
+        self, what: str, change: Change, done: Done, *, is_restore: bool = False
+    ) -> None:
         if not self._ring.is_formed:
             done(NotReady("the node has no ring yet"))
             return
@@ -263,7 +265,8 @@ class SchemaBook(SchemaChanges):
                     Schema(delta.states, stamp.at),
                 )
             body = encode(delta)
-            self._check_size(changed, len(body))
+            # A restore has checked its result beforehand; a frame has room for this much.
+            self._check_size(changed, len(body), SCHEMA_BYTES_MAX * (2 if is_restore else 1))
             has_entry = True
             return what, body
 
@@ -280,7 +283,7 @@ class SchemaBook(SchemaChanges):
             else:
                 answer(outcome)
 
-        self._log.propose(EntryKind.SCHEMA, make, decided)
+        self._log.propose(EntryKind.SCHEMA, make, decided, RESTORE_SPARE_BYTES * is_restore)
 
     def catch_up(self, done: Done) -> None:
         self._log.propose(EntryKind.SCHEMA, lambda _: None, done)
@@ -309,18 +312,18 @@ class SchemaBook(SchemaChanges):
             and len(schema.dropped_tables()) >= DROPPED_TABLES_REMEMBERED
         )
 
-    def _check_size(self, schema: Schema, delta_bytes: int) -> None:
+    def _check_size(self, schema: Schema, delta_bytes: int, bytes_max: int) -> None:
         """Refuse a change that grows the schema beyond its limit.
 
         Encoding is expensive, so the size is measured only once it may exceed half of the limit.
         """
-        if len(self._encoded) + delta_bytes < SCHEMA_BYTES_MAX // 2:
+        if len(self._encoded) + delta_bytes < bytes_max // 2:
             return
         size = len(encode(schema))
-        if SCHEMA_BYTES_MAX < size > len(self._encoded):
+        if bytes_max < size > len(self._encoded):
             raise InvalidRequest(
                 f"the schema would have {size} bytes, including dropped names, and at "
-                f"most {SCHEMA_BYTES_MAX} are allowed: drop unused tables"
+                f"most {bytes_max} are allowed: drop unused tables"
             )
 
     def spread(self, done: Done) -> None:

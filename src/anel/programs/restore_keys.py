@@ -46,6 +46,12 @@ class Keys(msgspec.Struct, frozen=True, array_like=True):
     has_more: bool = False
 
 
+NEEDS_GROUPS = (
+    "the backup holds lists, hashes, sets, sorted sets or streams, which need a ring "
+    "that agrees by Raft groups: run `anel ring --use-groups`, then the same command again"
+)
+
+
 class Obstacle(IntEnum):
     """The reason why a RESTORE_KEYS program wrote nothing."""
 

@@ -57,7 +57,15 @@ class Roles:
         """Wait until this node has all changes that are committed by now."""
         done(None)
 
-    def change(self, summary: str, make: Make, done: Done, *, by: Actor = THE_NODE) -> None:
+    def change(
+        self,
+        summary: str,
+        make: Make,
+        done: Done,
+        *,
+        by: Actor = THE_NODE,
+        is_restore: bool = False,
+    ) -> None:
         """Change roles and log the change; `done` is called once, with None on success.
 
         If `make` changes nothing or raises a refusal, the answer waits until this node has caught
@@ -65,6 +73,7 @@ class Roles:
 
         Args:
             summary: A description of the change, for the log.
+            is_restore: The caller has checked the size of all roles (`RESTORE_SPARE_BYTES`).
         """
         logged = ""
 
@@ -87,14 +96,14 @@ class Roles:
                 log_change(by, logged, outcome)
             done(outcome)
 
-        self._decide(summary, differences, decided)
+        self._decide(summary, differences, decided, is_restore=is_restore)
 
     def _makes_superuser(self, role: Role) -> bool:
         groups = [each for name in role.member_of for each in self.of(name)]
         was_one = any(each.is_superuser for each in self.of(role.name))
         return not was_one and any(each.is_superuser for each in (role, *groups))
 
-    def _decide(self, summary: str, make: Make, done: Done) -> None:
+    def _decide(self, summary: str, make: Make, done: Done, *, is_restore: bool) -> None:
         try:
             self.take(make())
         except RequestRefused as refusal:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from anel.backup.restoring import preflight
 from anel.backup.restoring import restore as library
 from anel.cli.backup.restore import RestoreOptions, restore
 from anel.cli.backup.restore_link import RestoreLink
@@ -141,6 +142,41 @@ def test_a_check_writes_nothing_and_counts(
     restore(ring, options(backup, check=True), as_json=True)
     assert json.loads(capsys.readouterr().out)["tables"]["shop.plain"] == {"rows": ROWS}
     assert ring.puts == 0
+
+
+def check(ring, backup, capsys, **changed):
+    capsys.readouterr()
+    code = restore(ring, options(backup, check=True, **changed), as_json=True)
+    return code, " ".join(json.loads(capsys.readouterr().out)["refusals"])
+
+
+def test_a_check_names_what_the_restore_would_refuse(ring, backup, capsys):
+    assert check(ring, backup, capsys) == (0, "")
+    with closing(RestoreLink(ring.addresses)) as link:
+        assert link.schema().keyspace("shop") is None
+    restore(ring, options(backup), as_json=True)
+    code, reasons = check(ring, backup, capsys)
+    assert (code, "shop.plain is not empty" in reasons) == (0, True)
+    assert check(ring, backup, capsys, replace=True) == (0, "")
+
+
+@pytest.mark.parametrize(
+    ("name", "reason"), [("serial", "one table is serial"), ("other", "the schema would have")]
+)
+def test_replace_and_its_check_refuse_a_schema_before_they_change_it(
+    ring, backup, capsys, monkeypatch, name, reason
+):
+    monkeypatch.setattr(preflight, "SCHEMA_BYTES_MAX", 0)
+    monkeypatch.setattr(preflight, "RESTORE_SPARE_BYTES", 0)
+    schema = Schema().create_keyspace("shop", KeyspaceDefinition(simple(1)), STAMP)
+    with closing(RestoreLink(ring.addresses)) as link:
+        link.begin(schema.create_table("shop", name, TableDefinition(PLAIN.columns), STAMP))
+        before = link.schema()
+        code, reasons = check(ring, backup, capsys, replace=True)
+        assert (code, reason in reasons) == (1, True)
+        with pytest.raises((CommandFailed, InvalidRequest), match=reason):
+            restore(ring, options(backup, replace=True, partial=True), as_json=True)
+        assert link.schema() == before
 
 
 def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(

@@ -53,7 +53,7 @@ from anel.node.node import Node
 from anel.programs import restore as absent_rows
 from anel.programs.partitions import REFUSED
 from anel.programs.program import Language, Program
-from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
+from anel.programs.restore_keys import NEEDS_GROUPS, Keys, Obstacle, RestoredKeys
 from anel.programs.transactions.bundles import Part, bundle, decode_answers
 from anel.storage.store import Record
 
@@ -219,10 +219,7 @@ def _total(answers: Sequence[absent_rows.Restored | RestoredKeys]) -> Outcome:
 
 def _refusal(obstacle: Obstacle) -> AnelError:
     if obstacle is Obstacle.NEEDS_GROUPS:
-        return NotSupported(
-            "the backup holds lists, hashes, sets, sorted sets or streams, which need a ring "
-            "that agrees by Raft groups: run `anel ring --use-groups`, then the same command again"
-        )
+        return NotSupported(NEEDS_GROUPS)
     return InvalidRequest(
         "a large key was deleted or purged while it was being restored; run the same command "
         "again: it resumes with that key"

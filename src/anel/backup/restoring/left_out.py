@@ -5,6 +5,9 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, NamedTuple
 
+from anel.printable import printable
+
+_LINES_MAX = 20  # Of a list of objects in a message.
 _NAMES_MAX = 10  # For each reason. A restore rarely has more than two, and so fills a screen.
 
 
@@ -29,6 +32,14 @@ def other_state(option: str) -> Reason:
     """Return the reason for an object that the ring has, and that `option` selects, if any does."""
     rename = f", or restore it under another name with --{option} and --as" if option else ""
     return Reason("kept as the ring has it", f"delete it first{rename}")
+
+
+def listed(lines: list[str], count: int = 0) -> str:
+    """Format the first few of some lines about objects; `count` says that there are more."""
+    shown = lines[:_LINES_MAX]
+    if more := max(count, len(lines)) - len(shown):
+        shown.append(f"and {more:,} more")
+    return "\n".join(f"  {printable(line)}" for line in shown)
 
 
 @dataclass

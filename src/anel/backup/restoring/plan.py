@@ -61,6 +61,11 @@ class Plan(NamedTuple):
         return self.merge or self.undelete or self.is_part
 
     @property
+    def may_hold_rows(self) -> bool:
+        """Whether the ring's tables need not be empty."""
+        return self.is_merge or self.replace or self.only is not None
+
+    @property
     def is_part(self) -> bool:
         chosen = self.selection
         return isinstance(chosen, Keys) or (isinstance(chosen, Wanted) and chosen.is_part)

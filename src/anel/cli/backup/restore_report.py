@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from anel.backup.restoring.restore import listed
+from anel.backup.restoring.left_out import listed
 from anel.cli.screen import table_text
 from anel.doors.kit.backups.objects import Verdict
 from anel.printable import printable
@@ -36,6 +36,8 @@ def report_text(answer: dict[str, Any], *, is_check: bool) -> str:
             f"them again, or run `anel backup --target TARGET --mend` with another target:\n"
             + listed(names)
         )
+    if refusals := answer.get("refusals"):
+        lines.append(f"without --check, this command would be refused:\n{listed(refusals)}")
     paragraphs = [
         _tables_text(answer["tables"]),
         _objects_text(answer["objects"], is_check=is_check),

@@ -25,6 +25,7 @@ from anel.data.schema.schema_state import (
     TypeState,
 )
 from anel.data.schema.views import VIEW
+from anel.errors import InvalidRequest
 
 T = TypeVar("T")
 
@@ -60,10 +61,12 @@ def with_missing(
                 types[type_] = msgspec.structs.replace(was_type, drops=there_type.drops)
         states = {**present.states, name: msgspec.structs.replace(known, types=types)}
         present = Schema(states, present.created_until)
+        taken = _index_names(known.tables)
         for table, was in wanted.tables.items():
             tables = present.states[name].tables
             if was.creation is not None and tables.get(table, TableState()).creation is None:
-                indexes = _named_apart(was.indexes, tables)
+                indexes = _named_apart(was.indexes, taken)
+                taken.add(VIEW + table)
                 options = {
                     key: each for key, each in was.options.items() if key != CLAIM_OPTION
                 }
@@ -111,9 +114,8 @@ def _not_after(state: KeyspaceState, latest: Stamp) -> KeyspaceState:
     )
 
 
-def _named_apart(
-    indexes: Mapping[str, IndexState], tables: Mapping[str, TableState]
-) -> dict[str, IndexState]:
+def _index_names(tables: Mapping[str, TableState]) -> set[str]:
+    """Return the names that a new index or view cannot have beside some tables."""
     taken = {
         name
         for table in tables.values()
@@ -121,11 +123,16 @@ def _named_apart(
         for name, index in table.indexes.items()
         if index.creation is not None
     }
-    taken |= {VIEW + name for name, table in tables.items() if table.creation is not None}
+    return taken | {VIEW + name for name, table in tables.items() if table.creation is not None}
+
+
+def _named_apart(indexes: Mapping[str, IndexState], taken: set[str]) -> dict[str, IndexState]:
+    """Choose free names for the indexes, and add those to `taken`."""
     named: dict[str, IndexState] = {}
     for name, index in indexes.items():
         if index.creation is not None:
-            named[free_name(name, taken | named.keys())] = index
+            taken.add(free := free_name(name, taken))
+            named[free] = index
     return named
 
 
@@ -141,18 +148,27 @@ def _fitting(state: KeyspaceState, fit: Callable[[Replication], Replication]) ->
     )
 
 
+def refuse_conflict(present: Schema, backup: Schema) -> None:
+    if difference := conflict(present, backup):
+        raise InvalidRequest(
+            f"{difference}; drop the table, so that the restore recreates it, or leave its "
+            "keyspace out"
+        )
+
+
 def conflict(present: Schema, backup: Schema) -> str:
     """Return why a backup's rows do not fit the ring's tables, or "" if they do."""
     for keyspace in backup.keyspaces():
-        there = present.keyspace(keyspace.name)
-        for table in keyspace.tables if there is not None else ():
-            known = there.table(table.name) if there is not None else None
-            if there is not None and there.view(table.name) is not None:
+        if (there := present.keyspace(keyspace.name)) is None:
+            continue
+        views = {view.table.name for table in there.tables for view in table.views}
+        of_types = _type_difference(there, keyspace)
+        for table in keyspace.tables:
+            if table.name in views:
                 return f"{table.keyspace}.{table.name}: the ring has a view of that name"
-            if known is not None:
-                difference = _difference(known, table) or _type_difference(there, keyspace)
-                if difference:
-                    return f"{table.keyspace}.{table.name}: {difference}"
+            known = there.table(table.name)
+            if known is not None and (difference := _difference(known, table) or of_types):
+                return f"{table.keyspace}.{table.name}: {difference}"
     return ""
 
 
@@ -185,9 +201,9 @@ def _dropped_at(table: Table, column: Column) -> int:
     return 0 if dropped is None else dropped.dropped_at
 
 
-def _type_difference(there: Keyspace | None, keyspace: Keyspace) -> str:
+def _type_difference(there: Keyspace, keyspace: Keyspace) -> str:
     for type_ in keyspace.types:
-        known = there.type(type_.name) if there is not None else None
+        known = there.type(type_.name)
         if known is not None and known.fields[: len(type_.fields)] != type_.fields:
             return f"type {type_.name} has different fields"
     return ""

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies, NodeCopy
-from anel.backup.restoring.restore import Restore
+from anel.backup.restoring.preflight import Preflight
 from anel.doors.kit.backups.objects import Verdict, Wanted
 from anel.doors.kit.objects import evaluator, history, restored
 from anel.doors.kit.objects.records import ENABLED, NULL, SUSPENDED, Metadata, Rule
@@ -201,7 +201,7 @@ class Backup:
         """Restore a bucket; return the names of what was left out, which a dry run foresees."""
         wanted = Wanted("bucket", *selection, **part)
         plan = plan_for("backup", self._link.wall_ms())._replace(selection=wanted, merge=True)
-        foreseen = Restore(self._copies, plan, self._link, print).survey()
+        foreseen = Preflight(self._copies, plan, self._link, print).survey()
         report = restore(self._copies, plan, self._link)
         names = [name for each in report.left_out for name in each["names"]]
         lacking = (Verdict.CHANGED, Verdict.NONCURRENT)

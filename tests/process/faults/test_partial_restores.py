@@ -1,0 +1,31 @@
+"""`restore --partial` reads its backup first, and then restores all that is readable."""
+
+import pytest
+
+from tests.process.faults.test_damaged_parts import (
+    body,
+    file_of,
+    flip,
+    upload,
+)
+from tests.process.faults.test_mending import run
+from tests.promises.ring import Ring
+
+
+@pytest.mark.parametrize("way", [["--replace"], ["--bucket", "photos", "--as", "copy"]])
+def test_damaged_and_missing_part_files_cost_only_their_objects(tmp_path, way):
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring, ring.clients() as clients:
+        s3 = upload(clients, ["first", "damaged", "missing", "last"])
+        clients.redis().set("key", "value")
+        run("backup", "--data", ring.data, "--to", backup := tmp_path / "backup")
+        flip(ring, 0, "damaged")  # The backup shares that file.
+        command = ("restore", backup, "--data", ring.data, *way)
+        assert "fails its checksum" in run(*command, "--check", code=1)
+        next(backup.rglob(file_of(ring, 0, "missing").name)).unlink()
+        for flags in (["--partial", "--check"], ["--partial"]):
+            lacking = run(*command, *flags, code=3)["lacks_parts_of"]
+            assert [name.rpartition("/")[2] for name in lacking] == ["damaged", "missing"]
+        for name in ("first", "last"):
+            found = s3.get_object(Bucket="copy" if "copy" in way else "photos", Key=name)
+            assert found["Body"].read() == body(name)
+        assert clients.redis().dbsize() == 1
