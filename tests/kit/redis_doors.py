@@ -61,9 +61,15 @@ class Doors(GroupRing):
         pending = Pending(self, self.connect(through) if isinstance(through, int) else through)
         pending.count = len(commands)
         for command in commands:
-            words = command.split() if isinstance(command, str) else command
-            pending.client.session.receive(pack([str(word).encode() for word in words]))
+            pending.client.session.receive(_packed(command))
         self.world.run(settle_ms, lambda: pending.is_answered)
+        return pending
+
+    def pipe(self, through, *commands):
+        """Send commands through a node in one chunk, and let no time pass."""
+        pending = Pending(self, self.connect(through))
+        pending.count = len(commands)
+        pending.client.session.receive(b"".join(map(_packed, commands)))
         return pending
 
     def ask(self, through, *commands):
@@ -73,6 +79,11 @@ class Doors(GroupRing):
     def hold(self, through, kind, key=None, passing=0):
         """Hold back a node's steps of one kind or programs of one language, on any partition or on a key's."""
         return Gate(self, through, kind, key, passing)
+
+
+def _packed(command):
+    words = command.split() if isinstance(command, str) else command
+    return pack([str(word).encode() for word in words])
 
 
 class Pending:
@@ -93,6 +104,10 @@ class Pending:
     def reply(self, within_ms=PATIENCE_MS):
         assert self._ring.world.run(within_ms, lambda: self.is_answered), "starved"
         return self._replies[-1]
+
+    def replies(self):
+        self.reply()
+        return self._replies
 
 
 class Gate:

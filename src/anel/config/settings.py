@@ -76,6 +76,7 @@ class Resp(Strict, frozen=True):
         "mymaster"
     )
     atomic_pipelines: Switch = "auto"
+    ordered_pipelines: Switch = "auto"
 
 
 class Aws(Strict, frozen=True):

@@ -77,7 +77,7 @@ class Joining:
         newcomer: Newcomer,
         learn_schema: Callable[[NodeId, Callable[[bool], None]], None],
         learn_fence: Callable[[NodeId], Coroutine[Signal[Any], None, bool]],
-        learn_history: Callable[[int, bool], None],
+        learn_history: Callable[[int, bool, bool], None],
         room_bytes: Callable[[], int],
     ) -> None:
         self._env = env
@@ -209,7 +209,11 @@ class Joining:
                 "seeds: they belong to different rings; list those of one ring"
             )
         level = min(pulled.level for pulled in answers)
-        self._learn_history(level, any(pulled.is_upgraded for pulled in answers))
+        self._learn_history(
+            level,
+            any(pulled.is_upgraded for pulled in answers),
+            any(pulled.predates_0_10 for pulled in answers),
+        )
         return max(views, key=lambda view: view.epoch)
 
     async def _ask_members(self, view: RingView) -> Outcome:

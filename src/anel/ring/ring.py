@@ -40,13 +40,14 @@ class Pulled(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         view: The encoded ring view; empty if the asker has the same one, or the sender has none.
-        level, is_upgraded: The ring's feature level, and whether an earlier release has served it
-            (`anel.node.ring_history`).
+        level, is_upgraded, predates_0_10: The ring's feature level, and which earlier releases have
+            served it (`anel.node.ring_history`).
     """
 
     view: bytes
     level: int
     is_upgraded: bool
+    predates_0_10: bool = True
 
 
 class Ring:
@@ -146,7 +147,7 @@ class Ring:
         return True
 
     def on_ring_pull(
-        self, history: Callable[[], tuple[int, bool]], peer: NodeId, message: bytes
+        self, history: Callable[[], tuple[int, bool, bool]], peer: NodeId, message: bytes
     ) -> None:
         """Serve RING_PULL; a peer that is ahead is asked in turn."""
         epoch = body_of(message, Pull).epoch

@@ -33,7 +33,7 @@ class HoldClients(ScriptClients):
         kinds = (self._slow_script, self._scripts, self._mget, self._move, self._expire)
         for _ in range(3):
             first = len(self.requests)
-            kind = random.choice((*kinds, *[self._pipeline] * 3, *[self._single] * 6))
+            kind = random.choice((*kinds, *[self._multi] * 3, *[self._single] * 6))
             await kind(connection, random)
             if not connection.is_answered or self.requests[first].result is Result.UNKNOWN:
                 return

@@ -1,5 +1,7 @@
 """What a node remembers of its ring's releases."""
 
+import msgspec
+
 from anel.internode.messages import MessageType
 from anel.node import node, own_states, ring_history
 from anel.node.own_states import PREVIOUS_LEVEL, Feature
@@ -76,6 +78,20 @@ def test_a_node_that_joins_a_new_ring_has_all_features_at_once():
     history = joined(GroupRing()).history
     assert history.all_support(max(Feature))
     assert not history.is_upgraded
+
+
+def test_only_a_ring_that_this_release_has_founded_orders_pipelines_between_groups():
+    ring = GroupRing()
+    assert joined(GroupRing()).history.has_ordered_pipelines
+    as_0_9_wrote_it = msgspec.msgpack.encode([PREVIOUS_LEVEL, False])
+    ring.node(0).store.put_meta(ring_history._NAME, as_0_9_wrote_it)
+    ring.world.run(100)
+    ring.stop(0)
+    ring.start(0)
+    histories = [ring.node(index).history for index in range(3)]
+    assert ring.world.run(30_000, lambda: not any(it.has_ordered_pipelines for it in histories))
+    assert not any(each.is_upgraded for each in histories)
+    assert not joined(ring).history.has_ordered_pipelines
 
 
 def test_a_node_that_joins_during_an_upgrade_keeps_to_the_features_of_the_ring(monkeypatch):

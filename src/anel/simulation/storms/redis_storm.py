@@ -1,9 +1,9 @@
-"""Storms over Redis's spread database: pipelines, WATCH, LMOVE and scripts on several hash tags.
+"""Storms over Redis's spread database: pipelines, MULTI, WATCH, LMOVE and scripts on several tags.
 
 The calm lasts until no lock or committed record is left on any disk. Then all logs are read and
 checked against the history (`checkers.appends`).
 
-Source: CORRECTNESS 19; decisions 0047 and 0055.
+Source: CORRECTNESS 19; decisions 0047, 0055 and 0157.
 """
 
 from collections import Counter
@@ -23,6 +23,7 @@ from anel.simulation.scripted import Setup
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm, transaction_counters
 from anel.simulation.workloads.redis_logs import LogClients, open_scripts
+from anel.simulation.workloads.redis_pipelines import PipelineClients
 from anel.storage.summary import after
 
 _ALL = 1 << 30
@@ -39,7 +40,7 @@ class RedisStorm(ServiceStorm):
         super().__init__(script, **setup)
         self._counters = transaction_counters(self.ring)
         self.ring.preparations.append(open_scripts)
-        self.logs = LogClients(self.ring, script.options.keys)
+        self.logs: LogClients = PipelineClients(self.ring, script.options.keys)
 
     def _begin(self) -> None:
         super()._begin()

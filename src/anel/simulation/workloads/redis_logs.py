@@ -103,11 +103,11 @@ def parse(source: BytesIO) -> Any:
     return ConnectionError(line) if kind == "-" else rest
 
 
-def _read(log: str) -> tuple[object, ...]:
+def read_of(log: str) -> tuple[object, ...]:
     return ("GET", log) if log.startswith("string") else ("LRANGE", log, 0, -1)
 
 
-def _append(log: str, number: object) -> tuple[object, ...]:
+def append_to(log: str, number: object) -> tuple[object, ...]:
     return ("APPEND", log, f"{number} ") if log.startswith("string") else ("RPUSH", log, number)
 
 
@@ -170,9 +170,9 @@ class LogClients(RedisClients):
     async def visit(self, random: Random) -> None:
         """Send a few requests on one connection."""
         connection = await self.connect(random)
-        kinds = (self._single, self._pipeline, self._mget, self._watch, self._script)
+        kinds = (self._single, self._multi, self._mget, self._watch, self._script)
         for _ in range(random.randint(1, 2)):
-            kind = random.choice((*kinds, self._pipeline, self._move, self._expire))
+            kind = random.choice((*kinds, self._multi, self._move, self._expire))
             await kind(connection, random)
             if self.requests[-1].result is Result.UNKNOWN:
                 return
@@ -194,15 +194,17 @@ class LogClients(RedisClients):
         request = self._begin(
             connection, f"{'append to' if appends else 'read'} {log}", [log] * appends
         )
-        reply = await connection.send(_append(log, request.number) if appends else _read(log))
+        reply = await connection.send(
+            append_to(log, request.number) if appends else read_of(log)
+        )
         if self._end(request, reply) and not appends:
             self._saw(request, [log], [reply])
 
-    async def _pipeline(self, connection: Connection, random: Random) -> None:
+    async def _multi(self, connection: Connection, random: Random) -> None:
         reads = random.sample(self._logs, random.choice((0, 1, 2, 3)))
         appends = random.sample(self._logs, random.choice((0, 2, 2, 3) if reads else (2, 3)))
         request = self._begin(connection, f"MULTI read {reads}, append to {appends}", appends)
-        commands = [*map(_read, reads), *(_append(log, request.number) for log in appends)]
+        commands = [*map(read_of, reads), *(append_to(log, request.number) for log in appends)]
         if random.random() < 0.3:  # Forces evaluation of all commands at the coordinator.
             commands.append(("SINTER", "no", "members"))
         reply = await connection.send(("MULTI",), *commands, ("EXEC",))
@@ -226,13 +228,13 @@ class LogClients(RedisClients):
         if not self._end(watch, await connection.send(("WATCH", watched))):
             return
         read = self._begin(connection, f"read {watched}", ())
-        if not self._end(read, seen := await connection.send(_read(watched))):
+        if not self._end(read, seen := await connection.send(read_of(watched))):
             await connection.send(("UNWATCH",))
             return
         await self.sleep(random.random() * 30)
         request = self._begin(connection, f"append to {log} if {watched} is unchanged", [log])
         self._saw(request, [watched], [seen])
-        reply = await connection.send(("MULTI",), _append(log, request.number), ("EXEC",))
+        reply = await connection.send(("MULTI",), append_to(log, request.number), ("EXEC",))
         if self._end(request, reply) and reply is None:
             request.result = Result.CANCELLED
 
@@ -274,7 +276,7 @@ class LogClients(RedisClients):
     async def audit(self) -> list[str]:
         """Read all logs after the calm, and return the violations."""
         connection = await self.connect(Random(0))
-        reads = [*map(_read, [*self._logs, _SUPPLY, _SHORT_LIVED]), ("LLEN", _SHORT_LIVED)]
+        reads = [*map(read_of, [*self._logs, _SUPPLY, _SHORT_LIVED]), ("LLEN", _SHORT_LIVED)]
         reply = await connection.send(("MULTI",), *reads, ("EXEC",))
         if not isinstance(reply, list):
             return [f"the last read got {reply}"]
@@ -357,11 +359,11 @@ class _Interpreter:
 
         def dawdle() -> None:
             first, log, number, ms = (each.decode() for each in script.keys + script.arguments)
-            seen = ask(_read(first))
+            seen = ask(read_of(first))
 
             def finish() -> None:
-                reply = array([seen, ask(_read(log))])
-                ask(_append(log, number))
+                reply = array([seen, ask(read_of(log))])
+                ask(append_to(log, number))
                 pause(partial(done, reply))
 
             self._env.set_timer(int(ms), finish)
@@ -390,10 +392,10 @@ class _Interpreter:
                 reply = ask(("PERSIST", first))
             else:
                 number, *logs = (each.decode() for each in script.arguments)
-                seen = ask(_read(first))
+                seen = ask(read_of(first))
                 log = logs[(int(number) + len(seen)) % len(logs)]
-                reply = array([bulk(log.encode()), seen, ask(_read(log))])
-                ask(_append(log, number))
+                reply = array([bulk(log.encode()), seen, ask(read_of(log))])
+                ask(append_to(log, number))
             pause(partial(done, reply))
 
         pause(dawdle if script.text == DAWDLE.encode() else begin)
@@ -402,13 +404,13 @@ class _Interpreter:
 def _extend(
     ask: Callable[[Sequence[object]], bytes], other: str, log: str, number: str, style: str
 ) -> bytes | AnelError:
-    seen = [ask(_read(other)), ask(_read(log))]
+    seen = [ask(read_of(other)), ask(read_of(log))]
     if style == "renew":
         ask(("PEXPIRE", log, _LIFE_MS))
         return array(seen)
     if style == "rewrite" and not seen[1].startswith(b"-"):
         ask(("DEL", log))
         for entry in _entries(parse(BytesIO(seen[1]))):
-            ask(_append(log, entry))
-    ask(_append(log, number))
+            ask(append_to(log, entry))
+    ask(append_to(log, number))
     return InvalidRequest("the script took longer than 1 s") if style == "hang" else array(seen)

@@ -44,26 +44,28 @@ def test_answers_to_one_chunk_leave_together(client: FakeConnection) -> None:
 
 
 def test_replies_keep_the_order_of_the_commands(slow: FakeConnection) -> None:
-    assert slow.send(b"SET a 1", b"SET b 2", b"ECHO x") == b""
+    assert slow.send(b"ANEL.ORDER OFF", b"SET a 1", b"SET b 2", b"ECHO x") == b"+OK\r\n"
     slow.node.answer(1)
     assert slow.take() == b""
     slow.node.answer(0)
     assert slow.take() == b"+OK\r\n+OK\r\n$1\r\nx\r\n"
 
 
-def test_commands_on_different_keys_are_under_way_at_once(slow: FakeConnection) -> None:
+def test_a_command_waits_for_all_before_it(slow: FakeConnection) -> None:
     slow.send(b"SET a 1", b"SET b 2", b"GET c")
-    assert len(slow.node.under_way) == 3
+    for reply in (b"+OK\r\n", b"+OK\r\n", b"$-1\r\n"):
+        assert len(slow.node.under_way) == 1
+        slow.node.answer()
+        assert slow.take() == reply
 
 
-def test_a_command_waits_for_those_before_it_on_its_key(slow: FakeConnection) -> None:
-    slow.send(b"SET a 1", b"GET a", b"SET b 2", b"MGET a b")
-    assert len(slow.node.under_way) == 2
-    slow.node.answer()
-    assert slow.take() == b"+OK\r\n"
-    assert len(slow.node.under_way) == 2
+def test_commands_that_arrive_one_by_one_behind_a_running_one_go_together(slow):
+    for _ in range(RESP_IN_FLIGHT_MAX + 1):
+        assert not is_paused(slow)
+        slow.send(b"SET a 1")
+    assert is_paused(slow)
     slow.node.settle()
-    assert slow.take() == b"$1\r\n1\r\n+OK\r\n*2\r\n$1\r\n1\r\n$1\r\n2\r\n"
+    assert len(slow.node.programs.programs) == 2
 
 
 @pytest.mark.parametrize("words", [0, 1])
@@ -86,11 +88,6 @@ def test_the_keys_of_mget_and_mset_count_too(slow: FakeConnection) -> None:
     assert slow.take() == b"+OK\r\n*2\r\n$-1\r\n$1\r\n2\r\n"
 
 
-def test_a_value_of_mset_is_no_key(slow: FakeConnection) -> None:
-    slow.send(b"MSET a b", b"GET b")
-    assert len(slow.node.under_way) == 2
-
-
 @pytest.mark.parametrize("barrier", [b"KEYS *", b"SCAN 0", b"DBSIZE", b"FLUSHALL", b"HELLO 3"])
 def test_a_barrier_waits_for_all_before_it_and_holds_back_all_after(
     slow: FakeConnection, barrier: bytes
@@ -105,11 +102,12 @@ def test_a_barrier_waits_for_all_before_it_and_holds_back_all_after(
 
 
 def test_no_more_are_under_way_than_the_bound(slow: FakeConnection) -> None:
-    slow.send(*(b"SET k%d v" % each for each in range(RESP_IN_FLIGHT_MAX + 10)))
+    slow.send(b"ANEL.ORDER OFF")
+    slow.send(*(b"SET k%d v" % each for each in range(2 * RESP_IN_FLIGHT_MAX)))
     assert len(slow.node.under_way) == RESP_IN_FLIGHT_MAX
     assert is_paused(slow)
     slow.node.settle()
-    assert slow.take() == b"+OK\r\n" * (RESP_IN_FLIGHT_MAX + 10)
+    assert slow.take() == b"+OK\r\n" * 2 * RESP_IN_FLIGHT_MAX
 
 
 def flood(first):
@@ -117,19 +115,19 @@ def flood(first):
     count = ADMISSION_WINDOW_MIN // RESP_IN_FLIGHT_MAX + 10
     connections = [FakeConnection(first.node, first.door) for _ in range(count)]
     for number, connection in enumerate(connections):
-        connection.send(*(b"SET k%d-%d v" % (number, each) for each in range(100)))
+        connection.send(*(b"SET k%d-%d v" % (number, each) for each in range(130)))
     return connections
 
 
 def test_a_flood_waits_unread_while_a_quiet_client_is_served(slow):
     connections = flood(slow)
-    assert len(slow.node.under_way) == ADMISSION_WINDOW_MIN
+    assert slow.door.admission.load == ADMISSION_WINDOW_MIN
     assert all(is_paused(each) and not each.session.is_idle for each in connections)
     assert slow.send(b"PING") == b"+PONG\r\n"
     slow.send(b"SET quiet 1")
-    assert len(slow.node.under_way) == ADMISSION_WINDOW_MIN + 1
+    assert slow.door.admission.load == ADMISSION_WINDOW_MIN + 1
     slow.node.settle()
-    assert {each.take() for each in connections} == {b"+OK\r\n" * 100}
+    assert {each.take() for each in connections} == {b"+OK\r\n" * 130}
     assert slow.door.admission.load == 0
 
 
@@ -309,6 +307,43 @@ def test_nothing_is_said_to_a_connection_that_is_gone(slow: FakeConnection) -> N
     slow.node.settle()
     assert slow.take() == b""
     assert slow.door.clients == {}
+
+
+def stored_after_a_reset(slow, meanwhile):
+    """Return how many of a pipeline's hundred writes are done, although its connection is reset."""
+    keys = [b"k%d" % number for number in range(100)]
+    slow.send(*(b"SET %b 1" % key for key in keys), b"RPUSH q x", b"BLPOP q 0")
+    meanwhile(slow.session.closed)
+    slow.node.settle()
+    assert (slow.take(), slow.door.clients, slow.door.draining_bytes) == (b"", {}, 0)
+    assert slow.door.admission.load == 0
+    slow.node.is_slow = False
+    return FakeConnection(slow.node, slow.door).send([b"EXISTS", *keys], b"LLEN q")
+
+
+def test_a_client_that_sends_and_closes_has_its_commands_run_up_to_a_blocking_one(slow):
+    assert stored_after_a_reset(slow, lambda close: close()) == b":100\r\n:1\r\n"
+
+
+def test_a_client_that_waits_and_gives_up_has_the_rest_of_its_pipeline_dropped(slow):
+    def give_up(close):
+        slow.node.pass_ms(ADMISSION_OVERDUE_MS)
+        close()
+
+    assert stored_after_a_reset(slow, give_up) == b":1\r\n:0\r\n"
+
+
+def test_the_commands_of_a_closed_connection_do_not_run_much_later(slow):
+    def stall(close):
+        close()
+        slow.node.ring_timers(5_000)
+
+    assert stored_after_a_reset(slow, stall) == b":1\r\n:0\r\n"
+
+
+def test_closed_connections_keep_only_so_many_bytes(slow, monkeypatch):
+    monkeypatch.setattr("anel.doors.resp.session._DRAINING_BYTES_MAX", 5_000)
+    assert stored_after_a_reset(slow, lambda close: close()) == b":1\r\n:0\r\n"
 
 
 def test_a_walk_ends_with_its_connection(client: FakeConnection) -> None:

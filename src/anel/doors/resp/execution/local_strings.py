@@ -1,20 +1,26 @@
-"""Reads and writes strings without a program, if this node has their only copy.
+"""Reads and writes strings without a program, on this node's own rows.
 
 These functions match the programs for GET and SET (`programs.types.strings`), but work directly
 on the row's bytes.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TypeVar
+from typing import TypeAlias, TypeVar
 
+from anel.coordinator.fault import guarded
 from anel.doors.resp.client import Client
 from anel.doors.resp.layout import KeyType, head_of, plain_value, string_row
 from anel.doors.resp.protocol.failure import WRONG_TYPE, failure
-from anel.errors import CorruptData, OutcomeUnknown
+from anel.doors.resp.protocol.reply import OK, bulk
+from anel.errors import AnelError, CorruptData, OutcomeUnknown
+from anel.limits import RESP_OUTPUT_BYTES_PER_SLICE
 from anel.programs.port import Overwritten
 
 T = TypeVar("T")
+Replies: TypeAlias = Callable[[Sequence[bytes] | AnelError | None], None]
+
+_PLAIN_LENGTHS = {b"get": 2, b"set": 3}
 
 
 def read_string(
@@ -69,3 +75,65 @@ def write_string(client: Client, key: bytes, value: bytes, done: Overwritten) ->
     prefix, suffix = client.database.place(table.id, key)
     single_copy = client.backend.programs.single_copy
     return single_copy.overwrite(table, prefix, suffix, partial(string_row, value), written)
+
+
+def run_strings(client: Client, commands: Sequence[list[bytes]], done: Replies) -> None:
+    """Run plain GETs and SETs at one moment.
+
+    `done` gets the replies of all or of the first commands, or None if they need a program.
+    """
+    table, single_copy = client.table, client.backend.programs.single_copy
+
+    def on_rows(rows: list[bytes] | None, now_ms: int) -> None:
+        done(rows and [string_in(raw, client, lambda: now_ms) for raw in rows])
+
+    if single_copy.serves(table):
+        is_plain = all(_PLAIN_LENGTHS.get(words[0]) == len(words) for words in commands)
+        if is_plain and _run_on_single_copies(client, commands, done):
+            return
+    elif all(words[0] == b"get" for words in commands):
+        places = [client.database.place(table.id, key) for _, key in commands]
+        if single_copy.read_replicas(places, guarded(on_rows, done)):
+            return
+    done(None)
+
+
+def _run_on_single_copies(
+    client: Client, commands: Sequence[list[bytes]], done: Replies
+) -> bool:
+    """Read now, and write all values in one batch. Return False if nothing was done."""
+    table, events = client.table, client.door.events
+    if events.are_wanted:
+        return False
+    single_copy, place = client.backend.programs.single_copy, client.database.place
+    values: dict[bytes, bytes] = {}
+    replies, size_bytes = [], 0
+    for words in commands:
+        if len(words) == 3:
+            values[words[1]] = words[2]
+            replies.append(OK)
+            continue
+        if (key := words[1]) in values:
+            replies.append(bulk(values[key]))
+        elif (raw := single_copy.read(table, *place(table.id, key))) is not None:
+            replies.append(string_in(raw, client, client.backend.now_ms))
+        else:
+            return False
+        if (size_bytes := size_bytes + len(replies[-1])) > RESP_OUTPUT_BYTES_PER_SLICE:
+            break
+    if not values:
+        done(replies)
+        return True
+
+    def written(is_written: bool | OutcomeUnknown) -> None:
+        if is_written is not True:
+            done(is_written or None)
+            return
+        for key in values if events.are_wanted else ():  # A client has subscribed meanwhile.
+            events.changed(client.database.number, b"set", key, by=client)
+        done(replies)
+
+    rows = [
+        (*place(table.id, key), partial(string_row, value)) for key, value in values.items()
+    ]
+    return single_copy.overwrite_all(table, rows, written)

@@ -15,6 +15,7 @@ from anel.doors.resp.declarations.command import Run
 from anel.doors.resp.execution.batching import start_batched
 from anel.doors.resp.execution.running import check_plan, run_planned
 from anel.doors.resp.execution.write_effects import NOTHING
+from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.plan import ACROSS_TAGS, MakePlan, Part, Plan, Spread, plan_of
 from anel.doors.resp.programs.key_view import RefusalError
 from anel.doors.resp.programs.types.lists import LEFT, RIGHT, pop_options
@@ -173,6 +174,15 @@ class LeasedPop(Blocked):
         super()._take(at, done, answer)
 
 
+def _in_one_step(client: Client, plan: Plan) -> Plan:
+    """Let a pop look at all its keys at one moment, if that needs no locks."""
+    if len(plan.parts) == 1 or not client.door.has_transactions:
+        return plan
+    prefixes = (prefix_of_tag(client.table.id, part.tag) for part in plan.parts)
+    is_one_group = client.backend.transactions.share_a_group(client.table.id, prefixes)
+    return plan.as_whole() if is_one_group else plan
+
+
 def _plan_exists(words: list[bytes], database: Database) -> Plan:
     plan = plan_of(words, words[1:], writes=False, spread=Spread.PIECEMEAL, database=database)
     return plan.fresh()
@@ -193,7 +203,7 @@ def blocking(at: int, make_plan: MakePlan) -> Run:
         if leases and is_leased and (client.database.tag or client.door.has_transactions):
             operation = LeasedPop(client, words, plan, timeout_ms, leases)
         else:
-            operation = Blocked(client, words, plan, timeout_ms)
+            operation = Blocked(client, words, _in_one_step(client, plan), timeout_ms)
         operation.begin()
         return operation.reply or operation
 

@@ -67,13 +67,17 @@ async def _run_with_answers(
         if questions == [TEXT_QUESTION]:
             texts = {}
         else:
-            asks = [partial(_answer, client, question) for question in questions]
-            replies = await gather(client.backend, asks, at_most=FANOUT_MAX)
-            answers.update(zip(questions, replies, strict=True))
+            answers |= await answer_all(client, questions)
         result = await call(partial(submit, _with_scripts(decoded, answers=answers, **texts)))
         if not result.startswith(QUESTIONS):
             return result
     raise InvalidRequest("the script sends different server commands each time it runs")
+
+
+async def answer_all(client: Client, questions: list[Question]) -> dict[Question, bytes]:
+    asks = [partial(_answer, client, question) for question in questions]
+    replies = await gather(client.backend, asks, at_most=FANOUT_MAX)
+    return dict(zip(questions, replies, strict=True))
 
 
 async def _answer(client: Client, question: Question) -> bytes:

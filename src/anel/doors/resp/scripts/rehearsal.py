@@ -32,6 +32,7 @@ from anel.doors.resp.programs.payload import (
     framed,
     read,
 )
+from anel.doors.resp.programs.stretches import is_stretch
 from anel.doors.resp.scripts.runs import (
     TEXT_QUESTION,
     QuestionsError,
@@ -158,7 +159,7 @@ def _execute(
     run: RunScript, payload: bytes, rows: Mapping[bytes, bytes], moment: Moment, due_ms: int
 ) -> Outcome:
     decoded = read(payload, rows)
-    if moment.is_full and decoded.kind is Kind.BATCH:
+    if moment.is_full and decoded.kind is Kind.BATCH and not is_stretch(decoded):
         return Outcome(framed(()))  # Its scripts come again singly, and so are judged singly.
     reads = None
     if (

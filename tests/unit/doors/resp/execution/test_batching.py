@@ -20,6 +20,14 @@ def answered(client: FakeConnection, *commands: bytes | list[bytes]) -> bytes:
     return early + client.take()
 
 
+def sent_by_many(slow: FakeConnection, command: bytes, count: int):
+    """Send a command on each of some connections; return a function that takes their replies."""
+    clients = crowd(slow, count)
+    for client in clients:
+        client.send(command)
+    return lambda: b"".join(client.take() for client in clients)
+
+
 def test_what_comes_meanwhile_is_one_program(slow: FakeConnection) -> None:
     clients = crowd(slow, 10)
     for client in clients:
@@ -45,16 +53,6 @@ def test_a_command_that_fails_leaves_its_neighbours_alone(slow: FakeConnection) 
     ]  # fmt: skip
 
 
-def test_a_read_waits_for_the_line_though_the_command_before_it_was_refused(
-    slow: FakeConnection,
-) -> None:
-    slow.send(b"GET n", b"INCR n", b"INCR n too-many", b"GET n")
-    slow.node.answer()
-    assert len(slow.node.under_way) == 1
-    slow.node.settle()
-    assert slow.take().endswith(b"command\r\n$1\r\n1\r\n")
-
-
 def test_each_client_is_answered_in_its_own_protocol(slow: FakeConnection) -> None:
     old, new = crowd(slow, 2)
     answered(new, b"HELLO 3")
@@ -76,12 +74,12 @@ def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(key_batcher, "KEY_BATCH_REQUESTS_MAX", 2)
-    slow.send(*[b"INCR n"] * 5)
+    take = sent_by_many(slow, b"INCR n", 5)
     slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
     slow.node.answer()
     slow.node.failure = None
     slow.node.settle()
-    replies = [reply[:7] for reply in slow.take().split(b"\r\n")]
+    replies = [reply[:7] for reply in take().split(b"\r\n")]
     assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
 
 
@@ -90,12 +88,12 @@ def test_without_a_leader_nobody_waits_for_more_than_two_programs(
     bound: str, slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(key_batcher, bound, 2)
-    slow.send(*[b"INCR n"] * 20)
+    take = sent_by_many(slow, b"INCR n", 20)
     slow.node.failure = Overloaded("the key's Raft group has no leader: nothing was done")
     slow.node.answer()
     slow.node.posted.pop()()
     slow.node.answer()
-    assert slow.take().count(b"-ERR X3") == 20
+    assert take().count(b"-ERR X3") == 20
     assert not slow.door.batcher.queues
 
 
@@ -105,7 +103,9 @@ def test_pops_of_large_elements_do_not_make_one_huge_answer(
     answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
     monkeypatch.setattr(key_batcher, "KEY_BATCH_BYTES_MAX", 250)
     slow.node.programs.programs.clear()
-    assert answered(slow, *[b"LPOP q"] * 21).count(bytes(100)) == 21
+    take = sent_by_many(slow, b"LPOP q", 21)
+    slow.node.settle()
+    assert take().count(bytes(100)) == 21
     assert len(slow.node.programs.programs) == 11
 
 

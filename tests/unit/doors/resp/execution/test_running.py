@@ -55,7 +55,7 @@ def test_a_connection_that_reads_at_one_asks_for_rows() -> None:
 def test_a_door_whose_setting_is_one_reads_rows_and_writes_programs() -> None:
     node = FakeNode()
     client = FakeConnection(node, open_door(node, consistency=ConsistencyLevel.ONE))
-    assert client.send(b"SET a 1", b"GET a") == b"+OK\r\n$1\r\n1\r\n"
+    assert client.send(b"SET a 1") + client.send(b"GET a") == b"+OK\r\n$1\r\n1\r\n"
     assert node.levels == [("read", ConsistencyLevel.ONE)]
 
 
@@ -95,6 +95,7 @@ def test_a_reply_past_the_bound_is_refused(
 
 def test_commands_on_one_key_run_in_their_order(client: FakeConnection) -> None:
     client.node.is_slow = True
+    client.send(b"ANEL.ORDER OFF")
     client.send(b"SET a 1", b"INCR a", b"SET b 5", b"GET a", b"INCR b")
     assert len(client.node.under_way) == 2
     client.node.answer(1)

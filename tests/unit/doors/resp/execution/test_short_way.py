@@ -26,7 +26,7 @@ def test_neither_do_mset_and_mget_on_many_tags(alone: FakeConnection) -> None:
 
 
 def test_what_is_unusual_runs_as_a_program(alone: FakeConnection) -> None:
-    assert alone.send(b"SET a 1 PX 1000", b"INCR a") == b"+OK\r\n:2\r\n"
+    assert alone.send(b"SET a 1 PX 1000") + alone.send(b"INCR a") == b"+OK\r\n:2\r\n"
     assert len(alone.node.programs.programs) == 2
 
 

@@ -1,0 +1,134 @@
+"""Other clients see pipelines, the messages of MULTI and blocking pops in Redis's order."""
+
+import re
+
+import pytest
+
+from anel.doors.resp import transaction
+from anel.doors.resp.client import Client
+from anel.doors.resp.execution import stretches, waiting
+from anel.errors import OutcomeUnknown
+from anel.programs.program import Language
+from anel.simulation.checkers.appends import Request, check_appends
+from anel.simulation.checkers.bank import Result
+from anel.simulation.storms.conditional_storm import any_scripted
+from tests.kit.redis_doors import Doors
+from tools.soak_courses import COURSES
+
+ONE_GROUP = {"group_layout": "per-set", "bundles": True}
+
+
+def pieces_run_concurrently(patch):
+    patch.setattr(Client, "keeps_order_between_groups", False)
+
+
+def an_unknown_outcome_is_repeated(patch):
+    real = stretches._Series._on_replies
+
+    def on_replies(self, replies):
+        real(self, () if isinstance(replies, OutcomeUnknown) else replies)
+
+    patch.setattr(stretches._Series, "_on_replies", on_replies)
+
+
+def test_storms_catch_pieces_that_run_concurrently(monkeypatch):
+    pieces_run_concurrently(monkeypatch)
+    storms = (any_scripted(COURSES["redis"].options(seed).script()) for seed in range(60))
+    assert any(storm.run().complaints for storm in storms)
+
+
+@pytest.mark.parametrize("is_planted", [False, True])
+def test_a_piece_whose_answer_is_lost_runs_once(monkeypatch, is_planted):
+    if is_planted:
+        an_unknown_outcome_is_repeated(monkeypatch)
+    ring = Doors()
+    gate = ring.hold(1, Language.RESP)
+    sent = ring.pipe(1, "INCR a", "INCR a")
+    table, request = gate.held.pop()
+    gate.open()
+    unknown = OutcomeUnknown(request.level, 2, 0)
+    gate.send(table, request._replace(done=lambda _: request.done(unknown)))
+    sent.reply()
+    assert ring.ask(0, "GET a") == ("4" if is_planted else "2")
+
+
+@pytest.mark.parametrize("is_pending", [False, True])
+def test_the_checker_demands_a_prefix_unless_the_missing_command_got_an_error(is_pending):
+    first = Request(0, "", 0, 0, ["a"], is_pending=is_pending)
+    second = Request(1, "", 0, 0, ["b"], follows=0, is_pending=True)
+    assert bool(check_appends([first, second], {"a": [], "b": [1]})) == is_pending
+
+
+@pytest.mark.parametrize("follows", [None, 0])
+def test_the_checker_sees_an_overtaken_command_only_by_its_connection(follows):
+    history = [
+        Request(0, "", 0, 0, ["a"], result=Result.DONE),
+        Request(1, "", 0, 0, ["b"], result=Result.DONE, follows=follows),
+        Request(2, "", 0, 0, seen={"a": [], "b": [1]}, result=Result.DONE),
+    ]
+    assert bool(check_appends(history, {"a": [0], "b": [1]})) == (follows == 0)
+
+
+def heard_and_stored(ring, *others):
+    listener = ring.connect(2)
+    ring.call(listener, b"SUBSCRIBE news")
+    for turn in range(5):
+        crowd = [
+            ring.pipe(n % 3, "MULTI", f"PUBLISH news m{n}", f"RPUSH log m{n}", *others, "EXEC")
+            for n in range(6 * turn, 6 * turn + 6)
+        ]
+        assert [each.reply()[0] for each in crowd] == ["1"] * 6
+    return re.findall(r"m\d+", listener.take().decode()), ring.ask(0, "LRANGE log 0 -1")
+
+
+@pytest.mark.parametrize(
+    ("options", "others"),
+    [
+        ({}, []),
+        ({"copies": 1}, []),
+        ({"ring": ONE_GROUP}, ["INCR other"]),
+        ({}, ["INCR other"]),
+    ],
+    ids=["one tag", "one copy", "one group", "locks"],
+)
+def test_the_messages_of_transactions_come_in_the_order_of_their_commits(options, others):
+    heard, stored = heard_and_stored(Doors(**options), *others)
+    assert heard == stored
+
+
+def test_messages_that_the_clients_nodes_send_come_in_another_order(monkeypatch):
+    monkeypatch.setattr(transaction, "_MESSAGE_BYTES_MAX", 0)
+    heard, stored = heard_and_stored(Doors())
+    assert heard != stored
+    assert sorted(heard) == sorted(stored)
+
+
+def test_a_transaction_that_runs_tag_by_tag_publishes_once():
+    heard, stored = heard_and_stored(Doors(atomic_pipelines=False), "INCR other")
+    assert sorted(heard) == sorted(stored)
+
+
+def test_a_transaction_publishes_even_if_it_changes_nothing_but_not_if_it_is_aborted():
+    ring = Doors()
+    listener, client = ring.connect(2), ring.connect(1)
+    ring.call(listener, b"SUBSCRIBE news")
+    commands = "MULTI", "DEL none", "PUBLISH news x", "SPUBLISH news y", "EXEC"
+    assert ring.ask(client, "WATCH none", "SET none 1", "DEL none", *commands) is None
+    assert listener.take() == b""
+    assert ring.ask(client, *commands) == ["0", "1", "0"]
+    assert listener.take().count(b"message") == 1
+
+
+@pytest.mark.parametrize("is_planted", [False, True])
+@pytest.mark.parametrize(
+    ("pop", "push"), [("BLPOP", "RPUSH {} x"), ("BZPOPMIN", "ZADD {} 1 x")]
+)
+def test_a_blocking_pop_serves_its_first_filled_key(monkeypatch, pop, push, is_planted):
+    if is_planted:
+        monkeypatch.setattr(waiting, "_in_one_step", lambda _, plan: plan)
+    ring = Doors(ring=ONE_GROUP)
+    gate = ring.hold(1, Language.RESP, "low")
+    worker = ring.begin(1, f"{pop} high low 0")
+    ring.ask(0, push.format("high"), push.format("low"))
+    gate.open()
+    assert worker.reply()[0] == ("low" if is_planted else "high")
