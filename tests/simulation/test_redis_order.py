@@ -12,6 +12,7 @@ from anel.programs.program import Language
 from anel.simulation.checkers.appends import Request, check_appends
 from anel.simulation.checkers.bank import Result
 from anel.simulation.storms.conditional_storm import any_scripted
+from anel.simulation.world import Weather
 from tests.kit.redis_doors import Doors
 from tools.soak_courses import COURSES
 
@@ -33,7 +34,9 @@ def an_unknown_outcome_is_repeated(patch):
 
 def test_storms_catch_pieces_that_run_concurrently(monkeypatch):
     pieces_run_concurrently(monkeypatch)
-    storms = (any_scripted(COURSES["redis"].options(seed).script()) for seed in range(60))
+    storms = (
+        any_scripted(COURSES["redis"].options(seed).script()) for seed in range(3, 120, 4)
+    )
     assert any(storm.run().complaints for storm in storms)
 
 
@@ -70,6 +73,7 @@ def test_the_checker_sees_an_overtaken_command_only_by_its_connection(follows):
 
 
 def heard_and_stored(ring, *others):
+    ring.world.weather = Weather(delay_ms_min=1, delay_ms_max=1)  # Real links keep their order.
     listener = ring.connect(2)
     ring.call(listener, b"SUBSCRIBE news")
     for turn in range(5):

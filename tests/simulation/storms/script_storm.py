@@ -75,6 +75,7 @@ class ScriptStorm(RedisStorm):
     """A run with `ScriptClients`, whose seed chooses where the keys are."""
 
     layouts = LAYOUTS
+    varies_groups = False
     clients_type: type[ScriptClients] = ScriptClients
 
     def __init__(self, script: Script) -> None:

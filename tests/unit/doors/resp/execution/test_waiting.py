@@ -191,7 +191,7 @@ def test_who_is_told_of_one_key_and_served_from_another_passes_the_news_on() -> 
     first.send(b"BLPOP other a 0")
     second.send(b"BLPOP a k 0")
     third.send(b"BLPOP k 0")
-    writer.send(b"RPUSH k y", b"RPUSH a x")
+    writer.send(b"MULTI", b"RPUSH k y", b"RPUSH a x", b"EXEC")
     assert second.take().endswith(b"x\r\n")
     assert third.take() == POPPED % b"y"
 
