@@ -34,6 +34,7 @@ class Kind:
     resp_consistency: str
     has_bundles: bool
     thresholds: Mapping[str, int]
+    has_ordered_pipelines: bool = True
 
     @property
     def has_groups(self) -> bool:
@@ -54,7 +55,7 @@ class Kind:
         return {
             "ANEL_RESP_CONSISTENCY": self.resp_consistency,
             "ANEL_BUNDLES": str(self.has_bundles).lower(),
-        }
+        } | ({} if self.has_ordered_pipelines else {"ANEL_RESP_ORDERED_PIPELINES": "false"})
 
     def __str__(self) -> str:
         variables = " ".join(f"{name}={value}" for name, value in self.variables.items())
@@ -78,6 +79,7 @@ def draw(seed: int) -> Kind:
         resp_consistency=chance.choice(levels),
         has_bundles=chance.random() < 0.75,
         thresholds=thresholds.draw(seed),
+        has_ordered_pipelines=chance.random() < 0.5,
     )
 
 

@@ -74,13 +74,14 @@ def test_the_checker_sees_an_overtaken_command_only_by_its_connection(follows):
 
 def heard_and_stored(ring, *others):
     ring.world.weather = Weather(delay_ms_min=1, delay_ms_max=1)  # Real links keep their order.
-    listener = ring.connect(2)
+    listener = ring.connect(0)
     ring.call(listener, b"SUBSCRIBE news")
     for turn in range(5):
-        crowd = [
-            ring.pipe(n % 3, "MULTI", f"PUBLISH news m{n}", f"RPUSH log m{n}", *others, "EXEC")
-            for n in range(6 * turn, 6 * turn + 6)
-        ]
+        crowd = []
+        for n in range(6 * turn, 6 * turn + 6):
+            commands = f"PUBLISH news m{n}", f"RPUSH log m{n}", *others
+            crowd.append(ring.pipe(n % 3, "MULTI", *commands, "EXEC"))
+            ring.world.run(0.3 * turn)
         assert [each.reply()[0] for each in crowd] == ["1"] * 6
     return re.findall(r"m\d+", listener.take().decode()), ring.ask(0, "LRANGE log 0 -1")
 
@@ -102,7 +103,7 @@ def test_the_messages_of_transactions_come_in_the_order_of_their_commits(options
 
 def test_messages_that_the_clients_nodes_send_come_in_another_order(monkeypatch):
     monkeypatch.setattr(transaction, "_MESSAGE_BYTES_MAX", 0)
-    heard, stored = heard_and_stored(Doors())
+    heard, stored = heard_and_stored(Doors(ring=ONE_GROUP), "INCR other")
     assert heard != stored
     assert sorted(heard) == sorted(stored)
 

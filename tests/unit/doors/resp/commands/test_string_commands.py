@@ -24,7 +24,8 @@ def test_whatever_the_doors_level_writes_and_strong_reads_are_programs(
 ) -> None:
     node = FakeNode()
     client = FakeConnection(node, open_door(node, consistency=level))
-    client.send(b"SET a 1", b"GET a", b"MGET a b", b"MSET a 1")
+    for command in (b"SET a 1", b"GET a", b"MGET a b", b"MSET a 1"):
+        client.send(command)
     assert node.levels == []
     assert len(node.programs.programs) == 5
 
@@ -32,7 +33,8 @@ def test_whatever_the_doors_level_writes_and_strong_reads_are_programs(
 def test_at_any_reads_are_at_one() -> None:
     node = FakeNode()
     client = FakeConnection(node, open_door(node, consistency=ANY))
-    client.send(b"SET a 1", b"GET a", b"KEYS *")
+    for command in (b"SET a 1", b"GET a", b"KEYS *"):
+        client.send(command)
     assert node.levels == [("read", ONE), ("page", ONE)]
 
 
