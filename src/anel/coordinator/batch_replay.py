@@ -89,6 +89,8 @@ class BatchReplay(Job):
             keyspace = self._keyspace_of(mutation)
             if keyspace is None:
                 is_whole = is_whole and self._is_void(mutation)
+            elif self._services.replica.fences.is_fenced(table_of(mutation)):
+                is_whole = False  # The mutation may be void already.
             else:
                 written.append(self._write(keyspace, mutation))
             await slices.breathe()

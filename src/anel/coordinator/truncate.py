@@ -6,23 +6,61 @@
     FENCE to all                 once all ack, pick `at` above all their clocks
       a refusal or broken link   RELEASE to all; Unavailable or NotReady: nothing was done
       a spared partition is used RELEASE to all; NotReady: nothing was done
+    commit in the ring's log     from here on, every node truncates before it serves the table
+      refused                    RELEASE to all; Unavailable or NotReady: nothing was done
+      no answer                  WriteTimeout: the fenced nodes learn the outcome from the log
     TRUNCATE(at) to all          once all ack, done
-      a failure or timeout       WriteTimeout: some nodes may have truncated, so repeat it
+      a failure or timeout       WriteTimeout: a node's clock may not have passed `at` yet
 
-Source: CORRECTNESS 12; decision 0123. The replica's side is `anel.coordinator.fence`.
+A ring of one node needs no log. Nor is it used while a node runs release 0.9, whose fences expire;
+after a WriteTimeout only some nodes may then have truncated.
+
+Source: CORRECTNESS 12; decisions 0123 and 0160. The replica's side is `anel.coordinator.fence`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
-from anel.coordinator.fence import MemberState, MemberStates, Stage, TruncateReply, TruncateStep
+from anel.coordinator.fence import (
+    FENCE_MS,
+    MemberState,
+    MemberStates,
+    Stage,
+    TruncateReply,
+    TruncateStep,
+)
 from anel.coordinator.services import Services
 from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import Table
 from anel.env import NodeId
-from anel.errors import NotReady, RequestFailed, Unavailable, WriteTimeout
+from anel.errors import (
+    AnelError,
+    NotReady,
+    Overloaded,
+    RequestFailed,
+    Unavailable,
+    WriteTimeout,
+)
 from anel.internode.messages import MessageType, Status, body_of, pack_control, request_of
 from anel.limits import WRITE_TIMEOUT_MS
+
+
+class TruncationLog(Protocol):
+    """Decides truncations (`anel.metadata.truncations`)."""
+
+    def commit(
+        self,
+        table: Table,
+        at: int,
+        deadline: int,
+        epoch: int,
+        done: Callable[[AnelError | None], None],
+    ) -> None:
+        """Commit a truncation for which all nodes of `epoch` have stored a fence with `deadline`.
+
+        After `NotReady`, `Overloaded` or `Unavailable` it is certain never to be committed.
+        """
 
 
 class TruncateOperation:
@@ -39,7 +77,9 @@ class TruncateOperation:
         "_deadline",
         "_done",
         "_ended",
+        "_epoch",
         "_fence",
+        "_log",
         "_nodes",
         "_replies",
         "_round",
@@ -51,7 +91,12 @@ class TruncateOperation:
     )
 
     def __init__(
-        self, services: Services, table: Table, done: Written, spared: Sequence[bytes] = ()
+        self,
+        services: Services,
+        table: Table,
+        done: Written,
+        spared: Sequence[bytes],
+        log: TruncationLog | None,
     ) -> None:
         self._services = services
         self._spared = tuple(spared)
@@ -59,6 +104,8 @@ class TruncateOperation:
         self._table = table
         self._done = done
         self._nodes = services.ring.token_map.nodes
+        self._epoch = services.ring.epoch
+        self._log = log if len(self._nodes) > 1 else None
         self._waiting: list[NodeId] = []
         self._stage = Stage.FENCE
         self._clock = 0
@@ -76,19 +123,21 @@ class TruncateOperation:
         if alive < len(self._nodes):
             self._end(self._unavailable(alive))
             return
-        self._round = self._deadline = services.requests.start(self, WRITE_TIMEOUT_MS)
-        self._fence = services.self_id + services.clock.now().to_bytes(8, "big")
+        now = services.clock.now()
+        self._fence = services.self_id + now.to_bytes(8, "big")
+        if self._log is not None:
+            self._deadline = now + FENCE_MS * services.stretch * 1000
         self._send_all()
 
     def _send_all(self) -> None:
         services = self._services
+        self._round = services.requests.start(self, WRITE_TIMEOUT_MS * services.stretch)
         step = self._step()
         message = pack_control(MessageType.TRUNCATE, self._round, step)
         self._waiting = list(self._nodes)
-        for node in self._nodes:
-            if node != services.self_id and not services.env.send(node, message):
-                self._fail(len(self._nodes) - 1)
-                return
+        reached = sum(
+            node == services.self_id or services.env.send(node, message) for node in self._nodes
+        )
         if services.self_id in self._waiting:
             this_round = self._round
 
@@ -97,11 +146,20 @@ class TruncateOperation:
                     self._take(services.self_id, reply)
 
             services.replica.fences.take(step, on_stepped)
+        if reached < len(self._nodes):
+            self._fail(reached)
 
     def _step(self) -> TruncateStep:
-        epoch = self._services.ring.epoch
         spared = self._spared if self._stage is Stage.FENCE else ()
-        return TruncateStep(epoch, self._table.id, self._fence, self._stage, self._at, spared)
+        return TruncateStep(
+            self._epoch,
+            self._table.id,
+            self._fence,
+            self._stage,
+            self._at,
+            spared,
+            self._deadline,
+        )
 
     def on_reply(self, peer: NodeId, message: bytes) -> None:
         """Handle a node's reply to the current stage."""
@@ -138,16 +196,32 @@ class TruncateOperation:
         self._end(NotReady(f"the {what} has not reached every node yet; try again soon"))
 
     def _choose(self) -> None:
-        """Pick a time above the clocks of all fenced nodes, and send TRUNCATE."""
+        """Pick a time above the clocks of all fenced nodes, and commit the truncation."""
         services = self._services
         services.clock.advance_to(self._clock)
         self._at = max(services.clock.now(), self._clock + 1)
         self._stage = Stage.TRUNCATE
-        self._round = services.requests.again(self)
-        self._send_all()
+        services.requests.finish(self._round)
+        if self._log is None:
+            self._send_all()
+        else:
+            self._log.commit(
+                self._table, self._at, self._deadline, self._epoch, self._on_decided
+            )
+
+    def _on_decided(self, outcome: AnelError | None) -> None:
+        if outcome is None:
+            self._send_all()
+        elif isinstance(outcome, NotReady | Overloaded | Unavailable):
+            self._release()
+            self._end(outcome)
+        else:
+            self._end(WriteTimeout(ConsistencyLevel.ALL, len(self._nodes), 0))
 
     def on_link_down(self, peer: NodeId) -> None:
-        if peer in self._waiting:
+        # A node that has acknowledged its fence may come back without its disk, and get old rows
+        # from one that is not fenced yet.
+        if peer in (self._nodes if self._stage is Stage.FENCE else self._waiting):
             self._fail(len(self._nodes) - 1)
 
     def on_deadline(self) -> None:
@@ -164,7 +238,7 @@ class TruncateOperation:
             self._end(WriteTimeout(ConsistencyLevel.ALL, len(self._nodes), acks))
 
     def _release(self) -> None:
-        """Send RELEASE to all nodes. A node that misses it lets its fence expire."""
+        """Send RELEASE to all nodes. A node that misses it stays fenced for FENCE_MS."""
         services = self._services
         self._stage = Stage.RELEASE
         step = self._step()
@@ -180,11 +254,7 @@ class TruncateOperation:
 
     def _end(self, outcome: RequestFailed | None) -> None:
         self._ended = True
-        services = self._services
-        if self._round:
-            services.requests.finish(self._deadline)
-            if self._round != self._deadline:
-                services.requests.finish(self._round)
+        self._services.requests.finish(self._round)
         self._done(outcome)
 
 

@@ -126,6 +126,7 @@ class SchemaBook(SchemaChanges):
         digest: Its hash in hexadecimal, which is equal on nodes with the same schema.
         altered_at, synced_altered_at: `Schema.altered_at`, and how much of that is on disk.
         tracer: Offers the steps of a change while it is answered; the node sets its own.
+        before_storing: Called when a change is in memory, before it is written to the store.
         listeners: Called without arguments after each change.
     """
 
@@ -159,6 +160,7 @@ class SchemaBook(SchemaChanges):
         self.altered_at = self.synced_altered_at = 0
         self._log: SchemaLog
         self._news: LogNews
+        self.before_storing: Callable[[], None] = lambda: None
         self.listeners: list[Callable[[], None]] = []
 
     def connect(self, log: SchemaLog, news: LogNews, place: Place) -> None:
@@ -241,6 +243,10 @@ class SchemaBook(SchemaChanges):
         known = self._tables.get(table)
         if known is not None:
             self._take(self.schema.truncated(known, at))
+
+    def entry_for(self, changed: Schema) -> bytes:
+        """Return the body of the log entry that turns the current schema into `changed`."""
+        return encode(_with_foundations(difference(self.schema, changed), changed))
 
     def change(
         self, what: str, change: Change, done: Done, *, is_restore: bool = False
@@ -498,6 +504,7 @@ class SchemaBook(SchemaChanges):
             return
         dropped = self._index(schema)
         before, self.altered_at = self.altered_at, schema.altered_at()
+        self.before_storing()
         self._store.put_meta(META, self._encoded)
         if self.altered_at != before:
             self._store.when_durable(partial(self._on_synced, self.altered_at), forced=True)

@@ -250,12 +250,13 @@ class HintReplay(Job):
         """Yield the hints that are still needed, and delete the obsolete ones.
 
         Each is checked just before it is yielded, because a truncation may come between two hints.
+        Those of a fenced table stay for later, since it is unknown which of them are obsolete.
         """
         for hint in hints:
             if self._is_void(hint.mutation):
                 self.discarded += 1
                 self._remove(node, hint)
-            else:
+            elif not self._services.is_fenced(table_of(hint.mutation)):
                 yield hint
 
     def _is_void(self, mutation: bytes) -> bool:

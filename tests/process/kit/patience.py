@@ -21,4 +21,5 @@ def patient_rings() -> Iterator[None]:
         patch.setattr(local_ring, "NodeConfig", partial(NodeConfig, limits=limits))
         patch.setattr(truncate, "WRITE_TIMEOUT_MS", TIMEOUT_MS)
         patch.setattr(fence, "FENCE_MS", 2 * TIMEOUT_MS)
+        patch.setattr(truncate, "FENCE_MS", 2 * TIMEOUT_MS)
         yield

@@ -374,7 +374,7 @@ def test_a_repeated_fence_is_one_fence() -> None:
     fences = cluster.nodes[1].replica.fences
     fences.take(step, lambda _: None)
     fences.take(step, lambda _: None)
-    assert len(fences.standing[TABLE.id]) == 1
+    assert len(fences.standing[TABLE.id].deadlines) == 1
 
 
 def test_it_is_bounded_like_every_request() -> None:

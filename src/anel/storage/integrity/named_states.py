@@ -67,6 +67,7 @@ NAMED_STATES = (
     NamedState(b"paxos-excused", Loss.NOTHING),
     NamedState(b"agreement-held", Loss.NOTHING),
     NamedState(b"ring-log/", Loss.NOTHING, is_prefix=True),
+    NamedState(b"fence/", Loss.NOTHING, is_prefix=True),
     NamedState(b"first-disks", Loss.NOTHING),
     NamedState(b"healing-returns", Loss.NOTHING),
     # What a node works out again.

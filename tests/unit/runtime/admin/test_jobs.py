@@ -8,6 +8,8 @@ import pytest
 from anel.backup.node.census import Census
 from anel.backup.node.schedule import Schedule
 from anel.cli.admin import status
+from anel.coordinator.fence import Stage, TruncateStep
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.changes import enabling
 from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
@@ -154,7 +156,16 @@ def in_dropped_streams(ring, patch):
     job._on_schema_change()
 
 
+def in_truncations(ring, patch):
+    node = ring.node(1)
+    node.truncations._pass_deadline = fail
+    deadline = node.clock.now() + 1_000_000
+    step = TruncateStep(node.ring.epoch, REDIS_TABLE_ID, b"id", Stage.FENCE, deadline=deadline)
+    node.replica.fences.take(step, lambda _: None)
+
+
 PLANTED = {
+    "resolve truncations": in_truncations,
     "erase dropped streams": in_dropped_streams,
     "repair lost parts": in_lost_parts,
     "enable streams": in_streams,
