@@ -130,7 +130,7 @@ class Order(msgspec.Struct, frozen=True, array_like=True):
 class Report(msgspec.Struct, array_like=True):
     """A node's answer to an `Order`: the state that its checkpoint has reached.
 
-    `epoch`, `schema` and `is_recovering` describe the node at the moment of the checkpoint.
+    `epoch`, `schema`, `is_recovering` and `is_fenced` describe the node at the moment of the checkpoint.
     """
 
     state: State
@@ -139,6 +139,7 @@ class Report(msgspec.Struct, array_like=True):
     schema: str = ""
     is_recovering: bool = False
     pause_ms: int = 0
+    is_fenced: bool = False
 
 
 @dataclass(slots=True)
@@ -232,6 +233,7 @@ class Participant:
         self._store.hold_syncs()
         lacks_rows = self._store.recovering or self._services.replica.bounds.lacks_serial
         own.report = Report(State.PAUSED, "", self._ring.epoch, self._schema.digest, lacks_rows)
+        own.report.is_fenced = bool(self._services.replica.fences.standing)
         self._expire_in(BACKUP_PAUSE_MS_MAX * self._services.stretch, id_, own)
 
     def _resume(self, own: _Own) -> None:
@@ -344,6 +346,12 @@ class Checkpoints:
                 raise BackupFailed(
                     f"node {short(node)} has another schema or view of the ring than the others; "
                     "try again once `anel status` shows that they agree"
+                )
+            # An absent leader may have truncated, and sent entries that do not fit the old rows.
+            if report.is_fenced and len(nodes) < len(self._everyone()):
+                raise BackupFailed(
+                    f"node {short(node)} does not know yet whether an interrupted truncation "
+                    "took effect; try again in a few seconds"
                 )
         self._check_majorities(taken, stopped)
         if must_be_whole:

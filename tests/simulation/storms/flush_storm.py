@@ -183,6 +183,8 @@ class FlushStorm(ServiceStorm):
         super().__init__(script)
         self.flushing = FlushClients(self.ring)
         self._scopes = [s for step in script.steps for s in FLUSHES.get(step.workload, ())]
+        has_lists = script.agreement == "groups"
+        self._keys = KEYS if has_lists else KEYS | dict.fromkeys("01", ("strings",))
         self._fault, self._messages_left, self._struck = None, 0, 0
         self._transmit, self.world.transmit = self.world.transmit, self._count_message
 
@@ -204,7 +206,7 @@ class FlushStorm(ServiceStorm):
         if (
             step.workload == "FLUSHDB"
         ):  # Database 1 must be empty at first, or nothing is truncated.
-            add = partial(clients.add, random.choice(living), "1", "a")
+            add = partial(clients.add, random.choice(living), "1", self._keys["1"][0])
             self._later(random.random() * 100, partial(clients.start, add))
         kind, victim = random.choice(FAULTS), random.choice((through, random.choice(living)))
         if self.options.replication < 3:
@@ -228,7 +230,9 @@ class FlushStorm(ServiceStorm):
             scope = random.choice(self._scopes)
             act = random.choice((clients.add, clients.read))
             clients.start(
-                partial(act, random.choice(living).index, scope, random.choice(KEYS[scope]))
+                partial(
+                    act, random.choice(living).index, scope, random.choice(self._keys[scope])
+                )
             )
 
     def _is_at_rest(self):
@@ -240,7 +244,7 @@ class FlushStorm(ServiceStorm):
         unread = [
             f"node {machine.index} cannot read {key} in {scope}"
             for machine in self.ring.living()
-            for scope, keys in KEYS.items()
+            for scope, keys in self._keys.items()
             for key in keys
             if not clients.wait(partial(clients.read, machine.index, scope, key))
         ]

@@ -4,7 +4,9 @@ from functools import partial
 
 import pytest
 
+from anel.coordinator.fence import Stage, TruncateStep
 from anel.data.consistency import ConsistencyLevel
+from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.errors import BackupFailed, DiskFailed
 from anel.limits import BACKUP_PAUSE_MS_MAX, CHECKPOINTS_MAX
 from anel.node.checkpoints import ATTEMPTS, CheckpointStep, Instant, Order, State
@@ -100,6 +102,17 @@ def test_one_backup_cannot_end_or_prolong_the_pause_of_another():
     assert "another backup" in ring.pause(0, "2b").error
     ring.obey(0, CheckpointStep.DROP, "2b")
     assert ring.obey(0, CheckpointStep.RESUME).state is State.TAKEN
+
+
+@pytest.mark.parametrize("is_one_absent", [False, True])
+def test_an_undecided_truncation_holds_up_only_a_backup_that_lacks_a_node(is_one_absent):
+    ring = Ring()
+    node = ring.node(1)
+    step = TruncateStep(node.ring.epoch, REDIS_TABLE_ID, b"id", Stage.FENCE, deadline=1 << 62)
+    node.replica.fences.take(step, lambda _: None)
+    if is_one_absent:
+        ring.ring.crash(2)
+    assert ("interrupted truncation" in str(ring.take())) is is_one_absent
 
 
 def test_two_backups_at_once_both_succeed():
