@@ -33,11 +33,13 @@ def is_bug(error: object) -> TypeGuard[Exception]:
     return isinstance(error, Exception) and not isinstance(error, _EXPECTED)
 
 
+def bug_text(error: Exception) -> str:
+    """Describe a bug for the status, without its own message, which may quote data."""
+    return f"internal error ({type(error).__name__}), whose traceback is in the node's log"
+
+
 def failure_text(error: object) -> str:
-    """Describe a failure for the status. A bug's own message is left out, as it may quote data."""
-    if is_bug(error):
-        return f"internal error ({type(error).__name__}); the node's log has the traceback"
-    return str(error)
+    return bug_text(error) if is_bug(error) else str(error)
 
 
 class Timers(Protocol):
@@ -64,7 +66,12 @@ class JobRecord:
         failures_in_a_row: Since the last run that succeeded.
         waiting_for: What keeps it from its work, or "" if nothing does.
         when_failed: Gets each failure; see `Jobs`.
+        survives_bugs: Whether any exception fails only its run. That is for a job that interprets
+            the doors' data, on which all nodes would fail alike, and that changes data only as a
+            client does (decision 0166).
     """
+
+    survives_bugs = False
 
     def __init__(self, name: str, now_ns: Callable[[], int]) -> None:
         self.name = name
@@ -104,21 +111,23 @@ class JobRecord:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Count a block as one run, which fails if it raises an expected error or calls `fail`."""
+        """Count a block as one run, which fails if it raises or calls `fail`."""
         end_run = self.begin_run()
         try:
             yield
-        except _EXPECTED as error:
-            self.fail(error)
+        except Exception as error:
+            if self.survives_bugs or not is_bug(error):
+                self.fail(error)
             raise
         finally:
             end_run()
 
     def fail(self, error: object, *, is_logged: bool = True) -> None:
         """Note that the present run has failed. The log gets a lasting error only once."""
-        if is_logged and (not self.failures_in_a_row or str(error) != self.last_error):
-            _log.warning("could not %s: %s", self.name, error)
-        self.last_error, self.failed_ns = str(error), self._now_ns()
+        text = failure_text(error)
+        if is_logged and (not self.failures_in_a_row or text != self.last_error):
+            _log.warning("could not %s: %s", self.name, text)
+        self.last_error, self.failed_ns = text, self._now_ns()
         self.failed_runs += 1
         self.failures_in_a_row += 1
         self.when_failed(error)
@@ -131,8 +140,8 @@ def _ignore(_: object) -> None:
 class Job(JobRecord):
     """Background work, with the timer and the flows that drive it.
 
-    An `AnelError` or an `OSError` fails only one run of `every` or `spawn`. Any other exception is
-    a bug, and ends the node.
+    An expected error fails only one run of `every` or `spawn`. Any other exception is a bug, and
+    ends the node, unless the job `survives_bugs`.
     """
 
     def __init__(self, name: str, timers: Timers) -> None:
@@ -224,7 +233,8 @@ class Job(JobRecord):
         return rested
 
     async def _attempt(self, work: Callable[[], Awaitable[object]]) -> None:
-        with suppress(*_EXPECTED), self.running():  # `running` has recorded the error.
+        survived = (Exception,) if self.survives_bugs else _EXPECTED
+        with suppress(*survived), self.running():  # `running` has recorded the error.
             await work()
 
     def _cancel_timer(self) -> None:
@@ -246,6 +256,9 @@ class Jobs:
 
     def __iter__(self) -> Iterator[JobRecord]:
         return iter(self._by_name.values())
+
+    def named(self, name: str) -> JobRecord | None:
+        return self._by_name.get(name)
 
     def add(self, *records: JobRecord) -> None:
         """List work that something else drives."""

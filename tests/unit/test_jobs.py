@@ -79,6 +79,16 @@ def test_a_bug_in_a_job_is_not_swallowed(ring, chore):
         ring.world.run(2_000)
 
 
+def test_a_job_that_survives_bugs_reports_them(ring, chore):
+    chore.survives_bugs, chore.error = True, ZeroDivisionError("a secret")
+    ring.node(0).jobs.start(chore)
+    with pytest.raises(ZeroDivisionError):  # A simulation still fails.
+        ring.world.run(2_000)
+    chore.env.report_bug = lambda _: None
+    assert ring.world.run(10_000, lambda: chore.keeps_failing)
+    assert chore.last_error.startswith("internal error (ZeroDivisionError), whose traceback")
+
+
 def test_the_table_stops_timers_and_runs(ring, chore):
     jobs, checks = Jobs(), []
     jobs.start(chore)

@@ -62,12 +62,23 @@ _REFUSALS = {
     Status.TOO_MANY_TOMBSTONES: "too many tombstones in this partition",
     Status.TOO_OLD: "newer deletions were purged in the meantime, write again",
     Status.NOT_INDEXED: "the index is still being built, try again after a pause",
+    Status.INDEX_FAILED: "the index or view has failed, see anel status",
     Status.NEEDS_NUMPY: NEEDS_EXTRA,
     Status.RECOVERING: "recovering after store damage, see anel status",
 }
 
-_REASONS = {Status.TOO_MANY_TOMBSTONES: 1, Status.UNKNOWN_TABLE: 4, Status.NOT_INDEXED: 6}
-_OF_CLIENTS = (Status.TOO_LARGE, Status.TOO_MANY_TOMBSTONES, Status.NEEDS_NUMPY)
+_REASONS = {
+    Status.TOO_MANY_TOMBSTONES: 1,
+    Status.UNKNOWN_TABLE: 4,
+    Status.NOT_INDEXED: 6,
+    Status.INDEX_FAILED: 6,
+}
+_OF_CLIENTS = (
+    Status.TOO_LARGE,
+    Status.TOO_MANY_TOMBSTONES,
+    Status.NEEDS_NUMPY,
+    Status.INDEX_FAILED,
+)
 
 
 class Later:

@@ -15,7 +15,6 @@ A `value` longer than VALUE_BYTES_MAX is cut to that size, and followed by a has
 Source: decision 0035.
 """
 
-import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from typing import TypeAlias
@@ -38,13 +37,14 @@ from anel.data.undeclared import CELL
 from anel.data.undeclared_cells import Undeclared
 from anel.derived.folding import folded
 from anel.derived.text_search import analyzer_of
-from anel.errors import Overloaded
-from anel.limits import CQL_SHAPES_LEARNT_MAX
+from anel.errors import NotSupported
+from anel.limits import CQL_SHAPES_LEARNT_MAX, INDEX_ROW_BYTES_MAX
 from anel.storage.store import Changes, Record
 
 ENTRY_HEAD_SIZE = 24  # Table and index.
 VALUE_BYTES_MAX = 1_024
 _HASH_SIZE = 16
+_ENTRY_BYTES = 100  # In memory, besides the key.
 
 Cells: TypeAlias = Mapping[tuple[bytes, bytes], Entry]
 Values: TypeAlias = Callable[[Cells], Iterable[bytes]]
@@ -107,15 +107,8 @@ class IndexEntries:
             after: The new record, or b"" if it was removed.
 
         Raises:
-            Overloaded: A value does not fit its type, because a schema change, such as a new
-                field, has not reached this node yet.
+            UnknownFieldError: A new field of a user type has not reached this node yet.
         """
-        try:
-            return self._changes(key, before, after)
-        except (ValueError, IndexError, struct.error) as error:
-            raise Overloaded("the schema here is older than the row; retry shortly") from error
-
-    def _changes(self, key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
         if len(before) == 1 and after and not self._is_analyzed:
             changes = self._quick_changes(key, before[0], after)
             if changes is not None:
@@ -182,12 +175,10 @@ class IndexEntries:
         rest = key[TABLE_SIZE:]
         is_static = key[len(prefix)] == STATIC[0]
         for index, values in self._by_cells[is_static]:
-            for found in values(cells):
-                yield _entry(index, found, rest)
+            yield from _entries(index, values(cells), rest)
         for index, column, terms in self._by_key:
             part = self._part_of_key(column, prefix, key)
-            for term in () if part is None else terms(part):
-                yield _entry(index, term, rest)
+            yield from _entries(index, () if part is None else terms(part), rest)
 
     def _is_dropped(self, entry: Entry) -> bool:
         dropped_at = self._dropped.get(entry.name)
@@ -201,6 +192,18 @@ class IndexEntries:
         if key[len(prefix)] == STATIC[0]:
             return None
         return shape.clustering_values(key, len(prefix) + 1)[column.position]
+
+
+def entries_max(key_size: int) -> int:
+    """Return how many entries a row with a key of this size may have in one index."""
+    return INDEX_ROW_BYTES_MAX // (key_size + _ENTRY_BYTES)
+
+
+def _entries(index: bytes, values: Iterable[bytes], rest: bytes) -> Iterator[Record]:
+    for count, value in enumerate(values):
+        if count and count >= entries_max(len(rest)):
+            raise NotSupported(f"the row would have more than {count} entries in the index")
+        yield _entry(index, value, rest)
 
 
 def _entry(index: bytes, value: bytes, rest: bytes) -> Record:

@@ -8,22 +8,22 @@
     DROP INDEX     its entries are removed
 
 The indexes of a table without local rows, as on a new node, are complete at once. An incomplete
-index refuses lookups.
+index refuses lookups, and so does one that has failed (`anel.derived.index_builder`). No failure of
+a user's index keeps a row from being written.
 
-Source: CORRECTNESS 5 and 23; decision 0035.
+Source: CORRECTNESS 5 and 23; decisions 0035 and 0166.
 """
 
-import logging
 from collections.abc import Sequence
-from functools import partial
-from typing import Protocol, TypeAlias
+from functools import cache, partial
+from typing import Protocol
 
-from anel.data.mutation import STATIC, TABLE_SIZE
+from anel.data.mutation import STATIC
 from anel.data.schema.comparing import changed_tables
-from anel.data.schema.keyspace import Index, Keyspace, Table
-from anel.data.schema.schema_view import INDEX_ID_SIZE
+from anel.data.schema.keyspace import Index, Keyspace, Table, View
 from anel.data.schema.table_shape import TableShape, shape_of
 from anel.derived.due_index import DUE_INDEX_ID, DueIndex, by_due_cell, may_be_due
+from anel.derived.index_builder import STATE, Entries, IndexBuilder, StoredIndex
 from anel.derived.index_entries import IndexEntries
 from anel.derived.index_search import Lookup
 from anel.derived.locked_partitions import LockedPartitions
@@ -32,27 +32,13 @@ from anel.derived.vector_index import VectorIndex
 from anel.derived.vectors import has_extra, similarity_of
 from anel.derived.view_keys import ViewKeys
 from anel.env import Callback, Env
-from anel.errors import CorruptData, DiskFailed, Overloaded, RequestRefused
-from anel.flow import Flow, pause
-from anel.limits import SLICE_NS_MAX
+from anel.errors import NotSupported, Overloaded
 from anel.registry import STATIC_DUE_ROWS, Due, due_work, index_class, load
-from anel.storage.integrity import triage
 from anel.storage.store import Changes, Derive, Store
 from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer, Syncer
 
-STATE = b"index"  # On disk: never change. STATE + table + index holds the build's position.
-_WHOLE = b""
-_RECORDS = 100  # In one step, as a purge's.
-_BYTES = 256 * 1024
 _COUNTED_MAX = 200  # Entries: a fifth of a millisecond for each condition.
-_REST_MS = 1  # Between slices: clients go first.
-_RETRY_MS = 1_000  # When the disk refuses.
-
-_log = logging.getLogger("anel.indexes")
-
-
-Entries: TypeAlias = IndexEntries | SortedIndex
 
 
 class SchemaPort(Protocol):
@@ -69,8 +55,7 @@ class Indexes:
         worker: Runs the arithmetic of vector indexes; without one it runs inline.
 
     Attributes:
-        unbuilt: The indexes that are still to be built, in order, keyed by the metadata name under
-            which their progress is stored.
+        builder: Adds the entries that they lack, and reports their failures.
         due: The indexes whose sort key is a time.
         on_due: Called when a due index may have an entry that is due earlier than before.
         locked: The partitions that transactions hold.
@@ -85,13 +70,12 @@ class Indexes:
         self._store = store
         self._schema = schema
         self._defined: dict[str, Keyspace] = {}  # As last followed.
-        self._followed: dict[bytes, dict[bytes, Entries]] = {}  # By table, as in `_known`.
-        self._known: dict[bytes, Entries] = {}
-        self.unbuilt: dict[bytes, Entries] = {}
+        self._followed: dict[bytes, list[bytes]] = {}  # The names in `_known`, by table.
+        self._known: dict[bytes, StoredIndex] = {}
+        self.builder = IndexBuilder(env, store)
         self.due: list[DueIndex] = []
         self.on_due: Callback = lambda: None
         self.locked = LockedPartitions(store)
-        self._flow: Flow | None = None
 
     def whole(self, table: bytes, index: bytes) -> IndexEntries | None:
         """Return a secondary index, or None if it is unknown or still being built."""
@@ -112,8 +96,18 @@ class Indexes:
         found = self._vectors.get((table, index))
         return found if found is not None and found.is_built else None
 
+    def has_failed(self, table: bytes, index: bytes) -> bool:
+        """Return whether an index will refuse queries until an operator acts."""
+        return self.builder.has_failed(STATE + table + index)
+
+    def check_again(self, table: bytes, index: bytes, error: Exception) -> None:
+        """Scan the table of an index that has raised in a query, to find the row at fault."""
+        self._env.report_bug(error)
+        self.builder.scan_again(self._known[STATE + table + index])
+
     def _built(self, name: bytes) -> Entries | None:
-        return None if name in self.unbuilt else self._known.get(name)
+        found = self._known.get(name)
+        return None if found is None or name in self.builder.unbuilt else found.entries
 
     def rarest(self, table: bytes, lookups: Sequence[Lookup]) -> Lookup:
         """Return the lookup that matches the fewest local rows, judging by a small sample."""
@@ -131,9 +125,9 @@ class Indexes:
     def load(self) -> None:
         """Load the indexes that an earlier process left. Call it before any row is written."""
         self._follow([name for name, _ in self._store.metas(STATE, STATE, 1 << 62)])
-        for name, index in self._known.items():
-            if name.endswith(DUE_INDEX_ID) and isinstance(index, DueIndex):
-                self.locked.load(index)
+        for index in self._known.values():
+            if index.id == DUE_INDEX_ID and isinstance(index.entries, DueIndex):
+                self.locked.load(index.entries)
 
     def follow_schema(self) -> None:
         """Start building new indexes, and remove dropped ones."""
@@ -151,105 +145,117 @@ class Indexes:
         self._defined = keyspaces
         removed, added = changed_tables(before.values(), keyspaces.values())
         stored = dict.fromkeys(loaded)
-        present: dict[bytes, Entries] = {}
+        present: dict[bytes, StoredIndex] = {}
+        living = {(table.id, index.id) for table in added for index in table.indexes}
         for table in removed:
             if table.id in self._followed:
                 stored |= dict.fromkeys(self._followed.pop(table.id))
                 self._store.derive(table.id, None)
+            for id_ in _users_indexes(table):
+                self.builder.forgive(STATE + table.id + id_)
+                if (table.id, id_) in self._vectors and (table.id, id_) not in living:
+                    self._vectors.pop((table.id, id_)).stop()
         for table in added:
-            keyspace = keyspaces[table.keyspace]
-            if (
-                table.indexes
-                or table.views
-                or due_work(keyspace.name, table.name, table.options)
-            ):
-                try:
-                    self._followed[table.id] = self._derive(keyspace, table)
-                except RequestRefused as error:
-                    # The schema is on disk already, so the node would fail at every start.
-                    _log.critical(
-                        "table %s.%s cannot be indexed: %s", keyspace.name, table.name, error
-                    )
-                    continue
-                present |= self._followed[table.id]
-        living = {(table.id, index.id) for table in added for index in table.indexes}
-        for table in removed:
-            for key in [(table.id, index.id) for index in table.indexes]:
-                if key in self._vectors and key not in living:
-                    self._vectors.pop(key).stop()
+            work = due_work(table.keyspace, table.name, table.options)
+            if table.indexes or table.views or work:
+                found = self._derive(keyspaces[table.keyspace], table, work)
+                self._followed[table.id] = [index.name for index in found]
+                present |= {index.name: index for index in found}
         if not (stored or present):
             return
         for name in stored:
             if name not in present:
                 self._store.drop_entries(name[len(STATE) :], [(name, None)])
-                self.unbuilt.pop(name, None)
+                self.builder.forget(name)
                 self._known.pop(name, None)
-        for name, entries in present.items():
+        for name, index in present.items():
             if name not in stored:
-                self._begin(name)
-            is_new = name not in self._known
-            if name in self.unbuilt or (is_new and self._store.get_meta(name) != _WHOLE):
-                self.unbuilt[name] = entries
-        self._known |= present
-        self.due = [each for each in self._known.values() if isinstance(each, DueIndex)]
+                self.builder.begin(index)
+            if name not in self._known or name in self.builder.unbuilt:
+                self.builder.resume(index)
+            self._known[name] = index
+        known = (each.entries for each in self._known.values())
+        self.due = [each for each in known if isinstance(each, DueIndex)]
         self.on_due()
-        if self.unbuilt and (self._flow is None or self._flow.done):
-            self._flow = Flow(self._env, self._build)
 
-    def _derive(self, keyspace: Keyspace, table: Table) -> dict[bytes, Entries]:
-        """Make the store update a table's index entries on every write.
-
-        Returns:
-            The table's indexes, by the metadata name under which their build progress is stored.
-        """
-        sorted_: dict[bytes, SortedIndex] = {}
-        of_cql: list[Index] = []
-        shape = shape_of(table, keyspace.type)
+    def _derive(self, keyspace: Keyspace, table: Table, work: Due | None) -> list[StoredIndex]:
+        """Make the store update a table's indexes on every write; return those that it holds."""
+        shape = cache(partial(shape_of, table, keyspace.type))
+        found: list[StoredIndex] = []
         derives: list[Derive] = []
-        for view in table.views:
-            keys = ViewKeys(shape, shape_of(view.table, keyspace.type))
-            sorted_[view.index_id] = SortedIndex(table.id, view.index_id, keys.sort_key)
-        for index in table.indexes:
-            kind = index_class(index.class_name)
-            if similarity := similarity_of(table, index):
-                derives += (
-                    [self._vector(shape, index, similarity).changes] if has_extra() else []
-                )
-            elif kind is None:
-                of_cql.append(index)
-            else:
-                sort_key = load(kind.sort_key)(table, index)
-                sorted_[index.id] = self._sorted(table, index.id, sort_key, kind.on_due)
-        if work := due_work(keyspace.name, table.name, table.options):
-            sorted_[DUE_INDEX_ID] = self._sorted(table, DUE_INDEX_ID, by_due_cell, work)
-        found: dict[bytes, Entries] = dict(sorted_)
-        derives += [index.changes for index in sorted_.values()]
+        for id_, definition in _users_indexes(table).items():
+            title = _title(table, definition)
+            try:
+                made = self._make(keyspace, shape(), definition)
+            except Exception as error:  # noqa: BLE001 - Every node would fail at every start.
+                self.builder.give_up(STATE + table.id + id_, title, error)
+                continue
+            if isinstance(made, VectorIndex):
+                derives.append(made.changes)
+            elif made is not None:
+                found.append(StoredIndex(table.id, id_, title, made))
+        if found:
+            derives.append(self._contained(shape(), tuple(found)))
         if work:
-            derives.append(self.locked.changes)
-        if of_cql:
-            found |= {index.id: IndexEntries(shape, [index]) for index in of_cql}
-            derives.append(IndexEntries(shape, of_cql).changes)
-        derive = derives[0] if len(derives) == 1 else _joined(derives)
+            due = self._sorted(table, DUE_INDEX_ID, by_due_cell, work)
+            title = f"the due index of {table.keyspace}.{table.name}"
+            found.append(StoredIndex(table.id, DUE_INDEX_ID, title, due))
+            derives += [due.changes, self.locked.changes]
         has_only_due = not (table.indexes or table.views)
         self._store.derive(
             table.id,
-            partial(_if_ever_due, derive) if has_only_due else derive,
+            partial(_if_ever_due, _joined(derives)) if has_only_due else _joined(derives),
             static_only=has_only_due and keyspace.name in STATIC_DUE_ROWS,
         )
-        return {STATE + table.id + id_: entries for id_, entries in found.items()}
+        return found
+
+    def _make(
+        self, keyspace: Keyspace, shape: TableShape, index: Index | View
+    ) -> Entries | VectorIndex | None:
+        """Return what maintains a user's index; None for a vector index without numpy."""
+        table = shape.table
+        if isinstance(index, View):
+            keys = ViewKeys(shape, shape_of(index.table, keyspace.type))
+            return SortedIndex(table.id, index.index_id, keys.sort_key)
+        if similarity := similarity_of(table, index):
+            return self._vector(shape, index, similarity) if has_extra() else None
+        if kind := index_class(index.class_name):
+            return self._sorted(table, index.id, load(kind.sort_key)(table, index), kind.on_due)
+        return IndexEntries(shape, [index])
+
+    def _contained(self, shape: TableShape, indexes: Sequence[StoredIndex]) -> Derive:
+        """Return the `Derive` of a table's users' indexes, of which each can only fail alone."""
+        derives: list[Derive] = [
+            each.entries.changes for each in indexes if isinstance(each.entries, SortedIndex)
+        ]
+        if ids := [each.id for each in indexes if isinstance(each.entries, IndexEntries)]:
+            of_cql = [index for index in shape.table.indexes if index.id in ids]
+            derives.append(IndexEntries(shape, of_cql).changes)  # It decodes a row only once.
+        together, singly = _joined(derives), self.builder.careful_changes
+
+        def derive(key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
+            try:
+                return together(key, before, after)
+            except Exception as error:  # noqa: BLE001 - Every replica would fail on this row.
+                if not isinstance(error, Overloaded | NotSupported):
+                    self._env.report_bug(error)
+            return [change for each in indexes for change in singly(each, key, before, after)]
+
+        return derive
 
     def _vector(self, shape: TableShape, index: Index, similarity: str) -> VectorIndex:
-        """Return a vector index, creating it if it is new or its table has been truncated."""
-        name = (shape.table.id, index.id)
-        known = self._vectors.get(name)
-        if known is None or known.truncated_at != shape.table.truncated_at:
+        """Return a vector index, which is made anew after a failure or a truncation."""
+        table = shape.table
+        known = self._vectors.get((table.id, index.id))
+        if known is None or known.is_stopped or known.truncated_at != table.truncated_at:
             if known is not None:
                 known.stop()
-            column = shape.columns[index.column]
-            self._vectors[name] = VectorIndex(
-                self._env, self._store, self._worker, shape, column, similarity
+            column, name = shape.columns[index.column], STATE + table.id + index.id
+            give_up = partial(self.builder.give_up, name, _title(table, index))
+            known = self._vectors[table.id, index.id] = VectorIndex(
+                self._env, self._store, self._worker, shape, column, similarity, on_bug=give_up
             )
-        return self._vectors[name]
+        return known
 
     def _sorted(
         self, table: Table, index: bytes, sort_key: SortKey, on_due: Due | None
@@ -260,46 +266,20 @@ class Indexes:
 
     def stop(self) -> None:
         """Stop building indexes."""
-        if self._flow is not None:
-            self._flow.close()
+        self.builder.stop()
         for index in self._vectors.values():
             index.stop()
 
-    def _begin(self, name: bytes) -> None:
-        """Register a new index, which is complete at once if its table has no rows."""
-        table = name[len(STATE) :][:TABLE_SIZE]
-        has_rows = self._store.page(table, after(table), 1, 1).records
-        self._store.put_meta(name, table if has_rows else _WHOLE)
 
-    # ------------------------------------------------------------------ building
+def _users_indexes(table: Table) -> dict[bytes, Index | View]:
+    """Return a table's views and indexes by their ids."""
+    return {**{it.index_id: it for it in table.views}, **{it.id: it for it in table.indexes}}
 
-    async def _build(self) -> None:
-        while self.unbuilt:
-            until_ns = self._env.now_ns() + SLICE_NS_MAX
-            delay_ms = _REST_MS
-            try:
-                while self.unbuilt and self._env.now_ns() < until_ns:
-                    self._step(*next(iter(self.unbuilt.items())))
-            except CorruptData:
-                if self._store.must_restart:
-                    return  # The next start goes on.
-                delay_ms = triage.RETRY_MS
-            except (DiskFailed, Overloaded):
-                delay_ms = _RETRY_MS
-            await pause(self._env, delay_ms)
 
-    def _step(self, name: bytes, entries: Entries) -> None:
-        """Index the next rows of a table."""
-        table = name[len(STATE) :][:TABLE_SIZE]
-        start = self._store.get_meta(name) or table
-        with self._store.triage.only_reading():
-            page = self._store.page(start, after(table), _RECORDS, _BYTES)
-        added = [entry for record in page.records for entry in entries.of(*record)]
-        cursor = page.records[-1][0] + b"\0" if page.more else _WHOLE
-        self._store.put_entries(added, [(name, cursor)])
-        if not page.more:
-            del self.unbuilt[name]
-            _log.info("built index %s of table %s", name[-INDEX_ID_SIZE:].hex(), table.hex())
+def _title(table: Table, index: Index | View) -> str:
+    if isinstance(index, View):
+        return f"view {table.keyspace}.{index.table.name}"
+    return f"index {table.keyspace}.{index.name}"
 
 
 def _if_ever_due(derive: Derive, key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
@@ -316,4 +296,4 @@ def _joined(derives: Sequence[Derive]) -> Derive:
     def derive(key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
         return [change for each in derives for change in each(key, before, after)]
 
-    return derive
+    return derives[0] if len(derives) == 1 else derive

@@ -15,11 +15,13 @@ from typing import NamedTuple
 
 from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.size_limits import Limit, Limitable, Policy
+from anel.data.token import token_of_key
 from anel.derived.counting import ExpiringSum, observe, observers_of, stop_observing
 from anel.derived.live_bytes import LiveBytes, Replicas
 from anel.derived.recent_use import RecentUse
 from anel.env import Callback, Env, NodeId
 from anel.errors import CorruptData
+from anel.jobs import bug_text
 from anel.limits import SIZE_LIMIT_NEAR, SIZE_LIMIT_SLACK
 from anel.printable import bytes_text
 from anel.storage.integrity.triage import RETRY_MS
@@ -56,6 +58,7 @@ class Limited:
             node's (`anel.node.limited_garbage`).
         leaders: How many nodes may let writes to it pass.
         when_exceeded: Called when keys should be evicted.
+        failure: Names a row that the present count has left out; empty if there is none.
     """
 
     def __init__(
@@ -69,6 +72,7 @@ class Limited:
         self.obsolete_bytes = 0.0
         self.crowds_disk = self.crowds_other_disk = False
         self.leaders = 1
+        self.failure = ""
         self.when_exceeded: Callback | None = None
 
     @property
@@ -235,17 +239,28 @@ class LimitedTable:
         is_emptied = not self._store.summary(self._table).rows
         for name, limited in self.by_name.items():
             limited.earlier_bytes = 0 if is_emptied else limited.used_bytes
-            limited.count = self._new_count(name)
+            limited.count, limited.failure = self._new_count(name), ""
         self._count_soon(_TURN_MS)
 
     def on_change(self, suffix: bytes, old: bytes, new: bytes) -> None:
         key = self._table + suffix
         if limited := self.by_name.get(self._name_of(prefix_of_key(key)[PREFIX_HEAD_SIZE:])):
-            limited.count.on_change(key, old, new)
-            limited.obsolete_bytes += limited.count.obsolete_bytes(key, old, new)
-            if limited.pending_bytes:
-                stored_bytes = limited.count.size_of(key, new)
-                limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)
+            try:
+                limited.count.on_change(key, old, new)
+                limited.obsolete_bytes += limited.count.obsolete_bytes(key, old, new)
+                if limited.pending_bytes:
+                    stored_bytes = limited.count.size_of(key, new)
+                    limited.pending_bytes = max(0, limited.pending_bytes - stored_bytes)
+            except Exception as error:  # noqa: BLE001 - Every replica would fail on this row.
+                self._skip(limited, key, error)
+
+    def _skip(self, limited: Limited, key: bytes, error: Exception) -> None:
+        if not limited.failure:
+            self._env.report_bug(error)
+            limited.failure = (
+                f"the size of {limited.kind} {limited.name} is not exact, because a row at token "
+                f"{token_of_key(key)} cannot be counted: {bug_text(error)}"
+            )
 
     def _count_soon(self, delay_ms: int) -> None:
         if not self._is_counting:
@@ -254,13 +269,14 @@ class LimitedTable:
 
     def _count(self) -> None:
         self._is_counting = False
-        counts = (each.count for each in self.by_name.values() if not each.count.is_complete)
-        if (count := next(counts, None)) is None:
+        unfinished = (each for each in self.by_name.values() if not each.count.is_complete)
+        if (limited := next(unfinished, None)) is None:
             return
+        count = limited.count
         try:
             for _ in range(_PAGES_PER_TURN):
                 if not count.is_complete:
-                    count.count_page()
+                    count.count_page(partial(self._skip, limited))
         except CorruptData:
             if not self._store.must_restart:
                 self._count_soon(RETRY_MS)

@@ -86,11 +86,15 @@ class LiveBytes(ABC):
         if not self._uncounted or key < self._uncounted[-1][0]:
             self._count(key, old, new)
 
-    def count_page(self) -> None:
+    def count_page(self, skip: Callable[[bytes, Exception], None]) -> None:
+        """Count the next rows, and pass each one that cannot be counted to `skip`."""
         start, end = self._uncounted[-1]
         records, resume = self.page(start, end)
         for key, raw in records:
-            self._count(key, b"", raw)
+            try:
+                self._count(key, b"", raw)
+            except Exception as error:  # noqa: BLE001 - Every replica would fail on this row.
+                skip(key, error)
         self._uncounted[-1:] = [] if resume is None else [(resume, end)]
 
     def page(self, start: bytes, end: bytes) -> tuple[list[Record], bytes | None]:

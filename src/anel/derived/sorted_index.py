@@ -23,8 +23,8 @@ from anel.storage.summary import after
 SortKey: TypeAlias = Callable[[bytes, bytes], bytes | None]
 """Maps a store key and its raw row to the row's sort key, or to None if it is not indexed.
 
-It must be pure and raise nothing but `Overloaded`, and no sort key may be a proper prefix of
-another. It is also called for deleted and static rows.
+It must be pure, and no sort key may be a proper prefix of another. It is also called for deleted
+and static rows.
 """
 
 # With three copies, a node leads about a third of the rows that it holds.

@@ -12,7 +12,8 @@ reader checks every row with `Analyzer.matcher`.
 Source: the options of Cassandra's SASI indexes, and its rules for LIKE.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from typing import Literal, NamedTuple
 
 from anel.data.clustering import encode_bytes
@@ -25,6 +26,8 @@ ANALYZERS = "org.apache.cassandra.index.sasi.analyzer."
 TEXT_TYPES = ("text", "ascii")
 
 _GRAM = 3
+_find_grams = re.compile(b"." * _GRAM, re.DOTALL).findall
+_PIECE_BYTES = _GRAM << 16  # Split at once. Its terms take forty times as much memory.
 _GRAMS_TRIED = 8  # Of a pattern. Each costs a short look into the index.
 _MATCHES: dict[str, Callable[[bytes, bytes], bool]] = {
     "exact": bytes.__eq__,
@@ -95,17 +98,25 @@ class Analyzer:
             return not (self.delimiter and pattern.kind == "prefix")
         return pattern.kind in {"exact", "prefix"}
 
-    def tokens(self, value: bytes) -> list[bytes]:
-        if self.delimiter:
-            return [token for token in value.split(self.delimiter) if token]
-        return [value if self._fold is None else self._fold(value.decode()).encode()]
+    def tokens(self, value: bytes) -> Iterator[bytes]:
+        if not self.delimiter:
+            yield value if self._fold is None else self._fold(value.decode()).encode()
+            return
+        start = 0
+        while start < len(value):
+            end = value.find(self.delimiter, start + _PIECE_BYTES)
+            end = len(value) if end < 0 else end
+            yield from filter(None, dict.fromkeys(value[start:end].split(self.delimiter)))
+            start = end
 
-    def terms(self, value: bytes) -> Iterable[bytes]:
-        """Return the sort keys under which a value is indexed."""
-        terms = self.tokens(value)
-        if self.has_trigrams:  # The last two are shorter, so that short patterns find them.
-            terms = [each[at : at + _GRAM] for each in terms for at in range(len(each) or 1)]
-        return map(encode_bytes, dict.fromkeys(terms))
+    def terms(self, value: bytes) -> Iterator[bytes]:
+        """Yield the distinct sort keys under which a value is indexed."""
+        seen: set[bytes] = set()
+        for token in self.tokens(value):
+            for term in _trigrams(token) if self.has_trigrams else (token,):
+                if term not in seen:
+                    seen.add(term)
+                    yield encode_bytes(term)
 
     def probes(self, pattern: Pattern) -> list[tuple[bytes, bool]]:
         """Return the index terms that can be looked up for a pattern, as (term, is_prefix) pairs.
@@ -128,10 +139,18 @@ class Analyzer:
 
         It does if each token of the pattern matches one of the value's tokens.
         """
-        matches, wanted = _MATCHES[pattern.kind], self.tokens(pattern.text)
+        matches, wanted = _MATCHES[pattern.kind], list(self.tokens(pattern.text))
         return lambda value: (
             bool(wanted)
             and all(
                 any(matches(token, each) for token in self.tokens(value)) for each in wanted
             )
         )
+
+
+def _trigrams(token: bytes) -> Iterator[bytes]:
+    """Yield a token's trigrams, and its two shorter ends, so that short patterns find those."""
+    for start in range(0, len(token), _PIECE_BYTES):
+        for at in range(start, start + _GRAM):
+            yield from dict.fromkeys(_find_grams(token, at, at + _PIECE_BYTES))
+    yield from (token[-2:], token[-1:])

@@ -12,7 +12,6 @@ import of numpy, runs in the worker thread, one job at a time.
 Source: CORRECTNESS 23; decision 0061.
 """
 
-import logging
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, TypeAlias
@@ -45,11 +44,12 @@ _GATHER_MS = 50  # Without searches, changes wait so long for others to share a 
 # With more matches than this for each row wanted, a filter is not used.
 _LISTED_PER_WANTED = 64
 
-_log = logging.getLogger("anel.indexes")
-
 
 class VectorIndex:
     """One vector index in this node's memory.
+
+    Args:
+        on_bug: Gets the exception that has stopped it.
 
     Attributes:
         truncated_at: The table's truncation time when the index was made. After another truncation
@@ -64,10 +64,13 @@ class VectorIndex:
         shape: TableShape,
         column: ShapeColumn,
         similarity: str,
+        *,
+        on_bug: Callable[[Exception], None],
     ) -> None:
         assert isinstance(column.type, VectorType)
         self.truncated_at = shape.table.truncated_at
         self._env = env
+        self._on_bug = on_bug
         self._store = store
         self._worker = worker
         self._table = shape.table.id
@@ -78,19 +81,19 @@ class VectorIndex:
         self._waiting: list[tuple[VectorQuery, Searched]] = []
         self._running: list[tuple[VectorQuery, Searched]] = []
         self._wake: Signal[None] = Signal()
-        self._is_stopped = False
+        self.is_stopped = False
         self._flow = Flow(env, self._run)
 
     @property
     def is_built(self) -> bool:
-        return self._cursor is None and not self._is_stopped
+        return self._cursor is None and not self.is_stopped
 
     def changes(self, key: bytes, before: Sequence[bytes], after: bytes) -> Changes:
         """Mark a row as changed. This is a `Derive` that adds no entries.
 
         The row is read from the store later, since the write may still fail.
         """
-        if not self._is_stopped:
+        if not self.is_stopped:
             if not self._changed:
                 self._env.set_timer(_GATHER_MS, lambda: self._wake.fire(None))
             self._changed[key] = None
@@ -105,7 +108,7 @@ class VectorIndex:
 
     def stop(self) -> None:
         self._flow.close()
-        self._is_stopped = True
+        self.is_stopped = True
         self._refuse_all()
 
     def _refuse_all(self) -> None:
@@ -119,17 +122,15 @@ class VectorIndex:
         return matrix
 
     async def _run(self) -> None:
-        while not self._is_stopped:
+        while not self.is_stopped:
             try:
                 await self._step()
             except CorruptData as error:
                 self._store.triage.dismiss(error)
                 self._refuse_all()
                 await pause(self._env, RETRY_MS)
-            except (ImportError, MemoryError) as error:
-                _log.error(
-                    "a vector index of table %s has stopped: %r", self._table.hex(), error
-                )
+            except Exception as error:  # noqa: BLE001 - Every replica would fail on these rows.
+                self._on_bug(error)
                 self.stop()
 
     async def _step(self) -> None:

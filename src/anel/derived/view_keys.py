@@ -11,14 +11,12 @@ The escaping keeps the order, and makes any bound on view keys a bound on the in
 Source: decision 0060.
 """
 
-import struct
-
 from anel.data.clustering import encode_bytes
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, TABLE_SIZE, prefix_of, prefix_of_key
 from anel.data.schema.table_shape import TableShape
 from anel.data.token import TOKEN_MIN
 from anel.derived.cell_reader import CellReader
-from anel.errors import InvalidRequest, Overloaded
+from anel.errors import InvalidRequest
 
 
 class ViewKeys:
@@ -44,12 +42,12 @@ class ViewKeys:
         prefix = prefix_of_key(key)
         if not raw or key[len(prefix)] != ROW[0]:
             return None
+        cell = self._cells.read(raw, now_ms) if self._extra else None
+        if cell is None and (self._extra or not self._cells.exists(raw, now_ms)):
+            return None
         values = self._table.partition_values(prefix[PREFIX_HEAD_SIZE:])
         values += self._table.clustering_values(key, len(prefix) + 1)
-        if not self._extra:
-            return values if self._cells.exists(raw, now_ms) else None
-        cell = self._cells.read(raw, now_ms)
-        return None if cell is None else [*values, cell[0]]
+        return values if cell is None else [*values, cell[0]]
 
     def view_key(self, values: list[bytes]) -> bytes | None:
         """Build a view key from the result of `values`; None if it exceeds the key size limit."""
@@ -69,11 +67,8 @@ class ViewKeys:
         """Return a row's sort key, whether it has expired or not; a `SortKey`.
 
         Raises:
-            Overloaded: The row has a field of a user type that this node has not heard of yet.
+            UnknownFieldError: A new field of a user type has not reached this node yet.
         """
-        try:
-            values = self.values(key, raw, now_ms=0)
-            view_key = None if values is None else self.view_key(values)
-        except (ValueError, IndexError, struct.error) as error:
-            raise Overloaded("the schema here is older than the row; retry shortly") from error
+        values = self.values(key, raw, now_ms=0)
+        view_key = None if values is None else self.view_key(values)
         return None if view_key is None else encode_bytes(view_key)

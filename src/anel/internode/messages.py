@@ -104,6 +104,7 @@ class Status(IntEnum):
     OK_LONG = 13  # READ_PAGE only: OK, with LONG_RECORDs.
     NOT_INDEXED = 14  # The index or the view does not have all rows here yet.
     NEEDS_NUMPY = 15  # READ_NEAREST only.
+    INDEX_FAILED = 16  # Like NOT_INDEXED, but it will not pass by itself. Since release 0.10.
 
 
 class Origin(IntEnum):

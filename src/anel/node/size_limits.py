@@ -35,6 +35,7 @@ from anel.repair.services import RepairServices
 _CALL = "size limits"  # Between nodes: never change.
 _SAVED = b"size limits"  # In the store: the last figures, for use until a count has ended.
 _TICKS_PER_SAVE = 5  # Unchanged counts are told again as often, since a message may be lost.
+_TICKS_PER_RECOUNT = 18_000  # An hour, for a count that has left out a row: it reads all rows.
 _REPORT_AGE_NS_MAX = 3_000_000_000
 
 _Shares = dict[str, list[tuple[Replicas, int, int]]]  # By name: bytes, and those that expire.
@@ -103,6 +104,10 @@ class SizeLimits(Job):
         for table in list(self._tables):
             self._close(table)
         super().stop()
+
+    @property
+    def keeps_failing(self) -> bool:
+        return any(each.failure for each in self.all()) or super().keeps_failing
 
     def all(self) -> Iterator[Limited]:
         return (each for table in self._tables.values() for each in table.by_name.values())
@@ -179,6 +184,9 @@ class SizeLimits(Job):
             for limited in table.by_name.values():
                 limited.leaders = self._leaders(id_, limited)
                 limited.on_tick()
+        failure = next((each.failure for each in self.all() if each.failure), self.last_error)
+        if failure != self.last_error:
+            self.fail(failure)
         if is_round or not self._tables:
             self._save()
 
@@ -190,7 +198,7 @@ class SizeLimits(Job):
         return 1 if has_one else 1 + len(self._calls.live_peers())
 
     def _check_counts(self, id_: bytes, table: LimitedTable) -> None:
-        """Count again if the replicas have changed, or the clock was set back."""
+        """Count again if the replicas have changed, the clock was set back, or a row failed."""
         defined, now_ms = self._schema.table_by_id(id_), self._env.wall_us() // 1000
         assert defined is not None
         table.check_observed()
@@ -199,6 +207,10 @@ class SizeLimits(Job):
         expired_ms = max((each.expired_ms for each in sums), default=0)
         if placement != self._placements[id_] or now_ms < expired_ms - CLOCK_DRIFT_MS_MAX:
             self._placements[id_] = placement
+            table.count_again()
+        elif self._ticks % _TICKS_PER_RECOUNT == 0 and any(
+            each.failure and each.count.is_complete for each in table.by_name.values()
+        ):
             table.count_again()
         for limited in table.by_name.values():
             limited.count.expire(now_ms)

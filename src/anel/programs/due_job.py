@@ -6,9 +6,9 @@ other rows would hide one that always fails.
 
 import logging
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, Self
 
-from anel.jobs import JobRecord
+from anel.jobs import JobRecord, Jobs
 
 _S = 1_000_000_000
 LASTING_NS = 30 * _S  # Longer than an election, or the restart of a peer.
@@ -38,6 +38,14 @@ class DueJob(JobRecord):
     def __init__(self, name: str, now_ns: Callable[[], int]) -> None:
         super().__init__(name, now_ns)
         self._failures: dict[bytes, _Failure] = {}  # By store key, the latest failure last.
+
+    @classmethod
+    def of(cls, jobs: Jobs, name: str, now_ns: Callable[[], int]) -> Self:
+        """Return a node's job of this name, which joins the table at its first use."""
+        job = jobs.named(name)
+        if not isinstance(job, cls):
+            jobs.add(job := cls(name, now_ns))
+        return job
 
     @property
     def keeps_failing(self) -> bool:

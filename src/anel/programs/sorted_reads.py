@@ -26,7 +26,7 @@ from anel.data.token import leaf_start, prefix_of, token_of_key
 from anel.derived.indexes import Indexes
 from anel.derived.sorted_index import SortedPage, SortedRange, SortedRow, resume_after
 from anel.env import NodeId
-from anel.errors import AnelError, CorruptData, Overloaded, ReadTimeout
+from anel.errors import AnelError, CorruptData, InternalError, Overloaded, ReadTimeout
 from anel.flow import Flow, Signal, pause
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, body
@@ -55,6 +55,7 @@ class _Share(msgspec.Struct, frozen=True, array_like=True):
     rows: list[SortedRow] = []
     resume: bytes | None = None
     is_building: bool = False
+    has_failed: bool = False  # On a node that leads some of the rows. Release 0.9 ignores it.
 
 
 class SortedReads:
@@ -100,6 +101,8 @@ class SortedReads:
             missing = _uncovered(shares, needed)
             if not missing:
                 return _merge(shares, wanted)
+            if any(share.has_failed for share in shares):
+                return InternalError(f"index {index.name} has failed, see anel status")
             if env.now_ns() >= deadline_ns:
                 if any(share.is_building for share in shares):
                     return Overloaded(f"index {index.name} is still being built")
@@ -189,7 +192,8 @@ class SortedReads:
         index = self._indexes.sorted(query.table, query.index)
         leaves = list(self._leadership.led_leaves(query.table))
         if index is None or not leaves or query.wanted.records_max < 1:
-            done(_Share(is_building=index is None))
+            has_failed = bool(leaves) and self._indexes.has_failed(query.table, query.index)
+            done(_Share(is_building=index is None, has_failed=has_failed))
             return
         led = _mask_of(leaves)
         try:
@@ -198,6 +202,10 @@ class SortedReads:
             if not self._services.liveness.live_peers():  # Or a restart passes the lead on.
                 store.triage.dismiss(error)
             done(_Share())
+            return
+        except Exception as error:  # noqa: BLE001 - Every replica would fail on this query.
+            self._indexes.check_again(query.table, query.index, error)
+            done(_Share(is_building=True))
             return
         share = _Share(leaves, *page)
         if store.is_synced:

@@ -5,7 +5,7 @@ from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, N
 from cassandra.concurrent import execute_concurrent_with_args
 from cassandra.policies import RoundRobinPolicy
 
-from anel.derived.indexes import Indexes
+from anel.derived.index_builder import IndexBuilder
 from anel.testing import cluster
 from tests.process.kit.cql_client import SECONDS_MAX
 from tests.process.kit.waiting import wait_until
@@ -15,7 +15,7 @@ VALUES = 4
 
 
 def test_an_index_is_built_on_though_each_node_is_killed(monkeypatch) -> None:
-    step, begun = Indexes._step, []
+    step, begun = IndexBuilder._index, []
 
     def only_one_step(indexes, *arguments) -> None:
         if indexes not in begun:
@@ -45,11 +45,11 @@ def test_an_index_is_built_on_though_each_node_is_killed(monkeypatch) -> None:
         session.execute("CREATE TABLE k.t (k int PRIMARY KEY, v int)")
         insert = session.prepare("INSERT INTO k.t (k, v) VALUES (?, ?)")
         execute_concurrent_with_args(session, insert, [(k, k % VALUES) for k in range(ROWS)])
-        monkeypatch.setattr(Indexes, "_step", only_one_step)
+        monkeypatch.setattr(IndexBuilder, "_index", only_one_step)
         session.execute("CREATE INDEX ON k.t (v)")
         wait_until(lambda: len(begun) == len(ring.nodes))
         for node in ring.nodes:
-            assert node.server.node.indexes.unbuilt
+            assert node.server.node.indexes.builder.unbuilt
             node.kill()
             node.start()
         monkeypatch.undo()

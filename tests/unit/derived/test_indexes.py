@@ -34,7 +34,6 @@ from anel.derived.index_entries import VALUE_BYTES_MAX, IndexEntries, cut
 from anel.derived.index_search import IndexSearch, Lookup, find
 from anel.derived.indexes import Indexes
 from anel.derived.sorted_index import SortedIndex
-from anel.errors import Overloaded
 from anel.limits import LEAVES
 from anel.simulation.world import World
 from anel.storage.memory import MemoryStore
@@ -85,6 +84,10 @@ def store(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[RecordStor
     made = MemoryStore(lambda: 0) if request.param == "memory" else open_store(tmp_path)
     yield made
     made.close()
+
+
+def bare_env():
+    return settle(World(1), BareMachine, [[]])[0].env
 
 
 def number(value: int) -> bytes:
@@ -158,7 +161,7 @@ def test_indexed_rows_are_removed_in_slices_before_the_tombstones_over_them(
 ) -> None:
     book = Book()
     book.index("v")
-    Indexes(BareMachine, store, book).load()  # type: ignore[arg-type]  # It has nothing to build.
+    Indexes(bare_env(), store, book).load()
     shape = book.shape
     table, prefix = shape.table.id, shape.prefix(number(1))
     for each in range(1_000):
@@ -200,7 +203,7 @@ def test_redis_keys_are_removed_as_a_range_unless_one_is_locked(store, is_locked
 def test_small_leaves_are_removed_without_a_walk_back_over_the_removed_ones(store, monkeypatch):
     book = Book()
     book.index("v")
-    Indexes(BareMachine, store, book).load()
+    Indexes(bare_env(), store, book).load()
     table, raw = book.shape.table.id, row.encode([row.cell(b"v", b"a", 5)])
     for each in range(300):
         store.apply(one_row(5, book.shape.prefix(number(each)), ROW + b"0000", raw))
@@ -220,7 +223,7 @@ def test_the_removal_of_a_large_leaf_goes_on_where_it_stopped_unless_a_row_arriv
 ):
     book = Book()
     book.index("v")
-    Indexes(BareMachine, store, book).load()
+    Indexes(bare_env(), store, book).load()
     table, prefix = book.shape.table.id, book.shape.prefix(number(1))
     raw = row.encode([row.cell(b"v", b"a", 5)])
     for each in range(1_000):
@@ -244,7 +247,7 @@ def test_the_removal_of_a_large_leaf_goes_on_where_it_stopped_unless_a_row_arriv
 def test_rows_are_found_in_the_order_of_their_keys_page_by_page(store: RecordStore) -> None:
     book = Book()
     book.index("v")
-    Indexes(BareMachine, store, book).load()  # type: ignore[arg-type]  # It has nothing to build.
+    Indexes(bare_env(), store, book).load()
     shape = book.shape
     long = b"x" * (VALUE_BYTES_MAX + 1)
     for each in range(60):
@@ -298,7 +301,7 @@ def test_an_index_is_built_in_slices_and_goes_on_after_a_crash() -> None:
     assert check(store, book) > 10
 
 
-def test_a_row_that_is_newer_than_the_schema_is_refused_until_that_arrives(
+def test_a_row_that_is_newer_than_the_schema_is_indexed_once_that_arrives(
     store: RecordStore,
 ) -> None:
     book = Book()
@@ -317,12 +320,16 @@ def test_a_row_that_is_newer_than_the_schema_is_refused_until_that_arrives(
     prefix = shape_of(table, book.keyspaces()[0].type).prefix(number(1))
     two = (number(4) + number(7)) * 2  # Each field behind its size.
     mutation = one_row(1, prefix, ROW, row.encode([row.cell(b"v", two, 1)]))
-    with pytest.raises(Overloaded):
-        store.apply(mutation)
-    assert store.get(prefix + ROW) is None
+    store.apply(mutation)
+    machine.env.world.run(100)
+    name = table.id, table.indexes[0].id
+    assert store.get(prefix + ROW)
+    assert not indexes.is_built(*name)
+    assert not indexes.has_failed(*name)
     book.schema = later
     indexes.follow_schema()
-    store.apply(mutation)
+    machine.env.world.run(10)
+    assert indexes.is_built(*name)
     assert len(store.entries(table.id, after(table.id), 10)) == 1
 
 
@@ -352,8 +359,8 @@ def test_a_table_whose_types_cannot_be_read_does_not_stop_the_node(store, caplog
     broken = TableDefinition((Column("p", "tinqint", "partition"), Column("v", "text")))
     book.schema = book.schema.create_table("k", "u", broken, STAMP)
     book.schema = book.schema.create_index("k", "u", "", IndexDefinition("v"), STAMP)
-    Indexes(BareMachine, store, book).load()
-    assert "table k.u cannot be indexed: Q3: Unknown type tinqint" in caplog.text
+    Indexes(bare_env(), store, book).load()
+    assert "index k.u_v_idx has failed, and refuses queries" in caplog.text
     mutations = changes(book.shape, Random(1))
     for _ in range(20):
         store.apply(next(mutations))

@@ -58,7 +58,7 @@ class Cache(Doors):
         node = self.node(index)
         counted = DatabaseBytes(node.store, REDIS_TABLE_ID, str(self.database), lambda _: ())
         while not counted.is_complete:
-            counted.count_page()
+            counted.count_page(lambda _, error: pytest.fail(repr(error)))
         counted.expire(node.env.wall_us() // 1000)
         return counted.sums[()].total
 

@@ -51,6 +51,8 @@ class _Clean(msgspec.Struct, frozen=True):
 class Census(Job):
     """Keeps `LostParts.unrecorded` current."""
 
+    survives_bugs = True
+
     def __init__(self, node: Node, store: RocksStore, backend: Backend) -> None:
         super().__init__("look for missing parts", node.env)
         self._node, self._store = node, store

@@ -197,7 +197,7 @@ class RingWideReads:
         index = self._indexes.sorted(question.table, question.index)
         status = replica.readiness(question.epoch, question.table)
         if status is not Status.OK or index is None:
-            done(Share(status or Status.NOT_INDEXED))
+            done(Share(status or replica.index_refusal(question.table, question.index)))
             return
         records_max = max(min(wanted.records_max, RANGE_RECORDS_MAX), 1)
         has_tombstones = store.has_tombstones(question.table)
@@ -235,7 +235,8 @@ class RingWideReads:
         index = self._indexes.vector(question.table, question.index)
         status = replica.readiness(question.epoch, question.table)
         if status is not Status.OK or index is None:
-            done(Share(status or (Status.NOT_INDEXED if has_extra() else Status.NEEDS_NUMPY)))
+            refusal = replica.index_refusal(question.table, question.index)
+            done(Share(status or (refusal if has_extra() else Status.NEEDS_NUMPY)))
             return
         if query.lookup and not self._indexes.is_built(question.table, query.lookup.index_id):
             query = query._replace(lookup=None)

@@ -54,7 +54,7 @@ def with_fields(
         f"{keyspace.name}.{table.name}"
         for table in keyspace.tables
         if any(
-            _reaches(keyspace, column.type, name)
+            reaches(keyspace, column.type, name)
             for column in table.columns
             if column.kind == "partition"
         )
@@ -65,7 +65,7 @@ def with_fields(
                 f"Cannot add field {field} to type {full_name}: a field with name {field} "
                 "already exists"
             )
-        if _reaches(keyspace, type_, name):
+        if reaches(keyspace, type_, name):
             raise InvalidRequest(
                 f"Cannot add new field {field} of type {type_} to user type {full_name} as it "
                 "would create a circular reference"
@@ -126,7 +126,7 @@ def check_unused(keyspace: str, name: str, users: Users) -> None:
             )
 
 
-def _reaches(keyspace: Keyspace, type_name: str, wanted: str) -> bool:
+def reaches(keyspace: Keyspace, type_name: str, wanted: str) -> bool:
     """Return whether a type mentions another one, also through other user types."""
     waiting = names_in(type_name)
     seen: dict[str, bool] = {}

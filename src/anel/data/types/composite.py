@@ -11,14 +11,14 @@ Source: native protocol v5, section 6; Cassandra's `TupleType`, `UserType` and `
 
 import re
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from anel.data.schema.schema import UserType
 from anel.data.types import vint
 from anel.data.types.cql_type import CqlType, Json
-from anel.data.types.json_text import key_of_name, name_of_key, parse_json
+from anel.data.types.json_text import bounded_json, key_of_name, name_of_key, parse_json
 from anel.data.types.number import MARSHAL, java_text, wrong_json
-from anel.errors import InvalidRequest
+from anel.errors import InvalidRequest, Overloaded
 
 _I32 = struct.Struct(">i")
 _NULL_SIZE = b"\xff\xff\xff\xff"
@@ -29,6 +29,13 @@ _BARE_NAME = re.compile(r"[a-z][a-z0-9_]*+")
 # The types that Cassandra declares as fixed-size. In a vector, all others are prefixed with
 # their size, even if it never varies.
 _SIZED = ("boolean", "int", "bigint", "float", "double", "timestamp", "uuid", "timeuuid")
+
+
+class UnknownFieldError(Overloaded):
+    """A stored value has more fields than its type, whose ALTER TYPE is still on its way here."""
+
+    def __init__(self) -> None:
+        super().__init__("the schema here is older than the row; retry shortly")
 
 
 def quoted_name(name: str) -> str:
@@ -75,6 +82,11 @@ class TupleType(CqlType):
         components = self._present(value)
         return components + [None] * (len(self.element_types) - len(components))
 
+    def _typed(self, components: list[bytes | None]) -> Iterator[tuple[CqlType, bytes | None]]:
+        if len(components) > len(self.element_types):
+            raise UnknownFieldError
+        return zip(self.element_types, components, strict=False)
+
     def _present(self, value: bytes) -> list[bytes | None]:
         components: list[bytes | None] = []
         at = 0
@@ -109,7 +121,7 @@ class TupleType(CqlType):
 
     def canonical(self, value: bytes) -> bytes:
         """Make each component canonical; missing components stay missing."""
-        components = zip(self.element_types, self._present(value), strict=False)
+        components = self._typed(self._present(value))
         return self.pack(
             [None if one is None else element.canonical(one) for element, one in components]
         )
@@ -118,7 +130,7 @@ class TupleType(CqlType):
         """Order component by component, nulls first."""
         parts = []
         end = 0
-        for element, component in zip(self.element_types, self.unpack(value), strict=True):
+        for element, component in self._typed(self.unpack(value)):
             if component is None:
                 parts.append(_NULL)
             else:
@@ -133,6 +145,8 @@ class TupleType(CqlType):
             at += 1
             if mark == _END:
                 break
+            if len(components) == len(self.element_types):
+                raise UnknownFieldError
             component = None
             if mark == _PRESENT:
                 element = self.element_types[len(components)]
@@ -180,14 +194,14 @@ class TupleType(CqlType):
     def _literals(self, value: bytes) -> list[str]:
         return [
             "null" if component is None else element.literal(component)
-            for element, component in zip(self.element_types, self.unpack(value), strict=True)
+            for element, component in self._typed(self.unpack(value))
         ]
 
     def _jsons(self, value: bytes) -> list[str]:
-        return [
+        return bounded_json(
             "null" if component is None else element.to_json(component)
-            for element, component in zip(self.element_types, self.unpack(value), strict=True)
-        ]
+            for element, component in self._typed(self.unpack(value))
+        )
 
     def _from_jsons(self, values: Sequence[Json]) -> bytes:
         return self.pack(
@@ -349,7 +363,7 @@ class VectorType(CqlType):
 
     def to_json(self, value: bytes) -> str:
         """Return the vector as a JSON array, such as [0.5, 1.0]."""
-        return f"[{', '.join(map(self.element.to_json, self.unpack(value)))}]"
+        return f"[{', '.join(bounded_json(map(self.element.to_json, self.unpack(value))))}]"
 
     def from_json(self, value: Json) -> bytes:
         """Accept a JSON list, or a string that contains one."""

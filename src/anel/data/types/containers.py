@@ -14,7 +14,7 @@ import struct
 from collections.abc import Sequence
 
 from anel.data.types.cql_type import CqlType, Json
-from anel.data.types.json_text import json_text, parse_json
+from anel.data.types.json_text import bounded_json, json_text, parse_json
 from anel.data.types.number import MARSHAL, wrong_json
 from anel.errors import InvalidRequest
 
@@ -119,10 +119,10 @@ class _Container(CqlType):
         types = self.element_types
         size = self.per_element
         found = enumerate(self._values(value))
-        return [
+        return bounded_json(
             "null" if self.has_nulls and not one else types[at % size].to_json(one)
             for at, one in found
-        ]
+        )
 
     def _json_elements(self, value: Json, expected: str) -> list[Json]:
         if isinstance(value, str):
@@ -247,7 +247,9 @@ class MapType(_Container):
     def to_json(self, value: bytes) -> str:
         """Return the map as a JSON object, converting its keys to strings."""
         texts = self._jsons(value)
-        texts[::2] = [key if key.startswith('"') else json_text(key) for key in texts[::2]]
+        texts[::2] = bounded_json(
+            key if key.startswith('"') else json_text(key) for key in texts[::2]
+        )
         return _braced(texts)
 
     def from_json(self, value: Json) -> bytes:

@@ -5,17 +5,20 @@ Source: CQL 3.4.7, "JSON Support".
 
 import json
 import re
-from decimal import Decimal
+from collections.abc import Iterable
+from decimal import Decimal, DecimalException
+from typing import AnyStr
 
 from anel.data.types.cql_type import Json
 from anel.data.types.number import int_from_text, shortened
 from anel.errors import InvalidRequest
-from anel.limits import CQL_ELEMENTS_MAX, CQL_NUMBER_DIGITS_MAX
+from anel.limits import CQL_ELEMENTS_MAX, CQL_JSON_BYTES_MAX, CQL_NUMBER_DIGITS_MAX
 
 _ESCAPES = {code: f"\\u{code:04X}" for code in range(32)} | {
     ord(each): json.dumps(each)[1:-1] for each in '"\\\b\f\n\r\t'
 }
 """Escapes for text with control characters, in upper-case hex as Cassandra writes them."""
+_PIECE_CHARS = 1 << 20  # Escaped at once, which may make them six times as many.
 _UP_TO_VALUE = re.compile(r'(?>[^",\[{]++|"(?>[^"\\]++|\\.)*+")*+[,\[{]', re.DOTALL)
 
 
@@ -27,8 +30,27 @@ def too_many_elements() -> InvalidRequest:
     )
 
 
+def bounded_json(pieces: Iterable[AnyStr]) -> list[AnyStr]:
+    """Collect the pieces of a JSON text, and stop as soon as it is too large.
+
+    A small value can have a huge text: each level of quoting doubles its backslashes.
+
+    Raises:
+        InvalidRequest: It is too large.
+    """
+    found, size = [], 0
+    for piece in pieces:
+        if (size := size + len(piece)) > CQL_JSON_BYTES_MAX:
+            raise InvalidRequest(f"the JSON of a row would exceed {CQL_JSON_BYTES_MAX} bytes")
+        found.append(piece)
+    return found
+
+
 def json_text(text: str) -> str:
     """Write text as a JSON string, without escaping non-ASCII characters."""
+    if len(text) > _PIECE_CHARS:
+        pieces = (text[at : at + _PIECE_CHARS] for at in range(0, len(text), _PIECE_CHARS))
+        return "".join(['"', *bounded_json(json_text(each)[1:-1] for each in pieces), '"'])
     found = json.dumps(text, ensure_ascii=False)
     return found if "\\u00" not in found else f'"{text.translate(_ESCAPES)}"'
 
@@ -45,7 +67,7 @@ def parse_json(text: str) -> Json:
         value: Json = json.loads(
             text, parse_float=_decimal, parse_int=int_from_text, parse_constant=_no_constant
         )
-    except (ValueError, RecursionError):
+    except (ValueError, RecursionError, DecimalException):
         raise InvalidRequest(f"Could not decode JSON string '{shortened(text)}'") from None
     return value
 

@@ -5,7 +5,9 @@ Source: Cassandra's `NumberType`; Java's `Double.toString` for the format of fra
 
 import re
 from abc import abstractmethod
+from collections.abc import Iterator
 from decimal import Context, Decimal
+from itertools import islice
 from typing import TypeAlias
 
 from anel.data.types.cql_type import CqlType, Json
@@ -104,19 +106,29 @@ def shortened(text: str) -> str:
 
 def java_text(value: Json) -> str:
     """Write parsed JSON as Java's collections do, for messages: [1, a], {k=v}."""
+    return shortened("".join(islice(_java_pieces(value), _SHOWN + 1)))
+
+
+def _java_pieces(value: Json) -> Iterator[str]:
+    """Yield the text lazily, since a message needs little of a value that is large or deep."""
     match value:
-        case list():
-            text = f"[{', '.join(map(java_text, value))}]"
-        case dict():
-            inner = ", ".join(f"{key}={java_text(one)}" for key, one in value.items())
-            text = f"{{{inner}}}"
+        case list() | dict():
+            yield "[" if isinstance(value, list) else "{"
+            for at, one in enumerate(value):
+                if at:
+                    yield ", "
+                if isinstance(value, dict):
+                    yield f"{one}="
+                yield from _java_pieces(value[str(one)] if isinstance(value, dict) else one)
+            yield "]" if isinstance(value, list) else "}"
         case bool():
-            text = "true" if value else "false"
+            yield "true" if value else "false"
+        case int():
+            yield int_to_text(value)
         case None:
-            text = "null"
-        case _:
-            text = str(value)
-    return shortened(text)
+            yield "null"
+        case _ if text := str(value):
+            yield text
 
 
 def wrong_json(value: Json, expected: str) -> InvalidRequest:

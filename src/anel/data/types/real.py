@@ -27,10 +27,12 @@ from anel.data.types.number import (
 )
 from anel.data.types.whole import varint_bytes
 from anel.errors import InvalidRequest
+from anel.limits import CQL_NUMBER_DIGITS_MAX
 
 _PRESENT = b"\x01"
 _PLACE_BIAS = 1 << 39  # A scale has 32 bits, and the digits some more.
 _PLAIN_EXPONENT_MAX = 40  # A whole decimal with fewer zeros at its end is written out.
+_EXPONENT_MAX = 1 << 31  # The scale is its negative, in 32 bits.
 _I32 = Struct(">i")
 
 
@@ -165,12 +167,11 @@ class DecimalType(NumericType):
         place = int.from_bytes(key[:5], "big") - _PLACE_BIAS
         text = "".join(f"{pair - 1:02d}" for pair in key[5:]).rstrip("0")
         exponent = place - len(text)
-        if 0 < exponent <= _PLAIN_EXPONENT_MAX:
-            text += "0" * exponent
-            exponent = 0
-        digits = tuple(map(int, text))
-        number = Decimal((0 if head == 3 else 1, digits, exponent))
-        return self.from_number(number), end + 1
+        is_plain = 0 < exponent <= _PLAIN_EXPONENT_MAX and place <= CQL_NUMBER_DIGITS_MAX
+        # A number with an extreme scale needs some of the zeros that its key has dropped.
+        zeros = exponent if is_plain else max(exponent - _EXPONENT_MAX, 0)
+        unscaled = int(Decimal(text)) * 10**zeros * (1 if head == 3 else -1)
+        return _I32.pack(zeros - exponent) + varint_bytes(unscaled), end + 1
 
     def to_number(self, value: bytes) -> Decimal:
         """Return the decimal, exactly."""
@@ -186,10 +187,11 @@ class DecimalType(NumericType):
             raise InvalidRequest(f"{number} is not a decimal")
         _, _, exponent = number.as_tuple()
         assert isinstance(exponent, int)
-        if not -(1 << 31) < -exponent < 1 << 31:
-            raise InvalidRequest(f"{number} is out of a decimal's range")
+        if not -_EXPONENT_MAX < exponent <= _EXPONENT_MAX:
+            raise InvalidRequest(f"{shortened(str(number))} is out of a decimal's range")
         unscaled = int(number.scaleb(-exponent, EXACT))
-        return _I32.pack(-exponent) + varint_bytes(unscaled)
+        self.check(value := _I32.pack(-exponent) + varint_bytes(unscaled))
+        return value
 
     def literal(self, value: bytes) -> str:
         """Return the decimal as a literal that keeps its scale, such as 1.00 or 1E+3."""

@@ -163,9 +163,11 @@ class VarintType(NumericType):
         """Encode a number, dropping its fraction."""
         check_places(number)
         try:
-            return varint_bytes(int(number))
+            value = varint_bytes(int(number))
         except (ValueError, OverflowError):
             raise InvalidRequest(f"{number} is not an integer") from None
+        self.check(value)
+        return value
 
     def literal(self, value: bytes) -> str:
         return int_to_text(int.from_bytes(value, "big", signed=True)) if value else ""

@@ -65,3 +65,9 @@ def test_what_no_whole_number_or_decimal_can_hold_is_refused() -> None:
 def test_text_is_quoted_and_a_uuid_hyphenated() -> None:
     assert quoted("it's") == "'it''s'"
     assert uuid_text(bytes(range(16))) == "00010203-0405-0607-0809-0a0b0c0d0e0f"
+
+
+@pytest.mark.parametrize("text", ["10e2147483647", "-1000e2147483648", "10e-2147483647"])
+def test_a_decimal_with_an_extreme_scale_comes_back_from_its_key(text: str) -> None:
+    value, _ = DECIMAL.from_sort_key(DECIMAL.sort_key(DECIMAL.from_text(text)), 0)
+    assert DECIMAL.to_number(value) == Decimal(text)

@@ -10,6 +10,7 @@ from anel.backup.node.schedule import Schedule
 from anel.cli.admin import status
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.data.schema.schema import REDIS_TABLE_ID
+from anel.derived.index_builder import StoredIndex
 from anel.doors.kit.changes import enabling
 from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
@@ -164,8 +165,15 @@ def in_truncations(ring, patch):
     node.replica.fences.take(step, lambda _: None)
 
 
+def in_indexes(ring, patch):
+    builder = ring.node(1).indexes.builder
+    builder._step = fail
+    builder.scan_again(StoredIndex(bytes(16), b"", "", None))
+
+
 PLANTED = {
     "resolve truncations": in_truncations,
+    "build indexes": in_indexes,
     "erase dropped streams": in_dropped_streams,
     "repair lost parts": in_lost_parts,
     "enable streams": in_streams,

@@ -17,6 +17,8 @@ from anel.jobs import Job
 class DroppedStreams(Job):
     """Follows one node's schema."""
 
+    survives_bugs = True
+
     def __init__(self, backend: Backend) -> None:
         super().__init__("erase dropped streams", backend)
         self._backend = backend

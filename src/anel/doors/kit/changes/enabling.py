@@ -61,6 +61,8 @@ async def finish_enabling(ring: Ring, table: Table) -> None:
 class StreamEnabler(Job):
     """Takes over from failed requests, on the live node with the lowest id."""
 
+    survives_bugs = True
+
     def __init__(self, backend: Backend) -> None:
         super().__init__("enable streams", backend)
         self._backend = backend

@@ -11,9 +11,11 @@ Source: CORRECTNESS 34.
 """
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
+from anel.coordinator.fault import fault
 from anel.data import row
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.data.size_limits import Policy
@@ -30,6 +32,8 @@ from anel.doors.resp.programs.payload import one_command
 from anel.doors.resp.protocol.reply import ONE
 from anel.doors.resp.state.sizes import DatabaseBytes
 from anel.errors import AnelError
+from anel.programs.due_job import DueJob
+from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds
 
 _SAMPLE_KEYS = 640
@@ -72,16 +76,20 @@ class Evictor:
         self._victims: list[_Candidate] = []  # The least recently used last.
         self._policy = limited.limit.policy  # By which they were chosen.
         self._is_running = False
+        self._job = DueJob.of(backend.jobs, "evict Redis's keys", backend.now_ns)
 
     def __call__(self) -> None:
         if not self._is_running:
             self._is_running = True
-            spawn(self._run, self._ended, self._backend)
+            spawn(self._run, partial(self._ended, self._job.begin_run()), self._backend)
 
-    def _ended(self, error: AnelError | None) -> None:
-        self._is_running = False
-        if error is not None:
-            log.debug("an eviction has failed, and is tried again: %s", error)
+    def _ended(self, end_run: Callable[[], int], error: AnelError | None) -> None:
+        self._is_running, name = False, self._limited.name
+        if error is None:
+            self._job.note_success(name.encode())
+        else:
+            self._job.note_failure(name.encode(), f"in database {name}: {error}")
+        end_run()
 
     async def _run(self) -> None:
         while self._limited.excess_bytes and (spans := self._led_spans()):
@@ -117,7 +125,7 @@ class Evictor:
             self._cursor = start if start < end else self._cursor
             while start < end:
                 records, resume = self._limited.count.page(start, end)
-                found += filter(None, (self._candidate(*record) for record in records))
+                found += self._candidates(records)
                 past = self._database.past(records[-1][0]) if records else b""
                 self._cursor = start = max(resume or end, past)
                 pages += 1
@@ -126,6 +134,16 @@ class Evictor:
                 if pages % _PAGES_PER_TURN == 0:
                     await self._ring.let_others_run()
         return found
+
+    def _candidates(self, records: list[Record]) -> Iterator[_Candidate]:
+        for store_key, raw in records:
+            try:
+                if candidate := self._candidate(store_key, raw):
+                    yield candidate
+            except Exception as error:  # noqa: BLE001 - The other keys can still be evicted.
+                self._job.note_failure(
+                    store_key, f"in database {self._limited.name}: {fault(error)}"
+                )
 
     def _candidate(self, store_key: bytes, raw: bytes) -> _Candidate | None:
         key, count = self._database.key_of(store_key), self._limited.count
