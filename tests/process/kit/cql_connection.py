@@ -64,6 +64,12 @@ class CqlConnection:
         body = wire.U32.pack(len(raw)) + raw + wire.U16.pack(level) + bytes(4)
         return self.ask(wire.QUERY, body, flags)
 
+    def run(self, text: str, *values: bytes) -> Answer:
+        """Run a text with raw values, at QUORUM."""
+        sized = [wire.U32.pack(len(each)) + each for each in (text.encode(), *values)]
+        parameters = wire.U16.pack(4) + wire.U32.pack(1) + wire.U16.pack(len(values))
+        return self.ask(wire.QUERY, b"".join([sized[0], parameters, *sized[1:]]))
+
     def prepare(self, text: str) -> bytes:
         """Prepare a text; give its id."""
         raw = text.encode()

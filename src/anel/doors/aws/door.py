@@ -14,6 +14,7 @@ from anel.doors.aws.protocols import (
     exchange_for,
     signed_for,
 )
+from anel.doors.aws.s3.errors import of_http
 from anel.doors.aws.s3.exchange import API as S3_API
 from anel.doors.aws.s3.exchange import S3Exchange, is_for_s3
 from anel.doors.aws.service import Caller, Service
@@ -119,15 +120,24 @@ class AwsDoor(HttpDoor):
         error = AwsError(codes.get(status, "MalformedHttpRequestException"), reason, status)
         return JsonExchange(self._request_id()).failure(error)
 
+    def refusal_of(
+        self, path: str, headers: Mapping[str, str], status: int, reason: str
+    ) -> Response:
+        if is_for_s3(path, headers, self._gate):
+            return self._s3_exchange().failure(of_http(status, reason))
+        return self.refusal(status, reason)
+
     def answer(self, request: Request, respond: Respond) -> None:
         Flow(self.backend, partial(self._answer, request, respond))
 
     def _exchange(self, request: Request) -> Exchange:
         if is_for_s3(request.path, request.headers, self._gate):
-            return S3Exchange(
-                self._request_id(), self.objects, self._gate, self._settings.cors_origins
-            )
+            return self._s3_exchange()
         return exchange_for(request, self._request_id())
+
+    def _s3_exchange(self) -> S3Exchange:
+        origins = self._settings.cors_origins
+        return S3Exchange(self._request_id(), self.objects, self._gate, origins)
 
     async def _answer(self, request: Request, respond: Respond) -> None:
         exchange = self._exchange(request)

@@ -109,6 +109,7 @@ class Call:
         warnings: Warnings to send with the response; plans append to the list.
         done: Called once with the outcome.
         trace: Records the steps if the client asked for tracing; otherwise None.
+        computed_bytes: What its expressions have made; a SELECT counts anew for each row.
     """
 
     values: Sequence[Value]
@@ -124,6 +125,7 @@ class Call:
     version: int = 5
     warnings: list[str] = field(default_factory=list)
     trace: Trace | None = None
+    computed_bytes: int = 0
 
     @property
     def is_abandoned(self) -> bool:

@@ -171,8 +171,8 @@ class Request(Call):
         self.keyspace = keyspace
         self.statement: Statement | None = None
         self.is_answered = False
-        self.result_id = None
-        self.trace = None
+        self.result_id = self.trace = None
+        self.computed_bytes = 0
         self.started_ns = 0
         self.sample: Trace | None = None
         self.seat = NO_SEAT

@@ -55,6 +55,12 @@ class HttpDoor:
         """Return the error response, in the door's format, to send before closing a connection."""
         raise NotImplementedError
 
+    def refusal_of(
+        self, path: str, headers: Mapping[str, str], status: int, reason: str
+    ) -> Response:
+        """Do as `refusal`, for a door whose format depends on the request, as far as it was read."""
+        return self.refusal(status, reason)
+
     def begin_body(self, path: str) -> int:
         """Admit a request's body and return its size limit; `end_body` is called later.
 
@@ -372,7 +378,9 @@ class HttpSession(PacedSession):
         """Send an error response after those to earlier requests, and close the connection."""
         if self.is_over:
             return
-        response = self._door.refusal(status, f"{reason}; the connection is closed")
+        path = self._path or self._url.decode("latin-1").partition("?")[0] or "/"
+        reason += "; the connection is closed"
+        response = self._door.refusal_of(path, self._headers, status, reason)
         self._last = self._door.encode(response, keep_alive=False, with_body=True)
         if self._incoming is not None and (self._is_answering or self._is_posted):
             self._end(self._last)  # The request that runs or waits will never get its body.

@@ -213,13 +213,16 @@ class Measurement:
         finally:
             steps.close()
 
-    def end(self, error: str = "") -> None:
+    def end(self, error: str = "", *, duration_ns: int | None = None) -> None:
         """Stop timing the request and count it.
 
-        `error` starts with the error's code, followed by a space or a colon.
+        `error` starts with the error's code, followed by a space or a colon. A caller that has
+        already judged the request by its duration passes that.
         """
         meter = self._meter
-        duration_ns = meter.now_ns() - self._started_ns
+        duration_ns = (
+            duration_ns if duration_ns is not None else meter.now_ns() - self._started_ns
+        )
         if self.is_waiting:
             meter.operations[self.operation].untimed += 1
         else:

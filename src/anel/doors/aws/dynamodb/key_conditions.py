@@ -9,10 +9,12 @@ from anel.doors.aws.dynamodb.keys import KeyAttribute
 from anel.doors.aws.dynamodb.sources import Source, Span
 from anel.doors.aws.dynamodb.values import Value
 from anel.doors.aws.errors import InvalidParameterError, ValidationError
-from anel.limits import DYNAMODB_INDEX_KEY_ATTRIBUTES_MAX
+from anel.limits import DYNAMODB_INDEX_KEY_ATTRIBUTES_MAX, DYNAMODB_SORT_KEY_BYTES_MAX
 
 _MIRRORED = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 KEY_OPERATORS = (*_MIRRORED, "BETWEEN", "begins_with")
+# Longer than any item's sort key with its escapes, so a bound that is cut selects the same items.
+_BOUND_BYTES_MAX = 4 * DYNAMODB_SORT_KEY_BYTES_MAX
 _UNSUPPORTED = "Query key condition not supported"
 _INVALID = "Invalid condition in KeyConditionExpression: "
 
@@ -60,7 +62,9 @@ def span_of(source: Source, terms: dict[str, KeyTerm]) -> Span:
         may_be_range = attribute in key.sort and attribute is attributes[-1]
         _check_term(attribute, terms.get(attribute.name), may_be_range=may_be_range)
 
-    span = source.collection({each.name: terms[each.name].values[0] for each in key.partition})
+    partition = {each.name: terms[each.name].values[0] for each in key.partition}
+    key.check_size(partition)
+    span = source.collection(partition)
     for attribute in attributes[len(key.partition) :]:
         span = Span(*_bounds(span, attribute, terms[attribute.name]), span.partition)
     return span
@@ -115,8 +119,8 @@ def _bounds(span: Span, attribute: KeyAttribute, term: KeyTerm) -> tuple[bytes, 
 
     `span` must hold exactly the positions that begin with `span.start`.
     """
-    low = span.start + attribute.sort_key(term.values[0])
-    high = span.start + attribute.sort_key(term.values[-1])
+    low = span.start + attribute.sort_key(term.values[0])[:_BOUND_BYTES_MAX]
+    high = span.start + attribute.sort_key(term.values[-1])[:_BOUND_BYTES_MAX]
     match term.operator:
         case "<":
             return span.start, low

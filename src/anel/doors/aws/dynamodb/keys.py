@@ -132,6 +132,10 @@ class KeySchema(msgspec.Struct, frozen=True, array_like=True):
     def _check_values(self, item: Item) -> None:
         for attribute in self.attributes:
             attribute.check_not_empty(item[attribute.name])
+        self.check_size(item)
+
+    def check_size(self, item: Item) -> None:
+        """Refuse key attributes that are too large; missing ones are fine."""
         if problem := self._size_problem(item):
             raise InvalidParameterError(problem)
 

@@ -40,6 +40,13 @@ _OWN_CODES = {
     "ThrottlingException": "SlowDown",
     "ValidationException": "InvalidRequest",
 }
+_OF_HTTP = {
+    413: "EntityTooLarge",
+    429: "SlowDown",
+    431: "RequestHeaderSectionTooLarge",
+    501: "NotImplemented",
+    503: "ServiceUnavailable",
+}
 
 
 class S3Error(AwsError):
@@ -55,6 +62,11 @@ def in_own_terms(error: AwsError) -> tuple[str, int]:
     """Return the code and the status with which S3 reports an error."""
     code = _OWN_CODES.get(error.code, error.code)
     return code, STATUSES.get(code, error.status)
+
+
+def of_http(status: int, reason: str) -> S3Error:
+    """Return S3's error for a request that the HTTP session has refused."""
+    return S3Error(_OF_HTTP.get(status, "BadRequest"), reason)
 
 
 def of_store(error: ObjectError) -> S3Error:

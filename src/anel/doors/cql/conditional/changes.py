@@ -7,7 +7,7 @@ with the columns that the table had at the time of the write.
 Source: `anel.doors.kit.changes`; decision 0049.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -15,6 +15,7 @@ from anel.data import row
 from anel.data.dynamodb_rows import StoredItem
 from anel.data.mutation import STATIC
 from anel.data.schema.table_shape import shape_of
+from anel.data.types.json_text import bounded_json
 from anel.doors.cql.conditional.judging import Judge, columns_of
 from anel.doors.cql.conditional.payload import (
     Payload,
@@ -63,15 +64,15 @@ def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Mome
     after = {suffix: row.merge(before[suffix], raw) for suffix, raw in records}
     # What a reader of this node would see; an image need not wait until all clocks agree.
     judges = [Judge(asked, each, moment._replace(skew_ms=0)) for each in (before, after)]
-    keys, changes = dict(recording.keys), []
+    keys, changes, size_bytes = dict(recording.keys), [], 0
     for suffix in written:
         old, new = (_image(recording, judge, suffix, keys[suffix]) for judge in judges)
         if old != new:
             key = _object([keys[suffix]])
             feed = Feed(recording.shard, "NEW_AND_OLD_IMAGES", key)
             changes.append(change_of(feed, old, new, moment))
-    if sum(change.size_bytes for change in changes) > DYNAMODB_OUTBOX_BYTES_MAX:
-        return Outcome(encode_answer(ProgramResult(Status.REFUSED, _TOO_MUCH)))
+            if (size_bytes := size_bytes + changes[-1].size_bytes) > DYNAMODB_OUTBOX_BYTES_MAX:
+                return Outcome(encode_answer(ProgramResult(Status.REFUSED, _TOO_MUCH)))
     outbox = []
     if changes:
         outbox = outbox_in(rows.read(STATIC))
@@ -90,13 +91,15 @@ def _image(recording: Recording, judge: Judge, suffix: bytes, key: str) -> Store
     cells: dict[bytes, list[row.Entry]] = {}
     for (name, _), entry in live.cells.items():
         cells.setdefault(name, []).append(entry)
-    members = [key]
-    for column in columns_of(recording.columns, tuple(sorted(recording.types.items()))):
-        if (column.kind == "static") == (suffix == STATIC):
-            found, type_ = cells.get(column.cell), column.type
-            value = type_.to_json(value_of_cells(type_, found)) if found else "null"
-            members.append(member(column.name, value))
-    return _object(members)
+
+    def members() -> Iterator[str]:
+        for column in columns_of(recording.columns, tuple(sorted(recording.types.items()))):
+            if (column.kind == "static") == (suffix == STATIC):
+                found, type_ = cells.get(column.cell), column.type
+                value = type_.to_json(value_of_cells(type_, found)) if found else "null"
+                yield member(column.name, value)
+
+    return _object([key, *bounded_json(members())])
 
 
 def _object(members: Sequence[str]) -> StoredItem:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Decimal, DecimalException
 from decimal import Context as Arithmetic
 
-from anel.data.types.number import Number, NumericType
+from anel.data.types.number import Number, NumericType, shortened
 from anel.data.types.scalars import (
     BIGINT,
     COUNTER,
@@ -23,7 +23,7 @@ from anel.data.types.scalars import (
 from anel.doors.cql.functions.context import Context
 from anel.doors.cql.functions.function import Function, Values
 from anel.errors import FunctionFailed, InvalidRequest
-from anel.limits import CQL_NUMBER_DIGITS_MAX
+from anel.limits import CQL_LOGARITHM_DIGITS_MAX, CQL_NUMBER_DIGITS_MAX
 
 _DIGITS_MIN = 32  # The minimum precision of a decimal result, as in Cassandra.
 _TYPES: tuple[NumericType, ...] = (
@@ -93,7 +93,7 @@ def _function(name: str, type_: NumericType, compute: Callable[[Number], Number]
         except (DecimalException, InvalidRequest, OverflowError, ValueError):
             raise FunctionFailed(
                 f"execution of 'system.{name}[{type_.name}]' failed: "
-                f"{name}({type_.literal(value)}) is not a number that fits",
+                f"{name}({shortened(type_.literal(value))}) is not a number that fits",
                 name,
                 (type_.name,),
             ) from None
@@ -112,7 +112,7 @@ def _computation(name: str, type_: NumericType) -> Callable[[Number], Number]:
         def compute(number: Number) -> Number:
             exact = Decimal(number)
             digits = max(_DIGITS_MIN, len(exact.as_tuple().digits))
-            return precise(_exact(min(digits, CQL_NUMBER_DIGITS_MAX)), exact)
+            return precise(_exact(min(digits, CQL_LOGARITHM_DIGITS_MAX)), exact)
 
         return compute
     real = _REAL[name]

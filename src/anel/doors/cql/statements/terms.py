@@ -12,6 +12,7 @@ Source: CQL 3.4.7, "Terms"; Cassandra 5.0 for the error messages.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from typing import TypeVar
 
 from anel.data.schema.table_shape import TableShape
 from anel.data.types.cql_type import CqlType
@@ -21,6 +22,25 @@ from anel.doors.cql.functions.function import Function
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.select.row_sinks import RowView
 from anel.errors import InvalidRequest
+from anel.limits import CQL_COMPUTED_BYTES_MAX
+
+V = TypeVar("V", bound=Value)
+
+
+def counted(call: Call, value: V) -> V:
+    """Count a value that an expression has made, and return it.
+
+    Raises:
+        InvalidRequest: There are too many bytes; a short statement can multiply a large value.
+    """
+    if isinstance(value, bytes):
+        call.computed_bytes += len(value)
+        if call.computed_bytes > CQL_COMPUTED_BYTES_MAX:
+            raise InvalidRequest(
+                f"the expressions of a statement may compute at most {CQL_COMPUTED_BYTES_MAX} "
+                "bytes for one row: compute less at once"
+            )
+    return value
 
 
 class Markers:
@@ -128,7 +148,9 @@ class Composed(Bound):
         self._pack = pack
 
     def value(self, call: Call, context: Context, row: RowView | None = None) -> Value:
-        return self._pack([part.value(call, context, row) for part in self._parts])
+        return self._pack(
+            [counted(call, part.value(call, context, row)) for part in self._parts]
+        )
 
 
 class Computed(Bound):
@@ -151,4 +173,4 @@ class Computed(Bound):
                     f"{self._function.name}"
                 )
             values.append(value)
-        return self._function.call(values, context)
+        return counted(call, self._function.call(values, context))

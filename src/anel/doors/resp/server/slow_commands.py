@@ -67,7 +67,8 @@ def measure(
     if is_kept:
         describe(request)
     text = _error_of(reply) if is_error else ""
-    request.end(text.partition(" ")[0] if command.name in _WITH_SECRETS else text)
+    shown = text.partition(" ")[0] if command.name in _WITH_SECRETS else text
+    request.end(shown, duration_ns=duration_ns)
 
 
 def _may_hold(command: Command, words: list[bytes]) -> bool:

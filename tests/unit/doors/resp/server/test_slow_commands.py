@@ -1,6 +1,7 @@
 """Every command is counted once, and SLOWLOG and LATENCY answer in the forms of Redis 7.0."""
 
 import re
+from itertools import count
 
 import pytest
 
@@ -88,3 +89,11 @@ def test_the_slow_log_holds_on_to_nothing_that_is_large_or_may_be_secret(client,
     client.door.meter.record_slow = lambda *_: pytest.fail("its description was put off")
     client.send(words)
     assert client.door.meter.slow_log()[-1].title == words[0].decode()
+
+
+def test_a_failed_command_is_judged_by_one_reading_of_the_clock(client: FakeConnection) -> None:
+    client.send(b"SET a x")
+    client.door.meter.now_ns = count(step=1_000).__next__
+    for threshold_us in range(1, 6):
+        client.send(b"CONFIG SET slowlog-log-slower-than %d" % threshold_us, b"INCR a")
+        assert client.send(b"SLOWLOG GET 100").startswith(b"*")

@@ -5,7 +5,9 @@ Source: CQL 3.4.7, "User-defined types"; Cassandra 5.0 for the error messages.
 
 from functools import partial
 
-from anel.data.schema.schema import UserType
+from anel.data.schema.schema import Schema, Stamp, UserType
+from anel.data.schema.type_changes import reaches
+from anel.data.types.parse import parse_type
 from anel.doors.cql.call import VOID, Call, Result, SchemaChange
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
@@ -13,6 +15,7 @@ from anel.doors.cql.statements.ddl.schema_plan import check_changeable, check_ke
 from anel.doors.cql.statements.type_names import is_counter, is_user_type, type_named
 from anel.doors.kit.schema_port import Change
 from anel.errors import AlreadyExists, InvalidRequest, InvalidStatement
+from anel.limits import CQL_TYPE_PARTS_MAX
 
 
 async def create_type(
@@ -92,15 +95,33 @@ async def _alter(
         ]
         if not fields:
             return VOID
-        return await make(
-            "add fields", lambda schema, at: schema.add_fields(keyspace, name, fields, at)
-        )
+        return await make("add fields", partial(_with_fields, type_, fields))
     renames = [pair for pair in change.renames if not change.if_exists or pair[0] in present]
     if not renames:
         return VOID
     return await make(
         "rename fields", lambda schema, at: schema.rename_fields(keyspace, name, renames, at)
     )
+
+
+def _with_fields(
+    type_: UserType, fields: list[tuple[str, str]], schema: Schema, stamp: Stamp
+) -> Schema:
+    """Add fields to a type, unless a column or a type that contains it would become invalid."""
+    changed = schema.add_fields(type_.keyspace, type_.name, fields, stamp)
+    keyspace = next(each for each in changed.keyspaces() if each.name == type_.keyspace)
+    users = {of: f"type {each.name}" for each in keyspace.types for _, of in each.fields}
+    users |= {it.type: f"table {each.name}" for each in keyspace.tables for it in each.columns}
+    for name, user in users.items():
+        if reaches(keyspace, name, type_.name):
+            try:
+                parse_type(name, keyspace.type, CQL_TYPE_PARTS_MAX)
+            except InvalidRequest as error:
+                raise InvalidRequest(
+                    f"Cannot add to type {keyspace.name}.{type_.name}, because {user} contains "
+                    f"it: {error.text}"
+                ) from None
+    return changed
 
 
 def _field_type(type_: syntax.TypeName, keyspace: str, catalog: Catalog) -> str:

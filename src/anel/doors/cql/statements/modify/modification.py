@@ -15,6 +15,7 @@ from collections.abc import Container, Sequence
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.table_shape import TableShape
 from anel.data.types.scalars import BIGINT, INT
+from anel.derived.text_search import is_sasi
 from anel.derived.vectors import similarity_of
 from anel.doors.cql.call import Call, ColumnSpec
 from anel.doors.cql.catalog import SERIAL_LEVELS, Catalog
@@ -138,7 +139,10 @@ class Modification(ABC):
         if (
             self.is_program
             or not self.times.is_plain
-            or any(similarity_of(self.shape.table, each) for each in self.shape.table.indexes)
+            or any(
+                similarity_of(self.shape.table, each) or is_sasi(each.class_name)
+                for each in self.shape.table.indexes
+            )
             or len(cells) < len(assignments)
             or not is_plain(self.shape, bounds, [column for column, _ in cells])
         ):

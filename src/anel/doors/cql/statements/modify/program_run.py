@@ -198,7 +198,7 @@ class ProgramWriting(Writing):
                 None  # The row may predate consensus and have any timestamp.
             )
         if shape.table.indexes or shape.table.views:
-            check_indexed(shape.table, _entries(self._steps))
+            check_indexed(shape, len(prefix) + len(suffix), _entries(self._steps))
         if any(isinstance(step, _READING) for step in self._steps):
             draft.suffixes[suffix] = None
         write = Write(suffix, tuple(self._steps), self.ttl_s)

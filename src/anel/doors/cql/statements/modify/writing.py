@@ -9,15 +9,17 @@ Every mutation carries the time at which this node issued it, even if the client
 Source: Cassandra's `UpdateParameters`; CORRECTNESS 1 to 3.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from hashlib import blake2b
+from itertools import islice
 
 from anel.data.mutation import Deletion
 from anel.data.row import BIAS, PRUNING, Entry, Kind
-from anel.data.schema.keyspace import Table
 from anel.data.schema.schema_state import KEY_KINDS
 from anel.data.schema.table_shape import ShapeColumn, TableShape, check_key_size
 from anel.data.types.elements import spend
+from anel.derived.index_entries import entries_max
+from anel.derived.text_search import analyzer_of
 from anel.derived.vectors import defect_of, similarity_of
 from anel.doors.cql.call import UNSET, Call
 from anel.doors.cql.catalog import Catalog
@@ -39,6 +41,7 @@ from anel.limits import (
 )
 
 TIMESTAMP_MIN = 1 - BIAS
+_CELLS = Kind.CELL, Kind.EXPIRING
 
 
 class Run:
@@ -288,7 +291,7 @@ class Writing:
             InvalidRequest: The row's key is too long, or the write breaks a rule of its table.
         """
         if shape.table.indexes or shape.table.views:
-            check_indexed(shape.table, self.entries)
+            check_indexed(shape, len(prefix) + len(suffix), self.entries)
         self.run.changes.write(shape.table, prefix, suffix, self.entries)
 
     def delete(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
@@ -301,13 +304,14 @@ class Writing:
         self.run.changes.delete(shape.table, prefix, suffix, deletion)
 
 
-def check_indexed(table: Table, entries: Sequence[Entry]) -> None:
-    """Refuse values that a view or a vector index of the table could not index.
+def check_indexed(shape: TableShape, key_size: int, entries: Sequence[Entry]) -> None:
+    """Refuse values that a view or an index of the table could not index.
 
     Raises:
-        InvalidRequest: A value is too long for a view's key, or is a vector whose distances are
-            undefined.
+        InvalidRequest: A value is too long for a view's key, has too many terms or elements, or is
+            a vector whose distances are undefined.
     """
+    table = shape.table
     values = {entry.name: entry.value for entry in entries if entry.value}
     for view in table.views:
         for column in view.table.columns:
@@ -320,6 +324,23 @@ def check_indexed(table: Table, entries: Sequence[Entry]) -> None:
         similarity = vector and similarity_of(table, index)
         if vector and similarity and (defect := defect_of(vector, similarity)):
             raise InvalidRequest(defect)
+        indexed = shape.columns[index.column]
+        most, value = (
+            min(entries_max(key_size), CQL_ELEMENTS_MAX),
+            values.get(indexed.cell, b""),
+        )
+        terms: Iterable[object] = ()
+        if len(value) > most and (analyzer := analyzer_of(index, indexed.type)):
+            terms = analyzer.terms(value)
+        elif len(entries) > most:
+            terms = (
+                each for each in entries if each.name == indexed.cell and each.kind in _CELLS
+            )
+        if any(islice(terms, most, None)):
+            raise InvalidRequest(
+                f"a write may give this row at most {most} entries in the index {index.name}: "
+                "write a smaller value, or use a shorter key"
+            )
 
 
 class Times:

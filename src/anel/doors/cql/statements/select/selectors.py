@@ -37,7 +37,7 @@ from anel.doors.cql.statements.masks import masking
 from anel.doors.cql.statements.select import cell_times, elements
 from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
 from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term, unknown_column
-from anel.doors.cql.statements.terms import Bound, Computed, Markers
+from anel.doors.cql.statements.terms import Bound, Computed, Markers, counted
 from anel.errors import InvalidRequest, NotSupported
 
 _SELECTION = "[selection]"  # The name of a marker in a select clause.
@@ -137,7 +137,10 @@ class SelectorBinder(TermBinder):
             masked = masking(self._masks[name], column.type, self.catalog.context)
             # An aggregate of no rows has no partition, and nothing to hide.
             return Selector(
-                column.type, lambda view: masked(view.values[slot]) if view.prefix else None
+                column.type,
+                lambda view: (
+                    counted(view.call, masked(view.values[slot])) if view.prefix else None
+                ),
             )
         return Selector(column.type, lambda view: view.values[slot], slot)
 
@@ -241,7 +244,8 @@ class SelectorBinder(TermBinder):
                 column = self.column(name)
                 return _FromRow(column.type, column.evaluate)
             case syntax.FunctionCall(name, _, None) if name in CELL_TIMES:
-                return _FromRow(*self._cell_time(term)[:2])
+                type_, times, _ = self._cell_time(term)
+                return _FromRow(type_, lambda view: counted(view.call, times(view)))
             case syntax.FunctionCall(name) if is_aggregate(name):
                 return self._aggregated(term)
             case syntax.Cast(of, name):
@@ -319,7 +323,10 @@ class SelectorBinder(TermBinder):
         of_key = self._key(key, _key_name(type_, of), type_.element_types[0])
         assert of_key is not None
         find = elements.element_of(type_)
-        return _FromRow(type_.element_types[-1], lambda view: find(whole(view), of_key(view)))
+        return _FromRow(
+            type_.element_types[-1],
+            lambda view: counted(view.call, find(whole(view), of_key(view))),
+        )
 
     def _slice(
         self, of: syntax.Expression, start: syntax.Term | None, end: syntax.Term | None
@@ -332,7 +339,7 @@ class SelectorBinder(TermBinder):
 
         def part(view: RowView) -> bytes | None:
             low, high = (None if each is None else each(view) for each in ends)
-            return find(whole(view), low, high)
+            return counted(view.call, find(whole(view), low, high))
 
         return _FromRow(type_, part)
 
@@ -357,7 +364,7 @@ class SelectorBinder(TermBinder):
 
         def part(view: RowView) -> bytes | None:
             value = whole(view)
-            return None if value is None else unpack(value)[index]
+            return None if value is None else counted(view.call, unpack(value)[index])
 
         return _FromRow(type_.element_types[index], part)
 

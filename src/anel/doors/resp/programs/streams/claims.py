@@ -8,6 +8,7 @@ from anel.doors.resp.programs.streams.consumer_group import Group
 from anel.doors.resp.programs.streams.consumer_groups import consumer_of, group_of
 from anel.doors.resp.programs.streams.stream import ZERO_ID, Id, id_of
 from anel.doors.resp.programs.streams.streams import entry_reply, interval_of
+from anel.doors.resp.programs.types.strings import bounded
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import ZERO, array, bulk, bulks, error
@@ -114,6 +115,9 @@ def xclaim(view: KeyView, words: list[bytes]) -> bytes:
         except RefusalError:
             break
     is_forced = _read_options(claim, words, 5 + len(ids))
+    if len(set(ids)) < len(ids) and not claim.is_brief:
+        # The limit on what a program reads counts a repeated entry only once.
+        bounded(entry_reply(entry) for id_ in ids if (entry := claim.stream.get(id_)))
     for id_ in ids:
         pending = group.find_pending(id_)
         if claim.stream.get(id_) is None:
