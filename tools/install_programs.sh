@@ -5,7 +5,7 @@ set -eu
 venv=$1
 shift
 
-REDIS=7.2.11 # The tests compare Anel with the version that it reports.
+REDIS=7.2.11 # The tests compare Anel with it, and with Valkey 9 for later commands.
 
 is_redis() {
     "$1" --version 2>/dev/null | grep -qF " v=$REDIS "
@@ -23,6 +23,7 @@ is_on_path() {
         redis-server) is_redis "$1" ;;
         aws) aws --version 2>/dev/null | grep -q '^aws-cli/2' ;; # Version 1 has the same name.
         mc) mc --version 2>/dev/null | grep -q MinIO ;;            # So has Midnight Commander.
+        valkey-server) valkey-server --version 2>/dev/null | grep -qF " v=9." ;;
         tofu) false ;; # The tests look for its provider beside it.
         *) command -v "$1" >/dev/null ;;
     esac
@@ -40,17 +41,20 @@ for program; do
         minio) package=minio-server ;;
         tofu) package="opentofu terraform-provider-aws=6.46" ;;
         redis-*) package=redis-server=$REDIS ;;
+        valkey-server) package=valkey-server=9 ;;
         node | npm) package=nodejs ;;
         *) package=$program ;;
     esac
-    if ! is_in "$venv/programs/bin" "$program"; then
+    home=programs
+    if [ "$program" = valkey-server ]; then home=valkey; fi # It brings a redis-server of its own.
+    if ! is_in "$venv/$home/bin" "$program"; then
         if ! command -v micromamba >/dev/null; then
             echo "$program is missing: install $package, or install micromamba and run make again" >&2
             exit 1
         fi
         echo "Installing $package into $venv"
-        if [ -d "$venv/programs/conda-meta" ]; then verb=install; else verb=create; fi
-        micromamba "$verb" -y -q -p "$PWD/$venv/programs" -c conda-forge $package >/dev/null
+        if [ -d "$venv/$home/conda-meta" ]; then verb=install; else verb=create; fi
+        micromamba "$verb" -y -q -p "$PWD/$venv/$home" -c conda-forge $package >/dev/null
     fi
-    ln -sf "../programs/bin/$program" "$venv/bin/$program"
+    ln -sf "../$home/bin/$program" "$venv/bin/$program"
 done

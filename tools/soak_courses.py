@@ -20,6 +20,7 @@ from anel.simulation.storms.swarm_script import draw_swarm_script
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.storms.disk_storm import BatchStorm, batch_storm, disk_storm
 from tests.simulation.storms.ending_storm import ending_storm
+from tests.simulation.storms.field_storm import field_storm
 from tests.simulation.storms.flush_storm import flush_storm
 from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.health_storm import HealthStorm, health_storm
@@ -295,6 +296,7 @@ COURSES = {
     "scripts": Course(SimOptions, count_service, script_storm),
     "holds": Course(SimOptions, count_service, hold_storm),
     "flushes": Course(SimOptions, count_service, flush_storm),
+    "fields": Course(SimOptions, count_service, field_storm),
     "wide": Course(SimOptions, count_service, wide_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "versions": Course(SimOptions, count_backups, version_storm),

@@ -110,6 +110,26 @@ class Sessions(Load):
         self._expect(session is None, False)
 
 
+class Tokens(Load):
+    """Fields of one lasting hash that expire after an hour, and are never deleted."""
+
+    name = "Redis expiring fields"
+    live = 60
+
+    def prepare(self) -> None:
+        self._clients.redis(("HSET", "tokens", "issuer", "anel"))
+
+    def _replace(self, _: list[int], new: list[int]) -> None:
+        pairs = [word for number in new for word in (number, self._text())]
+        self._clients.redis(("HSETEX", "tokens", "EX", 3_600, "FIELDS", len(new), *pairs))
+
+    def request(self) -> None:
+        renewal = "HEXPIRE", "tokens", 3_600, "FIELDS", 1, self._alive[-1]
+        self._expect(
+            [int(each) for each in self._clients.redis(("HLEN", "tokens"), renewal)], [1]
+        )
+
+
 class Leaderboard(Load):
     """A sorted set whose best players retire, except for the holder of the record."""
 
@@ -432,6 +452,7 @@ class Tables(Load):
 LOADS: tuple[type[Load], ...] = (
     RedisQueue,
     Sessions,
+    *[Tokens] * bool(find_spec("anel.doors.resp.state.due_rows")),  # Not with older commits.
     Leaderboard,
     Heartbeats,
     SqsQueue,

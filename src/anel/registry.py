@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 INTERNODE = "internode"  # Listens likewise, but for the other nodes.
 INTERNODE_PORT = 7000
-STATIC_DUE_ROWS = ("redis",)  # Keyspaces whose other rows are never due, and so skip the index.
+STATIC_DUE_ROWS = ("redis",)  # Keyspaces in which only static rows and timers can be due.
 
 
 @cache
@@ -258,7 +258,8 @@ register(
         },
         due_rows={
             "redis.data": Due(
-                "requeue Redis's leased elements", "anel.doors.resp.state.leases:sweep_due"
+                "sweep Redis's pop leases and expired fields",
+                "anel.doors.resp.state.due_rows:sweep_due",
             )
         },
         checks=("anel.doors.resp.salvaged:KEYS", "anel.doors.resp.salvaged:FUNCTIONS"),

@@ -20,6 +20,7 @@ _SAMPLES = {
 @contextmanager
 def unchanged(run: Run, door: str) -> Iterator[None]:
     """Write samples of all doors but one, and compare them at another node after the block."""
+    door = "redis" if door == "fields" else door
     by_name = {sample.name: sample for sample in samples()}
     chosen = [
         by_name[name]

@@ -54,7 +54,8 @@ def converse(conversation: Conversation, say: Say) -> Iterator[Turn]:
 
 
 def mask(answer: bytes) -> bytes:
-    """Hide numbers that differ from connection to connection."""
+    """Hide numbers that differ from connection to connection, and Anel's later version."""
+    answer = answer.replace(b"version\r\n$5\r\n7.4.0", b"version\r\n$6\r\n7.2.11")
     return _DIFFERING.sub(rb"\1<id>", answer)
 
 

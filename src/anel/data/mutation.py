@@ -40,6 +40,8 @@ RANGE_DELETION = b"\x02"
 STATIC = b"\x03"
 ROW = b"\x04"
 FIRST_ROW_KIND = 3
+# How the key of a timer ends: a row that is only there to become due. On disk since format 8.
+TIMER_END = b"\xffdue\0\0"
 
 KEY_TABLE = slice(0, 16)  # Within a store key or prefix.
 KEY_SIZE = slice(24, 26)  # The size of its partition key.

@@ -6,6 +6,7 @@ r"""The layout of rows of `redis.data` that all doors share: a key's partition a
     type      the head cell, whose timestamp is the key's
     value     the value of a string or of an element
     \0place   the position of a set's member among the members
+    \0until   when a hash's field expires, in milliseconds; 0 if it does not
 
 The Redis door writes these rows (`anel.doors.resp.layout`). CQL may give `type` and `value`
 their own times to live; the key then expires with the earlier of them.
@@ -21,6 +22,7 @@ from anel.data.row_expiry import RowExpiry
 TYPE = b"type"  # On disk since format 1.
 VALUE = b"value"
 PLACE = b"\0place"
+UNTIL = b"\0until"  # On disk since format 8.
 SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. Never change it.
 _STRING = b"\0"
 _LIFE_SIZE = 8

@@ -43,6 +43,7 @@ class Follower:
         now_ns = member.host.env.now_ns()
         if member.leader != leader:
             member.leader = member.followed = leader
+            member.host.note_handover(member)
             member.matched = member.log.applied  # Every leader has the applied entries.
             if member.group.members[0] in (leader, member.host.self_id):
                 member.failed_transfers = 0

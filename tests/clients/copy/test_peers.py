@@ -131,15 +131,28 @@ def test_planted_differences_of_buckets_are_found_both_ways(s3_route):
             assert s3_data.snapshot(original) == s3_data.snapshot(s3)
 
 
-def test_a_hash_with_expiring_fields_reaches_valkey_and_is_refused_for_anel(node):
+def test_a_hash_with_expiring_fields_goes_from_valkey_to_anel_and_back(node):
     with peers.redis("valkey-server") as source, peers.redis("valkey-server") as target:
         send(source, f"HSET h a 1 b 2; HPEXPIREAT h {redis_data.LATER_MS} FIELDS 1 a")
-        copy(source, target)
+        names = [f"f{number}" for number in range(1_200)]
+        with redis_data.connect(source, 0) as client:
+            client.hset("large", mapping=dict.fromkeys(names, "v"))
+            for step in (2, 3, 7):
+                client.hpexpireat("large", redis_data.LATER_MS + step, *names[::step])
+        copy(source, node[0])
+        copy(node[0], target)
+        asked = f"HPEXPIRETIME large FIELDS {len(names)} {' '.join(names)}"
+        assert send(source, asked) == send(node[0], asked) == send(target, asked)
+        for giver, taker in ((source, node[0]), (node[0], target)):
+            with redis_data.connect(giver, 0) as old, redis_data.connect(taker, 0) as new:
+                new.restore("large", 0, old.dump("large"), replace=True)
+        assert send(source, asked) == send(target, asked)
         assert send(target, "HPEXPIRETIME h FIELDS 2 a b") == [redis_data.LATER_MS, -1]
         send(target, "HPERSIST h FIELDS 1 a")
         assert "'h': the value differs" in copy(source, target, exits=1)
-        assert "cannot expire a hash's fields" in copy(source, node[0], exits=1)
-        assert not send(node[0], "EXISTS h")
+    with peers.redis("redis-server") as older:
+        assert "cannot expire a hash's fields" in copy(node[0], older, exits=1)
+        assert not send(older, "EXISTS h")
 
 
 def test_the_dumps_of_every_type_are_restored(redis_route):

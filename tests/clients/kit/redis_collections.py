@@ -6,6 +6,7 @@ one or none.
 """
 
 import random
+import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from tests.clients.kit.redis_fuzz import CONNECTIONS, Said, turns
@@ -29,6 +30,19 @@ def is_unordered(words: list[bytes]) -> bool:
     return name in UNORDERED or (
         name in _SEARCHES and _ORDERS.isdisjoint(map(bytes.upper, words))
     )
+
+
+_BIT_RANGE = re.compile(rb"( (0|-?[1-9]\d{0,17})){0,2}|( (0|-?[1-9]\d{0,17})){2} (?i:BIT|BYTE)")
+
+
+def has_changed_in_7_4(words: list[bytes]) -> bool:
+    """Return whether redis-server 7.2 may answer a command in a way that Anel does not."""
+    name = words[0].upper()
+    if name in (b"BITCOUNT", b"BITPOS"):  # It checks a range only if the key holds a string.
+        rest = words[2 if name == b"BITCOUNT" else 3 :]
+        is_valid = _BIT_RANGE.fullmatch(b"".join(b" " + word for word in rest))
+        return not is_valid or (name, len(rest)) == (b"BITCOUNT", 1)
+    return name.startswith(b"XREAD") and b"+" in words
 
 
 TIMED = frozenset((b"XPENDING", b"XINFO"))
@@ -241,7 +255,7 @@ BITPOS bits zero-one index index unit|BITPOS bits 1|BITOP combine bits bits bits
 BITOP combine bits bits bits bits|BITOP NOT bits any|BITFIELD bits field-step*|BITFIELD bits field-step*|BITFIELD any field-step*
 BITFIELD bits OVERFLOW over field-step* field-step*|BITFIELD bits field-step* OVERFLOW over field-step*|BITFIELD bits GET integral at
 BITFIELD_RO bits GET integral at|BITFIELD_RO bits GET integral at GET integral at|BITFIELD_RO bits field-step*
-BITCOUNT bits 1|BITCOUNT bits 1 2 BITS|BITCOUNT bits x 2|BITPOS bits 2|BITPOS bits x|BITPOS bits 1 x|SETBIT bits x 1|SETBIT bits 1 2
+BITPOS bits 2|BITPOS bits x|SETBIT bits x 1|SETBIT bits 1 2
 SETBIT bits -1 1|SETBIT bits 4294967296 1|BITOP NOT bits bits bits|BITOP NAND bits bits|BITFIELD bits GET u64 0|BITFIELD bits OVERFLOW x
 BITFIELD bits GET u8|BITFIELD bits FOO|BITFIELD bits|BITFIELD bits SET u8 #1 x|GETBIT bits x|BITPOS bits 1 0 -1 BIT|BITPOS bits 0 0 -1 BIT
 LCS bits bits|LCS any bits LEN|LCS text1 text2|LCS text1 text2 IDX|LCS text1 text2 IDX WITHMATCHLEN MINMATCHLEN count|LCS text1 text2 LEN
@@ -364,7 +378,8 @@ class CollectionGenerator:
         template = self._random.choice(templates)
         while self._left_in_multi[connection] and template[0].encode() in _ALONE:
             template = self._random.choice(templates)
-        return [word for part in template for word in self._filled(part)]
+        words = [word for part in template for word in self._filled(part)]
+        return [b"PING"] if has_changed_in_7_4(words) else words
 
     def _filled(self, part: str) -> list[bytes]:
         if part in _PAIRS:

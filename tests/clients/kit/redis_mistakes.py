@@ -8,6 +8,7 @@ import random
 import re
 from collections.abc import Iterable, Iterator
 
+from tests.clients.kit.redis_collections import has_changed_in_7_4
 from tests.clients.kit.redis_fuzz import Said, Words, is_brief
 from tests.clients.kit.redis_scripts import KEEPING, VALUES
 
@@ -100,7 +101,7 @@ def _is_comparable(words: Words) -> bool:
         name.startswith(b"SORT") and b"BY" in words[2:-1]
     ):  # A pattern without * leaves a set's order.
         return b"*" in words[words.index(b"BY", 2) + 1]
-    if name in (b"TIME", b"WAIT", b"WAITAOF", b"READWRITE"):
+    if name in (b"TIME", b"WAIT", b"WAITAOF", b"READWRITE") or has_changed_in_7_4(words):
         return False
     numbers = [_number(word) for word in words[1:]]
     if name == b"LSET":  # Redis 7.2 cuts the index of a short list to 32 bits.

@@ -17,7 +17,7 @@ CALLING = (
 
 VALUES = (
     "return ARGV",
-    "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}",
+    "return {type(redis.REDIS_VERSION), type(redis.REDIS_VERSION_NUM)}",
     "return {{double = (tonumber(ARGV[2]) or 0) / 10}, {double = 0 / 0}}",
     "return redis.call('ECHO', (tonumber(ARGV[2]) or 0) / -10)",
     "return #ARGV[1] .. ARGV[2]",
@@ -64,7 +64,7 @@ VALUES = (
     "return undefined",
     "undefined = 1",
     "return (",
-    "return os.time()",
+    "return io.read()",
 )
 """Say something of ARGV and KEYS."""
 

@@ -12,10 +12,10 @@ from functools import cache
 from pathlib import Path
 from typing import Self
 
-from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.testing.free_ports import HOST, FreePorts
 from tests.vectors import conversations
 
+REDIS_VERSION = "7.2.11"  # Valkey is the reference for what later versions have added.
 START_SECONDS_MAX = 60.0  # Far above what is needed: machines that test are slow and shared.
 _END = conversations.array([b"ECHO", b"-end-"])
 _END_ANSWER = b"$5\r\n-end-\r\n"
@@ -28,7 +28,7 @@ MISSING = (
 
 @cache
 def find_program() -> str | None:
-    """Return the path of a redis-server of the version that Anel reports, if there is one."""
+    """Return the path of a redis-server of `REDIS_VERSION`, if there is one."""
     for path in (shutil.which("redis-server", path=_INSTALLED), shutil.which("redis-server")):
         if path and f" v={REDIS_VERSION} ".encode() in subprocess.check_output(
             [path, "--version"]
@@ -43,10 +43,13 @@ class RedisServer:
     def __init__(self, *options: str) -> None:
         self._options = options
 
-    def __enter__(self) -> Self:
-        program = find_program()
-        if program is None:
+    def _program(self) -> str:
+        if (program := find_program()) is None:
             raise FileNotFoundError(MISSING)
+        return program
+
+    def __enter__(self) -> Self:
+        program = self._program()
         self._ports = FreePorts()
         self.port = self._ports.take()
         self.address = (HOST, self.port)
@@ -126,6 +129,16 @@ class RedisServer:
                 conversation, lambda data: self.ask(connection, data)
             )
             return conversation._replace(turns=list(turns))
+
+
+class ValkeyServer(RedisServer):
+    """The same for Valkey 9, which has expiring hash fields."""
+
+    def _program(self) -> str:
+        name = "valkey-server"
+        if not (program := shutil.which(name, path=_INSTALLED) or shutil.which(name)):
+            raise FileNotFoundError(f"run `sh tools/install_programs.sh .venv {name}`")
+        return program
 
 
 def main() -> None:

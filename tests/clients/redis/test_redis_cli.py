@@ -101,4 +101,4 @@ def test_mass_insertion(cli: Cli) -> None:
 def test_help_comes_from_the_door(cli: Cli) -> None:
     assert "SETNAME name" in cli("CLIENT", "HELP")
     assert int(cli("COMMAND", "COUNT")) > 30
-    assert "redis_version:7.2.11" in cli("INFO", "server")
+    assert "redis_version:7.4.0" in cli("INFO", "server")

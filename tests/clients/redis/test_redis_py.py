@@ -278,7 +278,7 @@ def test_scans_see_every_key(client: redis.Redis) -> None:
 
 
 def test_what_clients_ask_about_the_server(client: redis.Redis) -> None:
-    assert client.info()["redis_version"] == "7.2.11"
+    assert client.info()["redis_version"] == "7.4.0"
     assert client.info("anel")["consistency"] == "QUORUM"
     assert client.config_get("save") == {"save": ""}
     assert client.client_setname("me") is True

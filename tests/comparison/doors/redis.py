@@ -72,7 +72,7 @@ def compare(run: Run) -> int:
         return answers
 
 
-class _Nodes(Connections):
+class Nodes(Connections):
     """Connections to a ring, on which a request without an outcome raises `Disturbed`."""
 
     def answers(self, commands: list[Said]) -> list[bytes]:
@@ -93,7 +93,7 @@ class _Client(ExitStack):
         super().__init__()
         nodes = [run.address("resp", run.random.randrange(60)) for _ in range(CONNECTIONS)]
         self.theirs = self.enter_context(closing(Connections([reference])))
-        self.ours = self.enter_context(closing(_Nodes(nodes)))
+        self.ours = self.enter_context(closing(Nodes(nodes)))
         self._began = time.monotonic()
         self.history: list[list[Answered]] = []
 

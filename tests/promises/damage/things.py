@@ -147,7 +147,8 @@ class _Contents:
         for head, own in groupby(rows.items(), lambda row: head_key(prefix[16:] + row[0])):
             database, name = named_key(head)
             elements = [(decode_bytes(it, decode_bytes(it, 1)[1])[0], raw) for it, raw in own]
-            content = [each for each in elements if each[0][8:9] != b"r"]  # Ranks are derived.
+            # Ranks and timers are derived.
+            content = [each for each in elements if each[0][8:9] not in (b"r", b"t")]
             names = (
                 f"Redis key '{name.decode(errors='backslashreplace')}' of database {database}",
             )

@@ -11,6 +11,7 @@ from types import MappingProxyType
 import redis
 from redis.exceptions import NoPermissionError
 
+from tests.process.kit.waiting import wait_until
 from tests.promises.clients import PATIENCE_S, Clients, Login
 from tests.promises.sample import SECRET, Manual, Sample
 
@@ -154,6 +155,27 @@ class LargeHash(Hash):
     def fill(self, door):
         super().fill(door)
         door.hset(self.key, mapping={f"further {number}": number for number in range(40)})
+
+
+class ExpiringHash(Hash):
+    """A hash with fields that will expire, and one that has."""
+
+    is_in_0_2 = False
+    since = (0, 10)
+
+    def fill(self, door):
+        super().fill(door)
+        door.hsetex(self.key, "removed", "gone", px=1)
+        door.hexpireat(self.key, FAR_S, "a", "b")
+        door.expireat(self.key, FAR_S + 1)
+        wait_until(lambda: not door.hexists(self.key, "removed"))
+
+    def alter(self, door, number):
+        super().alter(door, number)
+        door.hexpireat(self.key, FAR_S + number, "a")
+
+    def content(self, door):
+        return super().content(door), door.hpexpiretime(self.key, "a", "b", b"\0")
 
 
 class Set(Key):
@@ -399,6 +421,7 @@ _TYPES = (
 SAMPLES = [
     *(kind(database) for database in (0, 1) for kind in _TYPES),
     LargeHash(0),
+    ExpiringHash(0),
     Consumers(),
     Scripts(),
     Functions(),

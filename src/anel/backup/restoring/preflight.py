@@ -19,7 +19,7 @@ from anel.backup.restoring.journal import Journal
 from anel.backup.restoring.left_out import listed
 from anel.backup.restoring.link import Link
 from anel.backup.restoring.plan import Plan
-from anel.backup.restoring.redis_keys import refuse_collections
+from anel.backup.restoring.redis_keys import refuse_collections, refuse_expiring_fields
 from anel.backup.restoring.writer import Writer
 from anel.backup.runs import Run
 from anel.data.schema.schema import OWNERS, REDIS, RESTORES, Schema, Stamp, Table, encode
@@ -210,6 +210,8 @@ class Preflight:
         yield partial(self._refuse_obstacles, runs_0_7=bool(ring.get("runs_0_7")))
         if self.keys and not ring.get("uses_groups", True):
             yield partial(refuse_collections, self._backup, self.keys, self._link)
+        if self.keys and not ring.get("allows_new_forms"):
+            yield partial(refuse_expiring_fields, self._backup, self.keys, self._link)
         if self._link.runs_0_10 and not plan.may_hold_rows:
             yield self._refuse_rows
         yield self._refuse_schema

@@ -112,3 +112,11 @@ def broadcast(
             done([msgspec.msgpack.decode(each) for each in (own, *replies.values()) if each])
 
     calls.ask(door, message, on_replies)
+
+
+def tell_own_door(door: str, calls: DoorCalls, name: str, *arguments: object) -> None:
+    """Call a function on this node's door, or on those of all others if it is not open here."""
+    if answer := calls.answerers.get(door):
+        answer(SELF, msgspec.msgpack.encode((name, *arguments)))
+    else:
+        broadcast(door, calls, name, *arguments)

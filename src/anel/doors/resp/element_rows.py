@@ -11,6 +11,10 @@ They follow the key's head row (`layout`) in the same partition::
     set           m member            empty, and \0place: its place
                   p place             the member there
     hash          the same            value of `m`: the field's value; but see `anel.data.packed_hashes`
+      with expiries                   `m` also has \0until, and `rest` is a `FieldExpiries`
+                  s deadline field    empty
+                  r number            a node of the index of their ranks
+                  t                   the timer: \0due, at or before the first deadline
     sorted set    the same            value of `m`: the score, as text
                   s score member      the score again, in order
                   r number            a node of the index of ranks (`programs.types.rank_index`)
@@ -33,22 +37,27 @@ from struct import Struct
 import msgspec
 
 from anel.data import row
-from anel.data.clustering import encode_bytes
-from anel.data.mutation import ROW
-from anel.data.redis_rows import PLACE, VALUE
+from anel.data.clustering import decode_bytes, encode_bytes
+from anel.data.mutation import ROW, TIMER_END
+from anel.data.redis_rows import PLACE, UNTIL, VALUE
+from anel.doors.resp.layout import Head, KeyType, lasting_head_of
 from anel.errors import CorruptData
 
 MEMBER, POSITION, RANK, SCORE = b"m", b"p", b"r", b"s"  # On disk: never change one.
+TIMER = b"t"  # It sorts last, so a restore in several parts writes it together with the head.
+EXPIRING = b"\xc1"  # How a `FieldExpiries` begins. No MessagePack does, and so no packed hash.
 MIDDLE = 0x8080808080808080
 
 _STATE = Struct(">QQQ")
+_EXPIRIES = Struct(">cQQQQ")
 _U64 = Struct(">Q")
 _DOUBLE = Struct(">d")
 _INVERTED = bytes(range(255, -1, -1))
-_VALUE_SLOT, _PLACE_SLOT = (VALUE, b""), (PLACE, b"")
+_SLOTS = (VALUE, b""), (PLACE, b""), (UNTIL, b"")
 _SHAPES = {
     1: row.shape_of(row.encode([row.cell(VALUE, b"", 1)])),
     2: row.shape_of(row.encode([row.cell(PLACE, b"", 1), row.cell(VALUE, b"", 1)])),
+    3: row.shape_of(row.encode([row.cell(name, b"", 1) for name in (PLACE, UNTIL, VALUE)])),
 }
 _ONE_HEAD = row.simple_row(_SHAPES[1], 0, (b"",))[10:-4]
 _ONE_AT = 10 + len(_ONE_HEAD) + 4
@@ -56,6 +65,7 @@ ROW_BYTES_MIN = _ONE_AT  # The row size of an element with an empty value.
 _TWO_HEAD = row.simple_row(_SHAPES[2], 0, (bytes(8), b""))[10:-12]
 _PLACE_AT = 10 + len(_TWO_HEAD)
 _TWO_AT = _PLACE_AT + 12
+_THREE_HEAD = row.simple_row(_SHAPES[3], 0, ())[10:]
 PLACE_BYTES = _TWO_AT - _ONE_AT  # What a place adds to a row.
 # The bytes of `row.simple_row` up to the value, packed at once.
 _ONE_ROW = Struct(f">BBQ{len(_ONE_HEAD)}sI")
@@ -93,19 +103,86 @@ class State(msgspec.Struct, frozen=True, gc=False):
         return cls(life, length, first - MIDDLE, value[_STATE.size :])
 
 
+class FieldExpiries(msgspec.Struct, frozen=True, gc=False):
+    """What the head of a hash says about its fields' deadlines. On disk since format 8.
+
+    The head's own expiry is `end_of_key`, so that whatever lists, counts or purges keys need not
+    know about fields.
+
+    Attributes:
+        key_expiry_ms: The expiry that EXPIRE has given to the key, or 0.
+        count: How many stored fields have a deadline, which may have passed.
+        first_ms, last_ms: The least and the greatest of those deadlines, or 0.
+    """
+
+    key_expiry_ms: int = 0
+    count: int = 0
+    first_ms: int = 0
+    last_ms: int = 0
+
+    def pack(self) -> bytes:
+        return _EXPIRIES.pack(EXPIRING, *msgspec.structs.astuple(self))
+
+    @classmethod
+    def unpack(cls, rest: bytes) -> "FieldExpiries":
+        if len(rest) != _EXPIRIES.size:
+            raise CorruptData("a key's row was overwritten through CQL: delete the key")
+        return cls(*_EXPIRIES.unpack(rest)[1:])
+
+    def end_of_key(self, length: int) -> int | None:
+        """Return when a hash of so many stored fields ends, by its expiry or with its last field."""
+        ends = self.key_expiry_ms, self.last_ms if self.count == length else 0
+        return min(filter(None, ends), default=None)
+
+
+def field_expiries_of(head: Head) -> FieldExpiries | None:
+    """Return a key's `FieldExpiries`, or None if it is not a hash that has had an expiring field."""
+    if head.type != KeyType.HASH or len(head.value) != _STATE.size + _EXPIRIES.size:
+        return None
+    rest = head.value[_STATE.size :]
+    return FieldExpiries.unpack(rest) if rest.startswith(EXPIRING) else None
+
+
+def field_expiries_in(raw: bytes) -> FieldExpiries | None:
+    """Return `field_expiries_of` any row. The value is its last cell, so few need decoding."""
+    head = lasting_head_of(raw) if raw.startswith(EXPIRING, -_EXPIRIES.size) else None
+    return None if head is None else field_expiries_of(head)
+
+
+def own_expiry_of(head: Head) -> int | None:
+    """Return the expiry that TTL reports for a key, in which its fields' have no part."""
+    if head.type != KeyType.HASH or (summary := field_expiries_of(head)) is None:
+        return head.expire_at_ms
+    return summary.key_expiry_ms or None
+
+
 class Element(msgspec.Struct, frozen=True, gc=False):
     """The content of an element's row.
 
     `place` is the member's index in its set, hash or sorted set. Other rows have no place.
+    Once a hash has had an expiring field, every write of a field gives `expire_at_ms`, which is 0 for
+    none. Otherwise the row would keep its earlier cell.
     """
 
     value: bytes
     place: bytes | None = None
+    expire_at_ms: int | None = None
 
 
 def life_start(key: bytes, life: int) -> bytes:
     """Return the common prefix of the element suffixes of one life of a key."""
     return ROW + encode_bytes(key) + escaped(_U64.pack(life + row.BIAS))
+
+
+def timer_suffix(key: bytes, life: int) -> bytes:
+    """Return the suffix of the row that is due when a hash has expired fields to remove."""
+    return life_start(key, life) + TIMER + TIMER_END
+
+
+def key_and_life(suffix: bytes) -> tuple[bytes, int]:
+    """Return the stored key and the life that an element's row belongs to."""
+    key, end = decode_bytes(suffix, 1)
+    return key, _U64.unpack_from(decode_bytes(suffix, end)[0])[0] - row.BIAS
 
 
 def escaped(part: bytes) -> bytes:
@@ -133,6 +210,10 @@ def element_row(element: Element, timestamp: int) -> bytes:
     value, place, stamp = element.value, element.place, timestamp + row.BIAS
     if place is None:
         return _ONE_ROW.pack(row.FORMAT, row.SIMPLE, stamp, _ONE_HEAD, len(value)) + value
+    if element.expire_at_ms is not None:
+        return row.simple_row(
+            _SHAPES[3], timestamp, (place, _U64.pack(element.expire_at_ms), value)
+        )
     return _TWO_ROW.pack(row.FORMAT, row.SIMPLE, stamp, _TWO_HEAD, place, len(value)) + value
 
 
@@ -149,10 +230,17 @@ def element_of(raw: bytes) -> Element | None:
             return Element(raw[_ONE_AT:])
         if raw.startswith(_TWO_HEAD, 10):
             return Element(raw[_TWO_AT:], raw[_PLACE_AT : _PLACE_AT + 8])
+        if raw.startswith(_THREE_HEAD, 10):
+            at, deadline, content = row.plain_values(raw)
+            return Element(content, at, int.from_bytes(deadline))
     if row.is_deleted(raw):
         return None
     cells = row.live(row.decode(raw), 0).cells
-    value, place = cells.get(_VALUE_SLOT), cells.get(_PLACE_SLOT)
+    value, place, until = map(cells.get, _SLOTS)
     if value is None:
         return None
-    return Element(value.value, None if place is None else place.value)
+    return Element(
+        value.value,
+        None if place is None else place.value,
+        None if until is None else int.from_bytes(until.value),
+    )

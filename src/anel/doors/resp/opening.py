@@ -142,7 +142,11 @@ def build_door(
             watches.notify([databases[number].name(key) for key in keys])
             events.evicted(number, keys, doubtful, is_local=not has_door)
 
-    calls.functions["evicted"] = evicted
+    def swept(peer: NodeId, number: int, key: bytes, fields: int, names: list[bytes]) -> None:
+        door.statistics.expired_fields += fields
+        events.swept(number, key, names, is_local=peer != SELF)
+
+    calls.functions |= {"evicted": evicted, "swept": swept}
 
     def batcher(what: str) -> KeyBatcher[Any, Any]:
         return KeyBatcher(backend.post, f"too many {what}: nothing was done", meter.tracer)

@@ -1,21 +1,36 @@
 """Redis keys after damage (`anel.doors.kit.backups.mending`).
 
-A collection that lacks an element is removed whole. Its head says how many rows it must have.
+A collection that lacks an element is removed whole. Its head says how many rows it must have. So is
+a hash whose fields disagree with its deadlines, since a field might otherwise never expire.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 
+from anel.data import row
 from anel.data.clustering import decode_bytes, encode_bytes
 from anel.data.element_lives import head_suffix
 from anel.data.mutation import ROW, TABLE_SIZE
 from anel.data.schema.schema import REDIS, REDIS_SERVER, REDIS_TABLE
+from anel.derived.due_index import NEVER_MS, due_cell
 from anel.doors.kit.backups.mending import Check, Mender, Remains, quoted
 from anel.doors.resp.databases import database_of
-from anel.doors.resp.element_rows import RANK, State, element_of, life_start
+from anel.doors.resp.element_rows import (
+    RANK,
+    SCORE,
+    TIMER,
+    Element,
+    FieldExpiries,
+    State,
+    element_of,
+    field_expiries_of,
+    life_start,
+    timer_suffix,
+)
 from anel.doors.resp.layout import KEY_HASH_SIZE, LEASES, NO_ELEMENT, KeyType, lasting_head_of
 from anel.doors.resp.programs.collection import ROWS_PER_ELEMENT
 from anel.doors.resp.programs.streams import consumer_group
+from anel.doors.resp.programs.types.deadlines import Deadline, deadline_in
 from anel.storage.damaged.key_ranges import KeyRange
 from anel.storage.summary import after
 
@@ -71,20 +86,23 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
     if head is None or head.type == KeyType.STRING:
         return True
     state, extras = State.unpack(head.value), _EXTRAS.get(head.type, ())
-    if head.type == KeyType.HASH and state.rest:  # Its fields are packed into the head.
-        return True
-    start = life_start(decode_bytes(suffix, 1)[0], state.life)
+    start = life_start(key := decode_bytes(suffix, 1)[0], state.life)
+    if summary := field_expiries_of(head):
+        extras = RANK, SCORE, TIMER
+    elif head.type == KeyType.HASH and state.rest:
+        # Its fields are packed into the head. If that is an old version, they have got rows since.
+        return not any(_deadlines_in(partition, start))
     kinds = Counter(
         each[len(start) :][:1] for each, _ in partition.rows(rows) if each != suffix
     )
     count = kinds.total() - sum(kinds[kind] for kind in extras)
     if count != state.length * ROWS_PER_ELEMENT.get(head.type, 1):
         return False
+    if head.type == KeyType.HASH:
+        return _keep_deadlines(partition, key, state.life, summary)
     spans = [_under(start + kind) for kind in extras]
     if head.type == KeyType.STREAM:
-        if _remove_broken_groups(partition, start, spans) or any(
-            map(partition.has_hole, spans)
-        ):
+        if _remove_broken_groups(partition, start) or any(map(partition.has_hole, spans)):
             partition.mender.report(f"possibly consumer groups of {_name(partition, suffix)}")
     else:
         for span in filter(partition.is_hit, spans):
@@ -92,12 +110,52 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
     return True
 
 
-def _remove_broken_groups(partition: Remains, start: bytes, spans: list[KeyRange]) -> bool:
+def _keep_deadlines(
+    partition: Remains, key: bytes, life: int, summary: FieldExpiries | None
+) -> bool:
+    """Return whether a hash's head, fields and deadlines agree. If so, mend what follows from them."""
+    start = life_start(key, life)
+    of_fields, listed = _deadlines_in(partition, start)
+    if summary is None:
+        return not of_fields
+    bounds = (listed[0][0], listed[-1][0]) if listed else (0, 0)
+    if of_fields != listed or (len(listed), *bounds) != (
+        summary.count,
+        summary.first_ms,
+        summary.last_ms,
+    ):
+        return False
+    if partition.is_hit(ranks := _under(start + RANK)):
+        partition.remove(ranks)
+    if partition.is_hit(timer := timer_suffix(key, life)):
+        partition.put_row(timer, row.encode([due_cell(summary.first_ms or NEVER_MS, 1)]))
+    return True
+
+
+def _deadlines_in(partition: Remains, start: bytes) -> tuple[list[Deadline], list[Deadline]]:
+    """Return a hash's sorted deadlines as its fields have them, and as their own rows do."""
+    of_fields, listed = [], []
+    for name, element in _elements(partition, start):
+        if name.startswith(SCORE):
+            listed.append(deadline_in(name[1:]))
+        elif element.expire_at_ms:
+            of_fields.append((element.expire_at_ms, name[1:]))
+    return sorted(of_fields), listed
+
+
+def _elements(partition: Remains, start: bytes) -> Iterator[tuple[bytes, Element]]:
+    """Yield the elements of a key's life, each with its kind and name."""
+    # The read begins at the head, since elements without one count as left over.
+    for suffix, raw in partition.rows((head_suffix(start), after(start))):
+        if suffix.startswith(start) and (element := element_of(raw)):
+            yield decode_bytes(suffix, len(start))[0], element
+
+
+def _remove_broken_groups(partition: Remains, start: bytes) -> bool:
     values = {
-        decode_bytes(suffix, len(start))[0]: element.value
-        for span in spans
-        for suffix, raw in partition.rows(span)
-        if (element := element_of(raw))
+        name: element.value
+        for name, element in _elements(partition, start)
+        if name.startswith(consumer_group.KINDS)
     }
     for name in (broken := sorted(consumer_group.broken_rows(values))):
         partition.remove(start + encode_bytes(name))

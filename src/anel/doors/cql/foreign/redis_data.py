@@ -2,7 +2,7 @@
 
 Part of this module runs at the leader.
 
-A read shows an expiring key as expiring cells, and hides the Redis door's internal cells. In a
+A read shows an expiring key or field as expiring cells, and hides the Redis door's internal cells. In a
 write, `tag` must be the key's hash tag (the part in braces, or else the whole key), `element`
 must be empty and `type` must be 0.
 
@@ -18,7 +18,7 @@ from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
 from anel.data.packed_hashes import split_head
-from anel.data.redis_rows import KEY_EXPIRY, TYPE, tag_of
+from anel.data.redis_rows import KEY_EXPIRY, TYPE, UNTIL, tag_of
 from anel.data.row import Entry, Kind
 from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID
@@ -38,14 +38,16 @@ def shown(raw: bytes, now_ms: int) -> bytes:
         CorruptData: The bytes are not a row.
     """
     raw, _ = split_head(raw)
-    if EXPIRY not in raw:
-        # The common case. Both cell names start with it; false matches are harmless.
+    if EXPIRY not in raw and UNTIL not in raw:
+        # The common case. Both of a key's cells start with EXPIRY; false matches are harmless.
         return raw
     entries = row.decode(raw)
     cells = row.live(entries, 0).cells
-    kept = [entry for entry in entries if entry.name not in {EXPIRY, LATER_EXPIRY}]
+    kept = [entry for entry in entries if entry.name not in {EXPIRY, LATER_EXPIRY, UNTIL}]
     head = cells.get((TYPE, b""))
     ends_ms = None if head is None else KEY_EXPIRY.end_of(cells.values(), head.timestamp)
+    if (until := cells.get((UNTIL, b""))) is not None:
+        ends_ms = int.from_bytes(until.value) or None
     if ends_ms is None:
         return row.encode(kept)
     return row.encode([_ending(entry, ends_ms, now_ms) for entry in kept])

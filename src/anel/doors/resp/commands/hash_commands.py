@@ -1,10 +1,54 @@
-"""The table of hash commands; `programs.types.hashes` implements them."""
+"""The table of hash commands; `programs.types.hashes` and `field_expiry` implement them."""
 
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.declarations.command import FAST_WRITE, ONE_KEY, READ, SLOW_READ, WRITE
 
 _ADD = (*WRITE, "fast")
 _PER_FIELD = "O(N) for N fields"
+_FIELDS = "FIELDS numfields field [field ...]"
+_TIMES = "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
+_ON_EXPIRIES = (
+    *(
+        (name, f"key {time} [NX | XX | GT | LT] {_FIELDS}", -6, _ADD, "7.4.0", summary)
+        for name, time, summary in (
+            ("hexpire", "seconds", "Set the time to live of fields, in seconds."),
+            ("hpexpire", "milliseconds", "Set the time to live of fields, in milliseconds."),
+            ("hexpireat", "unix-time-seconds", "Set when fields expire, in seconds."),
+            (
+                "hpexpireat",
+                "unix-time-milliseconds",
+                "Set when fields expire, in milliseconds.",
+            ),
+        )
+    ),
+    *(
+        (name, f"key {_FIELDS}", -5, flags, since, summary)
+        for name, flags, since, summary in (
+            ("httl", READ, "7.4.0", "Return the time to live of fields, in seconds."),
+            ("hpttl", READ, "7.4.0", "Return the time to live of fields, in milliseconds."),
+            ("hexpiretime", READ, "7.4.0", "Return when fields expire, in seconds."),
+            ("hpexpiretime", READ, "7.4.0", "Return when fields expire, in milliseconds."),
+            ("hpersist", FAST_WRITE, "7.4.0", "Remove the expiry of fields."),
+            ("hgetdel", FAST_WRITE, "8.0.0", "Return the values of fields, and delete them."),
+        )
+    ),
+    (
+        "hgetex",
+        f"key [{_TIMES} | PERSIST] {_FIELDS}",
+        -5,
+        FAST_WRITE,
+        "8.0.0",
+        "Return the values of fields, and change their expiry.",
+    ),
+    (
+        "hsetex",
+        f"key [FNX | FXX] [{_TIMES} | KEEPTTL] FIELDS numfields field value [field value ...]",
+        -6,
+        _ADD,
+        "8.0.0",
+        "Set fields of a hash, and their expiry.",
+    ),
+)
 
 COMMANDS = tuple(
     data_command("hash", *row)
@@ -118,7 +162,7 @@ COMMANDS = tuple(
         ),
         (
             "hscan",
-            "key cursor [MATCH pattern] [COUNT count]",
+            "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
             -3,
             SLOW_READ,
             "2.8.0",
@@ -128,4 +172,4 @@ COMMANDS = tuple(
             "O(COUNT) each",
         ),
     )
-)
+) + tuple(data_command("hash", *row, ONE_KEY, "", _PER_FIELD) for row in _ON_EXPIRIES)

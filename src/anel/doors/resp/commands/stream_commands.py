@@ -48,7 +48,10 @@ class StreamKeys(Keys):
 
 
 class _Tailing(Operation):
-    """A running XREAD BLOCK. Each `$` is resolved once, to the stream's current last id."""
+    """A running XREAD BLOCK. Each `$` is resolved once, to the stream's current last id.
+
+    So is the `+` of an empty stream, whose reader must not miss the first of several new entries.
+    """
 
     def __init__(
         self, client: Client, make_plan: MakePlan, words: list[bytes], options: ReadOptions
@@ -58,11 +61,11 @@ class _Tailing(Operation):
         self._words = list(words)
         self._options = options
 
-    def begin(self) -> None:
-        """Resolve the next `$`, or wait for entries if none is left."""
+    def begin(self, start: int = 0) -> None:
+        """Resolve the next `$` or `+` from the word `start` on, or wait for entries if none is left."""
         at, half, _, block_ms, *_ = self._options
-        for index in range(at + half, len(self._words)):
-            if self._words[index] == b"$":
+        for index in range(max(at + half, start), len(self._words)):
+            if self._words[index] in (b"$", b"+"):
                 asked = [b"xrevrange", self._words[index - half], b"+", b"-", b"COUNT", b"1"]
                 self._then(
                     run_planned(_plan_last, self.client, asked), partial(self._read, index)
@@ -89,8 +92,9 @@ class _Tailing(Operation):
             self.finish(reply)
             return
         found = _FIRST_ID.match(reply)
-        self._words[index] = b"0-0" if found is None else found[1]
-        self.begin()
+        if found is None or self._words[index] == b"$":
+            self._words[index] = b"0-0" if found is None else found[1]
+        self.begin(index + 1)
 
 
 def _plan_last(words: list[bytes], database: Database) -> Plan:

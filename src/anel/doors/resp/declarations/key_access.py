@@ -24,7 +24,8 @@ _EXCEPTIONS = {
             "append del expire expireat hdel hmset hset hsetnx linsert lpush lpushx lrem lset "
             "geoadd ltrim mset msetnx persist pexpire pexpireat pfadd psetex restore restore-asking rpush rpushx sadd set setex "
             "setnx setrange srem unlink xack xadd xautoclaim xclaim xdel xgroup xsetid xtrim zadd "
-            "zrem zremrangebylex zremrangebyrank zremrangebyscore"
+            "zrem zremrangebylex zremrangebyrank zremrangebyscore "
+            "hexpire hexpireat hpersist hpexpire hpexpireat hsetex"
         ),
     }.items()
     for name in names.split()

@@ -77,10 +77,22 @@ class Elements:
         suffix = self._suffix(kind, name)
         return suffix in self._changes or stamp_of(self._rows.read(suffix)) == timestamp
 
-    def put(self, kind: bytes, name: bytes, value: bytes, place: bytes | None = None) -> None:
+    def is_stored_by(self, kind: bytes, name: bytes, timestamp: int) -> bool:
+        """Return whether an element was last written at or before `timestamp`."""
+        suffix = self._suffix(kind, name)
+        return suffix not in self._changes and stamp_of(self._rows.read(suffix)) <= timestamp
+
+    def put(
+        self,
+        kind: bytes,
+        name: bytes,
+        value: bytes,
+        place: bytes | None = None,
+        expire_at_ms: int | None = None,
+    ) -> None:
         """Insert or overwrite an element."""
         self._rows.step()
-        self._changes[suffix := self._suffix(kind, name)] = Element(value, place)
+        self._changes[suffix := self._suffix(kind, name)] = Element(value, place, expire_at_ms)
         if self._emptied:
             for backward, (start, end) in self._emptied.items():
                 if start <= suffix < end:

@@ -7,10 +7,10 @@ has no effect on how Anel stores the value.
 from collections.abc import Iterable
 from itertools import accumulate, chain, islice
 
-from anel.doors.resp.element_rows import State
+from anel.doors.resp.element_rows import State, field_expiries_of
 from anel.doors.resp.layout import Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView
-from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.hashes import open_hash
 from anel.doors.resp.programs.types.lists import List
 from anel.doors.resp.programs.types.sets import Set
 from anel.doors.resp.programs.types.sorted_set import SortedSet
@@ -102,8 +102,10 @@ def _encoding(view: KeyView, key: bytes, head: Head) -> bytes:
                 if length <= _PACKED_LENGTH and _are_short(members)
                 else b"hashtable"
             )
+        case KeyType.HASH if field_expiries_of(head) is not None:
+            is_packed = False
         case KeyType.HASH if length <= _PACKED_FIELDS:
-            is_packed = _are_short(chain.from_iterable(Hash.open(view, key).items()))
+            is_packed = _are_short(chain.from_iterable(open_hash(view, key).items()))
         case KeyType.SORTED_SET if length <= _PACKED_LENGTH:
             is_packed = _are_short(member for member, _ in SortedSet.open(view, key).walk())
         case KeyType.STREAM:

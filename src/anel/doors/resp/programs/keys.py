@@ -3,11 +3,12 @@
 Source: redis-server 7.0.15's answers.
 """
 
-from anel.doors.resp.element_rows import PLACE_BYTES, State
+from anel.doors.resp.element_rows import PLACE_BYTES, State, field_expiries_of
 from anel.doors.resp.layout import TYPE_NAMES, Head, KeyType
 from anel.doors.resp.programs.collection import ROWS_PER_ELEMENT, expect_stored
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.options import copy_replaces
+from anel.doors.resp.programs.types.expiring_hash import ExpiringHash
 from anel.doors.resp.programs.types.sorted_set import SortedSet
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.reply import OK, ONE, ZERO, array, error
@@ -103,11 +104,13 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
             size += row_bytes + len(name) + len(element.value)
             size += PLACE_BYTES if element.place else 0
             view.expect_change(size)
-            elements.put(kind, name, element.value, element.place)
+            elements.put(kind, name, element.value, element.place, element.expire_at_ms)
         value = State(view.new_life, state.length, state.first, state.rest).pack()
     view.put(destination, value, head.expire_at_ms, KeyType(head.type))
     if head.type == KeyType.SORTED_SET:
         SortedSet.open(view, destination).reindex()
+    elif field_expiries_of(head) is not None:
+        ExpiringHash.open(view, destination).reset_timer()
 
 
 def fence(view: KeyView, words: list[bytes]) -> bytes:

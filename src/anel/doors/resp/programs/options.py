@@ -11,7 +11,7 @@ from anel.doors.resp.protocol.numbers import INTEGER_MAX, INTEGER_MIN, integer_o
 from anel.doors.resp.protocol.reply import error
 
 # By option: whether the time is relative, and its unit in milliseconds.
-_TIMES = {
+TIMES = {
     b"EX": (True, 1000),
     b"PX": (True, 1),
     b"EXAT": (False, 1000),
@@ -98,9 +98,9 @@ class SetOptions(NamedTuple):
         while at < len(words):
             word, left = words[at].upper(), len(words) - at - 1
             # As in Redis, the same expiry option, NX or XX may be repeated; the last counts.
-            if word in _TIMES and left and time_word in (b"", word) and not keeps_time:
+            if word in TIMES and left and time_word in (b"", word) and not keeps_time:
                 at += 1
-                time, time_word = Time(words[at], *_TIMES[word]), word
+                time, time_word = Time(words[at], *TIMES[word]), word
             elif word in _COMPARISONS and left and condition in (b"", word):
                 at += 1
                 condition, operand = word, words[at]
@@ -132,13 +132,13 @@ class GetExOptions(NamedTuple):
         while at < len(words):
             word = words[at].upper()
             if (
-                word in _TIMES
+                word in TIMES
                 and at + 1 < len(words)
                 and time_word in (b"", word)
                 and not is_persist
             ):
                 at += 1
-                time, time_word = Time(words[at], *_TIMES[word]), word
+                time, time_word = Time(words[at], *TIMES[word]), word
             elif word == b"PERSIST" and time is None:
                 is_persist = True
             else:

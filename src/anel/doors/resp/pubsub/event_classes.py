@@ -8,7 +8,7 @@ _CLASSES = {
     "$": "set incrby incrbyfloat append setrange setbit",
     "l": "lpush rpush lpop rpop lset linsert lrem ltrim sortstore",
     "s": "sadd srem spop sinterstore sunionstore sdiffstore",
-    "h": "hset hdel hincrby hincrbyfloat",
+    "h": "hset hdel hincrby hincrbyfloat hexpire hpersist hexpired",
     "z": "zadd zincr zrem zremrangebyscore zremrangebyrank zremrangebylex zpopmin zpopmax "
     "zinterstore zunionstore zdiffstore zrangestore geosearchstore georadiusstore",
     "x": "expired",

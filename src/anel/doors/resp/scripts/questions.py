@@ -23,13 +23,18 @@ from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.scripts.runs import TEXT_QUESTION, Question, script_in, words_of
 from anel.doors.resp.server.pubsub_commands import pubsub
 from anel.doors.resp.server.server_info import info
-from anel.doors.resp.server.tool_commands import wait
+from anel.doors.resp.server.tool_commands import wait, waitaof
 from anel.errors import AnelError, InvalidRequest
 from anel.flow import gather
 from anel.limits import FANOUT_MAX, RESP_SCRIPT_QUESTION_ROUNDS_MAX
 
 _KINDS = {b"publish": Kind.CHANNEL, b"spublish": Kind.SHARD}
-_COMMANDS: dict[bytes, Run] = {b"info": info, b"pubsub": pubsub, b"wait": wait}
+_COMMANDS: dict[bytes, Run] = {
+    b"info": info,
+    b"pubsub": pubsub,
+    b"wait": wait,
+    b"waitaof": waitaof,
+}
 
 
 def run_scripts(

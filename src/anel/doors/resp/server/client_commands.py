@@ -14,6 +14,8 @@ from anel.errors import InvalidRequest
 from anel.limits import RESP_PAUSE_MS_MAX, RESP_REPLY_BYTES_MAX
 
 _TYPES = (b"normal", b"master", b"replica", b"slave", b"pubsub")
+_AGE_NOT_AN_INTEGER = error("ERR maxage is not an integer or out of range")
+_AGE_TOO_LOW = error("ERR maxage should be greater than 0")
 _UNBLOCKED = error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 
 
@@ -121,7 +123,7 @@ def _unknown_type(name: bytes) -> bytes:
 
 
 def kill(client: Client, words: list[bytes]) -> bytes:
-    """CLIENT KILL address, or [ID id] [ADDR address] [TYPE type] [USER name] [SKIPME yes | no]."""
+    """CLIENT KILL address, or any of the filters ID, ADDR, TYPE, USER, MAXAGE and SKIPME."""
     chosen = list(client.door.clients.values())
     if len(words) == 3:
         chosen = [one for one in chosen if one.address.encode() == words[2]]
@@ -144,6 +146,11 @@ def kill(client: Client, words: list[bytes]) -> bytes:
                 chosen = [one for one in chosen if _is_of_type(one, value)]
             case b"USER":
                 chosen = [one for one in chosen if one.user.encode() == value]
+            case b"MAXAGE":
+                born_ms = client.backend.now_ms() - 1000 * (age_s := integer_of(value) or 0)
+                if age_s <= 0:
+                    return _AGE_NOT_AN_INTEGER if integer_of(value) is None else _AGE_TOO_LOW
+                chosen = [one for one in chosen if one.connected_ms <= born_ms]
             case b"SKIPME" if value.lower() in (b"yes", b"no"):
                 spares_itself = value.lower() == b"yes"
             case _:
@@ -215,6 +222,7 @@ def describe(client: Client, now_ms: int) -> bytes:
         "sub": len(client.subscribed[0]),
         "psub": len(client.subscribed[1]),
         "ssub": len(client.subscribed[2]),
+        "watch": len(client.watched),
         "cmd": client.last_command or "NULL",
         "user": client.user,
         "resp": client.protocol,
@@ -263,7 +271,7 @@ SUBCOMMANDS = (
     ),
     subcommand(
         "client|kill",
-        "address | [ID id] [ADDR address] [TYPE type] [USER name] [SKIPME yes | no]",
+        "address | [ID id] [ADDR address] [TYPE type] [USER name] [MAXAGE seconds] [SKIPME yes | no]",
         -3,
         kill,
         "2.4.0",

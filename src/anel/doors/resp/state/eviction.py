@@ -26,6 +26,7 @@ from anel.doors.kit.backend import Backend
 from anel.doors.kit.peer_calls import broadcast
 from anel.doors.kit.ring import Ring, spawn
 from anel.doors.resp.databases import DATABASES, SINGLE, program_on
+from anel.doors.resp.element_rows import own_expiry_of
 from anel.doors.resp.layout import LEASES, head_of
 from anel.doors.resp.plan import items_of
 from anel.doors.resp.programs.payload import one_command
@@ -148,7 +149,7 @@ class Evictor:
     def _candidate(self, store_key: bytes, raw: bytes) -> _Candidate | None:
         key, count = self._database.key_of(store_key), self._limited.count
         head = None if key in (None, LEASES) else head_of(raw, self._backend.now_ms())
-        if head is None or (self._policy is Policy.VOLATILE and head.expire_at_ms is None):
+        if head is None or (self._policy is Policy.VOLATILE and own_expiry_of(head) is None):
             return None
         assert key is not None
         assert isinstance(count, DatabaseBytes)

@@ -17,8 +17,9 @@ from anel.doors.kit.backend import Backend
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.kit.ring import Ring, spawn
 from anel.doors.resp.databases import Database
+from anel.doors.resp.element_rows import field_expiries_of
 from anel.doors.resp.layout import lasting_head_of
-from anel.doors.resp.state.led_keys import LedKeys, Share
+from anel.doors.resp.state.led_keys import WITH_FIELDS, LedKeys, Share
 from anel.env import Callback, NodeId
 from anel.errors import AnelError
 from anel.limits import (
@@ -37,15 +38,16 @@ _GAPS_MAX = 20  # Polls that find leaves without a leader: time enough for an el
 
 @dataclass(slots=True)
 class Count:
-    """One database's number of keys, number of keys with an expiry, and sum of their TTLs."""
+    """One database's keys, those with an expiry, their total TTL, and those with expiring fields."""
 
     keys: int = 0
     expires: int = 0
     ttl_ms: int = 0
+    subexpiry: int = 0
 
     def __str__(self) -> str:
         average_ms = self.ttl_ms // max(self.expires, 1)
-        return f"keys={self.keys},expires={self.expires},avg_ttl={average_ms}"
+        return f"keys={self.keys},expires={self.expires},avg_ttl={average_ms},subexpiry={self.subexpiry}"
 
 
 class KeyCounts:
@@ -123,7 +125,9 @@ class KeyCounts:
         counts = [Count() for _ in self._databases]
         for node, share in shares.items():
             self.expired += max(0, share.expired - self._expired_at.get(node, share.expired))
-            for number, (keys, expires, mean_ttl_ms) in (share.counts or {}).items():
+            for group, (keys, expires, mean_ttl_ms) in (share.counts or {}).items():
+                has_fields, number = divmod(group, WITH_FIELDS)
+                counts[number].subexpiry += has_fields * keys
                 counts[number].keys += keys
                 counts[number].expires += expires
                 counts[number].ttl_ms += expires * mean_ttl_ms
@@ -155,6 +159,9 @@ class KeyCounts:
                         continue
                     count = counts.setdefault(number, Count())
                     count.keys += 1
+                    if summary := field_expiries_of(head):
+                        count.subexpiry += bool(summary.count)
+                        ends_ms = summary.key_expiry_ms or None
                     if ends_ms is not None:
                         count.expires += 1
                         count.ttl_ms += ends_ms - now_ms

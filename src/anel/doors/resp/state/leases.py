@@ -11,7 +11,7 @@ So no node has to know which node died, or to compare clocks. A lease remains if
 was cut off, or never learned that the pop succeeded.
 
 Every node sweeps the databases that are one partition. In a spread database each hash tag has its
-own leases, so a pop makes its partition due, and that partition's leader sweeps it (`sweep_due`).
+own leases, so a pop makes its partition due, and that partition's leader sweeps it (`sweep_tag`).
 
 Source: docs/design/decisions/0041.
 """
@@ -20,9 +20,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from anel.data.mutation import PREFIX_HEAD_SIZE, prefix_of_key
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.backend import Backend, Table
+from anel.doors.kit.backend import Backend
 from anel.doors.kit.ring import Ring, spawn
 from anel.doors.resp.databases import SPREAD, Database, program_on
 from anel.doors.resp.layout import LEASES
@@ -132,14 +131,9 @@ class Leases:
         return await _run(self._backend, Place(database, database.tag), *words)
 
 
-async def sweep_due(backend: Backend, table: Table, key: bytes, value: bytes) -> None:
-    """Sweep the leases of one hash tag.
-
-    The node's sweeper calls this for each partition of `redis.data` that has become due.
-    """
-    del table, value
-    place = Place(SPREAD, prefix_of_key(key)[PREFIX_HEAD_SIZE:])
-    await _run(backend, place, b"anel.sweep")
+async def sweep_tag(backend: Backend, tag: bytes) -> None:
+    """Sweep the leases of one hash tag, whose partition has become due."""
+    await _run(backend, Place(SPREAD, tag), b"anel.sweep")
 
 
 async def _run(backend: Backend, place: Place, *words: bytes) -> bytes:

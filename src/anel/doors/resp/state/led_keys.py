@@ -16,6 +16,7 @@ from anel.derived.counting import NEVER
 from anel.derived.tally import Keys, Tally
 from anel.doors.kit.backend import Backend
 from anel.doors.resp.databases import SINGLE, Database, database_of
+from anel.doors.resp.element_rows import field_expiries_in
 from anel.doors.resp.layout import HEAD_END, LEASES, plain_value
 from anel.doors.resp.programs.key_view import expiry_of_key
 from anel.env import NodeId
@@ -25,6 +26,8 @@ from anel.storage.summary import leaf_bounds
 _EXPIRY_STEP_MS = 1_000  # Expiries are rounded up, since each distinct time takes memory.
 _PAST_ALL = b"\xff" * 10  # After every token and key size.
 _BRACE = ord("{")  # The tags of the databases that are one partition begin with it.
+# Added to a database's number for its hashes with expiring fields. Sent between nodes.
+WITH_FIELDS = len(SINGLE)
 
 Leaves: TypeAlias = list[tuple[int, int]]  # Spans, each with its first and its last leaf.
 
@@ -34,7 +37,7 @@ class Share(NamedTuple):
 
     Attributes:
         counts: By database: its keys, those with an expiry, and the mean TTL of the latter in
-            milliseconds. None while the node is counting.
+            milliseconds; see also `WITH_FIELDS`. None while the node is counting.
         expired: How many keys the node's counts have seen expire.
     """
 
@@ -96,7 +99,7 @@ class LedKeys:
             bounds.append(leaf_bounds(REDIS_TABLE_ID, last)[1][TABLE_SIZE:] or _PAST_ALL)
         number_of = partial(self._number_of, bounds)
         past, sift = partial(_past, bounds), partial(self._sift, bounds)
-        return Keys(bounds[0], bounds[-1], _rounded_expiry, past, number_of, sift)
+        return Keys(bounds[0], bounds[-1], _rounded_expiry, past, number_of, sift, _offset)
 
     def _sift(self, bounds: list[bytes], records: list[Record]) -> tuple[int, list[Record]]:
         """Implement `Keys.sift` for plain strings, which are most keys of most large stores."""
@@ -134,9 +137,17 @@ class LedKeys:
 
 def _rounded_expiry(suffix: bytes, raw: bytes) -> float | None:
     expiry_ms = expiry_of_key(suffix, raw)
+    if expiry_ms and (summary := field_expiries_in(raw)):
+        expiry_ms = (
+            summary.key_expiry_ms or NEVER
+        )  # If it ends with its fields, a sweep deletes it.
     if expiry_ms is None or expiry_ms == NEVER:
         return expiry_ms
     return expiry_ms + -expiry_ms % _EXPIRY_STEP_MS
+
+
+def _offset(raw: bytes) -> int:
+    return WITH_FIELDS if (summary := field_expiries_in(raw)) and summary.count else 0
 
 
 def _past(bounds: list[bytes], suffix: bytes) -> bytes:

@@ -12,6 +12,7 @@ from anel.data.mutation import ROW, prefix_of_key, suffix_in
 from anel.derived.counting import NEVER
 from anel.derived.live_bytes import LiveBytes, Replicas, Span
 from anel.doors.resp.databases import SINGLE, database_of
+from anel.doors.resp.element_rows import own_expiry_of
 from anel.doors.resp.layout import Head, KeyType, lasting_head_of, prefix_of_tag
 from anel.doors.resp.programs.key_view import is_head
 from anel.storage.gaps import is_deleted_row
@@ -97,8 +98,9 @@ def _life(key: bytes, head: Head) -> bytes:
 
 
 def _rounded_expiry_ms(head: Head, raw: bytes) -> float:
-    if head.expire_at_ms is None:
+    # A hash that ends with its fields counts until its sweep deletes it.
+    if (at_ms := own_expiry_of(head)) is None:
         return NEVER
-    ttl_ms = max(head.expire_at_ms - row.stamp_of(raw) // 1000, 0)
+    ttl_ms = max(at_ms - row.stamp_of(raw) // 1000, 0)
     bits = max(ttl_ms.bit_length() - _EXPIRY_BITS, _EXPIRY_BITS_DROPPED_MIN)
-    return (max(head.expire_at_ms, 0) >> bits) + 1 << bits
+    return (max(at_ms, 0) >> bits) + 1 << bits

@@ -31,6 +31,7 @@ class Statistics:
     Attributes:
         traffic: The byte and connection counters, which the listener updates.
         evicted: By database, how many evictions of the whole ring this node has heard of.
+        expired_fields: How many hash fields the sweeps of this node have removed.
         hits, misses: Reads of keys that found something, and that found nothing.
         protocol_errors: How many connections were closed because framing was lost.
         slow_subscribers: How many subscribers were disconnected because they did not read.
@@ -48,7 +49,7 @@ class Statistics:
         self.traffic = Traffic()
         self.evicted = Counter[int]()
         self.hits = self.misses = self.connections = self.command_count = 0
-        self.protocol_errors = self.slow_subscribers = 0
+        self.protocol_errors = self.slow_subscribers = self.expired_fields = 0
         self.denials = Counter[str]()
         self.non_atomic = dict.fromkeys(
             ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
@@ -74,6 +75,7 @@ class Statistics:
         self._base_operations = deepcopy(dict(self._meter.operations))
         self._base_errors = dict(self._meter.errors)
         self.evicted.clear()
+        self.expired_fields = 0
         self.denials.clear()
         traffic = self.traffic
         traffic.input_bytes = traffic.output_bytes = traffic.refused = 0

@@ -27,6 +27,10 @@ READS = [
     "GETRANGE {t}string 0 0",
     "SUBSTR {t}string 0 0",
     "GETBIT {t}string 2",
+    *(
+        f"{name} {{t}}hash FIELDS 1 a"
+        for name in ("HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME")
+    ),
     "BITCOUNT {t}string",
     "BITPOS {t}string 1",
     "BITFIELD_RO {t}string GET u8 0",

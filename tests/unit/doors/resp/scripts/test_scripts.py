@@ -273,7 +273,8 @@ def test_values_are_those_of_redis(client: FakeConnection, text: str, reply: byt
 @pytest.mark.parametrize(
     "text",
     [
-        "return os",
+        "return os.getenv('PATH')",
+        "return os.time()",
         "return io",
         "return require",
         "return debug",
@@ -353,7 +354,7 @@ def test_a_script_asks_the_server(client: FakeConnection) -> None:
         local version = string.match(redis.call('INFO', 'server'), 'redis_version:([%d.]+)')
         return {version, redis.call('PUBSUB', 'NUMSUB', 'bell')[2], redis.call('PUBLISH', 'bell', 1)}
     """
-    assert run(client, text) == b"*3\r\n$6\r\n7.2.11\r\n:1\r\n:2\r\n"
+    assert run(client, text) == b"*3\r\n$5\r\n7.4.0\r\n:1\r\n:2\r\n"
     assert client.send(b"GET n") == b"$1\r\n1\r\n"
     assert listener.take().count(b"message") == 2
 

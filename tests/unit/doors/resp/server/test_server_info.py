@@ -19,7 +19,7 @@ def test_info_says_which_redis_it_is_like_and_what_it_is() -> None:
     client.send(b"PING", b"PING")
     client.node.pass_ms(90_000_000)
     lines = lines_of(client.send(b"INFO"))
-    assert lines["redis_version"] == "7.2.11"
+    assert lines["redis_version"] == "7.4.0"
     assert lines["anel_version"] == "0.1.0"
     assert lines["tcp_port"] == "6379"
     assert lines["uptime_in_days"] == "1"

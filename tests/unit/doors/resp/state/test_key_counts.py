@@ -17,8 +17,8 @@ def test_each_database_with_keys_has_a_line(client: FakeConnection) -> None:
     client.send(b"SELECT 15", b"SADD s a b c")
     client.node.pass_ms(1_000)
     assert databases(client.send(b"INFO keyspace")) == [
-        b"db0:keys=4,expires=2,avg_ttl=3000",
-        b"db15:keys=1,expires=0,avg_ttl=0",
+        b"db0:keys=4,expires=2,avg_ttl=3000,subexpiry=0",
+        b"db15:keys=1,expires=0,avg_ttl=0,subexpiry=0",
     ]
 
 
@@ -55,10 +55,12 @@ def test_a_failed_count_does_not_pass_for_an_empty_ring(client: FakeConnection) 
     assert b"redis_version" in client.send(b"INFO")
     client.node.failure = None
     client.node.pass_ms(RESP_KEY_COUNT_REST_MS)
-    assert databases(client.send(b"INFO keyspace")) == [b"db0:keys=1,expires=0,avg_ttl=0"]
+    assert databases(client.send(b"INFO keyspace")) == [
+        b"db0:keys=1,expires=0,avg_ttl=0,subexpiry=0"
+    ]
 
 
 def test_info_counts_within_a_transaction(client: FakeConnection) -> None:
     client.send(b"SET a 1")
     answer = client.send(b"MULTI", b"INFO keyspace", b"EXEC")
-    assert databases(answer) == [b"db0:keys=1,expires=0,avg_ttl=0"]
+    assert databases(answer) == [b"db0:keys=1,expires=0,avg_ttl=0,subexpiry=0"]

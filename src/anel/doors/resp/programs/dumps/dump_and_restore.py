@@ -7,7 +7,7 @@
 DUMP writes the plain encoding of each type, which Redis converts as it loads. RESTORE reads and
 checks the whole payload before it changes anything.
 
-Source: the payloads and answers of redis-server 7.2.11.
+Source: the payloads and answers of redis-server 7.2.11, and of Valkey 9.1.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -17,6 +17,7 @@ from math import inf, nan
 from struct import Struct
 from typing import TypeAlias
 
+from anel.doors.resp.element_rows import field_expiries_of
 from anel.doors.resp.layout import Head, KeyType
 from anel.doors.resp.programs.dumps.checksum import crc64
 from anel.doors.resp.programs.dumps.encodings import (
@@ -35,7 +36,11 @@ from anel.doors.resp.programs.dumps.stream_format import DumpedStream, pack_stre
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.options import invalid_expiry
 from anel.doors.resp.programs.streams.stream import Stream
-from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.hashes import (
+    Hash,
+    open_hash,
+    require_expiring_fields,
+)
 from anel.doors.resp.programs.types.lists import RIGHT, List
 from anel.doors.resp.programs.types.sets import Set
 from anel.doors.resp.programs.types.sorted_set import SortedSet
@@ -48,9 +53,13 @@ from anel.limits import PROGRAM_CHANGE_BYTES_MAX, RESP_ANSWER_BYTES_MAX
 # Redis refuses versions after its own, so DUMP names the oldest that has the encoding.
 _VERSION = 9  # Of Redis 5.
 # Redis 8.8 writes 14, and Valkey 9 writes 80. Both have added encodings, and changed none.
-_KNOWN_VERSIONS = (*range(15), 80)
+_VALKEY_9 = 80
+_KNOWN_VERSIONS = (*range(15), _VALKEY_9)
 _STRING, _LIST, _SET, _HASH, _SORTED_SET, _STREAM_7_0, _STREAM_7_2 = 0, 1, 2, 4, 5, 19, 21
-_STREAM_VERSIONS = {_STREAM_7_0: 10, _STREAM_7_2: 11}
+# Only in Valkey's version: a hash with the expiry of each field after its value, or -1.
+_EXPIRING_HASH = 22
+_EXPIRY = Struct("<q")
+_VERSIONS = {_STREAM_7_0: 10, _STREAM_7_2: 11, _EXPIRING_HASH: _VALKEY_9}
 _STREAM_REVISIONS = {15: 1, _STREAM_7_0: 2, _STREAM_7_2: 3, 27: 5}
 _PLAIN_NODE, _PACKED_NODE = 1, 2
 _SPECIAL_SCORES = {253: nan, 254: inf, 255: -inf}
@@ -80,7 +89,7 @@ def dump(view: KeyView, words: list[bytes]) -> bytes:
         payload += part
         if len(payload) > RESP_ANSWER_BYTES_MAX:
             return _too_large("DUMP", RESP_ANSWER_BYTES_MAX)
-    version = _STREAM_VERSIONS.get(payload[0], _VERSION)
+    version = _VERSIONS.get(payload[0], _VERSION)
     signed = bytes(payload) + version.to_bytes(2, "little")
     return bulk(signed + crc64(signed))
 
@@ -98,9 +107,16 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
             yield bytes((_SET,)) + pack_length(set_.length)
             yield from map(pack_string, set_.all_members())
         case KeyType.HASH:
-            hash_ = Hash.open(view, key)
-            yield bytes((_HASH,)) + pack_length(hash_.length)
-            yield from map(pack_string, chain.from_iterable(hash_.items()))
+            hash_ = open_hash(view, key)
+            summary = field_expiries_of(head)
+            if summary is not None and summary.last_ms > view.now_ms:
+                yield bytes((_EXPIRING_HASH,)) + pack_length(hash_.live_length)
+                for field, value in hash_.items():
+                    expiry = _EXPIRY.pack(hash_.expiry_of(field) or -1)
+                    yield pack_string(field) + pack_string(value) + expiry
+            else:
+                yield bytes((_HASH,)) + pack_length(hash_.live_length)
+                yield from map(pack_string, chain.from_iterable(hash_.items()))
         case KeyType.SORTED_SET:
             sorted_set = SortedSet.open(view, key)
             yield bytes((_SORTED_SET,)) + pack_length(sorted_set.length)
@@ -136,7 +152,7 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
         return BAD_FOOTER
     reader = Reader(value)
     try:
-        store = _read(reader, Budget(key, view.step))
+        store = _read(reader, Budget(key, view.step), int.from_bytes(payload[-10:-8], "little"))
         require(reader.is_done)
     except DamagedError:
         return _BAD_FORMAT
@@ -146,7 +162,7 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
         view.delete(key)
         return OK
     store(view, key)
-    if ttl_ms:
+    if ttl_ms and view.find(key) is not None:
         view.expire(key, expire_at_ms)
     return OK
 
@@ -187,8 +203,9 @@ def _too_large(command: str, bound: int) -> bytes:
     )
 
 
-def _read(reader: Reader, budget: Budget) -> _Store:
+def _read(reader: Reader, budget: Budget, version: int) -> _Store:
     encoding = reader.byte()
+    require(encoding != _EXPIRING_HASH or version == _VALKEY_9)
     if encoding == _STRING:
         return partial(_store_string, reader.string())
     if encoding in _STREAM_REVISIONS:
@@ -221,6 +238,12 @@ def _text_scores(reader: Reader) -> Iterator[bytes]:
         yield member
         size = reader.byte()
         yield b"%r" % _SPECIAL_SCORES[size] if size in _SPECIAL_SCORES else reader.take(size)
+
+
+def _expiring_fields(reader: Reader) -> Iterator[bytes]:
+    for field in _strings(reader):
+        yield field
+        yield reader.string() + reader.take(_EXPIRY.size)
 
 
 def _ziplists(reader: Reader) -> Iterator[bytes]:
@@ -280,6 +303,29 @@ def _hash(words: list[bytes]) -> _Store:
     return partial(_store_members, Hash, _pairs(words))
 
 
+def _expiring_hash(words: list[bytes]) -> _Store:
+    fields = [
+        (field, word[: -_EXPIRY.size], _EXPIRY.unpack(word[-_EXPIRY.size :])[0])
+        for field, word in _pairs(words).items()
+    ]
+    require(all(at_ms >= -1 for _, _, at_ms in fields))
+
+    def store(view: KeyView, key: bytes) -> None:
+        if all(at_ms <= view.now_ms for _, _, at_ms in fields):
+            _store_members(
+                Hash, {name: it for name, it, at_ms in fields if at_ms < 0}, view, key
+            )
+            return
+        require_expiring_fields(view)
+        hash_ = Hash.replace(view, key).expiring()
+        for field, value, at_ms in fields:
+            if not 0 <= at_ms <= view.now_ms:
+                hash_.put(field, value, max(at_ms, 0))
+        hash_.save()
+
+    return store
+
+
 def _sorted_set(words: list[bytes]) -> _Store:
     scores = {member: _score(word) for member, word in _pairs(words).items()}
 
@@ -323,4 +369,5 @@ _COLLECTIONS: dict[
     17: (_one(listpack), _sorted_set),
     18: (_listpacks, _list),
     20: (_one(listpack), _set),
+    _EXPIRING_HASH: (_expiring_fields, _expiring_hash),
 }

@@ -187,8 +187,8 @@ def xreadgroup(view: KeyView, words: list[bytes]) -> bytes:
     for key, word in zip(keys, words[options.keys_at + options.half :], strict=True):
         if key not in found:
             found[key] = group_of(view, key, options.group, where)
-        if word == b"$":
-            return _DOLLAR
+        if word in (b"$", b"+"):
+            return _DOLLAR.replace(b"$", word)
         asked.append((*found[key], None if word == b">" else id_of(word)))
     replies = []
     for stream, group, after in asked:

@@ -308,10 +308,13 @@ def xread(view: KeyView, words: list[bytes]) -> bytes:
         found = Stream.find(view, key)
         if word == b">":
             return _NEW_ONLY
-        id_ = None if word == b"$" else id_of(word)
-        if found is None or id_ is None or found.last <= id_:
+        id_ = None if word in (b"$", b"+") else id_of(word)
+        if found is not None and word == b"+":
+            entries = list(islice(found.between(found.begin, LAST_ID, backward=True), 1))
+        elif found is None or id_ is None or found.last <= id_:
             continue
-        entries = list(islice(found.between(id_.next(), LAST_ID), limit))
+        else:
+            entries = list(islice(found.between(id_.next(), LAST_ID), limit))
         if entries:
             replies += [bulk(key), entries_reply(entries)]
     return keyed_reply(view, replies)

@@ -86,15 +86,13 @@ def getbit(view: KeyView, words: list[bytes]) -> bytes:
 
 def bitcount(view: KeyView, words: list[bytes]) -> bytes:
     """BITCOUNT key [start end [BYTE | BIT]]."""
-    if view.string(words[1]) is None:
-        return ZERO
-    value = bytes_of(view, words[1])
-    if len(words) == 3 or len(words) > 5:
+    if len(words) == 3:
         return SYNTAX
+    start, end, width = _range(words[2:])
+    value = bytes_of(view, words[1])
     if len(words) > 2:
-        first, stop = _bits(words[2], words[3], words[4:], value)
-        # As in Redis, even if clamping would leave one bit.
-        if int(words[3]) < int(words[2]) < 0:
+        first, stop = _bits(start, end, width, value)
+        if end < start < 0:  # As in Redis, even if clamping would leave one bit.
             return ZERO
         value = _cut(value, first, stop, fill=0)
     return b":%d\r\n" % int.from_bytes(value, "big").bit_count()
@@ -107,14 +105,11 @@ def bitpos(view: KeyView, words: list[bytes]) -> bytes:
         return NOT_AN_INTEGER
     if bit not in (0, 1):
         return _WRONG_BIT
+    wanted = _range(words[3:])
     if view.string(words[1]) is None:
         return _NOT_FOUND if bit else ZERO
     value = bytes_of(view, words[1])
-    if len(words) > 6:
-        return SYNTAX
-    first, stop = 0, 8 * len(value)
-    if len(words) > 3:
-        first, stop = _bits(words[3], words[4] if len(words) > 4 else b"-1", words[5:], value)
+    first, stop = _bits(*wanted, value)
     if first >= stop:
         return _NOT_FOUND
     other = 0 if bit else 0xFF
@@ -127,16 +122,21 @@ def bitpos(view: KeyView, words: list[bytes]) -> bytes:
     return _NOT_FOUND if bit or len(words) > 4 else b":%d\r\n" % (8 * len(value))
 
 
-def _bits(start: bytes, end: bytes, unit: list[bytes], value: bytes) -> tuple[int, int]:
-    """Return the first bit of a range, and the one after its last."""
+def _range(words: list[bytes]) -> tuple[int, int, int]:
+    """Read [start [end [BYTE | BIT]]]; return both ends, and the bits in their unit."""
+    if len(words) > 3:
+        raise RefusalError(SYNTAX)
+    start, end, unit = words + [b"0", b"-1", b"BYTE"][len(words) :]
     first, last = integer_of(start), integer_of(end)
     if first is None or last is None:
         raise RefusalError(NOT_AN_INTEGER)
-    width = 8
-    if unit:
-        if unit[0].upper() not in (b"BIT", b"BYTE"):
-            raise RefusalError(SYNTAX)
-        width = 1 if unit[0].upper() == b"BIT" else 8
+    if unit.upper() not in (b"BIT", b"BYTE"):
+        raise RefusalError(SYNTAX)
+    return first, last, 1 if unit.upper() == b"BIT" else 8
+
+
+def _bits(first: int, last: int, width: int, value: bytes) -> tuple[int, int]:
+    """Return the first bit of a range, and the one after its last."""
     size = 8 * len(value) // width
     first = max(first + size, 0) if first < 0 else first
     last = min(max(last + size, 0) if last < 0 else last, size - 1)

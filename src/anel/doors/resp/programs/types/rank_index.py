@@ -1,4 +1,4 @@
-"""Ranks in a large sorted set: a counted B-tree over ranges of its rows.
+"""Ranks in a large sorted set, or among a hash's deadlines: a counted B-tree over ranges of rows.
 
 ::
 
@@ -90,6 +90,14 @@ class RankIndex:
             return None
         root = msgspec.msgpack.decode(row.value, type=_Root)
         return cls(elements, root) if root.life == elements.life else None
+
+    @classmethod
+    def open(cls, elements: Elements, length: int) -> Self:
+        """Return an index that every write has kept up to date, or else a new one of `length` rows."""
+        row = elements.get(RANK, position(_ROOT))
+        if row is None:
+            return cls.create(elements, length)
+        return cls(elements, msgspec.msgpack.decode(row.value, type=_Root))
 
     @classmethod
     def create(cls, elements: Elements, length: int) -> Self:

@@ -117,7 +117,7 @@ def smove(view: KeyView, words: list[bytes]) -> bytes:
 
 def sscan(view: KeyView, words: list[bytes]) -> bytes:
     """SSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, Set, None)
+    return members.scan(view, words, Set.find, None)
 
 
 # ------------------------------------------------------------------ several sets

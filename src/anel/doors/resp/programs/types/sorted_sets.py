@@ -199,7 +199,7 @@ def zrandmember(view: KeyView, words: list[bytes]) -> bytes:
 
 def zscan(view: KeyView, words: list[bytes]) -> bytes:
     """ZSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, SortedSet, _shown)
+    return members.scan(view, words, SortedSet.find, _shown)
 
 
 # ------------------------------------------------------------------ the ends

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from anel.data.redis_rows import tag_of
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.programs.types.hashes import Hash
+from anel.doors.resp.programs.types.hashes import find_hash
 from anel.doors.resp.programs.types.lists import RIGHT, List
 from anel.doors.resp.programs.types.sets import Set
 from anel.doors.resp.programs.types.sorted_set import SortedSet
@@ -166,5 +166,5 @@ def _value(view: KeyView, key: bytes, pattern: bytes, element: bytes) -> bytes |
         return None
     if not has_field:
         return head.value
-    fields = Hash.find(view, named)
+    fields = find_hash(view, named)
     return None if fields is None else fields.get(pattern[arrow + 2 :])
