@@ -272,7 +272,7 @@ class ReadExecutor(ABC):
         self._restart(services.self_id)
         return True
 
-    def _restart(self, peer: NodeId) -> None:
+    def _restart(self, peer: NodeId, *, at_once: bool = False) -> None:
         services = self._services
         if peer != services.self_id:
             services.ring.pull(peer)
@@ -291,7 +291,10 @@ class ReadExecutor(ABC):
                 self._keyspace = services.present(self._keyspace)
                 self.start()
 
-        services.retry.add(ask_again)
+        if at_once:
+            services.env.post(ask_again)
+        else:
+            services.retry.add(ask_again)
 
     # ------------------------------------------------------------------ replies
 

@@ -10,6 +10,7 @@ Frames (`anel.internode.frame`) carry many messages, a checksum and the sender's
 repeats the request id and has a type with REPLY set.
 """
 
+from collections.abc import Sequence
 from enum import IntEnum
 from struct import Struct
 from typing import Any, NamedTuple
@@ -134,6 +135,9 @@ READ_PAGE = Struct(">BQIBIIH")  # type, request, epoch, backward, records, bytes
 # backward, the size has four bytes of its own before the start.
 LONG_START = 2
 SKIPS_GAPS = 4  # Added to backward as well; see `PageRequest`.
+HAS_RANGES = 8  # Likewise. Their count(4) and each as a LONG_RECORD then precede the start key.
+REPORTS_STAMPS = 16  # Likewise.
+PAGE_STAMPS = Struct(">qq?")  # See `PageStamps`.
 READ_PAGE_REPLY = Struct(">BQBBI")  # type, request, status, more, count; then count records:
 RECORD = Struct(">HI")  # key size, value size; then key and value.
 LONG_RECORD = Struct(">II")  # The same for keys beyond 65,535 bytes, all of a reply alike.
@@ -219,7 +223,10 @@ class PageRequest(NamedTuple):
     Attributes:
         skips_gaps: If a gap (`anel.storage.gaps`) goes on beyond the page, the replica ends the
             page with its first row there, and appends the gap's far end as a record with an empty
-            value.
+            value. With `ranges`, it reads on beyond the gap instead.
+        ranges: Read only these (start, end) ranges of one partition, in this order and at one
+            moment; an empty end stands for the single key. Since release 0.10.
+        reports_stamps: With `ranges`: append the page's `PageStamps` as a record.
     """
 
     epoch: int
@@ -229,6 +236,30 @@ class PageRequest(NamedTuple):
     start: bytes
     end: bytes
     skips_gaps: bool = False
+    ranges: Sequence[tuple[bytes, bytes]] = ()
+    reports_stamps: bool = False
+
+
+class PageStamps(NamedTuple):
+    """How a replica's page of one partition relates to that partition's Raft log.
+
+    Attributes:
+        applied: The stamp of the last entry that the replica's store has in full; 0 if unknown.
+        newest: The greatest timestamp in the page and in the gaps that it skipped; 0 if the
+            partition has no replicated log.
+        has_skipped: Deleted rows were left out.
+    """
+
+    applied: int
+    newest: int
+    has_skipped: bool
+
+    def as_record(self) -> tuple[bytes, bytes]:
+        return b"", PAGE_STAMPS.pack(*self)
+
+    @classmethod
+    def of_record(cls, record: tuple[bytes, bytes]) -> "PageStamps":
+        return cls(*PAGE_STAMPS.unpack(record[1]))
 
 
 def pack_read_page(request: int, page: PageRequest) -> bytes:
@@ -238,28 +269,41 @@ def pack_read_page(request: int, page: PageRequest) -> bytes:
     """
     size = len(page.start)
     is_long = size > _U16_MAX
+    flags = page.backward + LONG_START * is_long + SKIPS_GAPS * page.skips_gaps
     head = READ_PAGE.pack(
         MessageType.READ_PAGE,
         request,
         page.epoch,
-        page.backward + LONG_START * is_long + SKIPS_GAPS * page.skips_gaps,
+        flags + HAS_RANGES * bool(page.ranges) + REPORTS_STAMPS * page.reports_stamps,
         page.records_max,
         page.bytes_max,
         min(size, _U16_MAX),
     )
-    return b"".join((head, _U32.pack(size) if is_long else b"", page.start, page.end))
+    parts = [head, _U32.pack(size) if is_long else b""]
+    if page.ranges:
+        parts.append(_U32.pack(len(page.ranges)))
+        for start, end in page.ranges:
+            parts += (LONG_RECORD.pack(len(start), len(end)), start, end)
+    return b"".join((*parts, page.start, page.end))
 
 
 def unpack_read_page(message: bytes) -> PageRequest:
-    _, _, epoch, backward, records, size, start_size = READ_PAGE.unpack_from(message)
+    _, _, epoch, flags, records, size, start_size = READ_PAGE.unpack_from(message)
     at = READ_PAGE.size
-    if backward & LONG_START:
+    if flags & LONG_START:
         start_size = _U32.unpack_from(message, at)[0]
         at += 4
+    ranges = []
+    if flags & HAS_RANGES:
+        count, at = _U32.unpack_from(message, at)[0], at + 4
+        for _ in range(count):
+            low_size, high_size = LONG_RECORD.unpack_from(message, at)
+            high_at = at + LONG_RECORD.size + low_size
+            at = high_at + high_size
+            ranges.append((message[high_at - low_size : high_at], message[high_at:at]))
     start, end = message[at : at + start_size], message[at + start_size :]
-    return PageRequest(
-        epoch, bool(backward & 1), records, size, start, end, bool(backward & SKIPS_GAPS)
-    )
+    options = bool(flags & SKIPS_GAPS), tuple(ranges), bool(flags & REPORTS_STAMPS)
+    return PageRequest(epoch, bool(flags & 1), records, size, start, end, *options)
 
 
 def pack_read_page_reply(

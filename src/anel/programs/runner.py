@@ -140,10 +140,10 @@ class ProgramRunner:
         """Make committed programs visible in a key range before a scan reads a page of it.
 
         Returns:
-            False, without calling `done`, if the scan need not wait: the table is plain, or
-            its consistency level is below QUORUM.
+            False, without calling `done`, if the scan need not wait: its consistency level is
+            below QUORUM, or on a plain table below SERIAL.
         """
-        if not table.is_serial or level not in _STRONG_LEVELS:
+        if level is not _SERIAL and not (table.is_serial and level in _STRONG_LEVELS):
             return False
         keyspace = self._services.keyspace_of(table.id)
         if keyspace is None or keyspace.first_copy:

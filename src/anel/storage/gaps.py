@@ -27,7 +27,7 @@ from anel.data.mutation import (
     prefix_of_key,
     suffix_in,
 )
-from anel.data.row import HEADER_SIZE, SHAPE_SIZE, STAMP, Kind, is_deleted, stamp_of
+from anel.data.row import HEADER_SIZE, SHAPE_SIZE, SIMPLE, STAMP, Kind, is_deleted, stamp_of
 from anel.limits import MIB
 
 GAP_ROWS_MIN = 16  # Reading fewer rows takes less time than a seek.
@@ -86,6 +86,12 @@ def is_deleted_row(record: _Record) -> bool:
         value[HEADER_SIZE : HEADER_SIZE + 1] in _TOMBSTONE_HEADS
         and len(value) == HEADER_SIZE + int.from_bytes(value[SHAPE_SIZE])
     )
+
+
+def count_deleted(rows: list[_Record]) -> int:
+    """Count the deleted rows. Most pages have only simple rows, which takes no call for each."""
+    flags = map(itemgetter(1), map(itemgetter(1), rows))
+    return 0 if min(flags, default=SIMPLE) == SIMPLE else sum(map(is_deleted_row, rows))
 
 
 def _which_are_deleted(records: list[_Record]) -> Iterable[bool]:

@@ -103,6 +103,11 @@ class Catalog:
         """The relay that publishes the recorded changes of tables to their change topics."""
         return Relay(Ring(self.backend))
 
+    def joins_ranges(self, source: RowSource) -> bool:
+        """Return whether a source takes `PageQuery.ranges`."""
+        is_stored = source is self.backend or source is self._serial_rows
+        return is_stored and self.backend.all_nodes_support("RELEASE_0_10")
+
     def forget_shapes(self) -> None:
         """Clear the cached shapes after a schema change."""
         self._shapes.clear()

@@ -26,6 +26,8 @@ class Scans:
 
     def may_begin(self, call: Call, go_on: Callback) -> bool:
         """Return whether a scan may start now; if not, `go_on` is called when it may."""
+        if call in self._under_way or call in self._large:
+            return True  # It has its turn, and the scans ahead may be waiting for it.
         may = len(self._under_way) < CQL_SCANS_MAX
         self._under_way[call] = None if may else go_on
         return may

@@ -1,8 +1,9 @@
 """Strong reads: at SERIAL on any table, and at QUORUM or above on serial tables.
 
-One row is read by a read-only program, whose result is durable on a quorum. Before rows of one
-partition are read at QUORUM, its pending programs are finished. A scan of several partitions is
-a plain QUORUM read. Weaker levels read the stores as for any table.
+One row is read by a read-only program, whose result is durable on a quorum; so is a serial table's
+row together with its static row. Before other rows of one partition are read at QUORUM, its pending
+programs are finished. A scan of several partitions is a plain QUORUM read. Weaker levels read the
+stores as for any table.
 
 Consensus on a serial table spans all datacenters, so LOCAL_QUORUM and LOCAL_SERIAL are raised
 to QUORUM and SERIAL there: a local quorum might miss an acknowledged write.
@@ -82,10 +83,14 @@ class SerialRows:
         self._port.run(_known(table), program, rounds, commit_level, guarded(take, done))
 
     def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
-        level = self._level_of(query.table, query.level)
+        table, ranges = _known(query.table), query.ranges
+        level = self._level_of(table, query.level)
+        rounds = _ROUNDS.get(level)
+        is_linearizable = rounds is not None and bool(ranges)
+        query = query._replace(level=_READS.get(level, level), is_linearizable=is_linearizable)
 
         def read() -> None:
-            self._source.read_page(query._replace(level=_READS.get(level, level)), done)
+            self._source.read_page(query, done)
 
         def finished(failure: AnelError | None) -> None:
             if failure is None:
@@ -93,12 +98,39 @@ class SerialRows:
             else:
                 done(failure)
 
-        rounds = _ROUNDS.get(level)
         prefix = prefix_of_key(query.start) if len(query.start) > PREFIX_HEAD_SIZE else b""
         if rounds is None or not prefix or query.end > after(prefix):
             read()
+        elif not (ranges and table.is_serial):
+            self._port.finish_pending(table, prefix, rounds, finished)
+        elif len(ranges) == 2 and not (ranges[0][1] or ranges[1][1]):
+            self._read_two_rows(query, prefix, rounds, done)
         else:
-            self._port.finish_pending(_known(query.table), prefix, rounds, finished)
+            read()  # The coordinator finishes the programs of a serial table.
+
+    def _read_two_rows(
+        self,
+        query: PageQuery,
+        prefix: bytes,
+        rounds: ConsistencyLevel,
+        done: Callable[[Page | AnelError], None],
+    ) -> None:
+        """Read by one program, which needs no barrier. More rows might not fit into its answer."""
+        suffixes = [key[len(prefix) :] for key, _ in query.ranges]
+
+        def take(answer: bytes | AnelError) -> None:
+            if isinstance(answer, AnelError):
+                done(answer)
+                return
+            found = dict(decode_answer(answer).rows)
+            done(
+                Page(
+                    [(prefix + each, found[each]) for each in suffixes if found.get(each)], None
+                )
+            )
+
+        program = Program(Language.CQL, prefix, tuple(sorted(suffixes)), READ, writes=False)
+        self._port.run(query.table, program, rounds, query.level, guarded(take, done))
 
     def _level_of(self, table: DoorTable, level: ConsistencyLevel) -> ConsistencyLevel:
         if _known(table).is_serial:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from anel.coordinator.merged_page import PageQuery, overlaid_rows
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import decode, merge_record, prefix_of_key
+from anel.data.mutation import STATIC, decode, merge_record, prefix_of_key, suffix_in
 from anel.doors.cql.call import Call, Outcome, Plan, Rows, Value
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.grammar.parser import parse
@@ -92,20 +92,18 @@ class RowsNode(FakeNode):
         assert query.lookup is None
         assert query.start.startswith(query.table.id)
         self.asked.append(("page", query.level, query.records_max))
-        page = self._page(
-            query.start,
-            query.end,
-            min(query.records_max, self.page_records_max),
-            query.backward,
-        )
+        page = self._page(query, min(query.records_max, self.page_records_max))
         self.answer(lambda: done(self.failure or page))
 
-    def _page(self, start: bytes, end: bytes, count: int, backward: bool) -> MemoryPage:
-        rows = overlaid_rows(sorted(self.records.items()))
+    def _page(self, query: PageQuery, count: int) -> MemoryPage:
+        rows, backward = overlaid_rows(sorted(self.records.items())), query.backward
         keys = [key for key, _ in rows]
-        inside = rows[bisect_left(keys, start) : bisect_left(keys, end)]
-        if backward:
-            inside.reverse()
+        inside = []
+        for start, end in query.ranges or [(query.start, query.end)]:
+            some = rows[bisect_left(keys, start) : bisect_left(keys, end or start + b"\0")]
+            inside += reversed(some) if backward else some
+        if query.ranges and inside and suffix_in(inside[0][0]) == STATIC:
+            count += 1
         found = inside[:count]
         if len(found) == len(inside):
             return MemoryPage(found, None)

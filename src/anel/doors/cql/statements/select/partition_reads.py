@@ -1,0 +1,76 @@
+"""Joins the key ranges of each partition, so that one request reads them at one moment.
+
+Source: CORRECTNESS 11; decision 0158.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from anel.data.mutation import STATIC, prefix_of_key
+from anel.doors.cql.statements.select.key_ranges import KeyRange
+from anel.doors.kit.backend import Page
+from anel.limits import PARTITION_BYTES_MAX, PARTITION_RANGES_MAX, PARTITION_RECORDS_MAX
+
+
+@dataclass(slots=True)
+class PartitionRanges:
+    """What a SELECT has yet to read of one partition.
+
+    Attributes:
+        ranges: In the order of the result, so a static row comes first in either direction.
+        asked: The number of rows for which the last request asked.
+        is_wide: The partition is known to be long, so no short read is tried first.
+        is_split: It did not fit into one read, and is being continued at another moment.
+    """
+
+    ranges: list[KeyRange]
+    asked: int = 0
+    is_wide: bool = False
+    is_split: bool = False
+
+    def span(self) -> KeyRange:
+        """Return the smallest range that covers all."""
+        start, end = max(self.ranges)
+        return KeyRange(min(self.ranges).start, end or start + b"\0")
+
+    def could_be_longer(self, page: Page) -> bool:
+        """Return whether the partition's first page would have had more rows if asked for more."""
+        is_cut = page.resume is not None and not self.is_split
+        return is_cut and self.asked <= len(page.rows) < PARTITION_RECORDS_MAX
+
+    def resume_at(self, resume: bytes, *, backward: bool) -> None:
+        """Drop the keys that a page has covered."""
+        if backward:
+            static = prefix_of_key(resume) + STATIC
+            self.ranges = [
+                KeyRange(start, min(end, resume))
+                for start, end in self.ranges
+                if static < start < resume
+            ]
+        else:
+            self.ranges = [
+                KeyRange(max(start, resume), end)
+                for start, end in self.ranges
+                if resume < (end or start + b"\0")
+            ]
+
+
+def by_partition(ranges: Sequence[KeyRange]) -> list[PartitionRanges]:
+    """Group consecutive ranges of one partition, as many as one request may carry."""
+    groups: list[PartitionRanges] = []
+    prefix, size_bytes = b"", 0
+    for each in ranges:
+        start, end = each
+        if end and start >= end:
+            continue  # A paging state may leave nothing of it.
+        if not (
+            groups
+            and start.startswith(prefix)
+            and len(groups[-1].ranges) < PARTITION_RANGES_MAX
+            and size_bytes < PARTITION_BYTES_MAX
+        ):
+            groups.append(PartitionRanges([]))
+            prefix, size_bytes = prefix_of_key(start), 0
+        groups[-1].ranges.append(each)
+        size_bytes += len(start) + len(end)
+    return groups
