@@ -44,6 +44,18 @@ async def create_bucket(call: Call) -> Response:
         access.require_right_to_publish(call)
         access.check_allowed(Bucket(name, 0, documents=documents), ACL)
     try:
+        await _create(call, region, documents, is_public=is_public)
+    except ObjectError as error:
+        if error.reason != "NoSuchBucket":  # Otherwise a deletion has followed the creation.
+            raise
+    return empty(("Location", f"/{name}"), ("x-amz-bucket-arn", _arn(name)))
+
+
+async def _create(
+    call: Call, region: str, documents: dict[str, bytes], *, is_public: bool
+) -> None:
+    name = call.bucket_name
+    try:
         await call.store.create_bucket(name, region, documents)
     except ObjectError as error:
         # In its first region, S3 lets the owner create a bucket again, and resets its ACL.
@@ -57,7 +69,6 @@ async def create_bucket(call: Call) -> Response:
             await acls.set_bucket_acl(call, is_public=False)
     if is_public:
         await acls.set_bucket_acl(call, is_public=True)
-    return empty(("Location", f"/{name}"), ("x-amz-bucket-arn", _arn(name)))
 
 
 def _first_documents(call: Call, configuration: Json) -> dict[str, bytes]:

@@ -45,10 +45,13 @@ from anel.doors.kit.objects.records import (
     Entry,
     Object,
     ObjectError,
+    Source,
 )
 from anel.errors import AnelError
 from anel.limits import S3_PAGE_ENTRIES_MAX
 from anel.security.permissions import Kind, Permission
+
+_COPY_TRIES = 16  # Each fails only because another write of the key has succeeded.
 
 
 async def put_object(call: Call) -> Response:
@@ -110,8 +113,19 @@ def _about(stored: Object) -> list[tuple[str, str]]:
 async def copy_object(call: Call) -> Response:
     """Handle CopyObject; the copy shares the source's stored bytes, but not its ACL.
 
-    The bytes are read only if the copy needs a checksum of another algorithm.
+    The bytes are read only if the copy needs a checksum of another algorithm. A copy onto its own
+    key starts over if the key changes meanwhile, since it would undo that change.
     """
+    for _ in range(_COPY_TRIES - 1):
+        try:
+            return await _copy(call)
+        except ObjectError as error:
+            if error.reason != "OperationAborted":
+                raise
+    return await _copy(call)
+
+
+async def _copy(call: Call) -> Response:
     given, condition = await metadata_of(call), write_condition(call.headers)
     place = copy_source(call.headers)
     call.require(Permission.SELECT, place.bucket_name)
@@ -122,7 +136,8 @@ async def copy_object(call: Call) -> Response:
     check_source(call.headers, source)
     is_change = has_new_headers or algorithm or any(map(is_placement, call.headers))
     is_revival = place.version_id and source.version_id  # It makes that version current again.
-    if place[:2] == (call.bucket_name, call.key) and not (is_change or is_revival):
+    is_onto_itself = place[:2] == (call.bucket_name, call.key)
+    if is_onto_itself and not (is_change or is_revival):
         raise S3Error(
             "InvalidRequest",
             "This copy request is illegal because it is trying to copy an object to itself "
@@ -148,6 +163,7 @@ async def copy_object(call: Call) -> Response:
         metadata=replace(given, headers=headers, tags=tags),
         condition=condition,
         cause=call.cause("ObjectCreated:Copy"),
+        source=Source.of(place.version_id, source) if is_onto_itself else None,
     )
     result = {"ETag": f'"{stored.etag}"', "LastModified": xml.timestamp(stored.modified_ms)}
     about = [*expiration(stored), *encryption_of(stored.metadata)]

@@ -19,6 +19,7 @@ from anel.doors.kit.objects.records import (
     PublicAccess,
     Record,
     Rule,
+    Source,
     Torrent,
     Upload,
 )
@@ -90,7 +91,9 @@ class Get(Record, frozen=True, tag=9):
     version_id: str = ""
 
 
-class Put(Record, frozen=True, tag=10):
+class Put(Record, frozen=True, tag=10, omit_defaults=True):
+    """Stores an object, unless its key has changed since `source`, which release 0.9 ignores."""
+
     key: str
     content: Content
     etag: str
@@ -98,6 +101,7 @@ class Put(Record, frozen=True, tag=10):
     metadata: Metadata
     condition: Condition
     cause: Cause
+    source: Source | None = None
 
 
 class Delete(Record, frozen=True, tag=11):

@@ -10,6 +10,7 @@ from hashlib import blake2b
 from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from anel.errors import InvalidRequest
 from anel.files.rows import Extent
@@ -193,6 +194,23 @@ class Condition(Record, frozen=True):
 
     matching: tuple[str, ...] | None = None
     is_absent: bool = False
+
+
+class Source(Record, frozen=True):
+    """What a copy has read of the key that it writes.
+
+    Attributes:
+        version_id: The version that the copy names; empty for the current one.
+    """
+
+    version_id: str
+    entry: Entry
+    metadata: Metadata
+
+    @classmethod
+    def of(cls, version_id: str, found: Object) -> "Source":
+        # The stamp tells versions apart, whereas an empty id is shown as `NULL` at times.
+        return cls(version_id, replace(found.entry(), version_id=""), found.metadata)
 
 
 class Rule(Record, frozen=True):

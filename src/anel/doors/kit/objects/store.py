@@ -38,6 +38,7 @@ from anel.doors.kit.objects.records import (
     ObjectError,
     PublicAccess,
     Rule,
+    Source,
     Upload,
     UploadedPart,
     stamp_in,
@@ -291,8 +292,10 @@ class ObjectStore:
         metadata: Metadata = _NO_METADATA,
         condition: Condition = _ALWAYS,
         cause: Cause = _NO_CAUSE,
+        source: Source | None = None,
     ) -> Object:
-        command = commands.Put(key, content, etag, checksum, metadata, condition, cause)
+        """Store an object. If its key has changed since `source`, the error is OperationAborted."""
+        command = commands.Put(key, content, etag, checksum, metadata, condition, cause, source)
         return await self.run(shard_of(bucket, key), command, Object)
 
     async def delete(
