@@ -14,17 +14,15 @@ from random import Random
 
 import pytest
 
-from anel.coordinator.replica import Replica
+from anel.coordinator.one_partition.stored import PartitionRead
 from anel.data.consistency import ConsistencyLevel
-from anel.data.mutation import FIRST_ROW_KIND
 from anel.doors.cql.call import Outcome, Rows
 from anel.env import NodeId
-from anel.internode.messages import MessageType, PageRequest
+from anel.internode.messages import MessageType
 from anel.node.node import Node
 from anel.simulation.ring import Parts, SimulatedRing
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.world import World
-from anel.storage.store import Record
 from tests.process.kit.evidence import by_length
 
 MISSED = (
@@ -260,13 +258,11 @@ def test_a_replica_that_says_nothing_of_a_slice_without_rows_is_caught(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Reading backward, such a replica kept its tombstones."""
-    real = Replica._with_tombstones
+    real = PartitionRead._add_tombstones
 
-    def page(self: Replica, page: PageRequest, rows: list[Record], more: bool) -> list[Record]:
-        records = real(self, page, rows, more)
-        head = 26 + int.from_bytes(page.start[24:26], "big")
-        has_rows = any(key[head] >= FIRST_ROW_KIND for key, _ in records)
-        return records if has_rows or not page.backward else []
+    def add(read: PartitionRead, start: bytes, end: bytes, *, is_cut: bool) -> None:
+        if read._rows or not read._request.backward:
+            real(read, start, end, is_cut=is_cut)
 
-    monkeypatch.setattr(Replica, "_with_tombstones", page)
+    monkeypatch.setattr(PartitionRead, "_add_tombstones", add)
     assert read_backward_after_a_missed_deletion() == [{"c": (1).to_bytes(4, "big")}]

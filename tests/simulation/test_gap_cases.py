@@ -1,6 +1,7 @@
 """Reads that skip gaps come through hard schedules, and fail them with a planted bug."""
 
 from anel.coordinator import page
+from anel.coordinator.one_partition.linearizable import LinearizablePage
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import prefix_of_key, suffix_in
@@ -97,6 +98,19 @@ def one_replica_lacks_a_row_inside_its_gap(_):
     return complaints_unless(queue.read(0), [70])
 
 
+def one_replica_lacks_a_row_inside_the_gap_of_a_scan(_):
+    queue = Queue("WITH serial = true")
+    queue.write_to((1, 2), 70, row.liveness)
+    return complaints_unless(queue.shop.numbers_in("SELECT c FROM k.t LIMIT 1"), [70])
+
+
+def one_replica_lacks_a_deletion_inside_the_others_gap(_):
+    queue = Queue("WITH serial = true")
+    queue.write_to((0,), 70, row.liveness)
+    queue.write_to((1, 2), 70, lambda stamp: row.row_deletion(stamp + 1_000, stamp))
+    return complaints_unless(queue.read(0), [])
+
+
 def only_one_replica_has_a_deletion_in_a_plain_table(_):
     """A quorum read that leaves a row out must leave its deletion on a quorum (rule 10)."""
     queue = Queue()
@@ -125,6 +139,10 @@ def page_trusts_the_gap_of_one_replica(patch):
     patch.setattr(page, "past_gaps", farthest)
 
 
+def skipped_deletions_are_taken_for_absent(patch):
+    patch.delattr(LinearizablePage, "_reconcile")
+
+
 def every_page_skips_gaps(patch):
     patch.setattr(page.PageOperation, "_may_skip_gaps", lambda _: True)
 
@@ -132,7 +150,11 @@ def every_page_skips_gaps(patch):
 SCHEDULES = {
     member_is_added_inside_a_gap: (gap_hides_a_new_row,),
     repair_brings_only_the_deletion_of_a_later_entry: (gap_forgets_its_stamp,),
-    one_replica_lacks_a_row_inside_its_gap: (page_trusts_the_gap_of_one_replica,),
+    one_replica_lacks_a_row_inside_its_gap: (),
+    one_replica_lacks_a_deletion_inside_the_others_gap: (
+        skipped_deletions_are_taken_for_absent,
+    ),
+    one_replica_lacks_a_row_inside_the_gap_of_a_scan: (page_trusts_the_gap_of_one_replica,),
     only_one_replica_has_a_deletion_in_a_plain_table: (every_page_skips_gaps,),
 }
 

@@ -121,7 +121,7 @@ class Counters:
     differing_reads: int = 0
     repairs_sent: int = 0
     speculations: int = 0
-    deleted_rows_read: int = 0  # In pages that ended among deleted rows.
+    deleted_rows_read: int = 0  # In pages that deleted rows have made longer.
 
 
 @dataclass(slots=True)

@@ -18,6 +18,8 @@ from anel.internode.messages import (
 def test_a_request_is_read_back(size: int, backward: bool) -> None:
     page = PageRequest(7, backward, 500, 1 << 20, b"s" * size, b"end")
     assert unpack_read_page(pack_read_page(3, page)) == page
+    joined = page._replace(ranges=((b"key", b""), (b"s" * size, b"t")), reports_stamps=backward)
+    assert unpack_read_page(pack_read_page(3, joined)) == joined
 
 
 @pytest.mark.parametrize("size", [30, 65_535, 65_536])

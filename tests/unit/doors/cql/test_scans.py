@@ -65,3 +65,9 @@ def test_no_answer_grows_for_a_client_that_does_not_read() -> None:
     for go_on in crowd.scans.ready():
         go_on()
     assert crowd.went_on == [0]
+
+
+def test_a_large_answer_does_not_wait_for_the_scans_that_wait_for_it() -> None:
+    crowd = Crowd(CQL_SCANS_MAX + 2)
+    assert crowd.grow(CQL_SCANS_MAX + 1)
+    assert crowd.begin()[-2:] == [False, True]

@@ -42,7 +42,8 @@ def ask(client: ProgramsClient, text: str, level: ConsistencyLevel) -> str:
 @pytest.mark.parametrize("table", ["plain", "serial"])
 def test_serial_reads_see_what_was_begun(client: ProgramsClient, table: str) -> None:
     assert ask(client, ROW.format(table), SERIAL) == "program at SERIAL"
-    assert ask(client, RANGE.format(table), SERIAL) == "settled, page at QUORUM"
+    barrier = "settled, " if table == "plain" else ""  # Otherwise the coordinator sends it.
+    assert ask(client, RANGE.format(table), SERIAL) == f"{barrier}page at QUORUM"
     assert ask(client, SCAN.format(table), SERIAL) == "page at QUORUM"
 
 
@@ -58,14 +59,14 @@ def test_strong_reads_of_serial_tables_ask_all_datacenters(
 ) -> None:
     local = ConsistencyLevel[level]
     assert ask(client, ROW.format("serial"), local) == "program at SERIAL"
-    assert ask(client, RANGE.format("serial"), local) == "settled, page at QUORUM"
+    assert ask(client, RANGE.format("serial"), local) == "page at QUORUM"
     assert ask(client, SCAN.format("serial"), local) == "page at QUORUM"
 
 
 def test_strong_reads_of_serial_tables_are_serial(client: ProgramsClient) -> None:
     assert ask(client, ROW.format("serial"), QUORUM) == "program at SERIAL"
     assert ask(client, ROW.format("serial"), ConsistencyLevel.ALL) == "program at SERIAL"
-    assert ask(client, RANGE.format("serial"), QUORUM) == "settled, page at QUORUM"
+    assert ask(client, RANGE.format("serial"), QUORUM) == "page at QUORUM"
     assert ask(client, ROW.format("serial"), ONE) == "row at ONE"
     assert ask(client, RANGE.format("serial"), ONE) == "page at ONE"
 
@@ -92,7 +93,7 @@ def test_serial_reads_are_of_one_partition(client: ProgramsClient) -> None:
 @pytest.mark.parametrize("text", [ROW, RANGE])
 def test_a_failure_is_told(client: ProgramsClient, text: str) -> None:
     client.port.failure = failure = ReadTimeout(SERIAL, 2, 1)
-    assert client.call(client.plan(text.format("serial")), level=SERIAL) is failure
+    assert client.call(client.plan(text.format("plain")), level=SERIAL) is failure
 
 
 def test_pages_go_on_after_the_first(client: ProgramsClient) -> None:
