@@ -53,8 +53,11 @@ _TROUBLE = (Kind.CRASH, Kind.CRASH, Kind.CUT, Kind.CUT, Kind.CUT_ONE_WAY, Kind.C
 _STRINGS = ("string1", "string2")
 _FILLING = dict.fromkeys(range(-150, 0), 0)  # Makes a row wide.
 _ALL = 1 << 30
+KEYSPACE = (
+    "CREATE KEYSPACE w WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
+)
 _CQL = (
-    "CREATE KEYSPACE w WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+    KEYSPACE,
     "CREATE TABLE w.plain_row (k int PRIMARY KEY, v int, m map<int, int>, s set<int>)",
     "CREATE TABLE w.serial_row (k int PRIMARY KEY, v int, m map<int, int>, s set<int>) "
     "WITH serial = true",
@@ -92,11 +95,13 @@ class Pair:
 class WideClients(RedisClients):
     """The clients of one ring. A write returns True, False if nothing was done, or else None."""
 
+    names: ClassVar[tuple[str, ...]] = PAIRS
+
     def __init__(self, ring: SimulatedRing) -> None:
         super().__init__(ring)
         self.sdk = Sdk(ring)
         self._cql = CqlClients(ring, ConsistencyLevel.QUORUM)
-        self._pairs = {name: Pair() for name in PAIRS}
+        self._pairs = {name: Pair() for name in self.names}
         self._numbers = 0
         self.counts: Counter[str] = Counter(writes=0, reads=0, refused=0, unknown=0)
 
@@ -237,7 +242,7 @@ class WideClients(RedisClients):
                 [int.from_bytes(value or b"") for value in each.values()] for each in found
             ]
             return [{n for side, n in pairs if side == wanted} for wanted in (0, 1)]
-        return [_numbers_in(value, 16 if key == "m" else 8) for key, value in found[0].items()]
+        return [numbers_in(value, 16 if key == "m" else 8) for key, value in found[0].items()]
 
     def _statement(
         self, through: int, text: str, level: ConsistencyLevel | None = None
@@ -255,7 +260,7 @@ def _sets_in(names: list[str]) -> Sets:
     return [{int(number) for _, side, number in parts if side == wanted} for wanted in "01"]
 
 
-def _numbers_in(collection: bytes | None, step: int) -> set[int]:
+def numbers_in(collection: bytes | None, step: int) -> set[int]:
     """Return the positive keys of an encoded set or map of ints."""
     data = collection or b""
     keys = (int.from_bytes(data[at : at + 4], signed=True) for at in range(8, len(data), step))
@@ -301,9 +306,12 @@ class WideStorm(ServiceStorm):
         self.wide.wait(self.wide.prepare)
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
 
+    def _burst(self) -> int:
+        return (self.world.now_ns - self.began_ns + 100 * MS) // (BURSTS_MS[1] * MS)
+
     def _client(self) -> None:
-        burst = (self.world.now_ns - self.began_ns + 100 * MS) // (BURSTS_MS[1] * MS)
-        names = Random(self.script.seed << 8 | burst).sample((*PAIRS, *PAIRS[:2], "items"), 2)
+        random = Random(self.script.seed << 8 | self._burst())
+        names = random.sample((*PAIRS, *PAIRS[:2], "items"), 2)
         self.wide.start(partial(self.wide.visit, self._random, self._random.choice(names)))
 
     def _is_at_rest(self) -> bool:
@@ -313,7 +321,11 @@ class WideStorm(ServiceStorm):
         async def read_all() -> list[str]:
             connection = await self.wide.connect(self._random)
             read = partial(self.wide.read, connection, random=self._random)
-            return [f"{name} cannot be read" for name in PAIRS if not await read(name=name)]
+            return [
+                f"{name} cannot be read"
+                for name in self.wide.names
+                if not await read(name=name)
+            ]
 
         before = len(self.ring.complaints)
         return self.wide.wait(read_all) + self.ring.complaints[before:]
@@ -399,6 +411,10 @@ class WideStorm(ServiceStorm):
 
 
 def wide_storm(seed: int) -> WideStorm:
+    return WideStorm(wide_script(seed))
+
+
+def wide_script(seed: int) -> Script:
     """Draw four bursts of clients, of which two meet a fault; one ring in five changes."""
     random = Random(seed ^ 0x31DE)
     faults = (Fault.NETWORK, Fault.CRASHES, Fault.CLOCKS)[: random.choice((2, 3))]
@@ -416,6 +432,4 @@ def wide_storm(seed: int) -> WideStorm:
         steps.append(Step(round(random.random() * 500, 3), kind, 2 << 32))
     steps.sort(key=lambda step: (step.at_ms, step.number))
     options = replace(drawn.options, replication=3)
-    return WideStorm(
-        replace(drawn, options=options, sites=1, steps=tuple(steps), changes=changes)
-    )
+    return replace(drawn, options=options, sites=1, steps=tuple(steps), changes=changes)
