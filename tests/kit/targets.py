@@ -32,8 +32,7 @@ def add(target, name, *pieces, ring="one", path=_PATH, taken_at=None, **fields):
         ring,
         1,
         files,
-        lacks_parts_of=[],
-        **fields,
+        **{"lacks_parts_of": [], "part_losses": [], **fields},
     )
     by_chunk = {chunk(data): data for data in pieces}
     Repository(target).add(entry, lambda piece: by_chunk[piece.chunk])

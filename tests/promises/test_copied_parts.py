@@ -8,8 +8,8 @@ from contextlib import closing
 import pytest
 
 from anel.backup.reading.backup_set import BackupSet
+from anel.backup.taking import local as backup
 from anel.backup.targets.fetching import local_backup
-from anel.cli.backup import backup
 from anel.errors import CommandFailed
 from anel.limits import KIB
 from tests.process.kit.up_process import REAL, environment

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 import redis
 
+from anel.backup.targets.pruning import prune
 from anel.backup.targets.repository import open_repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.target import open_target
@@ -74,7 +75,7 @@ def test_an_old_prune_deletes_nothing(old_anel, s3, tmp_path, key, store, kind):
     place, url = (f"s3://{BUCKET}/{kind}", s3) if store == "bucket" else (f"{tmp_path}/t", None)
     repository = with_three_sundays(place, url, key if kind == "encrypted" else None)
     if kind == "weekly":
-        repository.prune(Keep(1, weekly=3))
+        prune(repository, Keep(1, weekly=3))
     before = objects_in(place, url)
     done = old_anel("backup", "prune", place, "--keep", 1, *["--endpoint-url", s3] * bool(url))
     assert "has a format unknown to this release" in done.stderr
@@ -83,8 +84,8 @@ def test_an_old_prune_deletes_nothing(old_anel, s3, tmp_path, key, store, kind):
 
 def test_an_old_prune_works_again_once_no_weekly_backups_are_kept(old_anel, tmp_path):
     repository = with_three_sundays(str(tmp_path), None, None)
-    repository.prune(Keep(1, weekly=3))
-    repository.prune(Keep(3, weekly=0))
+    prune(repository, Keep(1, weekly=3))
+    prune(repository, Keep(3, weekly=0))
     assert old_anel("backup", "prune", tmp_path, "--keep", 1).returncode == 0
     assert repository.names() == ["20"]
 

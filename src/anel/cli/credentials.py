@@ -17,6 +17,7 @@ from anel.cli.failures import CommandFailed
 from anel.client.calls import DEFAULT_USER, Login
 from anel.config import OPERATOR_SOCKET
 from anel.printable import first_line
+from anel.system.sockets import ask
 
 USER, PASSWORD_FILE = "ANEL_USER", "ANEL_PASSWORD_FILE"
 _PATIENCE_S = 5.0
@@ -72,7 +73,6 @@ def enter(folder: Path) -> tuple[Login, str] | None:
     path = folder / OPERATOR_SOCKET
     if not path.exists():
         return None
-    from anel.runtime.net.local_socket import ask  # Imports asyncio, which is slow.
 
     try:
         answer = json.loads(ask(path, b'{"do": "enter"}', _PATIENCE_S))

@@ -13,6 +13,7 @@ from anel.config.functions import FunctionConfig
 from anel.env import Address, NodeId
 from anel.limits import (
     ANTI_ENTROPY_BYTES_PER_S,
+    BACKUP_CHECK_DAYS,
     BACKUP_TEXT_CHARS_MAX,
     CACHE_BYTES,
     CLIENT_BUFFER_BYTES_MAX,
@@ -117,6 +118,7 @@ class Backup(Strict, frozen=True):
     key_file: str = ""
     keep_daily: Annotated[int, msgspec.Meta(ge=0)] = 0
     keep_weekly: Annotated[int, msgspec.Meta(ge=0)] = 0
+    check_days: Annotated[int, msgspec.Meta(ge=0)] = BACKUP_CHECK_DAYS
 
     @property
     def place(self) -> str:

@@ -19,11 +19,11 @@ from anel.internode.releases import release_of
 from anel.runtime.process_settings import process_folders
 from anel.storage.folder import write_durably
 from anel.storage.layout import file_names
+from anel.storage.layout.file_names import STORE as STORE
 from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
 
 FORMAT = 1  # The format of node.json and of the data folder.
 NODE_ID_SIZE = 16
-STORE = "store"  # The store's folder, next to node.json.
 _NAME = "node.json"
 
 

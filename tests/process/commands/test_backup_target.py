@@ -14,12 +14,13 @@ import boto3
 import pytest
 import redis
 
+from anel.backup.targets.pruning import prune
 from anel.backup.targets.repository import Repository, open_repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.admin import certs
+from anel.cli.backup.prune_commands import pruned_text
 from anel.cli.backup.sending import send
-from anel.cli.backup.target_commands import pruned_text
 from anel.cli.contact import Contact, ask
 from anel.cli.failures import CommandFailed
 from anel.errors import InvalidRequest
@@ -188,7 +189,7 @@ def test_a_prune_says_when_a_bucket_keeps_what_was_deleted(s3, versioning):
         )
     add(target := open_target(f"s3://{bucket}", s3), "1", b"a")
     add(target, "2", b"b")
-    said = pruned_text(Repository(target).prune(Keep(1)), str(target))
+    said = pruned_text(prune(Repository(target), Keep(1)), str(target))
     assert ("the bucket keeps versions" in said) == (versioning == "Enabled")
 
 

@@ -101,7 +101,7 @@ def test_a_lost_part_is_named_kept_borrowed_and_mended(tmp_path, target):
         assert "later backups lack some of the parts" in ring._run("status").stdout
         verified = run("backup", "verify", *target, code=3)["backups"]
         assert [each["lost"] for each in verified] == [[], [never]]
-        local = run("backup", "--data", ring.data, "--to", tmp_path / "local")
+        local = run("backup", "--data", ring.data, "--to", tmp_path / "local", code=3)
         assert local["lacks_parts_of"] == made["lacks_parts_of"]
 
         restore = ("restore", *target, "--data", ring.data)
@@ -130,7 +130,9 @@ def test_a_lost_part_is_named_kept_borrowed_and_mended(tmp_path, target):
             for topic in ("events", "again"):
                 fetched = checked(wire(clients).fetch(topic, 0))["records"]
                 assert records_in(fetched)[0].value == body("record")
-        assert back_up(ring, *target)["removed"] == [good, mended["name"]]
+            assert good in (last := back_up(ring, *target))["before_losses"]
+            s3.delete_object(Bucket="copy", Key="never")
+        assert back_up(ring, *target)["removed"] == [*last["before_losses"], last["name"]]
 
 
 def test_a_mend_beside_deletions_and_overwrites_brings_nothing_back(

@@ -5,6 +5,7 @@ from base64 import b64encode
 
 import pytest
 
+from anel.backup.targets.pruning import prune
 from anel.backup.targets.repository import open_repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.target import FolderTarget
@@ -46,7 +47,7 @@ def chunks_in(root):
 
 def test_backups_share_chunks_and_are_pruned_and_restored(root, key, repository):
     assert add(repository.target, "2", SECRET, b"!", ring="secret ring").sent_bytes == 1
-    assert repository.prune(Keep(1))[:2] == (["1"], len(OTHER))
+    assert prune(repository, Keep(1))[:2] == (["1"], len(OTHER))
     assert len(chunks_in(root)) == 2
     assert content(root, key_file=key) == SECRET + b"!"
 
@@ -126,7 +127,7 @@ def test_an_entry_cannot_take_the_place_of_another(root, key, repository):
     with pytest.raises(CommandFailed, match=re.escape(f"{entries / '2.json'} is damaged")):
         content(root, "2", key)
     with pytest.raises(CommandFailed, match="is damaged"):
-        repository.prune(Keep(1))
+        prune(repository, Keep(1))
     assert len(chunks_in(root)) == 3
 
 

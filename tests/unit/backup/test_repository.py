@@ -16,9 +16,10 @@ from pathlib import Path
 import pytest
 
 from anel.backup.targets import repository as under_test
-from anel.backup.targets.entries import Entry, seal
+from anel.backup.targets.entries import Entry, Held, seal
+from anel.backup.targets.pruning import prune
 from anel.backup.targets.repository import Repository
-from anel.backup.targets.retention import Held, Keep
+from anel.backup.targets.retention import Keep
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import FolderTarget, open_target
 from anel.cli.backup.target_commands import list_backups, verify
@@ -113,7 +114,7 @@ def test_prune_keeps_shared_chunks_and_the_newest_backups_of_each_ring(root):
     add(target, "2", b"a", b"b")
     add(target, "3", b"a", b"c")
     (root / "chunks" / "README").write_text("not ours")
-    assert Repository(target).prune(Keep(1))[:2] == (["2"], 1)
+    assert prune(Repository(target), Keep(1))[:2] == (["2"], 1)
     assert chunks_in(root) == [b"a", b"c", b"x"]
     assert (root / "chunks" / "README").exists()
     with pytest.raises(CommandFailed, match=r"2 rings.*--backup NAME"):
@@ -124,7 +125,7 @@ def test_a_prune_spares_the_chunks_of_a_running_backup(root):
     add(target := Watched(root), "1", b"a")
     add(target, "2", b"b")
     target.before = lambda _, name: (
-        name == "backups/3.json" and Repository(Watched(root)).prune(Keep(1))
+        name == "backups/3.json" and prune(Repository(Watched(root)), Keep(1))
     )
     add(target, "3", b"a", b"c")
     assert Repository(target).names() == ["2", "3"]
@@ -145,7 +146,7 @@ def test_a_backup_waits_for_a_prune_that_has_not_seen_it(root, monkeypatch):
 
     target.before = before
     with ThreadPoolExecutor() as pool:
-        Repository(target).prune(Keep(1))
+        prune(Repository(target), Keep(1))
     assert late[0].result().sent_bytes == 1
     assert content(root) == b"a"
 
@@ -162,11 +163,11 @@ def test_the_leases_of_killed_commands_expire(root):
     target.write(f"leases/prune-{0:016}", b"")
     backdate(root / f"leases/prune-{0:016}", PRUNE_LEASE_S + 5)
     add(target, "2", b"b")
-    Repository(target).prune(Keep(1))
+    prune(Repository(target), Keep(1))
     assert chunks_in(root) == [b"a", b"b"]
     for lease in root.glob("leases/*"):
         backdate(lease, BACKUP_LEASE_S + 5)
-    Repository(target).prune(Keep(1))
+    prune(Repository(target), Keep(1))
     assert (chunks_in(root), list(root.glob("leases/*"))) == ([b"b"], [])
 
 
@@ -177,7 +178,7 @@ def test_a_prune_that_has_stalled_deletes_no_more_chunks(root, monkeypatch):
     stall = lambda: monkeypatch.setattr(time, "time", lambda: later_s)  # noqa: E731
     target.before = lambda _, name: name.startswith("leases/") and stall()
     with pytest.raises(CommandFailed, match="stalled"):
-        Repository(target).prune(Keep(1))
+        prune(Repository(target), Keep(1))
     assert chunks_in(root) == [b"a", b"b"]
 
 
@@ -207,7 +208,7 @@ def test_a_damaged_entry_stops_a_prune(root):
     path = root / "backups/2.json"
     path.write_bytes(path.read_bytes().replace(b"000009", b"000008"))
     with pytest.raises(CommandFailed, match=r"2\.json is damaged"):
-        Repository(target).prune(Keep(1))
+        prune(Repository(target), Keep(1))
     assert content(root, "1") == b"a"
 
 
@@ -236,14 +237,14 @@ def test_a_prune_deletes_no_files_of_other_people(root):
     for name in [*theirs, own]:
         target.write(name, b"old")
         backdate(root / name, BACKUP_LEASE_S + 5)
-    Repository(target).prune(Keep(1))
+    prune(Repository(target), Keep(1))
     assert [name for name in [*theirs, own] if (root / name).exists()] == theirs
 
 
 def test_a_prune_spares_the_new_backup_although_others_are_dated_later(root):
     for name in "891":
         add(Watched(root), name, name.encode())
-    assert Repository(Watched(root)).prune(Keep(1), spared="1").removed == ["8"]
+    assert prune(Repository(Watched(root)), Keep(1), spared="1").removed == ["8"]
     assert content(root, "1") == b"1"
 
 
@@ -271,7 +272,7 @@ def with_slow_listings(root, monkeypatch, step_s):
 def test_a_prune_keeps_its_lease_through_a_long_listing(root, monkeypatch):
     add(Watched(root), "1", b"a", b"b", b"c", b"d")
     add(Watched(root), "2", b"e")
-    Repository(with_slow_listings(root, monkeypatch, PRUNE_LEASE_S / 4)).prune(Keep(1))
+    prune(Repository(with_slow_listings(root, monkeypatch, PRUNE_LEASE_S / 4)), Keep(1))
     assert chunks_in(root) == [b"e"]
 
 
@@ -285,14 +286,14 @@ def test_a_prune_that_stalls_within_a_listing_deletes_no_chunks(root, monkeypatc
     add(Watched(root), "1", b"a")
     add(Watched(root), "2", b"b")
     with pytest.raises(CommandFailed, match="stalled"):
-        Repository(with_slow_listings(root, monkeypatch, PRUNE_LEASE_S)).prune(Keep(1))
+        prune(Repository(with_slow_listings(root, monkeypatch, PRUNE_LEASE_S)), Keep(1))
     assert chunks_in(root) == [b"a", b"b"]
 
 
 @pytest.mark.parametrize(
     "command",
     [
-        lambda root: Repository(Watched(root)).prune(Keep(100)),
+        lambda root: prune(Repository(Watched(root)), Keep(100)),
         lambda root: list_backups(Repository(Watched(root)), as_json=True),
         lambda root: verify(Repository(Watched(root)), None, as_json=True),
         content,
@@ -351,7 +352,7 @@ def test_memory_does_not_grow_with_the_distinct_chunks_of_a_target(root, monkeyp
         tracemalloc.start()
         try:
             if command == "prune":
-                assert repository.prune(Keep(backups)).freed_bytes == target.unneeded
+                assert prune(repository, Keep(backups)).freed_bytes == target.unneeded
             else:
                 assert not repository.faults(repository.names())
             return tracemalloc.get_traced_memory()[1]
@@ -395,7 +396,7 @@ def test_an_archived_entry_stops_a_prune(root):
     add(Watched(root), "1", b"a")
     add(Watched(root), "2", b"b")
     with pytest.raises(CommandFailed, match=r"2\.json is archived: bring it back"):
-        Repository(Archiving(root, ["backups/2.json"])).prune(Keep(1))
+        prune(Repository(Archiving(root, ["backups/2.json"])), Keep(1))
     assert chunks_in(root) == [b"a", b"b"]
 
 
@@ -424,7 +425,7 @@ def test_a_prune_keeps_the_last_backup_of_some_days_and_weeks_of_each_ring(root)
     add_at(root, "06T23", "07T00", "13T23", "19T05", "20T06", "21T07", "22T08", "22T09")
     add_at(root, "23T01", "27T01", "27T02", "27T03")
     repository = Repository(Watched(root))
-    repository.prune(Keep(2, daily=3, weekly=3))
+    prune(repository, Keep(2, daily=3, weekly=3))
     kept = ["01T09", "01T10", "13T23", "20T06", "22T09", "23T01", "27T02", "27T03"]
     assert repository.names() == kept
     assert chunks_in(root) == [name.encode() for name in kept]
@@ -433,22 +434,22 @@ def test_a_prune_keeps_the_last_backup_of_some_days_and_weeks_of_each_ring(root)
 def test_a_target_remembers_its_daily_and_weekly_backups_until_they_are_set_to_zero(root):
     add_at(root, "13T01", "20T01", "26T01", "27T01")
     repository = Repository(Watched(root))
-    assert repository.prune(Keep(1, daily=2, weekly=3)).removed == []
-    assert repository.prune(Keep(1)).removed == []
-    assert repository.prune(Keep(1, daily=0)).removed == ["26T01"]
-    assert repository.prune(Keep(1, weekly=0)).removed == ["13T01", "20T01"]
+    assert prune(repository, Keep(1, daily=2, weekly=3)).removed == []
+    assert prune(repository, Keep(1)).removed == []
+    assert prune(repository, Keep(1, daily=0)).removed == ["26T01"]
+    assert prune(repository, Keep(1, weekly=0)).removed == ["13T01", "20T01"]
     assert [path.name for path in root.glob("backups/*")] == ["27T01.json"]
 
 
 def test_a_damaged_retention_stops_a_prune_that_relies_on_it(root):
     add_at(root, "20T01", "27T01")
     repository = Repository(Watched(root))
-    repository.prune(Keep(1, weekly=2))
+    prune(repository, Keep(1, weekly=2))
     path = root / "backups/retention.json"
     path.write_bytes(path.read_bytes().replace(b'"weekly":2', b'"weekly":0'))
     with pytest.raises(CommandFailed, match=r"retention\.json is damaged .*both --keep-daily"):
-        repository.prune(Keep(1))
-    assert repository.prune(Keep(1, daily=0, weekly=2)).removed == []
+        prune(repository, Keep(1))
+    assert prune(repository, Keep(1, daily=0, weekly=2)).removed == []
 
 
 def test_a_time_chooses_the_last_backup_before_it(root):
@@ -507,7 +508,7 @@ def test_a_chunk_that_cannot_be_read_is_sent_again(root, monkeypatch, capsys, nu
     monkeypatch.setattr(Path, "read_bytes", read)
     if number == errno.EIO:
         assert verify(Repository(target), None, as_json=False) == 1
-        assert f"{Path(name_of(b'a'))} is damaged" in capsys.readouterr().out
+        assert f"{Path(name_of(b'a'))} is unreadable" in capsys.readouterr().out
     assert add(target, "2", b"a", b"b").sent_bytes == 1
     assert content(root, "1") == b"ab"
 
@@ -517,17 +518,17 @@ def test_a_backup_with_a_truncated_chunk_replaces_none(root):
     add(target, "2", b"bb")
     (root / name_of(b"bb")).write_bytes(b"b")
     with pytest.raises(CommandFailed, match="nothing was pruned, because the backup 2 needs"):
-        Repository(target).prune(Keep(1))
+        prune(Repository(target), Keep(1))
 
 
 def test_the_last_verified_backup_stays_until_there_is_another(root):
     repository = Repository(target := FolderTarget(root))
     for name in "1234":
         add(target, name, name.encode(), has_unverified=name > "2")
-    pruned = repository.prune(Keep(1))
+    pruned = prune(repository, Keep(1))
     assert (pruned.removed, pruned.held) == (["1", "3"], [Held(HeldFor.CHECKS, ["2"], 1)])
     add(target, "5", b"5")
-    assert repository.prune(Keep(1)).removed == ["2", "4"]
+    assert prune(repository, Keep(1)).removed == ["2", "4"]
 
 
 @pytest.mark.parametrize("command", [list_backups, partial(verify, name=None)])
@@ -553,11 +554,46 @@ def test_a_chunk_that_a_verify_found_damaged_stops_prunes_until_it_is_sent_again
     spoil(root, b"b")
     assert verify(repository, None, as_json=True) == 1
     with pytest.raises(CommandFailed, match="nothing was pruned, because the backup 2 needs"):
-        repository.prune(Keep(1))
+        prune(repository, Keep(1))
     entry = Entry("3", "3", "0.9.0", "anel", "one", 1, {"node/file": [chunk(b"b")]})
     with pytest.raises(CommandFailed, match="changed after it was hashed"):
         repository.add(entry, lambda _: b"c")
     assert chunks_in(root) == [b"\0", b"a"]
     add(target, "3", b"b")
-    assert repository.prune(Keep(1)).removed == ["1", "2"]
+    assert prune(repository, Keep(1)).removed == ["1", "2"]
     assert (content(root), list(root.glob("suspects/*"))) == (b"b", [])
+
+
+@pytest.mark.parametrize("failures", [1, 99])
+def test_an_io_error_is_no_damage(root, monkeypatch, failures):
+    add(target := FolderTarget(root), "1", b"a")
+    add(target, "2", b"b")
+    errors, read_bytes = [OSError(errno.EIO, "Input/output error")] * failures, Path.read_bytes
+
+    def read(path):
+        if path.name == "2.json" and errors:
+            raise errors.pop()
+        return read_bytes(path)
+
+    monkeypatch.setattr(Path, "read_bytes", read)
+    if failures > 1:
+        with pytest.raises(CommandFailed, match=r"is unreadable: .* try again$"):
+            prune(Repository(target), Keep(1))
+        errors.clear()
+    assert prune(Repository(target), Keep(1)).removed == ["1"]
+
+
+def test_damage_in_an_older_backup_is_reported_until_it_is_gone(root):
+    def suspects(name, share):
+        entry = Entry(name, name, "", "", "one", 1, {}, lacks_parts_of=[])
+        return repository.add(entry, bytes, share).suspects
+
+    repository = Repository(FolderTarget(root))
+    add(repository.target, "1", b"a", b"b")
+    spoil(root, b"a", b"b")
+    assert [suspects("2", None), suspects("3", 1), suspects("4", None)] == [0, 2, 2]
+    (root / name_of(b"a")).write_bytes(b"a")
+    verify(repository, None, as_json=True)
+    assert suspects("5", None) == 1
+    prune(repository, Keep(1))
+    assert suspects("6", None) == 0

@@ -95,7 +95,9 @@ def test_a_long_target_and_a_long_error_fit_into_gossip(monkeypatch, letter):
     site = Site()
     site.run(1)
     held = tuple(HeldCount(reason, (1 << 20) - 1, (1 << 53) - 1) for reason in HeldFor)
-    site.schedules[0].record(GoodBackup("1" * 64, target, site.now_s(0) - 60, held))
+    site.schedules[0].record(
+        GoodBackup("1" * 64, target, site.now_s(0) - 60, held, (1 << 62) - 1, True, True)
+    )
     site.schedules[0].record(GoodBackup("2", target + "2", site.now_s(0)))
     site.run(10)
     reports = [each.report() for each in site.schedules.values()]

@@ -69,7 +69,7 @@ class TwoNodes:
             if len(copied) == 1:
                 meanwhile()
 
-        monkeypatch.setattr("anel.cli.backup.backup.copy_database", copy_and_go_on)
+        monkeypatch.setattr("anel.backup.taking.local.copy_database", copy_and_go_on)
         backup(str(self.folder), None, str(self.folder / "to"), as_json=True)
         for store in self.stores:
             store.close()

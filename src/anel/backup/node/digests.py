@@ -27,12 +27,13 @@ import msgspec
 from anel.backup.node.checkpoint_files import read_part_list
 from anel.backup.node.chunking import chunk_sizes, value_chunk_sizes
 from anel.backup.node.file_check import check_file
-from anel.errors import StorageError
+from anel.errors import CorruptData, StorageError
 from anel.storage.checkpoint import is_table
 from anel.storage.layout.file_names import DATABASE, PARTS
 from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import SHARD_FILES, SUFFIX, name_of, read_part
 from anel.storage.parts.stubs import PartFile
+from anel.system.paths import matching
 
 Chunks: TypeAlias = list[tuple[str, int]]  # The SHA-256 and the size of each.
 Hashed: TypeAlias = tuple[str, Chunks]  # A file's path in its checkpoint, and its chunks.
@@ -81,7 +82,7 @@ class Digests:
         def hash_part(file: PartFile) -> Chunks:
             try:
                 data = read_part(checkpoint / PARTS, file)
-            except StorageError:
+            except CorruptData:  # The store reads it again before it gives it up.
                 damaged.append(file.number)
                 return []
             return _hashed(BytesIO(data), value_chunk_sizes(len(data)))
@@ -96,7 +97,7 @@ class Digests:
             hashers = {f"{PARTS}/{name_of(it.number)}": partial(hash_part, it) for it in files}
             yield from self._folder(checkpoint, f"{PARTS}/{shard}", hashers)
             used.add(self._list_of(f"{PARTS}/{shard}"))
-        for path in set(self._path.glob("*")) - used:
+        for path in set(matching(self._path, "*")) - used:
             path.unlink(missing_ok=True)
 
     def forget(self, path: str) -> None:

@@ -1,21 +1,24 @@
-"""Verifies the files of a checkpoint's database, so that no backup holds unnoticed damage.
+"""Verifies the files of a checkpoint, so that no backup holds unnoticed damage.
 
 Such a backup could not be restored, and would replace one that can.
 
 Source: CORRECTNESS 28; decision 0153.
 """
 
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import lru_cache
 from pathlib import Path
 
 from anel.errors import CorruptData
 from anel.storage.integrity.file_checks import flaws_of
 from anel.storage.integrity.table_check import is_bad_table
+from anel.storage.parts.folder import name_of, read_part
+from anel.storage.parts.stubs import PartFile
 from anel.storage.rocks_files.log_format import broken_header, record_end
 from anel.storage.rocks_files.manifest import blob_families
 from anel.storage.store_copy import StoreCopy
 from anel.system.files import drop_cached
+from anel.system.paths import matching
 
 # Some of RocksDB's errors about a blob file do not name it.
 _BLOB_ERRORS = "Blob ", "reading blob", "blob record", "Column family ID mismatch"
@@ -24,8 +27,8 @@ _BLOB_ERRORS = "Blob ", "reading blob", "blob record", "Column family ID mismatc
 class DamagedFileError(OSError):
     """Two reads of a checkpoint's file have found bad bytes."""
 
-    def __init__(self, name: str) -> None:
-        super().__init__(f"the file {name} is damaged")
+    def __init__(self, name: str, text: str = "") -> None:
+        super().__init__(text or f"the file {name} is damaged")
         self.name = name
 
 
@@ -50,9 +53,20 @@ def check_file(path: Path) -> None:
             raise DamagedFileError(path.name)
 
 
+def is_bad_part(parts: Path, file: PartFile) -> bool:
+    """Return whether two reads find a part file damaged or missing; they may raise `DiskFailed`."""
+    for _ in range(2):
+        with suppress(CorruptData):
+            read_part(parts, file)
+            return False
+        with suppress(OSError):  # The next read tells.
+            drop_cached(parts / name_of(file.number))
+    return True
+
+
 @lru_cache(maxsize=1)  # A checkpoint never changes.
 def _blob_families(database: Path) -> dict[int, int]:
-    manifests = sorted(database.glob("MANIFEST-*"))
+    manifests = matching(database, "MANIFEST-*")
     return blob_families(manifests[-1]) if manifests else {}
 
 

@@ -1,20 +1,26 @@
 """Runs a scheduled `anel backup` in a child process, logged in through the node's folder."""
 
+import logging
 import os
 import subprocess
 import sys
+import threading
+from collections import deque
 from pathlib import Path
-from tempfile import TemporaryFile
+from typing import IO
 
 from anel.config import NodeConfig
 from anel.system.files import mount_sources
 
 _ANEL = (sys.executable, "-P", "-c", "from anel.cli.main import main; main()")
-_TAIL_BYTES = 4_096  # How much of stderr is read; its last line says why the backup failed.
+_LINE_BYTES_MAX = 4_096  # Of what is logged.
+_WARNING = "warning: "
+
+log = logging.getLogger("anel.backup")
 
 
 class BackupProcess:
-    """Implements `anel.backup.node.schedule.Job`."""
+    """Implements `anel.backup.node.schedule.Attempt`."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._process: subprocess.Popen[bytes] | None = None
@@ -25,40 +31,47 @@ class BackupProcess:
                 "the node stops; choose another backup.target"
             )
             return
-        try:
-            self._output = TemporaryFile(dir=config.data)  # noqa: SIM115 - `stop` closes it.
-            try:
-                self._process = subprocess.Popen(
-                    _command(config),
-                    env=_environment(config),
-                    stdin=subprocess.DEVNULL,
-                    stdout=subprocess.DEVNULL,
-                    stderr=self._output,
-                )
-            except OSError:
-                self._output.close()
-                raise
+        try:  # A pipe, because the node's disk may be full.
+            self._process = subprocess.Popen(
+                _command(config),
+                env=_environment(config),
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+            )
         except OSError as error:
             self._error = f"its process cannot be started: {error}"
+            return
+        self._warnings: deque[str] = deque()  # Only the thread appends.
+        self._reader = threading.Thread(
+            target=self._read, args=[self._process.stdout], name="anel-backup", daemon=True
+        )
+        self._reader.start()
 
     def outcome(self) -> str | None:
         if self._process is None:
             return self._error
-        status = self._process.poll()
-        if status is None:
-            return None
-        with self._output as output:
-            output.seek(max(0, output.seek(0, os.SEEK_END) - _TAIL_BYTES))
-            last_line = output.read().decode(errors="replace").strip().rpartition("\n")[2]
-        if status == 0:
-            return ""
-        return last_line if status > 0 and last_line else f"its process ended with {status}"
+        status = None if self._reader.is_alive() else self._process.poll()
+        while self._warnings:
+            log.warning("backup: %s", self._warnings.popleft())
+        if not status:
+            return None if status is None else ""
+        return self._error if status > 0 and self._error else f"its process ended with {status}"
 
     def stop(self) -> None:
         if self._process is not None:
             self._process.kill()
             self._process.wait()
-            self._output.close()
+
+    def _read(self, output: IO[bytes]) -> None:
+        """Collect the warnings, and the last line, which says why a backup has failed."""
+        with output:
+            for raw in output:
+                line = raw[:_LINE_BYTES_MAX].decode(errors="replace").strip()
+                if line.startswith(_WARNING):
+                    self._warnings.append(line.removeprefix(_WARNING))
+                elif line:
+                    self._error = line
 
 
 def _is_private_tmp(folder: str) -> bool:
@@ -72,6 +85,7 @@ def _is_private_tmp(folder: str) -> bool:
 def _command(config: NodeConfig) -> list[str]:
     backup = config.backup
     command = [*_ANEL, "backup", "--data", config.data, "--target", backup.place]
+    command += ["--check-days", str(backup.check_days)]
     options = {
         "--keep": backup.keep,
         "--keep-daily": backup.keep_daily,

@@ -14,6 +14,7 @@ from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.backup.node.digests import Digests, Hashed, chunks_of
 from anel.backup.node.file_check import DamagedFileError
 from anel.doors.kit.backups.backup_orders import Data, ListFiles, Listing, Read
+from anel.errors import DiskFailed
 from anel.limits import BACKUP_LISTED_CHUNKS_MAX, BACKUP_LISTINGS_MAX
 from anel.storage.layout.file_names import DIGESTS, PARTS
 from anel.storage.parts.copies import damage_text
@@ -71,6 +72,8 @@ class _Hashing:
                     return
         except OSError as error:
             self._error = error
+        except DiskFailed as error:
+            self._error = OSError(error.text)
         except ValueError as error:
             self._error = OSError(f"{MANIFEST} is damaged: {error}")
         except Exception as error:  # Otherwise the command would wait for ever.
@@ -84,7 +87,7 @@ class _Hashing:
         self._total_bytes = stored_bytes(json.loads(text)) + len(text)
         yield from self._digests.files(self._folder, self.damaged, self._unverified)
         if self.damaged:
-            raise OSError(f"{damage_text(self.damaged)}; see `anel status`")
+            raise DamagedFileError(PARTS, f"{damage_text(self.damaged)}; see `anel status`")
         yield MANIFEST, chunks_of(self._folder / MANIFEST)
 
 
@@ -118,7 +121,7 @@ class CheckpointReader:
             listing = self._hashings[instant].listing(skip)
         except OSError as error:
             self._verify(self._hashings[instant].damaged)
-            if isinstance(error, DamagedFileError):
+            if isinstance(error, DamagedFileError) and error.name != PARTS:
                 self._on_damage(error.name)
             raise
         if listing.is_complete:

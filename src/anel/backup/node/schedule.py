@@ -24,6 +24,7 @@ from anel.jobs import Job
 from anel.limits import BACKUP_RETRY_S
 from anel.node.cut_off import is_cut_off
 from anel.node.node import Node
+from anel.storage.store import Store
 
 log = logging.getLogger("anel.backup")
 
@@ -58,6 +59,12 @@ class _State(msgspec.Struct, omit_defaults=True):
     error: str = ""
 
 
+def stored_backup(store: Store) -> GoodBackup | None:
+    """Return the last good backup that a node has heard of."""
+    stored = store.get_meta(META)
+    return msgspec.json.decode(stored, type=GoodBackup) if stored else None
+
+
 class Schedule(Job):
     """Runs the backup schedule on one node.
 
@@ -79,7 +86,10 @@ class Schedule(Job):
 
     def record(self, backup: GoodBackup) -> None:
         """Record a successful backup, unless a later one is known."""
-        is_later = self._plausible(backup.taken_s) > self._last_s()
+        # A node of release 0.9 passes a record on without some findings.
+        known = self._last_s(), _findings_bytes(self._own.last)
+        taken_s = self._plausible(backup.taken_s)
+        is_later = taken_s and (taken_s, _findings_bytes(backup)) > known
         backup = msgspec.structs.replace(backup, target=_shortened(backup.target))
         if is_later and _shortened(self._settings.place) in ("", backup.target):
             self._own.last = backup
@@ -108,6 +118,9 @@ class Schedule(Job):
             error=error,
             is_overdue=0 < 2 * interval_s < age_s if is_known else bool(error),
             held=last.held if last else (),
+            bad_chunks=last.bad_chunks if last else 0,
+            is_unchecked=bool(last and last.is_unchecked),
+            lacks_parts=bool(last and last.lacks_parts),
         )
 
     def stop(self) -> None:
@@ -117,8 +130,8 @@ class Schedule(Job):
             backup.stop()
 
     def start(self) -> None:
-        if stored := self._node.store.get_meta(META):
-            self.record(msgspec.json.decode(stored, type=GoodBackup))
+        if stored := stored_backup(self._node.store):
+            self.record(stored)
         if self._settings.target:
             self._publish()
             self.poll(_TICK_MS, self._tick, first_ms=_FIRST_TICK_MS)
@@ -171,9 +184,8 @@ class Schedule(Job):
             self.record(last)
 
     def _publish(self) -> None:
-        held = self._own.last.held if self._own.last else ()
-        held_bytes = len(msgspec.json.encode({"held": held})) if held else 0
-        self._own.error = _shortened(self._own.error, _TEXT_BYTES_MAX - held_bytes)
+        room_bytes = _TEXT_BYTES_MAX - _findings_bytes(self._own.last)
+        self._own.error = _shortened(self._own.error, room_bytes)
         self._node.membership.update(**{_STATE: msgspec.json.encode(self._own).decode()})
 
     def _last_s(self) -> float:
@@ -187,6 +199,14 @@ class Schedule(Job):
         if not self._plausible(time_s):
             return math.inf
         return max(0, self._node.env.wall_us() / 1e6 - time_s)
+
+
+def _findings_bytes(backup: GoodBackup | None) -> int:
+    """Return how much a backup's pins and findings add to its JSON."""
+    if backup is None:
+        return 0
+    plain = GoodBackup(backup.name, backup.target, backup.taken_s)
+    return len(msgspec.json.encode(backup)) - len(msgspec.json.encode(plain))
 
 
 def _shortened(text: str, bytes_max: int = _TEXT_BYTES_MAX) -> str:

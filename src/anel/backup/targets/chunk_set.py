@@ -34,6 +34,13 @@ class ChunkSet:
     def __iter__(self) -> Iterator[Chunk]:
         return (Chunk(digest.hex(), size) for digest, size in self._run("SELECT * FROM chunks"))
 
+    def rotated(self, digest: str) -> Iterator[Chunk]:
+        """Yield all chunks in order, beginning after a digest and wrapping around."""
+        for relation in (">", "<="):
+            query = f"SELECT * FROM chunks WHERE digest {relation} ? ORDER BY digest"
+            for found, size in self._run(query, [bytes.fromhex(digest)]):
+                yield Chunk(found.hex(), size)
+
     @property
     def size_bytes(self) -> int:
         return int(self._run("SELECT total(size) FROM chunks").fetchone()[0])

@@ -12,6 +12,7 @@ from pathlib import Path
 from anel.errors import CommandFailed
 from anel.system.children import detached
 from anel.system.files import is_private_folder, lock, replace_empty_folder, user_id
+from anel.system.paths import matching
 
 # Its input ends when the command does, whatever ends it. A supervisor may signal them both.
 _JANITOR = """
@@ -54,7 +55,11 @@ def scratch_folder(kept: Path | None = None) -> Iterator[Path]:
 
 def _remove_abandoned() -> None:
     """Remove the scratch folders that were left when their machine or container stopped."""
-    for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*{_SUFFIX}"):
+    try:
+        folders = matching(Path(tempfile.gettempdir()), f"{_PREFIX}*{_SUFFIX}")
+    except PermissionError:  # A shared TMPDIR may be writable, and not readable.
+        return
+    for folder in folders:
         with suppress(OSError):  # It is in use, or another command has removed it.
             is_own = is_private_folder(folder)
             if is_own and time.time() - folder.stat().st_ctime > _UNLOCKED_S_MIN:

@@ -42,12 +42,18 @@ def needed_for_restores(repository: Repository, backups: Sequence[Heading]) -> s
             omitted = list(filter(None, map(selection_of, restore.omitted)))
             # A backup that omits all of them need not be fetched.
             others = [each for each in own if restore not in each.unfinished]
-            needed |= {name for name, _ in _search(repository, others, omitted)}
+            needed |= {
+                name for name, _ in _search(repository, others, omitted, spares_disk=True)
+            }
     return needed
 
 
 def _search(
-    repository: Repository, backups: Iterable[Heading], selections: Sequence[Selection]
+    repository: Repository,
+    backups: Iterable[Heading],
+    selections: Sequence[Selection],
+    *,
+    spares_disk: bool = False,
 ) -> Iterator[tuple[str, list[Selection] | None]]:
     """Yield the backups that are the newest to hold some selections; None for an unreadable one."""
     missing = list(selections)
@@ -55,7 +61,9 @@ def _search(
         if not missing:
             return
         try:
-            with opened(repository, repository.entry(heading.name)) as backup:
+            with opened(
+                repository, repository.entry(heading.name), spares_disk=spares_disk
+            ) as backup:
                 held = [
                     each for each in missing if holds(backup, each, int(time.time() * 1000))
                 ]

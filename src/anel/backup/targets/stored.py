@@ -20,6 +20,6 @@ class Listed(NamedTuple):
 class UnreadableError(Exception):
     """One object cannot be read, while the target itself works."""
 
-    def __init__(self, fault: Literal["archived", "damaged", "missing"]) -> None:
+    def __init__(self, fault: Literal["archived", "damaged", "missing", "unreadable"]) -> None:
         super().__init__(fault)
         self.fault = fault

@@ -9,9 +9,9 @@ from anel.cli.credentials import check_readable
 from anel.cli.failures import NoAnswer
 from anel.cli.screen import emit, table_text
 from anel.config import OPERATOR_SOCKET
-from anel.runtime.net.local_socket import ask
 from anel.security.permissions import shown
 from anel.supervisors.failures import NothingRuns
+from anel.system.sockets import ask
 
 
 def show(data: str, contact: str | None = None, *, as_json: bool) -> None:

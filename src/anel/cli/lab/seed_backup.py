@@ -13,7 +13,8 @@ from time import time_ns
 from anel.backup.manifest import stored_bytes
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.restoring.plain_rows import only_live, overlaid
-from anel.cli.backup.backup import copy_folders, copy_nodes, prepare_for_git
+from anel.backup.taking.local import copy_folders
+from anel.cli.backup.backup import copy_nodes, prepare_for_git
 from anel.cli.failures import CommandFailed
 from anel.cli.screen import bytes_text, emit
 from anel.data.schema.keyspace import Table

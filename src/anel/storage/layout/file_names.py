@@ -4,6 +4,8 @@ A store's folder holds the live store and those that were set aside. A backup's 
 only `DATABASE` and `PARTS`. The files inside `DATABASE` are RocksDB's, and have its names.
 """
 
+STORE = "store"  # A store's folder, in that of its node.
+
 # In a store's folder.
 LOCK = "LOCK"  # Held by the process that has the store open; stale after it died.
 FORMAT = "FORMAT"  # See `anel.storage.layout.formats`. Written last when a store is created.

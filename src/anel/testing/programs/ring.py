@@ -8,9 +8,9 @@ from typing import Any
 
 from anel.errors import NotReady
 from anel.registry import DOORS
-from anel.runtime.net import local_socket
 from anel.runtime.net.fault_socket import tell_faults
 from anel.runtime.net.faults import NO_FAULTS, Faults
+from anel.system import sockets
 from anel.testing.free_ports import free_offset
 from anel.testing.programs.program import Program, is_answering
 
@@ -113,7 +113,7 @@ class RingNode:
         """
         order = json.dumps({"do": what, "node": self._number}).encode()
         path = Path(self._ring()["up"]["control"])
-        if not local_socket.ask(path, order, ORDER_S):
+        if not sockets.ask(path, order, ORDER_S):
             raise NotReady(f"{self.name}: `anel up` has ended")
 
     def _ring(self) -> dict[str, Any]:

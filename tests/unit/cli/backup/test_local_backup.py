@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from anel.cli.backup import backup as under_test
+from anel.backup.taking import local as under_test
 from anel.cli.failures import CommandFailed
 from anel.errors import BackupFailed
 

@@ -12,9 +12,9 @@ import pytest
 from anel.cli.admin.role_commands import path_of
 from anel.config import OPERATOR_SOCKET, NodeConfig
 from anel.runtime.loop import new_event_loop
-from anel.runtime.net import local_socket
 from anel.runtime.server import NodeServer
 from anel.security.password import digest_of, opens
+from anel.system import sockets
 
 Ask = Callable[..., Any]
 
@@ -32,7 +32,7 @@ def with_node(folder: Path, story: Callable[[NodeServer, Ask], Any]) -> None:
         async def ask(**order: Any) -> Any:
             line = json.dumps(order).encode()
             return json.loads(
-                await asyncio.to_thread(local_socket.ask, folder / OPERATOR_SOCKET, line, 30)
+                await asyncio.to_thread(sockets.ask, folder / OPERATOR_SOCKET, line, 30)
             )
 
         try:

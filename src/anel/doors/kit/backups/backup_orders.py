@@ -14,6 +14,7 @@ must have defaults.
 """
 
 import math
+import shlex
 from collections.abc import Iterator
 from typing import Annotated, NamedTuple, Protocol, TypeAlias
 
@@ -44,6 +45,7 @@ class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
     Attributes:
         knows_encryption, knows_sizes: Whether the command would recognise an encrypted target, and
             names the size in each `Read`. The command of release 0.4 does neither, and is refused.
+        knows_damage: Whether the answer may be `Damaged`. Release 0.9 drops this field.
     """
 
     node: _NodeId
@@ -51,6 +53,7 @@ class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
     skip: _Count = 0
     knows_encryption: bool = False
     knows_sizes: bool = False
+    knows_damage: bool = False
 
 
 class Read(msgspec.Struct, tag_field="do", tag="read"):
@@ -112,7 +115,7 @@ class Drop(msgspec.Struct, tag_field="do", tag="drop"):
 
 
 class HeldCount(NamedTuple):
-    """How many backups a prune has kept beyond the retention for one reason."""
+    """How many backups are pinned for one reason."""
 
     reason: HeldFor
     backups: Annotated[int, msgspec.Meta(ge=0, lt=1 << 20)]
@@ -120,12 +123,18 @@ class HeldCount(NamedTuple):
 
 
 class GoodBackup(msgspec.Struct, frozen=True, omit_defaults=True, tag_field="do", tag="record"):
-    """A backup that is complete in its target. Nodes store and gossip the latest one."""
+    """A backup that is complete in its target. Nodes store and gossip the latest one.
+
+    For its findings, see `BackupReport`.
+    """
 
     name: _Name
     target: Annotated[str, msgspec.Meta(max_length=BACKUP_TEXT_CHARS_MAX)]
     taken_s: Annotated[float, msgspec.Meta(ge=0)]
     held: Annotated[tuple[HeldCount, ...], msgspec.Meta(max_length=len(HeldFor))] = ()
+    bad_chunks: _Count = 0
+    is_unchecked: bool = False
+    lacks_parts: bool = False
 
 
 Order: TypeAlias = Take | ListFiles | Read | Query | Drop | GoodBackup
@@ -148,6 +157,12 @@ class Data(msgspec.Struct, tag=True):
     data: bytes
 
 
+class Damaged(msgspec.Struct, tag=True):
+    """A node's answer in place of a `Listing`, if a file of its checkpoint is bad."""
+
+    text: str
+
+
 class BackupReport(msgspec.Struct):
     """The ring's backups to a target, as /status shows them.
 
@@ -156,7 +171,10 @@ class BackupReport(msgspec.Struct):
         interval_seconds: The time between scheduled backups; 0 without a schedule.
         error: Why the latest scheduled try failed, unless a backup has succeeded since.
         is_overdue: The schedule has missed a whole interval, or has only failed so far.
-        held: What the target kept beyond the retention at the last good backup.
+        held: What was pinned in the target at the last good backup.
+        bad_chunks: How many chunks of the target it found damaged, unreadable or archived.
+        is_unchecked: Its files or its parts could not all be checked.
+        lacks_parts: Something in it lacks a part.
     """
 
     name: str
@@ -167,6 +185,9 @@ class BackupReport(msgspec.Struct):
     error: str
     is_overdue: bool
     held: tuple[HeldCount, ...] = ()
+    bad_chunks: int = 0
+    is_unchecked: bool = False
+    lacks_parts: bool = False
 
 
 def backup_text(report: BackupReport) -> str:
@@ -184,12 +205,23 @@ def backup_text(report: BackupReport) -> str:
     return "; ".join(parts)
 
 
-def held_lines(report: BackupReport) -> Iterator[str]:
+def finding_lines(report: BackupReport) -> Iterator[str]:
+    """Describe what the last good backup has found, and the pins."""
+    target = shlex.quote(report.target)
+    if count := report.bad_chunks:
+        yield (
+            f"the last backup found {count:,} damaged or unreadable chunk{'s' * (count != 1)} in "
+            f"its target; `anel backup verify {target}` tells which backups can be restored"
+        )
+    if report.is_unchecked:
+        yield "the last backup is unchecked; its output, or the log of its node, says why"
+    if report.lacks_parts:
+        yield f"the last backup lacks parts; `anel backup list {target}` says of what"
     for reason, count, size_bytes in report.held:
         what = f"{count:,} backup{'s' * (count != 1)}"
         yield held_text(reason, what, size_bytes, report.target, "BACKUP")
     if report.held:
-        yield f"`anel backup list {report.target}` names these backups"
+        yield f"`anel backup list {target}` names these backups"
 
 
 def backup_measures(report: BackupReport | None) -> Iterator[tuple[str, str, float]]:
