@@ -45,6 +45,8 @@ backup:
   keep: 7
   keepDaily: 0
   keepWeekly: 0
+  # In so many days, the backups read the whole target once; 0 turns that off.
+  checkDays: 30
   # The following are mounted also without a target, so that a new release can restore.
   # A secret whose key `credentials` has the format of ~/.aws/credentials.
   credentialsSecret: ""

@@ -2,7 +2,7 @@
 
 ::
 
-    backup     node/ (checkpoints) -> targets/
+    backup     node/ (checkpoints) -> taking/ -> targets/, or a local folder
     restore    targets/ -> reading/ -> restoring/ -> POST /restore -> node/
     branch     targets/ -> reading/ -> twin
     salvage    salvaging/ -> reading/

@@ -20,7 +20,7 @@ from anel.backup.node.checkpoint_files import checkpoint_folder
 from anel.data.mutation import ROW, prefix_of_key
 from anel.doors.kit.backups.backup_orders import Find, Page, Query, Scan
 from anel.env import Env, Timer
-from anel.limits import BACKUP_CHUNK_BYTES
+from anel.limits import BACKUP_CHUNK_BYTES, CHECKPOINTS_MAX
 from anel.storage.layout.file_names import DATABASE
 from anel.storage.parts.copies import check_inodes
 from anel.storage.store_copy import StoreCopy, defer, is_deferred
@@ -54,6 +54,8 @@ class CheckpointRows:
             opening, timer = self._stores[instant]
             timer.cancel()
         else:
+            if len(self._stores) == CHECKPOINTS_MAX:
+                self._close(next(iter(self._stores)))
             opening = self._opener.submit(_open, checkpoint_folder(self._data, instant))
         timer = self._env.set_timer(_IDLE_MS, partial(self._close, instant))
         self._stores[instant] = opening, timer

@@ -85,7 +85,7 @@ class Pins:
             is_known = newest.reports_lost_parts or last_checked.reports_lost_parts
             for place in part_losses(newest, ring):
                 if before := histories(each for each in ring if each.is_before(place)):
-                    reason = HeldFor.PARTS if is_known else HeldFor.CHECKS
+                    reason = HeldFor.PARTS if is_known or newest.unfinished else HeldFor.CHECKS
                     self.add(reason, _last_copies(before[0]), place[0])
 
 
