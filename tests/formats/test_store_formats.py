@@ -9,6 +9,7 @@ import pytest
 
 from anel.ring import ring_view
 from anel.ring.ring import META
+from anel.ring.token_map import TokenMap
 from anel.storage.integrity.file_checks import flaws_of
 from anel.storage.layout.formats import StoreFormat
 from anel.storage.rocks_files.parity import update_parity
@@ -62,6 +63,14 @@ def test_a_view_of_format_6_has_its_marks_and_its_returns() -> None:
     returned, passed = (member.node for member in view.members)
     assert (view.returned, view.passed) == (((returned, 3),), ((passed, 4),))
     assert (stored[0], ring_view.encode(view)) == (ring_view.PASSING_FORMAT, stored)
+
+
+def test_a_view_of_format_7_has_all_of_redis_on_the_same_three_nodes() -> None:
+    stored = bytes.fromhex((HERE / "view-7.hex").read_text())
+    view = ring_view.decode(stored)
+    ranges = TokenMap(view).ranges(view.placed[0].replication)
+    assert {tuple(node[0] for node in part.replicas) for part in ranges} == {(3, 4, 0)}
+    assert (stored[0], ring_view.encode(view)) == (ring_view.ONE_GROUP_FORMAT, stored)
 
 
 def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:

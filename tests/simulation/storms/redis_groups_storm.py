@@ -1,7 +1,7 @@
 """Storms in which an operator keeps moving Redis into one Raft group and out of it.
 
 A seed chooses one of three storms to do that in: a swarm with transactions, scripts, pipelines and
-other ring changes; the same faults and changes beside flushes; or a ring that must heal by itself.
+other ring changes; flushes that faults interrupt; or a ring that must heal by itself.
 
 `python -m tools.soak redis-groups --seeds 100` plays many.
 """
@@ -16,14 +16,14 @@ from random import Random
 
 from anel.ring.placement import has_one_redis_group
 from anel.ring.ring_view import RingView
-from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.ring import SimulatedRing
-from anel.simulation.script import Kind, Step
+from anel.simulation.script import Kind, Script
 from anel.simulation.scripted import Scripted
-from anel.simulation.storms.redis_storm import RedisStorm, unfinished
+from anel.simulation.storms.redis_storm import RedisStorm
 from anel.simulation.storms.swarm_script import SwarmScript, draw_swarm_script
 from anel.simulation.storms.swarm_storm import SwarmStorm
-from anel.simulation.workloads.redis_logs import LogClients, RedisClients
+from anel.simulation.workloads.redis_logs import LogClients
+from anel.simulation.workloads.redis_pipelines import PipelineClients
+from tests.simulation.storms.flush_storm import FlushStorm, flush_storm
 from tests.simulation.storms.healing_script import HealingScript, healing_script
 from tests.simulation.storms.healing_storm import HealingStorm, node_of
 
@@ -49,10 +49,12 @@ class Mover:
         self._counts = Counter[str]()
         storm.ring.preparations.append(lambda node: node.ring.listeners.append(self._on_view))
 
+    def keep_asking(self) -> None:
+        if len(self._spans) < MOVES_MAX:
+            self._storm._later(self._random.random() * self._ask_ms_max, self.keep_asking)
+            self.ask()
+
     def ask(self) -> None:
-        if len(self._spans) >= MOVES_MAX:
-            return
-        self._storm._later(self._random.random() * self._ask_ms_max, self.ask)
         if machines := [each for each in self._storm.ring.living() if each.serves]:
             node = node_of(self._random.choice(machines))
             view = node.ring.view
@@ -87,7 +89,7 @@ class Mover:
         return {**self._counts, f"{what} begun during a move": during}
 
 
-def _visit(clients: "LogClients | FlushClients", random: Random) -> None:
+def _visit(clients: LogClients, random: Random) -> None:
     clients.start(partial(clients.visit, random))
 
 
@@ -101,7 +103,7 @@ class MovingSwarm(SwarmStorm):
 
     def _begin(self) -> None:
         super()._begin()
-        self._mover.ask()
+        self._mover.keep_asking()
 
     def counts(self) -> dict[str, int]:
         return super().counts() | self._mover.counts(it.began_ns for it in self._logs.requests)
@@ -111,89 +113,46 @@ class MovingHealing(HealingStorm):
     def __init__(self, script: HealingScript) -> None:
         super().__init__(script)
         self.ring.bundles = True
+        self.logs = PipelineClients(self.ring, 2)
         self._mover = Mover(self, partial(_visit, self.logs), 2 * ASK_MS_MAX)
 
     def _begin(self) -> None:
         super()._begin()
-        self._mover.ask()
+        self._mover.keep_asking()
 
     def counts(self) -> dict[str, int]:
         return super().counts() | self._mover.counts(it.began_ns for it in self.logs.requests)
 
 
-class FlushClients(RedisClients):
-    """Clients that write each key once, and sometimes flush them all.
-
-    Attributes:
-        writes, flushes: When each began and was acknowledged; the latter may be never.
-    """
-
-    def __init__(self, ring: SimulatedRing) -> None:
-        super().__init__(ring)
-        self.writes: dict[str, list[float]] = {}
-        self.flushes: list[list[float]] = []
-
-    async def visit(self, random: Random) -> None:
-        connection = await self.connect(random)
-        span = [self._world.now_ns, inf]
-        if random.random() < 0.15:
-            command = [random.choice(("FLUSHALL", "FLUSHDB"))]
-            self.flushes.append(span)
-        else:
-            keys = [f"key{len(self.writes) + at}" for at in range(3)]
-            command = ["MSET", *(word for key in keys for word in (key, "1"))]
-            self.writes |= dict.fromkeys(keys, span)
-        if await connection.send(command) == "OK":
-            span[1] = self._world.now_ns
-
-    async def audit(self) -> list[str]:
-        answers = []
-        for machine in self._ring.living():
-            connection = await self.connect(Random(0), machine.index)
-            answers.append(await connection.send(("MGET", "none", *self.writes)))
-        if not isinstance(answers[0], list) or answers.count(answers[0]) < len(answers):
-            return [f"the nodes' answers fail or differ: {answers}"]
-        flaws = []
-        for (key, (began, ended)), value in zip(
-            self.writes.items(), answers[0][1:], strict=True
-        ):
-            if value and any(ended < start and end < inf for start, end in self.flushes):
-                flaws.append(f"{key} has survived a flush")
-            if not value and ended < inf and all(end < began for _, end in self.flushes):
-                flaws.append(f"{key} is lost")
-        return flaws
-
-
-class MovingFlushes(SwarmStorm):
-    def __init__(self, script: SwarmScript) -> None:
-        super().__init__(replace(script, workloads=()))
-        self._keys = FlushClients(self.ring)
-        self._mover = Mover(self, partial(_visit, self._keys))
+class MovingFlushes(FlushStorm):
+    def __init__(self, script: Script) -> None:
+        super().__init__(replace(script, changes=True, agreement="groups"))
+        self.ring.bundles = True
+        self._mover = Mover(self, lambda _: self._client())
 
     def _begin(self) -> None:
         super()._begin()
-        self._mover.ask()
-
-    def _play(self, step: Step) -> None:
-        if step.kind is Kind.CLIENT:
-            _visit(self._keys, Random(f"{self.seed} {step.number}"))
-        else:
-            super()._play(step)
-
-    def _is_at_rest(self) -> bool:
-        return self._keys.is_idle and not unfinished(self.ring)
-
-    def judge_history(self, checker: HistoryChecker) -> list[str]:
-        return super().judge_history(checker) + self._keys.wait(self._keys.audit)
+        for step in self.script.steps:
+            if step.workload:  # A flush.
+                self._later(step.at_ms - self._random.random() * MOVE_MS, self._mover.ask)
 
     def counts(self) -> dict[str, int]:
-        begun_ns = (began for began, _ in self._keys.flushes)
-        return super().counts() | self._mover.counts(begun_ns, "flushes")
+        clients = self.flushing
+        requests = (it.began for it in clients.adds + clients.reads if it.scope.isdigit())
+        flushes = (it.began for it in clients.flushes if it.scope.isdigit())
+        return {
+            **super().counts(),
+            **self._mover.counts(requests),
+            **self._mover.counts(flushes, "flushes"),
+        }
 
 
 def redis_groups_storm(seed: int) -> Scripted:
     if seed % 5 == 4:
         return MovingHealing(healing_script(seed))
+    if seed % 5 == 3:
+        flushes = (flush_storm(seed << 10 | attempt).script for attempt in count())
+        return MovingFlushes(next(each for each in flushes if each.options.nodes > 3))
     nodes = Random(seed).choice((4, 4, 5))
     drawn = (draw_swarm_script(seed << 10 | attempt, nodes=nodes) for attempt in count())
     script = next(
@@ -208,4 +167,4 @@ def redis_groups_storm(seed: int) -> Scripted:
         purges=False,
         old_nodes=0,
     )
-    return MovingFlushes(script) if seed % 5 == 3 else MovingSwarm(script)
+    return MovingSwarm(script)

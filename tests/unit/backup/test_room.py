@@ -18,6 +18,7 @@ def refusal(nodes, stored_mib=1800, *, present=(), members=3, overlaps=False, **
     keyspaces = keyspaces or {"shop": (600, 3)}
     status = {
         "nodes": nodes,
+        "redis": {"keeps_one_group": "redis_share" in nodes[0]},
         "keyspaces": [{"name": name, "replication": copies} for name, copies in present],
     }
     copies = {name: copies for name, (_, copies) in keyspaces.items()}
@@ -35,6 +36,18 @@ def refusal(nodes, stored_mib=1800, *, present=(), members=3, overlaps=False, **
 def test_each_node_needs_room_for_its_share(count, need_mib):
     assert not refusal(ring(count, need_mib + 1))
     assert f"{need_mib}.0 MiB of data, and has room for 299.0 MiB" in refusal(ring(count, 299))
+
+
+def test_each_replica_of_the_one_group_needs_room_for_all_of_redis():
+    def of_six(room_mib, others_mib):
+        nodes = [each | {"redis_share": 1} for each in ring(6, room_mib)[:3]]
+        return refusal(nodes + ring(6, others_mib)[3:], redis=(600, 3))
+
+    assert not of_six(601, 0)
+    assert "MiB; spread Redis over all nodes with `anel ring --redis-groups many`" in of_six(
+        599, 301
+    )
+    assert "add nodes and spread Redis" in of_six(599, 299)
 
 
 def test_garbage_takes_no_room_and_compression_saves_some():
