@@ -3,6 +3,8 @@
 * Nothing else asks which system it runs on, or uses what only Linux has.
 * Nothing else imports a module that Windows lacks, or makes a call that it lacks. Code that only
   servers run (`SERVERS_ONLY`) may make the calls of POSIX.
+* Code that handles stores, keys and backups (`KEEPS_DATA`) asks about files through
+  `anel.system.paths`, because `pathlib` takes errors for absence, and more of them in each Python.
 
 Each complaint says what to use instead.
 """
@@ -28,6 +30,31 @@ SERVERS_ONLY = (
     "src/anel/runtime/standby.py",
     "src/anel/supervisors/",
 )
+KEEPS_DATA = tuple(
+    f"src/anel/{each}"
+    for each in (
+        "backup/",
+        "cli/admin/certs.py",
+        "cli/backup/",
+        "cli/setup/",
+        "runtime/",
+        "security/",
+        "storage/",
+        "supervisors/",
+    )
+)
+HIDING_ERRORS = {
+    "exists",
+    "lexists",
+    "is_dir",
+    "isdir",
+    "is_file",
+    "isfile",
+    "is_symlink",
+    "islink",
+    "glob",
+    "rglob",
+}
 _ADD = "add a function to anel.system that also works on macOS and Windows"
 
 # Patterns of names, keyword arguments (with their =) and paths; and what to use instead.
@@ -60,6 +87,7 @@ POSIX = {
 _SUSPECT = re.compile(
     r"(import|from) (os|sys|signal|socket|select|time|subprocess|platform|fcntl|resource|psutil"
     r"|pwd|grp|termios|msvcrt|_winapi)\b|/proc/|/sys/"
+    rf"|\.({'|'.join(HIDING_ERRORS)})\b"
 )
 
 
@@ -79,6 +107,15 @@ def uses(node: ast.AST) -> Iterator[str]:
             yield found[0]
 
 
+def _hiding_errors(node: ast.AST) -> str:
+    match node:
+        case ast.Call(func=ast.Attribute(attr=name, value=owner)) if dotted(owner) != "paths":
+            return name * (name in HIDING_ERRORS)
+        case ast.Attribute(attr=name, value=owner) if dotted(owner) in ("Path", "os.path"):
+            return name * (name in HIDING_ERRORS)
+    return ""
+
+
 def complaints(source: Source) -> Iterator[Complaint]:
     """Yield the uses in a module of what belongs in `anel.system`."""
     if source.path.startswith(PACKAGE):
@@ -86,6 +123,8 @@ def complaints(source: Source) -> Iterator[Complaint]:
     rules = NOWHERE if source.path.startswith(SERVERS_ONLY) else NOWHERE | POSIX
     any_rule = re.compile("|".join(rules))
     for node in ast.walk(source.tree):
+        if source.path.startswith(KEEPS_DATA) and (name := _hiding_errors(node)):
+            yield source.complain(node, f"`{name}` hides errors: use anel.system.paths")
         for use in filter(any_rule.fullmatch, uses(node)):
             advice = next(text for rule, text in rules.items() if re.fullmatch(rule, use))
             yield source.complain(node, f"`{use}` is not portable: {advice}")

@@ -14,6 +14,24 @@ from anel.system import IS_WINDOWS
 
 def main() -> None:
     """Run the command that this process's arguments name, and exit."""
+    try:
+        _run()
+    except Exception as error:
+        if not is_system_error(error):
+            raise
+        from anel.errors import CommandFailed
+        from anel.printable import printable
+
+        sys.stderr.write(printable(str(CommandFailed(f"a system call failed: {error}"))) + "\n")
+        sys.exit(1)
+
+
+def is_system_error(error: Exception) -> bool:
+    """Return whether the operating system has refused a call of Python or of RocksDB."""
+    return isinstance(error, OSError) or (type(error) is Exception and "IO error" in str(error))
+
+
+def _run() -> None:
     started_at = time.monotonic()
     if sys.argv[1:2] == ["up"] and not IS_WINDOWS:
         from anel.supervisors import up_options

@@ -22,6 +22,7 @@ from anel.runtime.identity import STORE
 from anel.runtime.net.asking import ask_hello
 from anel.storage.layout.file_names import DATABASE, LIVE
 from anel.storage.store_copy import StoreCopy
+from anel.system.paths import exists
 
 
 async def meet_ring(config: NodeConfig) -> list[Hello]:
@@ -86,7 +87,7 @@ async def _hello_at(
 def stored_view(data: Path) -> RingView | None:
     """Read the ring's view from a folder without writing to it."""
     database = data / STORE / LIVE / DATABASE
-    if not database.exists():
+    if not exists(database):
         return None
     try:
         with closing(StoreCopy(database)) as store:

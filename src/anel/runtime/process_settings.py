@@ -15,6 +15,7 @@ from anel.config import OFF, NodeConfig, parse_address
 from anel.env import address_text
 from anel.limits import PROCESSES_MAX
 from anel.registry import DOORS
+from anel.system.paths import exists
 
 
 def settings_of_process(machine: NodeConfig, process: int) -> NodeConfig:
@@ -47,7 +48,7 @@ def process_folder(data: Path, process: int) -> Path:
 def process_folders(data: Path) -> list[Path]:
     """Return those of a machine's process folders in which a node has run, in order."""
     folders = (process_folder(data, process) for process in range(PROCESSES_MAX))
-    return [folder for folder in folders if (folder / "node.json").exists()]
+    return [folder for folder in folders if exists(folder / "node.json")]
 
 
 def is_shared(door: str) -> bool:

@@ -32,6 +32,7 @@ from anel.limits import MIB
 from anel.storage.folder import size_of
 from anel.storage.ledger import manifest_in_use, manifest_path
 from anel.system.files import PRIVATE_FOLDER, open_descriptor, read_at, sync_file, sync_folder
+from anel.system.paths import exists, matching
 
 _TRIES_MAX = 1_000  # A flush happens every few MiB of writes; one try takes about 1 ms.
 _CONFIG = "rocksdict-config.json"
@@ -153,7 +154,7 @@ def copy_checkpoint(source: Path, target: Path, names: Iterable[str]) -> None:
 
 def fingerprint(database: Path) -> object:
     """Return a value that changes whenever a database is opened or written to."""
-    return {path.name: size_of(path) for path in sorted(database.glob("*"))}
+    return {path.name: size_of(path) for path in matching(database, "*")}
 
 
 def is_table(name: str) -> bool:
@@ -175,7 +176,7 @@ def _is_finished(table: Path) -> bool:
 
 def link(source: Path, target: Path) -> None:
     """Hard-link a file, or copy it if that fails. A complete target is left alone."""
-    if target.exists() and target.stat().st_size == source.stat().st_size:
+    if exists(target) and target.stat().st_size == source.stat().st_size:
         return
     try:
         os.link(source, target)

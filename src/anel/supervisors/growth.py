@@ -19,6 +19,7 @@ from anel.supervisors.data_folder import (
 from anel.supervisors.failures import PortTaken
 from anel.supervisors.ports import HOST, any_free_port, holder, is_free
 from anel.supervisors.up_options import NODES_MAX
+from anel.system.paths import exists
 
 
 def add_node(
@@ -45,7 +46,7 @@ def add_node(
     free = (
         number
         for number in range(NODES_MAX)
-        if number not in taken and not folder.node_folder(number).exists()
+        if number not in taken and not exists(folder.node_folder(number))
     )
     number = next(free, None)
     if number is None:

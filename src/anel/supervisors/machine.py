@@ -23,6 +23,7 @@ from anel.runtime.service_manager import BEAT_S, OPENING, READY, ServiceManager
 from anel.supervisors.member import IN_ORDER, SERVING, STARTING, STOPPED, Member
 from anel.supervisors.node_process import MALLOC, NodeProcess
 from anel.supervisors.supervision import Supervision
+from anel.system.paths import exists
 
 RESTART_SECONDS_MIN = 1.0  # Doubled for each start in a row that does not become ready,
 RESTART_SECONDS_MAX = 30.0  # up to this.
@@ -63,7 +64,7 @@ class Process(Member):
     def __init__(self, number: int, folder: Path, engine: NodeProcess) -> None:
         super().__init__(number, {}, engine)
         self.folder = folder
-        self.is_old = (folder / "node.json").exists()
+        self.is_old = exists(folder / "node.json")
         self.waits_for = "starts"
         self.was_ready = False
         self.is_watched = False

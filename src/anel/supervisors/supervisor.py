@@ -14,6 +14,7 @@ from anel.supervisors.member import PAUSED, STARTING, STOPPED, STOPPING, Member
 from anel.supervisors.ports import release
 from anel.supervisors.probe import Probe
 from anel.supervisors.supervision import Supervision
+from anel.system.paths import exists
 
 PROBE_SECONDS = 0.004
 SLOW_START_SECONDS = 10.0
@@ -211,7 +212,7 @@ class Supervisor(Supervision[Member]):
             self._note()  # The client may read ring.json as soon as it has the response.
             answer(ok, text)
 
-        if what == "start" and not self._folder.node_settings(member.number).exists():
+        if what == "start" and not exists(self._folder.node_settings(member.number)):
             self._write(settings=True)  # The node's folder was lost; it starts on an empty one.
         line = member.obey(what, noted, time.monotonic())
         if member.state == STARTING and member.number not in self.probes:

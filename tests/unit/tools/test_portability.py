@@ -36,3 +36,10 @@ def test_servers_may_use_posix_but_not_what_only_linux_has():
 
 def test_portable_calls_and_mentions_in_prose_pass():
     assert not said('"""Reads /proc/self."""\nos.fsync(file)\nresource.startswith("/process/")')
+
+
+@pytest.mark.parametrize("text", ["(a / b).exists()", "a.glob('*')", "filter(Path.is_dir, a)"])
+def test_code_that_keeps_data_takes_no_error_for_absence(text):
+    (complaint,) = said(text, "src/anel/storage/new.py")
+    assert "anel.system.paths" in complaint
+    assert not said(text, "src/anel/lab/new.py")

@@ -24,6 +24,7 @@ from anel.storage.layout.file_names import DATABASE, REPORT
 from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from anel.storage.opening import create_from_copy
 from anel.storage.store_copy import StoreCopy
+from anel.system.paths import exists
 
 
 class Origin(NamedTuple):
@@ -247,6 +248,6 @@ def _follows_a_loss(store: DamagedStore, node: NodeId) -> bool:
 
     Release 0.7 leaves no losses.txt when a loss is accepted.
     """
-    if (view := store.view) is None or (store.folder / REPORT).exists():
+    if (view := store.view) is None or exists(store.folder / REPORT):
         return False
     return len(view.everyone) == 1 or node in dict(view.accepted_losses)

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from anel.cli.failures import CommandFailed
 from anel.runtime.net.certificates import NODE_NAME, WARNING_DAYS
+from anel.system.paths import exists, is_folder, matching
 
 try:
     from cryptography import x509
@@ -150,7 +151,7 @@ def look(paths: Sequence[Path]) -> list[Facts]:
     files = [
         file
         for path in paths
-        for file in (sorted(path.glob("*.crt")) if path.is_dir() else [path])
+        for file in (matching(path, "*.crt") if is_folder(path) else [path])
     ]
     if not files:
         raise CommandFailed(
@@ -228,7 +229,7 @@ def _kind(certificate: x509.Certificate) -> str:
 
 
 def _authorities(folder: Path) -> list[x509.Certificate]:
-    if not (folder / "ca.crt").exists():
+    if not exists(folder / "ca.crt"):
         raise CommandFailed(f"there is no CA in {folder}; create one with `anel certs ca`")
     return _read(folder / "ca.crt")
 
@@ -265,7 +266,7 @@ def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 def _refuse_existing(*paths: Path, remedy: str) -> None:
     for path in paths:
-        if path.exists():
+        if exists(path):
             raise CommandFailed(f"{path} already exists; {remedy}")
 
 

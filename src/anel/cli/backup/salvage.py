@@ -24,6 +24,7 @@ from anel.runtime.identity import STORE, identity_in
 from anel.storage.folder import StoreFolder, recorded_format
 from anel.storage.layout.file_names import FORMAT, REPORT, SALVAGING
 from anel.supervisors.data_folder import DataFolder
+from anel.system.paths import exists
 
 _PRIVATE = 0o700  # The result holds all data, and the hashes of all passwords.
 _LINES_MAX = 40  # Of losses; about one screen.
@@ -100,7 +101,7 @@ def _locked_stores(
     names = []
     for name, path in node_folders(data, None, with_ids=False).items():
         if (identity := identity_in(path)) is None:
-            if (path / STORE).exists():
+            if exists(path / STORE):
                 raise CommandFailed(f"{path / 'node.json'} is missing: put that file back")
             continue
         try:
@@ -143,7 +144,7 @@ def _result_folder(to: Path | None, store: StoreFolder | None) -> Iterator[Path]
     if (folder := to) is None:
         assert store is not None
         shutil.rmtree(folder := store.root / SALVAGING, ignore_errors=True)  # Left by a crash.
-    existed, is_kept = folder.exists(), False
+    existed, is_kept = exists(folder), False
     folder.mkdir(_PRIVATE, parents=True, exist_ok=True)
     if any(folder.iterdir()):
         raise CommandFailed(f"{folder} is not empty: name a new folder with --to")

@@ -25,6 +25,7 @@ from anel.cli.setup.plan import KEYS_FILE, Machine, Plan
 from anel.config import read_settings
 from anel.runtime.net.certificates import NODE_NAME
 from anel.supervisors.toml_text import toml_text
+from anel.system.paths import exists
 
 BACKUP_FILES = {
     "credentials_file": "backup.credentials",
@@ -48,7 +49,7 @@ class SetupFolder:
     def read_plan(self) -> Plan:
         """Return the plan of the machines that were set up here."""
         file = self.path / _PLAN_FILE
-        if not file.exists():
+        if not exists(file):
             raise CommandFailed(
                 f"{file} does not exist: name the folder that `anel init` wrote with --folder"
             )
@@ -63,7 +64,7 @@ class SetupFolder:
 
     def create(self, plan: Plan, backup_files: dict[str, bytes]) -> None:
         """Write the secrets of a new ring, and the files of its machines."""
-        if self.path.exists() and any(self.path.iterdir()):
+        if exists(self.path) and any(self.path.iterdir()):
             raise CommandFailed(
                 f"{self.path} is not empty: add machines to its ring with --add, or choose "
                 "another folder with --folder"
@@ -82,7 +83,7 @@ class SetupFolder:
         self._refuse_taken(machines)
         shared = {KEYS_FILE: (self.path / KEYS_FILE).read_bytes()}
         for name in BACKUP_FILES.values():
-            if (self.path / name).exists():
+            if exists(self.path / name):
                 shared[name] = (self.path / name).read_bytes()
         for machine in machines:
             self._certify(machine, renew=False)
@@ -111,7 +112,7 @@ class SetupFolder:
     def read_seeds(self, machine: Machine) -> list[str]:
         """Return the seeds in a machine's settings; none if its folder was moved away."""
         file = self.path / machine.name / "anel.toml"
-        return list(read_settings(file).get("seeds", ())) if file.exists() else []
+        return list(read_settings(file).get("seeds", ())) if exists(file) else []
 
     def renew(self, machines: Sequence[Machine]) -> None:
         """Give machines new certificates."""
@@ -142,7 +143,7 @@ class SetupFolder:
             if machine.name.lower() in _RESERVED:
                 raise CommandFailed(f"the name {machine.name} is reserved: choose another")
             for path in (self.path / machine.name, *self._certificate_files(machine)):
-                if path.exists():
+                if exists(path):
                     raise CommandFailed(f"{path} exists already: move it away first")
 
 

@@ -21,6 +21,7 @@ from anel.runtime.standalone import KEY_ID, NO_LOGIN, PASSWORD, SECOND_PORT_OFFS
 from anel.security.access_keys import AccessKey, check_id
 from anel.storage.folder import write_durably
 from anel.system.files import PRIVATE_FOLDER
+from anel.system.paths import exists
 
 ROLE = "default"  # Redis's clients log in as this role if they are given only a password.
 OWN_KEYS = "encryption.keys"  # In the node's folder.
@@ -103,15 +104,15 @@ def prepare_folder(standalone: Standalone) -> None:
             "settings file runs alone: give it its settings, or use another folder. Nothing "
             "was changed"
         )
-    if not (data / MARK).exists():
-        if (data / "node.json").exists():  # Its settings may have kept its ports closed.
+    if not exists(data / MARK):
+        if exists(data / "node.json"):  # Its settings may have kept its ports closed.
             raise ConfigurationError(
                 f"{data} belongs to a node that had a settings file: give it its settings, or use "
                 "another folder. Nothing was changed"
             )
         data.mkdir(PRIVATE_FOLDER, parents=True, exist_ok=True)
         write_durably(data / MARK, "")
-    if standalone.has_own_keys and not (data / OWN_KEYS).exists():
+    if standalone.has_own_keys and not exists(data / OWN_KEYS):
         write_durably(data / OWN_KEYS, b64encode(os.urandom(32)).decode() + "\n", mode=0o600)
 
 

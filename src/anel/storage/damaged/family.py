@@ -16,6 +16,7 @@ from rocksdict import Rdict, RdictIter, ReadOptions
 from anel.errors import CorruptData, DiskFailed
 from anel.storage.damaged.key_ranges import KeyRanges, only
 from anel.storage.damaged.views import TableFile, Views
+from anel.storage.integrity.failures import READ_TRIES, is_eio, with_rereads
 from anel.storage.opening import damage_in
 from anel.storage.store import Record
 from anel.storage.summary import after
@@ -48,7 +49,8 @@ class DamagedFamily:
             CorruptData: The damage may hide its value.
         """
         try:
-            value: bytes | None = self._views.family(self._family, without).get(key)
+            view = self._views.family(self._family, without)
+            value: bytes | None = with_rereads(lambda: view.get(key))
         except Exception as error:  # rocksdict raises plain Exceptions.
             table = self._table_in(damage := _damage(error), without)
             if table is None or table.start <= key < table.end:
@@ -139,8 +141,11 @@ def _seek(view: Rdict, start: bytes, end: bytes) -> RdictIter:
     """Return an iterator. rocksdict only borrows `end`, so keep it while the iterator moves."""
     options = ReadOptions()
     options.set_iterate_upper_bound(end)
-    rows = view.iter(options)
-    rows.seek(start)
+    for _ in range(READ_TRIES):
+        rows = view.iter(options)
+        rows.seek(start)
+        if rows.valid() or not is_eio(_damage_at(rows)):
+            break
     return rows
 
 

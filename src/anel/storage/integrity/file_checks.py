@@ -21,6 +21,7 @@ from anel.storage.rocks_files.blob_format import FRAME_BYTES, BrokenFileError, b
 from anel.storage.rocks_files.parity import differs_from_parity
 from anel.storage.rocks_options import FAMILIES
 from anel.system.files import drop_cached, open_uncached, read_at
+from anel.system.paths import matching
 
 _CHUNK_BYTES = 256 * KIB
 _WITNESSES = 4  # The other files that tell a bad sector from a failing disk.
@@ -95,7 +96,10 @@ def _read(
 
 def drop_from_cache(database: Path, name: str) -> None:
     """Make the next read of a file reach the disk; without a name, that of any blob file."""
-    for path in [database / name] if name else sorted(database.glob("*.blob")):
+    paths = []
+    with suppress(OSError):  # The second read then decides without it.
+        paths = [database / name] if name else matching(database, "*.blob")
+    for path in paths:
         with suppress(OSError):  # That read will fail too.
             drop_cached(path)
 
@@ -122,7 +126,7 @@ def condition_of(database: Path, name: str) -> Condition:
 
 def _witnesses(database: Path, suspect: Path) -> Iterator[Path]:
     """Choose files that do not change, since the kernel keeps unwritten pages in any case."""
-    tables = [each for each in sorted(database.glob("*.sst")) if each != suspect]
+    tables = [each for each in matching(database, "*.sst") if each != suspect]
     settings = database / "CURRENT", database / "IDENTITY"
     yield from (each for each in (*tables[:_WITNESSES], *settings) if each != suspect)
 

@@ -37,6 +37,7 @@ from anel.storage.store import Record
 from anel.storage.summary import after
 from anel.storage.syncer import Syncer
 from anel.system.files import drop_cached, open_uncached
+from anel.system.paths import exists, matching
 
 BYTES_PER_S = 16 * MIB  # 1.3 TiB a day, which is more than the scrub of the records reaches.
 UNCACHED_PERIOD_S = 86_400
@@ -168,7 +169,7 @@ class FileScrub(JobRecord):
             self.position = position._replace(file=batch[-1].number + 1)
         # The others were replaced by compactions.
         for file in sorted(set(absent).intersection(self._live_files() if absent else ())):
-            if not (database / file.name).exists():
+            if not exists(database / file.name):
                 raise self._store.triage.confirm(f"the file {file.name} is missing")
 
     def _judge(self, file: DatabaseFile, flaws: Flaws) -> None:
@@ -219,7 +220,7 @@ class FileScrub(JobRecord):
 
 def _growing_files(database: Path) -> list[DatabaseFile]:
     """List the commit logs and the manifest. Their checksums are verified at each start."""
-    paths = sorted(database.glob("*.log")) + sorted(database.glob("MANIFEST-*"))
+    paths = matching(database, "*.log") + matching(database, "MANIFEST-*")
     numbered = ((it.stem.removeprefix("MANIFEST-"), it.name) for it in paths)
     return [
         DatabaseFile(int(number), name, None) for number, name in numbered if number.isdecimal()

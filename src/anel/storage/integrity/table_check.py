@@ -8,6 +8,7 @@ from rocksdict import Options, Rdict
 from anel.errors import DiskFailed
 from anel.storage.checkpoint import link
 from anel.storage.rocks_options import STRICT, write_options
+from anel.system.paths import exists
 
 
 def is_bad_table(path: Path) -> bool:
@@ -22,7 +23,7 @@ def is_bad_table(path: Path) -> bool:
             # With other options than a store's, RocksDB would not read the table's filters.
             write_options(settings := Path(folder, "options"), STRICT)
             Rdict.repair(folder, Options.load_latest(str(settings))[1]["default"])
-            if copy.exists():
+            if exists(copy):
                 return False
             if b"Corruption:" in Path(folder, "LOG").read_bytes():
                 return True

@@ -21,11 +21,13 @@ from pathlib import Path
 from typing import BinaryIO
 
 from anel.limits import KIB
+from anel.storage.integrity.failures import with_rereads
 from anel.storage.layout.file_names import DATABASE, PARITY
 from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import crc_of
 from anel.storage.rocks_files.table_format import MAGIC
 from anel.system.files import sync_file, sync_folder
+from anel.system.paths import exists, matching
 
 STRIPE_BYTES = 16 * KIB  # Four sectors or a page of flash, and 0.2 % of a full table.
 _CRC_BYTES = 4
@@ -58,8 +60,8 @@ def update_parity(live: Path, written_before_s: float, may_write: Callable[[], b
 
 def remove_stale_parity(live: Path) -> None:
     """Call this before RocksDB opens, since it may reuse the numbers of files that it has deleted."""
-    tables = {it.stem for it in sorted(live.glob(f"{DATABASE}/*.sst"))}
-    if stale := [it for it in sorted(live.glob(f"{PARITY}/[0-9]*")) if it.name not in tables]:
+    tables = {it.stem for it in matching(live, f"{DATABASE}/*.sst")}
+    if stale := [it for it in matching(live, f"{PARITY}/[0-9]*") if it.name not in tables]:
         for path in stale:
             path.unlink(missing_ok=True)
         sync_folder(live / PARITY)
@@ -135,7 +137,7 @@ def _crcs_in(file: BinaryIO) -> bytes:
 
 def rebuilt(table: Path) -> bytes | None:
     """Return a table's original bytes, if exactly one stripe is bad and its parity is sound."""
-    if not (path := table.parent.with_name(PARITY) / table.stem).exists():
+    if not exists(path := table.parent.with_name(PARITY) / table.stem):
         return None
     parity = b"".join(read_blocks(path, STRIPE_BYTES))
     stripes = list(read_blocks(table, STRIPE_BYTES))
@@ -158,13 +160,17 @@ def read_blocks(path: Path, block_bytes: int) -> Iterator[bytes]:
     with path.open("rb", buffering=0) as file:
         for at in range(0, size, block_bytes):
             try:
-                file.seek(at)
-                block = file.read(block_bytes)  # It may end early, at a bad sector.
+                block = with_rereads(partial(_read_at, file, at, block_bytes))
             except OSError as error:
                 if error.errno != errno.EIO:
                     raise
                 block = b""
             yield block.ljust(min(block_bytes, size - at), b"\0")
+
+
+def _read_at(file: BinaryIO, at: int, size_bytes: int) -> bytes:
+    file.seek(at)
+    return file.read(size_bytes)  # It may end early, at a bad sector.
 
 
 def _crc(stripe: bytes) -> bytes:

@@ -24,6 +24,7 @@ from anel.limits import MIB
 from anel.storage.rocks_files.blob_format import blob_records, read_blob
 from anel.storage.rocks_options import BLOB_BYTES
 from anel.storage.space.guard import MOVING_BYTES, SpaceGuard
+from anel.system.paths import exists
 
 # A round begins when such a share of all large values is garbage, and takes the files that have
 # that share. To free a byte it moves at most 1, 7 or 63.
@@ -204,7 +205,7 @@ class BlobCollector:
             path = self._folder / f"{file.number:06}.blob"
             self._run_in_thread(partial(_read, path, values, may_be_shared))
             yield True
-            self._left_files += not values and path.exists()
+            self._left_files += not values and exists(path)
             for key, hashed in values:
                 while _is_busy(family):
                     self._guard.check_move(0)  # A paused compaction would never end the wait.
