@@ -15,6 +15,7 @@ from tests.selection import FULL, SLOW, listed
 
 PROGRAMS = {
     "redis_cli": ("redis-cli", "redis-benchmark"),
+    "cc": ("cc",),
     "kcat": ("kcat",),
     "strace": ("strace",),
     "traefik": ("traefik",),
