@@ -4,11 +4,9 @@ import errno
 import io
 import re
 import shutil
-import time
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
-from typing import cast
 
 import pytest
 
@@ -19,6 +17,7 @@ from anel.storage.opening import missing_values
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import STATES_FAMILY
 from tests.kit.systems import crash_image, file_size_limit, limits_file_size
+from tests.process.kit.waiting import wait_until
 from tests.unit.storage.rows import key_of, numbers_in, open_store, put
 
 ROWS = 300
@@ -238,24 +237,19 @@ def test_a_compaction_while_large_values_are_looked_for_is_no_damage(path: Path)
     )
     database = path / "live/db"
 
-    class Compacted:
-        """The folder, whose files are replaced once they were listed."""
+    former = sorted(database.glob("*.blob"))
 
-        former = sorted(database.glob("*.blob"))
+    def list_and_replace(folder: Path, pattern: str) -> list[Path]:
+        found = sorted(folder.glob(pattern))
+        if found == former:
+            store.database.compact_range(None, None)
+            wait_until(lambda: not any(file.exists() for file in found))
+        return found
 
-        def glob(self, pattern: str) -> list[Path]:
-            found = sorted(database.glob(pattern))
-            if found == self.former:
-                store.database.compact_range(None, None)
-                for _ in range(10_000):  # RocksDB removes them a little later.
-                    if not any(file.exists() for file in found):
-                        return found
-                    time.sleep(0.001)
-                raise AssertionError("the files stayed")
-            return found
-
-    assert Compacted.former
-    assert missing_values(store.database, cast("Path", Compacted())) == ""
+    assert former
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("anel.storage.opening.matching", list_and_replace)
+        assert missing_values(store.database, database) == ""
 
 
 def test_a_rotten_large_value_is_never_served(path: Path) -> None:
@@ -363,6 +357,15 @@ def test_a_store_whose_making_was_interrupted_is_made_again(tmp_path: Path, told
     store = open_store(tmp_path)
     assert store.damage == told
     assert store.recovering == bool(told)
+    store.close()
+
+
+def test_a_start_that_overlooks_a_store_does_not_delete_it(path: Path, monkeypatch) -> None:
+    files = sorted(each.name for each in (path / "live/db").iterdir())
+    monkeypatch.setattr("anel.storage.folder.StoreFolder.is_unfinished", lambda _: True)
+    store = open_store(path)
+    assert store.recovering
+    assert sorted(each.name for each in (path / "damaged-1/db").iterdir()) == files
     store.close()
 
 
