@@ -21,6 +21,7 @@ from anel.storage.folder import write_durably
 from anel.storage.layout import file_names
 from anel.storage.layout.file_names import STORE as STORE
 from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
+from anel.system.paths import exists
 
 FORMAT = 1  # The format of node.json and of the data folder.
 NODE_ID_SIZE = 16
@@ -80,7 +81,7 @@ def begin_life(
         # If node.json was lost, choose a generation above any that peers may know. Otherwise
         # they would mistake this run for an earlier one and keep the old gossip, or a good
         # store would be mistaken for an old copy. Minutes since 1970 are high enough.
-        has_lived = has_served or (data / STORE / file_names.FORMAT).exists()
+        has_lived = has_served or exists(data / STORE / file_names.FORMAT)
         generation = int(time.time()) // 60 if has_lived else 1
     else:
         node = kept.node
@@ -110,13 +111,20 @@ def begin_life(
     return identity
 
 
+def _is_visible(path: Path) -> bool:
+    try:
+        return exists(path)
+    except PermissionError:  # A folder above it is closed, and is named instead.
+        return False
+
+
 def check_data_folder(data: Path) -> None:
     """Raise ConfigurationError, with the remedy, if this user may not write a node's folder."""
-    nearest = next(path for path in (data, *data.parents) if os.path.exists(path))
+    nearest = next(path for path in (data, *data.parents) if _is_visible(path))
     is_effective = os.access in os.supports_effective_ids  # Only then do capabilities count.
     for path in (nearest, data / STORE, data / _NAME):
         needed = os.R_OK if path.name == _NAME else os.W_OK  # That file is replaced as a whole.
-        if os.path.exists(path) and not os.access(path, needed, effective_ids=is_effective):
+        if _is_visible(path) and not os.access(path, needed, effective_ids=is_effective):
             owner, user = path.stat().st_uid, user_id()
             word = shlex.quote(str(data))
             remedy = (
@@ -283,7 +291,7 @@ def _write(data: Path, identity: Identity) -> None:
 
 
 def _draw(data: Path, draw: Callable[[int], bytes]) -> NodeId:
-    if (data / STORE / file_names.FORMAT).exists():
+    if exists(data / STORE / file_names.FORMAT):
         raise ConfigurationError(
             f"{data / _NAME} is missing although {data} holds a store: put the file back, or "
             "set node_id to the node's id, which its log and its peers know"
