@@ -58,6 +58,14 @@ def test_redis_clients_subscribe_cache_and_see_a_cluster(judge: Path, ring: Loca
     assert ended.stdout.splitlines() == steps
 
 
+@pytest.mark.parametrize("nodes", [1, 3, 5])
+def test_the_commands_that_ioredis_pipelines_keep_their_order(judge: Path, nodes: int) -> None:
+    with cluster(nodes) as ring:
+        ports = [str(node.address("resp")[1]) for node in ring.nodes]
+        command = ["node", judge.with_name("order.mjs"), *ports]
+        subprocess.run(command, check=True, timeout=SECONDS_MAX)
+
+
 def test_bullmq_and_socket_io_work(judge: Path, ring: LocalRing) -> None:
     ports = [str(node.address("resp")[1]) for node in ring.nodes[:2]]
     ended = subprocess.run(
