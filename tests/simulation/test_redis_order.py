@@ -3,12 +3,15 @@
 import re
 
 import pytest
+from msgspec.structs import asdict
 
+from anel.cli.admin.sites import redis_text
 from anel.doors.resp import transaction
 from anel.doors.resp.client import Client
 from anel.doors.resp.execution import stretches, waiting
 from anel.errors import OutcomeUnknown
 from anel.programs.program import Language
+from anel.runtime.admin.redis_groups import redis_report
 from anel.simulation.checkers.appends import Request, check_appends
 from anel.simulation.checkers.bank import Result
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -70,6 +73,16 @@ def test_the_checker_sees_an_overtaken_command_only_by_its_connection(follows):
         Request(2, "", 0, 0, seen={"a": [], "b": [1]}, result=Result.DONE),
     ]
     assert bool(check_appends(history, {"a": [0], "b": [1]})) == (follows == 0)
+
+
+@pytest.mark.parametrize(
+    ("layout", "setting", "warns"),
+    [("per-set", False, False), ("per-primary", False, True), ("per-primary", "auto", False)],
+)
+def test_the_status_tells_if_commands_may_overtake_each_other(layout, setting, warns):
+    node = Doors(ring={"group_layout": layout, "bundles": True}).node(0)
+    report = {"redis": asdict(redis_report(node, setting))}
+    assert ("resp.ordered_pipelines" in redis_text(report, [])) == warns
 
 
 def heard_and_stored(ring, *others):

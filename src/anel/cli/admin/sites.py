@@ -43,7 +43,13 @@ def redis_text(report: Report, nodes: list[Node]) -> str:
         return f"kept in one Raft group, on node{'s' * (len(names) > 1)} {', '.join(names)}"
     if redis["groups"] == 1:
         return "in one Raft group, until the ring has more nodes than copies"
-    return f"spread over {redis['groups']} Raft groups"
+    spread = f"spread over {redis['groups']} Raft groups"
+    if redis["orders_pipelines"]:
+        return f"{spread}; pipelines keep their order between them"
+    return (
+        f"{spread}; a pipeline's commands on different groups may overtake each other, unless "
+        "every node has resp.ordered_pipelines = true"
+    )
 
 
 def _name(node: Node) -> str:

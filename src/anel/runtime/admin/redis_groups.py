@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from anel.config.settings import Switch
 from anel.data.replication import Replication
 from anel.data.schema.schema import REDIS
 from anel.doors.http.backend import RedisReport
@@ -11,13 +12,18 @@ from anel.ring.placement import ONE_GROUP_COMMAND, redis_placement
 from anel.ring.ring_view import RingView
 
 
-def redis_report(node: Node) -> RedisReport | None:
+def redis_report(node: Node, ordered_pipelines: Switch = "auto") -> RedisReport | None:
     """Describe where Redis's keys are, or were before the ring change in progress."""
     redis = node.schema.keyspace(REDIS)
     if redis is None or not node.groups.is_on:
         return None
     view, replication = node.ring.view, redis.replication
     report = RedisReport(replication.has_one_group, _count_groups(view, replication))
+    if report.groups > 1 and node.settings.bundles and not view.is_database_0_single:
+        by_default = node.history.has_ordered_pipelines
+        report.orders_pipelines = (
+            by_default if ordered_pipelines == "auto" else ordered_pipelines
+        )
     would_help = report.groups > 1 and view.change is None and node.settings.bundles
     if would_help and node.health.monitor.locks.are_frequent:
         report.hint = (
