@@ -346,8 +346,10 @@ _REFUSALS = {
     "group": Code.GROUP_AUTHORIZATION_FAILED,
     "transaction": Code.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 }
-# These name nothing, but for FindCoordinator, whose answer is a hash of the name.
+# These tell nothing of what they name: FindCoordinator's answer is a hash, and the lists are empty.
 _OPEN = (
+    "ListPartitionReassignments",
+    "DescribeClientQuotas",
     "ApiVersions",
     "SaslHandshake",
     "SaslAuthenticate",

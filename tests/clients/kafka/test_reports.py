@@ -7,7 +7,11 @@ import kafka
 import pytest
 
 from anel.doors.kafka.apis.configs import BROKER, DESCRIBE_CONFIGS
-from anel.doors.kafka.apis.inventory import DESCRIBE_LOG_DIRS
+from anel.doors.kafka.apis.inventory import (
+    DESCRIBE_CLIENT_QUOTAS,
+    DESCRIBE_LOG_DIRS,
+    LIST_PARTITION_REASSIGNMENTS,
+)
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.topics.topic import SETTINGS
@@ -54,6 +58,12 @@ def test_log_directories_show_the_bytes_of_each_partition(wire):
     listed = wire.ask(DESCRIBE_LOG_DIRS, topics=None)["directories"][0]["topics"]
     partitions = next(each["partitions"] for each in listed if each["name"] == topic)
     assert [each["size_bytes"] for each in partitions] == [0, len(sent)]
+
+
+def test_admin_tools_find_no_reassignments_and_no_quotas(wire):
+    moves, quotas = wire.ask(LIST_PARTITION_REASSIGNMENTS), wire.ask(DESCRIBE_CLIENT_QUOTAS)
+    assert (moves["error_code"], moves["reassignments"]) == (0, [])
+    assert (quotas["error_code"], quotas["entries"]) == (0, [])
 
 
 def test_a_new_topic_ends_at_zero(wire):

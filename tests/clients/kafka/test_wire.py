@@ -350,6 +350,17 @@ def test_what_is_no_request_closes_the_connection(wire, sent):
         wire.read_frame()
 
 
+def test_the_log_says_once_why_a_client_is_cut_off(caplog):
+    with LocalRing(1, durability="none") as lone:
+        for _ in range(2):
+            with Wire(lone.nodes[0].address("kafka")) as old:
+                old.socket.sendall(request_frame(METADATA, 99, {}))
+                with pytest.raises(ConnectionError):
+                    old.read_frame()
+        lines = [*caplog.messages, *lone.nodes[0].log_lines()]
+    assert sum("Metadata (API 3) is offered in versions 0 to" in line for line in lines) == 1
+
+
 def mutated_frame(chance, topic):
     """Return a request with values that may fit the topic, and often with damaged bytes."""
 

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from anel.complaints import Complaints
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.cluster import DOOR, Cluster
 from anel.doors.kafka.codec import Api, Message
@@ -78,6 +79,7 @@ class Broker:
         self.groups = Groups(self.ring, self.news.notify)
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
+        self.complaints = Complaints(log, lambda: backend.now_ms() / 1_000)
         self._last_refusal = ""
 
     def cluster(self, told: Address | None = None) -> Cluster:

@@ -31,7 +31,15 @@ from anel.limits import KAFKA_REQUEST_ITEMS_MAX, KAFKA_REQUEST_NAMES_MAX
 
 Message: TypeAlias = dict[str, Any]
 
-_NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "uuid": "16s"}
+_NUMBERS = {
+    "bool": "?",
+    "int8": "b",
+    "int16": "h",
+    "int32": "i",
+    "int64": "q",
+    "float64": "d",
+    "uuid": "16s",
+}
 _DEFAULTS: dict[str, object] = {
     "bool": False,
     "uuid": bytes(16),

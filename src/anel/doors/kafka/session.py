@@ -11,7 +11,6 @@ Under load, Produce waits for the door's admission; heartbeats, commits and the 
 transactions do not. A Produce is dropped if its client leaves meanwhile, unless it has acks=0.
 """
 
-import logging
 import struct
 from collections import deque
 from dataclasses import dataclass
@@ -33,8 +32,6 @@ from anel.limits import (
     KAFKA_GUEST_FRAME_BYTES_MAX,
     KAFKA_IN_FLIGHT_MAX,
 )
-
-log = logging.getLogger("anel.kafka")
 
 _PRODUCE, _API_VERSIONS = 0, 18
 _PRODUCE_KEY = _PRODUCE.to_bytes(2, "big")
@@ -204,9 +201,15 @@ class KafkaSession(PacedSession):
 
     def _handler_of(self, key: int, version: int) -> Handler:
         handler = self._broker.handlers.get(key)
+        if handler is None:
+            raise MalformedError(f"API {key} is not supported")
+        versions = handler.api.versions
         # ApiVersions answers in any version, so that a newer client learns which to use.
-        if handler is None or (version not in handler.api.versions and key != _API_VERSIONS):
-            raise MalformedError(f"API {key} in version {version} is not supported")
+        if version not in versions and key != _API_VERSIONS:
+            raise MalformedError(
+                f"{handler.api.name} (API {key}) is offered in versions {versions[0]} to "
+                f"{versions[-1]}, not in {version}: check which Kafka version the client is set to"
+            )
         if handler.needs_login and (self.is_stranger or self._client.login is not None):
             raise MalformedError(f"{handler.api.name} came before the SASL login")
         return handler
@@ -265,7 +268,11 @@ class KafkaSession(PacedSession):
     def _drop(self, reason: str) -> None:
         self._broker.counts["anel_kafka_protocol_errors_total"] += 1
         self._input.clear()
-        log.debug("closing the connection of %s: %s", self._client.address, reason)
+        # The client sees only the close. It may retry at once, so each host gets a line a minute.
+        address = self._client.address
+        self._broker.complaints.say(
+            f"closing the Kafka connection of {address}: {reason}", address.rpartition(":")[0]
+        )
         self._end()
 
 

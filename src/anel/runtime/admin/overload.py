@@ -7,11 +7,11 @@ break (`anel.doors.kit.admission`).
 import logging
 from collections.abc import Callable, Mapping
 
+from anel.complaints import Complaints
 from anel.doors.kit.admission import Overload
 from anel.limits import ADMISSION_STANDING_MS
 from anel.membership.membership import Membership
 from anel.node.health.causes import OVERLOAD
-from anel.runtime.log_lines import Complaints
 from anel.runtime.net.listener import Listener
 
 log = logging.getLogger("anel.server")

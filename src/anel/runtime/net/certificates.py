@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from anel.complaints import Complaints
 from anel.config import Tls, load
 from anel.errors import ConfigurationError
-from anel.runtime.log_lines import Complaints
 from anel.runtime.net.tls_link import reason_of
 
 NODE_NAME = "node.anel.internal"  # .internal is reserved for private use: nobody can own it.

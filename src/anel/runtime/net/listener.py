@@ -15,11 +15,11 @@ import socket
 from ipaddress import IPv6Address
 from typing import cast
 
+from anel.complaints import Complaints
 from anel.doors.kit.door import OpenDoor, Session
 from anel.env import Address, address_text
 from anel.errors import AnelError, TlsNeeded
 from anel.limits import CLIENT_UPLOAD_BYTES
-from anel.runtime.log_lines import Complaints
 from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.tls_link import Entrance, Guard, TlsLink
 from anel.storage.log_buffer import LogBuffer

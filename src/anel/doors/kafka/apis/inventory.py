@@ -1,4 +1,4 @@
-"""DescribeLogDirs, with which dashboards ask for the sizes of a broker's logs."""
+"""What dashboards list: the sizes of a broker's logs, reassignments and quotas."""
 
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.apis.partitions import for_each_partition
@@ -35,6 +35,55 @@ DESCRIBE_LOG_DIRS = Api(
                     is_future bool
     """,
 )
+LIST_PARTITION_REASSIGNMENTS = Api(
+    46,
+    "ListPartitionReassignments",
+    (0, 0),
+    flexible=0,
+    request="""
+        timeout_ms int32
+        topics []?
+            name string
+            indexes [int32]
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16
+        error_message string?
+        reassignments []
+            name string
+            partitions []
+                index int32
+                replicas [int32]
+                adding_replicas [int32]
+                removing_replicas [int32]
+    """,
+)
+DESCRIBE_CLIENT_QUOTAS = Api(
+    48,
+    "DescribeClientQuotas",
+    (0, 1),
+    flexible=1,
+    request="""
+        components []
+            entity_type string
+            match_type int8
+            match string?
+        is_strict bool
+    """,
+    response="""
+        throttle_time_ms int32
+        error_code int16
+        error_message string?
+        entries []?
+            entity []
+                type string
+                name string?
+            values []
+                key string
+                value float64
+    """,
+)
 
 
 async def describe_log_dirs(call: Call, request: Message) -> Message:
@@ -69,4 +118,18 @@ async def describe_log_dirs(call: Call, request: Message) -> Message:
     return {"directories": [directory | {"path": KAFKA}]}
 
 
-HANDLERS = [Handler(DESCRIBE_LOG_DIRS, describe_log_dirs)]
+async def list_partition_reassignments(call: Call, request: Message) -> Message:
+    """List none: the ring places partitions itself."""
+    return {"reassignments": []}
+
+
+async def describe_client_quotas(call: Call, request: Message) -> Message:
+    """List none: clients share a node by fair queueing."""
+    return {"entries": []}
+
+
+HANDLERS = [
+    Handler(DESCRIBE_LOG_DIRS, describe_log_dirs),
+    Handler(LIST_PARTITION_REASSIGNMENTS, list_partition_reassignments),
+    Handler(DESCRIBE_CLIENT_QUOTAS, describe_client_quotas),
+]
