@@ -261,3 +261,16 @@ def test_an_invalid_filter_is_refused(policy):
 def test_the_work_of_a_filter_is_bounded():
     with pytest.raises(AwsError, match="too long"):
         holds({"a": [1, 2, 3]}, {"a": [0] * 10_000})
+
+
+def test_a_data_protection_policy_is_stored_with_a_warning(local, sns):
+    policy = '{"Name": "private", "Statement": []}'
+    arn = sns.create_topic(Name="guarded", DataProtectionPolicy=policy)["TopicArn"]
+    assert sns.get_data_protection_policy(ResourceArn=arn)["DataProtectionPolicy"] == policy
+    assert "DataProtectionPolicy" not in sns.get_topic_attributes(TopicArn=arn)["Attributes"]
+    lines = (line for node in local.ring.nodes for line in node.log_lines())
+    assert any(
+        "NOT ENFORCE the DataProtectionPolicy of the topic guarded" in it for it in lines
+    )
+    sns.put_data_protection_policy(ResourceArn=arn, DataProtectionPolicy="")
+    assert "DataProtectionPolicy" not in sns.get_data_protection_policy(ResourceArn=arn)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from anel.complaints import Complaints
 from anel.config import Aws
 from anel.coordinator.fault import fault
 from anel.doors.aws.errors import AwsError, from_ring_error, shown
@@ -17,7 +18,7 @@ from anel.doors.aws.protocols import (
 from anel.doors.aws.s3.errors import of_http
 from anel.doors.aws.s3.exchange import API as S3_API
 from anel.doors.aws.s3.exchange import S3Exchange, is_for_s3
-from anel.doors.aws.service import Caller, Service
+from anel.doors.aws.service import Caller, Service, log
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.admission import NOT_ADMITTED, Admission
 from anel.doors.kit.backend import Backend
@@ -88,6 +89,7 @@ class AwsDoor(HttpDoor):
         self._draw = draw
         self._meter = meter
         self._settings = settings
+        self._complaints = Complaints(log, lambda: backend.now_ms() / 1_000)
         self.admission = Admission(backend, refuses=True)
         # Streamed uploads take seconds, and would keep small requests waiting.
         self.uploads = Admission(backend, ADMISSION_UPLOAD_PATIENCE_MS, refuses=True)
@@ -171,7 +173,7 @@ class AwsDoor(HttpDoor):
                 "UnknownOperationException",
                 f"{request.method} of {_asked_for(request, exchange)} is not supported by Anel; "
                 "this port takes POST requests for DynamoDB, DynamoDB Streams and SQS in the JSON "
-                "protocol, for SNS and STS in the query protocol, and the requests of S3 and Lambda",
+                "protocol, for SQS, SNS and STS in the query protocol, and the requests of S3 and Lambda",
             )
         exchange.namespace = service.namespace
         resources: list[str] = []
@@ -212,6 +214,7 @@ class AwsDoor(HttpDoor):
             scheme=request.scheme,
             accepts_unenforced=self._settings.accept_unenforced_settings,
             address=request.client,
+            warn=self._complaints.say,
         )
 
     async def _signer(self, request: Request) -> Principal:

@@ -15,6 +15,8 @@ from anel.doors.aws.errors import AwsError
 from anel.doors.aws.json_body import decode_request
 from anel.doors.aws.lambdas import exchange as lambdas
 from anel.doors.aws.shapes import Json
+from anel.doors.aws.sqs import query as sqs
+from anel.doors.aws.sqs.contents import FORBIDDEN_CHARACTER
 from anel.doors.kit.http import Request, Response
 from anel.limits import AWS_FORM_BYTES_MAX, AWS_FORM_FIELDS_MAX
 from anel.printable import printable
@@ -127,9 +129,15 @@ class QueryExchange:
         except ValueError as error:
             raise AwsError("MalformedQueryString", f"Invalid form: {error}") from None
         self.api, self.operation = form.pop("Version", ""), form.pop("Action", "")
+        if self.api == sqs.VERSION or (not self.api and signed_for(request.headers) == "sqs"):
+            self.api = sqs.API
+        if self.api == sqs.API:
+            return sqs.request_of(self.operation, form, request.path)
         return form
 
     def success(self, result: Json) -> Response:
+        if self.api == sqs.API:
+            result = sqs.response_of(self.operation, result)
         document = {
             f"{self.operation}Result": result,
             "ResponseMetadata": {"RequestId": self._request_id},
@@ -139,16 +147,20 @@ class QueryExchange:
     def failure(self, error: AwsError) -> Response:
         details = {
             "Type": "Sender" if error.status < 500 else "Receiver",
-            "Code": error.code,
+            "Code": error.query_code or error.code,
             "Message": printable(error.message),  # XML has no control characters.
         }
         document = {"Error": details, "RequestId": self._request_id}
         return self._response(error.status, "ErrorResponse", document)
 
     def _response(self, status: int, name: str, document: Json) -> Response:
-        root = Element(name, {"xmlns": self.namespace} if self.namespace else {})
+        namespace = sqs.NAMESPACE if self.api == sqs.API else self.namespace
+        root = Element(name, {"xmlns": namespace} if namespace else {})
         _fill(root, document)
-        body = tostring(root, encoding="unicode").encode()
+        # A parser would turn a bare carriage return into a line feed, and a checksum would fail.
+        text = tostring(root, encoding="unicode").replace("\r", "&#13;")
+        # Messages cannot have the characters that XML lacks, but tags and quoted values can.
+        body = FORBIDDEN_CHARACTER.sub("\ufffd", text).encode()
         return Response(body, "text/xml", status, (("x-amzn-RequestId", self._request_id),))
 
 

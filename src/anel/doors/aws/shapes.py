@@ -127,7 +127,7 @@ class Document:
 
 class ListOf:
     def __init__(self, member: Shape, least: int = 0, most: int | None = None) -> None:
-        self._member = member
+        self.member = member
         self._least = least
         self._most = most
 
@@ -135,7 +135,7 @@ class ListOf:
         expect(value, list, "List")
         violations.check_length(value, where, self._least, self._most)
         for number, member in enumerate(islice(value, self._most), 1):
-            self._member.check(member, f"{where}.{number}.member", violations)
+            self.member.check(member, f"{where}.{number}.member", violations)
 
 
 class MapOf:
@@ -143,7 +143,7 @@ class MapOf:
         self, key: Shape, member: Shape, least: int = 0, most: int | None = None
     ) -> None:
         self._key = key
-        self._member = member
+        self.member = member
         self._least = least
         self._most = most
 
@@ -152,7 +152,7 @@ class MapOf:
         violations.check_length(value, where, self._least, self._most)
         for key, member in islice(value.items(), self._most):
             self._key.check(key, where, violations)
-            self._member.check(member, f"{where}.{key}.member", violations)
+            self.member.check(member, f"{where}.{key}.member", violations)
 
 
 class Structure:
@@ -171,6 +171,7 @@ class Structure:
         required: Sequence[str] = (),
         if_missing: Mapping[str, str] | None = None,
     ) -> None:
+        self.members = members
         self._if_missing = if_missing or {}
         self._members = {
             name: (shape, name[0].lower() + name[1:]) for name, shape in members.items()

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, TypeAlias
 import msgspec
 
 from anel.doors.aws.errors import AwsError, shown
-from anel.doors.aws.sns.forms import invalid
+from anel.doors.aws.forms import invalid
 from anel.limits import SNS_FILTER_CONDITIONS_MAX, SNS_FILTER_STEPS_MAX
 
 Test: TypeAlias = Callable[[Any], bool]

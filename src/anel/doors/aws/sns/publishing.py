@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from anel.coordinator.fault import fault, log
 from anel.doors.aws.errors import NOT_APPLIED, AwsError
+from anel.doors.aws.forms import Form, invalid, members
 from anel.doors.aws.json_body import decode_content
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns import filters
-from anel.doors.aws.sns.forms import Form, invalid, members
 from anel.doors.aws.sns.management import dead_letter_queue, filter_policy
 from anel.doors.aws.sns.topics import Context, Subscription, Topic, topic_in
 from anel.doors.aws.sqs import contents

@@ -5,10 +5,10 @@ from functools import partial
 from typing import NamedTuple
 
 from anel.doors.aws.errors import AwsError, shown
+from anel.doors.aws.forms import Form, required
 from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
 from anel.doors.aws.sns import management, publishing
-from anel.doors.aws.sns.forms import Form, required
 from anel.doors.aws.sns.topics import Context, topic_in
 from anel.doors.aws.sqs.broker import Broker
 from anel.security.permissions import Kind, Permission
@@ -33,7 +33,7 @@ def _subscribed(form: Form) -> str:
     return management.subscription_in(form)[0]
 
 
-_tagged = partial(topic_in, member="ResourceArn")
+_resource = partial(topic_in, member="ResourceArn")
 
 OPERATIONS = {
     "CreateTopic": Operation(
@@ -43,9 +43,15 @@ OPERATIONS = {
     "ListTopics": Operation(management.list_topics, _SELECT, None),
     "GetTopicAttributes": Operation(management.get_topic_attributes, _SELECT),
     "SetTopicAttributes": Operation(management.set_topic_attributes, _ALTER),
-    "TagResource": Operation(management.tag_resource, _ALTER, _tagged),
-    "UntagResource": Operation(management.untag_resource, _ALTER, _tagged),
-    "ListTagsForResource": Operation(management.list_tags_for_resource, _SELECT, _tagged),
+    "GetDataProtectionPolicy": Operation(
+        management.get_data_protection_policy, _SELECT, _resource
+    ),
+    "PutDataProtectionPolicy": Operation(
+        management.put_data_protection_policy, _ALTER, _resource
+    ),
+    "TagResource": Operation(management.tag_resource, _ALTER, _resource),
+    "UntagResource": Operation(management.untag_resource, _ALTER, _resource),
+    "ListTagsForResource": Operation(management.list_tags_for_resource, _SELECT, _resource),
     "Subscribe": Operation(management.subscribe, _ALTER),
     "Unsubscribe": Operation(management.unsubscribe, _ALTER, _subscribed),
     "GetSubscriptionAttributes": Operation(

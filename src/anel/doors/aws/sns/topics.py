@@ -8,8 +8,8 @@ import msgspec
 
 from anel.doors.aws.documents import Collection
 from anel.doors.aws.errors import AwsError, shown
+from anel.doors.aws.forms import Form, invalid, required
 from anel.doors.aws.service import Caller
-from anel.doors.aws.sns.forms import Form, invalid, required
 from anel.doors.aws.sqs.broker import TOPICS, Broker
 from anel.doors.aws.sqs.follow_ups import LoneBroker
 from anel.errors import Overloaded

@@ -5,8 +5,8 @@ from dataclasses import replace
 from functools import partial
 
 from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.forms import members
 from anel.doors.aws.shapes import Json
-from anel.doors.aws.sns.forms import members
 from anel.doors.kit.door import Connection, OpenDoor, Session
 from anel.testing.explore.taps import dynamodb, listings, s3, sqs
 from anel.testing.explore.taps.aws_call import AwsCall, Codes
