@@ -2,8 +2,10 @@
 
 import pytest
 
+from tests.kit.targets import name_of
 from tests.process.faults.test_damaged_parts import (
     body,
+    download,
     file_of,
     flip,
     upload,
@@ -29,3 +31,15 @@ def test_damaged_and_missing_part_files_cost_only_their_objects(tmp_path, way):
             found = s3.get_object(Bucket="copy" if "copy" in way else "photos", Key=name)
             assert found["Body"].read() == body(name)
         assert clients.redis().dbsize() == 1
+
+
+def test_a_lost_chunk_of_a_part_costs_only_its_object(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring, ring.clients() as clients:
+        s3 = upload(clients, ["lost", "sound"])
+        run("backup", "--data", ring.data, "--target", target := tmp_path / "target")
+        (target / name_of(body("lost"))).unlink()
+        command = ("restore", target, "--data", ring.data, "--replace")
+        assert "cannot be restored" in run(*command, code=1)
+        assert run(*command, "--partial", code=3)["lacks_parts_of"] == ["s3://photos/lost"]
+        assert download(s3, "sound") == body("sound")

@@ -137,15 +137,14 @@ class DamagedFamily:
             return False
 
 
-def _seek(view: Rdict, start: bytes, end: bytes) -> RdictIter:
+def _seek(view: Rdict, start: bytes, end: bytes, tries: int = READ_TRIES) -> RdictIter:
     """Return an iterator. rocksdict only borrows `end`, so keep it while the iterator moves."""
     options = ReadOptions()
     options.set_iterate_upper_bound(end)
-    for _ in range(READ_TRIES):
-        rows = view.iter(options)
-        rows.seek(start)
-        if rows.valid() or not is_eio(_damage_at(rows)):
-            break
+    rows = view.iter(options)
+    rows.seek(start)
+    if tries > 1 and not rows.valid() and is_eio(_damage_at(rows)):
+        return _seek(view, start, end, tries - 1)
     return rows
 
 
