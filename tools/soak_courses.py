@@ -26,6 +26,7 @@ from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.health_storm import HealthStorm, health_storm
 from tests.simulation.storms.hold_storm import hold_storm
 from tests.simulation.storms.outage_storm import outage_storm
+from tests.simulation.storms.partition_storm import partition_storm
 from tests.simulation.storms.passing_storm import passing_storm
 from tests.simulation.storms.redis_groups_storm import redis_groups_storm
 from tests.simulation.storms.restore_storm import restore_storm
@@ -297,6 +298,7 @@ COURSES = {
     "holds": Course(SimOptions, count_service, hold_storm),
     "flushes": Course(SimOptions, count_service, flush_storm),
     "fields": Course(SimOptions, count_service, field_storm),
+    "partitions": Course(SimOptions, count_service, partition_storm),
     "wide": Course(SimOptions, count_service, wide_storm),
     "restores": Course(SimOptions, count_backups, restore_storm),
     "versions": Course(SimOptions, count_backups, version_storm),

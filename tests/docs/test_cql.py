@@ -13,6 +13,9 @@ def test_the_bounds_are_those_of_the_code() -> None:
     page = PAGE.read_text()
     mib, kib = limits.MIB, limits.KIB
     for bound in (
+        f"{limits.PARTITION_RECORDS_MAX:,} rows and {limits.PARTITION_BYTES_MAX / mib} MiB",
+        f"at most {limits.PARTITION_RANGES_MAX - 1:,} rows or ranges",
+        f"more than {limits.CQL_FIRST_READ_ROWS_MAX:,} rows of a partition",
         f"| one request | {limits.CQL_FRAME_BYTES_MAX // mib} MiB",
         f"past {limits.CQL_STARTUP_BYTES_MAX // kib} KiB before `STARTUP`",
         f"| requests of one connection under way | {limits.CQL_IN_FLIGHT_MAX:,}",

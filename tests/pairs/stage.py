@@ -1,8 +1,10 @@
 """Whole nodes in virtual time with one door open, and clients that speak its wire protocol."""
 
 import asyncio
+import logging
 import re
 from functools import partial
+from logging.handlers import BufferingHandler
 
 from anel.config import Limits, NodeConfig
 from anel.registry import DOORS, INTERNODE
@@ -61,6 +63,8 @@ class Stage(StreamRing):
 
     def __init__(self, nodes, group_layout, door, patch):
         self.door, self.gate, self._group_layout = door, Gate(), group_layout
+        self._log = BufferingHandler(capacity=10_000)
+        logging.getLogger().addHandler(self._log)
         self.gate.install(patch)
         patch.setattr(StreamLoop, "_run_once", _timed_turn)
         super().__init__(1, nodes)
@@ -88,6 +92,11 @@ class Stage(StreamRing):
         return NodeServer(
             config, machine.loop, store="memory", on_fatal=self.failures.append, machine=machine
         )
+
+    def complaints(self):
+        """Add the exceptions that nodes have logged, since an internal error may be serial too."""
+        logged = [self._log.format(each) for each in self._log.buffer if each.exc_info]
+        return super().complaints() + logged
 
     def connect(self, node):
         client = Client()

@@ -6,7 +6,7 @@ from functools import partial
 from urllib.parse import urlencode
 
 from tests.pairs.aws import TIMES, UUID, http, json_call
-from tests.pairs.scene import Door, Scene
+from tests.pairs.scene import Allowed, Door, Scene
 
 DOOR = Door("aws", errors="^[45]")
 sqs = partial(json_call, "sqs", "AmazonSQS")
@@ -63,7 +63,19 @@ def _queues(end, stage):
         dead("ReceiveMessage", **take),
     ]
     probes += [work("GetQueueAttributes", AttributeNames=counts), writes["receive"]]
-    return Scene({}, writes, probes, _SQS_MASK, settle_ms=300)
+    allowed = [
+        Allowed("a deletion may cause another error", "^delete (queue|dead) / redrive", "^4"),
+        Allowed(
+            "a redrive goes on after its answer", "^(receive|redrive) / redrive", state=True
+        ),
+    ]
+    if fifo:  # The receive must first move the group's oldest message away.
+        allowed += [
+            Allowed(
+                "a dead letter moves in a step of its own", "^receive / (purge|delete queue)"
+            )
+        ]
+    return Scene({}, writes, probes, _SQS_MASK, settle_ms=300, allowed=allowed)
 
 
 def queues(stage):
