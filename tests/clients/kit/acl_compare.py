@@ -32,6 +32,7 @@ _COMMANDS = {
     for command in BY_NAME.values()
     for each in (command, *command.subcommands)
     if each.name not in _OURS and command.name != "sentinel"  # Only a sentinel has it.
+    if each.since < "7.4"
 }
 
 

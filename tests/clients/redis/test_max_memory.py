@@ -89,6 +89,21 @@ CASES = [
 ]
 
 
+# Redis 7.2 lacks these commands. A field's first expiry adds rows.
+ON_FIELDS = {
+    **{
+        f"{name} h 4000000000000 FIELDS 1 a": True
+        for name in ("HEXPIRE", "HPEXPIRE", "HEXPIREAT", "HPEXPIREAT")
+    },
+    "HGETEX h EX 900 FIELDS 1 a": True,
+    "HSETEX h EX 900 FIELDS 1 new v": True,
+    "HEXPIRE h 1800 FIELDS 1 b": False,
+    "HGETEX h EX 1900 FIELDS 1 b": False,
+    "HPERSIST h FIELDS 1 b": False,
+    "HGETDEL h FIELDS 1 b": False,
+}
+
+
 def is_refused(client, case, names):
     """Send a command, or several that `&` joins into a transaction."""
     pipeline = client.pipeline(transaction=" & " in case)
@@ -121,8 +136,17 @@ def refused_cases(client, fill):
 def test_every_write_has_a_case():
     writes = {name.upper() for name, command in BY_NAME.items() if "write" in command.flags}
     assert writes - {"EVALSHA", "FCALL", "RESTORE-ASKING"} <= {
-        case.split()[0] for case in CASES
+        case.split()[0] for case in (*CASES, *ON_FIELDS)
     }
+
+
+def test_a_field_can_change_its_expiry_but_get_no_first_one():
+    with cluster(1, store="memory") as ring, Redis(*ring.nodes[0].address("resp")) as client:
+        client.hset("h", "a", 1)
+        client.hsetex("h", "b", 2, ex=900)
+        client.config_set("maxmemory", 1)
+        wait_until(lambda: is_refused(client, "APPEND probe v", {}))
+        assert {case: is_refused(client, case, {}) for case in ON_FIELDS} == ON_FIELDS
 
 
 @pytest.mark.parametrize(("lack", "database"), [("limit", 0), ("limit", 1), ("disk", 0)])

@@ -35,7 +35,9 @@ def test_a_rule_that_is_read_wrongly_is_noticed(
 
 
 def test_commands_are_of_the_categories_that_redis_puts_them_in(server: RedisServer) -> None:
-    of_servers = [one for one in BY_NAME.values() if one.name != "sentinel"]
+    of_servers = [
+        one for one in BY_NAME.values() if one.name != "sentinel" and one.since < "7.4"
+    ]
     commands = [each for one in of_servers for each in (one, *one.subcommands)]
     with redis.Redis(port=server.port, decode_responses=True) as client:
         known = 0

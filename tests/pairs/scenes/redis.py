@@ -222,7 +222,35 @@ def expiry(stage):
         """,
         probes="SMEMBERS a; SCARD a; SMEMBERS b; TTL a; TTL b",
     )
+    assert stage.ask(command(f"PEXPIREAT a {_soon(stage, scene)}")) == [":1"]
+    return scene
+
+
+def fields(stage):
+    scene = _scene(
+        stage,
+        setup="HSET a 0 0 1 1 2 2 3 3; HEXPIREAT a 4000000000 FIELDS 1 2",
+        reads="""
+            HMGET a 0 1 2
+            MULTI; HLEN a; HEXISTS a 0; EXEC
+        """,
+        writes="""
+            HEXPIREAT a 4100000000 FIELDS 2 0 3
+            HPERSIST a FIELDS 2 0 2
+            HSETEX a FNX EXAT 4200000000 FIELDS 1 0 x
+            HGETEX a EXAT 4300000000 FIELDS 2 1 2
+            HGETDEL a FIELDS 2 2 3
+            HINCRBY a 1 5
+            RENAMENX a b
+        """,
+        probes="HMGET a 0 1 2 3; HEXPIRETIME a FIELDS 4 0 1 2 3; HLEN a; HMGET b 0 1 2 3; HLEN b",
+    )
+    assert stage.ask(command(f"HPEXPIREAT a {_soon(stage, scene)} FIELDS 2 0 1")) == ["[:1 :1]"]
+    return scene
+
+
+def _soon(stage, scene):
+    """Give a scene its expiry, and return that time in milliseconds."""
     at_ms = stage.machines[0].wall_ns() // 10**6 + 400
     scene.expiry_ns = stage.loop.now_ns + at_ms * 10**6 - stage.machines[0].wall_ns()
-    assert stage.ask(command(f"PEXPIREAT a {at_ms}")) == [":1"]
-    return scene
+    return at_ms

@@ -110,7 +110,7 @@ class FieldClients(RedisClients):
     async def _read_all(self, connection: Connection, random: Random, key: str) -> None:
         """Read alone, in a transaction that writes, or in one that may need locks."""
         writes = random.choice(
-            ([], [], [("INCR", f"{{{key}}}n")], [("INCR", random.randrange(9))])
+            ([], [], [("INCR", f"{{{key}}}n")], [("COPY", key, random.randrange(9))])
         )
         began_ms = self._now_ms
         length, names, *_ = await self._ask(

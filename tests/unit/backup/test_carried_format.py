@@ -57,6 +57,8 @@ def test_a_salvage_keeps_it(tmp_path, recorded, has_flag, expected):
     node.salvage()
     assert (node.live / "LOST.txt").exists()
     assert recorded_format(node.home / "store") == expected
+    with closing(open_store(node.home / "store")) as store:
+        assert store.format == max(expected, SERVING_FORMAT)
 
 
 @SOURCES
