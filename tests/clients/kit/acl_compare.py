@@ -26,7 +26,7 @@ _CATEGORIES = [
 ]
 _PASSWORDS = ["one", "two", "three", ""]
 _MODES = ["~", "~", "~", "%R~", "%W~", "%RW~", "%r~", "%X~"]
-_OURS = ("anel.fence",)
+_OURS = ("anel.fence", "anel.order")
 _COMMANDS = {
     each.name: each
     for command in BY_NAME.values()

@@ -159,7 +159,7 @@ class FieldStorm(ServiceStorm):
 
     def _client(self) -> None:
         machine = self._random.choice(self.ring.machines)
-        if machine.serves and self._random.randrange(6) == 0:
+        if machine.serves and machine.env and machine.node and self._random.randrange(6) == 0:
             machine.env.post(partial(_campaign, machine.node.groups))
         self.fields.start(partial(self.fields.visit, self._random))
 
