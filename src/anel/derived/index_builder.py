@@ -38,6 +38,8 @@ _RETRY_MS = 1_000  # When the disk refuses.
 _ROW_RETRY_MS = 10_000  # A change of the row or of the schema ends this pause.
 _FAILED_ROWS_MAX = 1_000  # Remembered for one index. A scan finds the others later.
 _NAMED_MAX = 5  # Failed indexes in the status.
+# A row under a partition's tombstone stays in the store, and in its indexes, until a purge.
+_ADVICE = "Drop it, or delete that row and run `anel reclaim`"
 _NEWER = "the row has a field that the schema here lacks. Wait until the schemas agree"
 
 _log = logging.getLogger("anel.indexes")
@@ -260,7 +262,7 @@ class IndexBuilder(Job):
         for build in self.unbuilt.values():
             if build.failed:
                 key, error = next(iter(build.failed.items()))
-                why = f"{error}. Drop it, or delete that row" if error else _NEWER
+                why = f"{error}. {_ADVICE}" if error else _NEWER
                 texts.append(
                     f"{build.index.title} refuses queries, because it has failed on a row at "
                     f"token {token_of_key(key)} of its table: {why}"

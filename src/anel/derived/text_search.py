@@ -12,7 +12,7 @@ reader checks every row with `Analyzer.matcher`.
 Source: the options of Cassandra's SASI indexes, and its rules for LIKE.
 """
 
-import re
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from typing import Literal, NamedTuple
 
@@ -26,8 +26,7 @@ ANALYZERS = "org.apache.cassandra.index.sasi.analyzer."
 TEXT_TYPES = ("text", "ascii")
 
 _GRAM = 3
-_find_grams = re.compile(b"." * _GRAM, re.DOTALL).findall
-_PIECE_BYTES = _GRAM << 16  # Split at once. Its terms take forty times as much memory.
+_PIECE_BYTES = 1 << 18  # Split at once, since its terms may take a hundred times its memory.
 _GRAMS_TRIED = 8  # Of a pattern. Each costs a short look into the index.
 _MATCHES: dict[str, Callable[[bytes, bytes], bool]] = {
     "exact": bytes.__eq__,
@@ -150,7 +149,12 @@ class Analyzer:
 
 def _trigrams(token: bytes) -> Iterator[bytes]:
     """Yield a token's trigrams, and its two shorter ends, so that short patterns find those."""
-    for start in range(0, len(token), _PIECE_BYTES):
-        for at in range(start, start + _GRAM):
-            yield from dict.fromkeys(_find_grams(token, at, at + _PIECE_BYTES))
+    for start in range(0, len(token) - 2, _PIECE_BYTES):
+        # As 32-bit words, repeated trigrams are dropped without a Python step for each.
+        count = min(len(token) - 2 - start, _PIECE_BYTES)
+        words = bytearray(4 * count)
+        for at in range(_GRAM):
+            words[at::4] = token[start + at : start + at + count]
+        for word in dict.fromkeys(memoryview(words).cast("I")):
+            yield word.to_bytes(4, sys.byteorder)[:_GRAM]
     yield from (token[-2:], token[-1:])

@@ -18,7 +18,7 @@ from struct import Struct
 
 from anel.data.clustering import flip
 from anel.data.types.cql_type import CqlType, Json
-from anel.data.types.number import MARSHAL, shortened, wrong_json
+from anel.data.types.number import MARSHAL, int_to_text, shortened, wrong_json
 from anel.data.types.text import quoted
 from anel.data.types.zones import offset_ms
 from anel.errors import InvalidRequest
@@ -178,7 +178,9 @@ class TimestampType(_Moment):
             InvalidRequest: The value does not fit in 64 bits.
         """
         if not -(1 << 63) <= value_ms < 1 << 63:
-            raise InvalidRequest(f"{value_ms} ms is out of a timestamp's range")
+            raise InvalidRequest(
+                f"{shortened(int_to_text(value_ms))} ms is out of a timestamp's range"
+            )
         return _I64.pack(value_ms)
 
     def to_text(self, value: bytes) -> str:

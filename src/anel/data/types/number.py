@@ -127,8 +127,8 @@ def _java_pieces(value: Json) -> Iterator[str]:
             yield int_to_text(value)
         case None:
             yield "null"
-        case _ if text := str(value):
-            yield text
+        case _:
+            yield from filter(None, [str(value)])
 
 
 def wrong_json(value: Json, expected: str) -> InvalidRequest:

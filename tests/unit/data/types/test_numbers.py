@@ -9,7 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from anel.data.types.identity import uuid_text
+from anel.data.types.json_text import parse_json
 from anel.data.types.real import DecimalType, RealType
+from anel.data.types.scalars import SCALARS
 from anel.data.types.text import quoted
 from anel.data.types.whole import VarintType, WholeType, saturated, varint_bytes
 from anel.errors import InvalidRequest
@@ -71,3 +73,16 @@ def test_text_is_quoted_and_a_uuid_hyphenated() -> None:
 def test_a_decimal_with_an_extreme_scale_comes_back_from_its_key(text: str) -> None:
     value, _ = DECIMAL.from_sort_key(DECIMAL.sort_key(DECIMAL.from_text(text)), 0)
     assert DECIMAL.to_number(value) == Decimal(text)
+
+
+@pytest.mark.parametrize("name", SCALARS)
+def test_an_extreme_number_in_json_is_refused_or_can_be_read(name: str) -> None:
+    type_, nines = SCALARS[name], "9" * 5_000
+    for number in nines, "-" + nines, nines + ".5", "1e9999999999", "1e-9999999999", "1e400":
+        for text in number, f'"{number}"', f'"{number}d"', f'{{"a": [{number}]}}':
+            try:
+                value = type_.from_json(parse_json(text))
+            except InvalidRequest:
+                continue
+            type_.check(value)
+            type_.to_json(value)

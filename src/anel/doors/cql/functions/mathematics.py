@@ -112,7 +112,12 @@ def _computation(name: str, type_: NumericType) -> Callable[[Number], Number]:
         def compute(number: Number) -> Number:
             exact = Decimal(number)
             digits = max(_DIGITS_MIN, len(exact.as_tuple().digits))
-            return precise(_exact(min(digits, CQL_LOGARITHM_DIGITS_MAX)), exact)
+            arithmetic = _exact(min(digits, CQL_LOGARITHM_DIGITS_MAX))
+            excess = arithmetic.subtract(exact, 1)
+            if name != "exp" and excess and excess.adjusted() < -CQL_LOGARITHM_DIGITS_MAX:
+                # So close to 1, ln(1 + x) is x, and Python would take seconds to find that out.
+                return arithmetic.divide(excess, 1 if name == "log" else arithmetic.ln(10))
+            return precise(arithmetic, exact)
 
         return compute
     real = _REAL[name]

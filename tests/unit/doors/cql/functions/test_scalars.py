@@ -45,6 +45,7 @@ VECTOR = "vector<float, 2>"
         ("exp", [("decimal", "0")], ("decimal", "1")),
         ("log", [("double", "0")], ("double", "-Infinity")),
         ("log", [("int", "-1")], ("int", "0")),
+        ("log", [("decimal", "1." + "0" * 599 + "1")], ("decimal", "1E-600")),
         ("log10", [("varint", "1000")], ("varint", "3")),
         ("round", [("double", "2.5")], ("double", "3.0")),
         ("round", [("double", "0.49999999999999994")], ("double", "0.0")),
