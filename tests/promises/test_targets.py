@@ -1,5 +1,6 @@
 """Release 0.9 shares targets with this one, and release 0.4 does no harm in them."""
 
+import json
 import os
 import subprocess
 import sys
@@ -16,6 +17,8 @@ from anel.limits import MIB
 from anel.testing import cluster
 from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY, add
+from tests.process.faults.test_damaged_parts import upload
+from tests.process.faults.test_mending import back_up, lose
 from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS
 from tests.promises.old_release import RELEASE_0_4, RELEASE_0_9, sources
@@ -135,3 +138,28 @@ def test_large_values_pass_between_the_releases(tmp_path, old):
         done = restore("restore", tmp_path / "t", "--data", ring.data)
         assert done.returncode == 0, done.stderr
         assert door.mget(values) == list(values.values())
+
+
+@pytest.mark.parametrize("kind", ["folder", "encrypted-s3"])
+def test_a_prune_of_0_9_keeps_the_backup_from_before_a_lost_part(tmp_path, s3, key, kind):
+    """That backup does not have the part, which was reason enough for 0.9 to delete it."""
+    old_anel, target = command_in(sources(tmp_path / "old", RELEASE_0_9)), [tmp_path / "t"]
+    if kind != "folder":
+        target = [f"s3://{BUCKET}/shared", "--endpoint-url", s3, "--key-file", key]
+
+    def old(*words):
+        done = old_anel("backup", *words, *target, "--keep", 1, "--json")
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring:
+        first = old("--data", ring.data, "--target")
+        good = back_up(ring, *target)
+        assert good["removed"] == [first["name"]]
+        with ring.clients() as clients:
+            upload(clients, ["lost"])
+        lose(ring, "lost")
+        lacking = back_up(ring, *target)
+        assert old("prune")["removed"] == []
+        assert old("--data", ring.data, "--target")["removed"] == [lacking["name"]]
+        assert good["name"] in back_up(ring, *target)["before_losses"]

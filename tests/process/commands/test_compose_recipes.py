@@ -103,6 +103,20 @@ def test_a_saved_volume_is_restored_with_its_access_keys(project):
     assert project.lost_keys() == 0
 
 
+def test_a_lost_part_neither_ends_the_archives_nor_overwrites_the_good_one(project):
+    body = Random(0).randbytes(100_000)
+    with project.clients.aws("s3") as s3:
+        s3.create_bucket(Bucket="damaged")
+        s3.put_object(Bucket="damaged", Key="photo", Body=body)
+    project.follow("Save its volume")
+    good = (project.folder / "anel.tar").read_bytes()
+    parts = project.folder.glob("volume/node/store/live/parts/*/*.part")
+    next(each for each in parts if each.read_bytes() == body).write_bytes(body[::-1])
+    assert "lacks parts of s3://damaged/photo" in project.follow("Save its volume")
+    assert (project.folder / "anel.tar").read_bytes() == good
+    assert any(project.folder.glob("anel-partial-*.tar"))
+
+
 def test_a_damaged_node_names_salvage_and_keeps_its_last_whole_backup(project):
     back_up = "anel backup --target backups --keep 1 --json"
     whole = json.loads(project.inside(back_up))["name"]
