@@ -14,6 +14,7 @@ import msgspec
 from anel.errors import ConfigurationError
 from anel.runtime.net import local_socket
 from anel.runtime.net.faults import Faults, FaultyServer, read_faults
+from anel.system import sockets
 
 NAME = "faults.sock"
 PATIENCE_S = 5.0
@@ -47,6 +48,6 @@ def tell_faults(folder: Path, faults: Faults) -> None:
     Raises:
         OSError: The node is not running, does not reply, or rejects the faults.
     """
-    answer = local_socket.ask(folder / NAME, msgspec.json.encode(faults), PATIENCE_S)
+    answer = sockets.ask(folder / NAME, msgspec.json.encode(faults), PATIENCE_S)
     if answer != b"ok":
         raise OSError(f"the node refuses the faults: {answer.decode() or 'no answer'}")
