@@ -174,7 +174,13 @@ def test_a_burst_waits_for_evictions_which_are_counted_announced_and_free_their_
         peaks.append(cache.limited().used_bytes)
 
     store.write_rows = note_peak
-    assert cache.write(120) == []
+    # Between groups a pipeline goes command by command, so a burst takes many connections there.
+    clients = 1 if database else 60
+    commands = [f"SET key:{number} {VALUE}" for number in range(120)]
+    burst = [
+        cache.pipe(1, f"SELECT {database}", *commands[at::clients]) for at in range(clients)
+    ]
+    assert {reply for each in burst for reply in each.replies()} == {"OK"}
     cache.wait()
     kept = int(cache.do("DBSIZE"))
     # Each of database 0's three leaders may let a tenth pass before it sees the others' writes.
@@ -199,7 +205,7 @@ def test_with_no_touch_only_the_command_touch_counts_as_a_use():
 
 def test_writes_are_refused_if_no_eviction_makes_room(monkeypatch):
     monkeypatch.setattr(Evictor, "__call__", lambda _: None)
-    errors = Cache(policy="allkeys-lru").write(70)
+    errors = Cache(policy="allkeys-lru").write(60)
     assert errors
     assert [each for each in errors if "retry after a pause" not in each] == []
 

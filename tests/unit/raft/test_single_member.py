@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from anel.coordinator.fence import Stage, TruncateStep
-from anel.doors.resp.layout import prefix_of_tag
+from anel.doors.resp.layout import place, prefix_of_tag, string_row
 from anel.doors.resp.protocol.reply import bulks
 from anel.errors import Overloaded
 from anel.raft import single_member
@@ -155,14 +155,15 @@ def test_a_pipelined_get_sees_the_logged_write_before_it(syncs: bool) -> None:
     one = OneNode()
     if not syncs:
         one.skip_fsyncs()
-    assert one.run(b"SET a 1", b"MSET a 2 b 2", b"GET a") == [b"+OK", b"+OK", b"$1", b"2"]
+    # Without the PING, the commands would share one program.
+    assert one.run(b"SET a 1", b"MSET a 2 b 2", b"PING", b"GET a")[-1] == b"2"
 
 
 @pytest.mark.usefixtures("logged")
 def test_a_pipelined_set_outlasts_the_logged_write_before_it() -> None:
     one = OneNode()
     one.skip_fsyncs()
-    assert one.run(b"MSET a 1 b 1", b"SET a 2") == [b"+OK", b"+OK"]
+    assert one.run(b"MSET a 1 b 1", b"PING", b"SET a 2") == [b"+OK", b"+PONG", b"+OK"]
     assert one.run(b"GET a") == [b"$1", b"2"]
 
 
@@ -289,3 +290,27 @@ def test_a_power_loss_belies_no_answer_unless_a_bug_is_planted(monkeypatch, plan
     plant(monkeypatch)
     with pytest.raises(AssertionError, match="lost or torn"):
         check_power_loss(**schedule)
+
+
+def test_plain_sets_of_a_pipeline_share_one_write_and_are_shown_only_after_its_fsync() -> None:
+    outcomes = set()
+    for seed in range(8):
+        one = OneNode()
+        one.machine.sync_ms = 500
+        written = one.send(b"SET a 0", b"SET a 1", b"GET a", b"SET b 1")
+        read = one.send(b"GET b")
+        one.world.run(1)
+        assert (written, read) == (b"", b"")
+        one.lose_power(seed)
+        outcomes.add(b" ".join(one.run(b"GET a", b"GET b")))
+    assert outcomes == {b"$-1 $-1", b"$1 1 $1 1"}
+
+
+def test_plain_sets_of_a_pipeline_replace_a_row_from_the_future() -> None:
+    one = OneNode()
+    node = one.machine.node
+    assert node is not None
+    later = string_row(b"later", node.clock.now() + 300_000)
+    node.store.write_rows({b"".join(place(table_of(node).id, b"b")): (b"", later)}, ())
+    assert one.run(b"SET a 1", b"SET b 2") == [b"+OK", b"+OK"]
+    assert one.run(b"GET a", b"GET b") == [b"$1", b"1", b"$1", b"2"]
