@@ -67,11 +67,17 @@ class Sized(NamedTuple):
 
 
 class View(NamedTuple):
-    """A kind of data that the console can browse; `browse` is MODULE:FUNCTION (`doors.kit.views`)."""
+    """A kind of data that the console can browse; both places are MODULE:NAME.
+
+    Attributes:
+        browse: Returns a page (`doors.kit.views`).
+        actions: The flows of the pages' actions, by name (`doors.kit.actions`).
+    """
 
     label: str
     summary: str
     browse: str
+    actions: str = ""
 
 
 class QueryLanguage(NamedTuple):
@@ -189,7 +195,7 @@ SOME_REDIS_KEYS = "anel.doors.resp.restored:SomeKeys"
 RENAMED_DYNAMODB_OPTIONS = "anel.doors.aws.dynamodb.table:renamed_options"
 
 # The HTTP port's /object, by which the console downloads and uploads.
-OBJECT_TRANSFER = "anel.doors.aws.s3.console:transfer"
+OBJECT_TRANSFER = "anel.doors.aws.s3.console.actions:transfer"
 
 # For learning: imported when a setting, a keyspace or a person asks for it.
 CHORD = "anel.lab.modes.on_node:ChordOnNode"  # The port is `anel.node.parts`.
@@ -277,6 +283,7 @@ register(
                 "Redis keys",
                 "keys by prefix and type, and their values",
                 "anel.doors.resp.console.keys:browse",
+                "anel.doors.resp.console.actions:ACTIONS",
             )
         },
         query_languages={
@@ -417,27 +424,31 @@ register(
             "dynamodb": View(
                 "DynamoDB tables",
                 "tables and their items",
-                "anel.doors.aws.console:browse_tables",
+                "anel.doors.aws.console.tables:browse_tables",
+                "anel.doors.aws.console.item_actions:ACTIONS",
             ),
             "s3": View(
                 "S3 buckets",
                 "buckets, their objects and each object's torrent",
-                "anel.doors.aws.s3.console:browse",
+                "anel.doors.aws.s3.console.pages:browse",
+                "anel.doors.aws.s3.console.actions:ACTIONS",
             ),
             "sqs": View(
                 "SQS queues",
                 "queues and their messages, without receiving them",
-                "anel.doors.aws.console:browse_queues",
+                "anel.doors.aws.console.queues:browse_queues",
+                "anel.doors.aws.console.queue_actions:QUEUE_ACTIONS",
             ),
             "sns": View(
                 "SNS topics",
                 "topics and their subscriptions",
-                "anel.doors.aws.console:browse_topics",
+                "anel.doors.aws.console.queues:browse_topics",
+                "anel.doors.aws.console.queue_actions:TOPIC_ACTIONS",
             ),
         },
         query_languages={
             "partiql": QueryLanguage(
-                "PartiQL", 'SELECT * FROM "orders"', "anel.doors.aws.console:run_query"
+                "PartiQL", 'SELECT * FROM "orders"', "anel.doors.aws.console.tables:run_query"
             )
         },
     )
@@ -504,12 +515,14 @@ register(
             "topics": View(
                 "Kafka topics",
                 "topics, partitions and records",
-                "anel.doors.kafka.console:browse_topics",
+                "anel.doors.kafka.console.pages:browse_topics",
+                "anel.doors.kafka.console.actions:TOPIC_ACTIONS",
             ),
             "groups": View(
                 "Kafka consumer groups",
                 "groups and their lag",
-                "anel.doors.kafka.console:browse_groups",
+                "anel.doors.kafka.console.pages:browse_groups",
+                "anel.doors.kafka.console.actions:GROUP_ACTIONS",
             ),
         },
     )

@@ -19,7 +19,7 @@ from anel.doors.cql.protocol.wire import I32
 from anel.doors.cql.request import Connection, Request
 from anel.doors.kit.ring import call
 from anel.doors.kit.table_sizes import sizes_of
-from anel.doors.kit.views import Browse, Query, Row, Sheet, Statement, bytes_in, cell, page_of
+from anel.doors.kit.views import Browse, Query, Row, Sheet, Statement, bytes_in, page_of, row_of
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, Unavailable
 from anel.limits import VIEW_ROWS
@@ -110,10 +110,8 @@ def _sheet_of(outcome: Outcome) -> Sheet:
             (size,), start = I32.unpack_from(outcome.content, at), at + 4
             at = start + max(size, 0)
             value = outcome.content[start:at]
-            cells.append(
-                None if size < 0 else cell(column.type.to_text(value) if value else "")
-            )
-        rows.append(Row(cells))
+            cells.append(None if size < 0 else column.type.to_text(value) if value else "")
+        rows.append(row_of(cells))
     names = [column.name for column in outcome.columns]
     return Sheet(names, rows, cursor=(outcome.paging_state or b"").hex())
 

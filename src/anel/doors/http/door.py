@@ -25,10 +25,12 @@ from anel.limits import (
     HTTP_BODY_BYTES_MAX,
     HTTP_RESTORE_BYTES_MAX,
     HTTP_RESTORES_MAX,
+    MIB,
 )
 from anel.security.roles import ANYONE, Principal
 
 _RESTORE = "/restore"
+_ACTION_BYTES_MAX = 2 * MIB  # An edited value with all its bytes escaped, or an item twice.
 _STATIC = "/console/"
 
 
@@ -164,6 +166,8 @@ class StatusDoor(HttpDoor):
                 raise HttpRefusal(429, f"at most {HTTP_RESTORES_MAX} restores can run at once")
             self.restores += 1
             return HTTP_RESTORE_BYTES_MAX
+        if path == "/data":
+            return _ACTION_BYTES_MAX
         return BUCKET_VALUE_BYTES_MAX if path.startswith(buckets.ROOT) else HTTP_BODY_BYTES_MAX
 
     def end_body(self, path: str) -> None:

@@ -1,6 +1,9 @@
 """Buckets, files and functions in the console (`anel.doors.kit.views`)."""
 
+from collections.abc import Callable
 from functools import partial
+from typing import TypeVar
+from urllib.parse import quote
 
 from anel.data import bucket_rows
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, prefix_of_key, suffix_in
@@ -10,17 +13,32 @@ from anel.doors.http.backend import node_names
 from anel.doors.http.buckets.buckets import Place
 from anel.doors.http.door import StatusDoor
 from anel.doors.http.functions import FunctionReport
+from anel.doors.kit.backend import Table
 from anel.doors.kit.ring import call
-from anel.doors.kit.views import Browse, Row, Sheet, cell, number_in, page_of, scan, time_text
+from anel.doors.kit.views import (
+    Browse,
+    Row,
+    Sheet,
+    cell,
+    link_to,
+    number_in,
+    page_of,
+    row_of,
+    scan,
+    time_text,
+)
 from anel.errors import NotAuthorised
-from anel.files.rows import NAMES, read_file
+from anel.files.rows import NAMES, prefix_of, read_file
 from anel.limits import VIEW_ROWS
 from anel.security.permissions import table_path
 from anel.security.roles import ANYONE
 
+T = TypeVar("T")
+
 _NO_BUCKETS = "There are no buckets yet. Write a value with PUT /kv/BUCKET/KEY."
 _NO_FUNCTIONS = "There are no functions. Add some with `anel up --functions FILE`."
 _FIGURES = ("State", "Source", "Lag", "Calls", "Errors")
+_FILE_COLUMNS = ["Path", "Bytes", "Type", "Modified"]
 _NO_FILES = "There are no files yet. Store one with `anel files put`."
 
 
@@ -44,7 +62,8 @@ async def browse_buckets(door: StatusDoor, request: Browse) -> Sheet:
         place = Place(*map(bytes.decode, shape.partition_values(prefix[PREFIX_HEAD_SIZE:])))
         return place if "/".join(place).startswith(request.filter) else None
 
-    places, cursor = await scan(request.ring, table, request.cursor, take)
+    bucket, _, name = request.filter.encode().partition(b"/")
+    places, cursor = await _search(request, table, shape.partition_key([bucket, name]), take)
     rows = []
     for place in sorted(places):
         found = await door.backend.buckets.read(place)
@@ -57,7 +76,30 @@ async def browse_buckets(door: StatusDoor, request: Browse) -> Sheet:
         rows,
         filter="Prefix of BUCKET/KEY",
         cursor=cursor,
+        searched=_searched(request, cursor),
     )
+
+
+async def _search(
+    request: Browse, table: Table, exact: bytes, take: Callable[[bytes, bytes], T | None]
+) -> tuple[list[T], str]:
+    """Scan a table for a page, beginning with the partition that the filter names exactly."""
+    first: list[T] = []
+    prefix = prefix_of(table, exact)
+    if request.filter and not request.cursor:
+        first, _ = await scan(request.ring, table, "", take, prefix=prefix)
+    others, cursor = await scan(
+        request.ring,
+        table,
+        request.cursor,
+        lambda key, raw: None if key.startswith(prefix) else take(key, raw),
+    )
+    return first + others, cursor
+
+
+def _searched(request: Browse, cursor: str) -> float | None:
+    """Return how far a search has come; its cursor begins with a token."""
+    return (int(cursor[:4], 16) / 0x10000 if cursor else 1) if request.filter else None
 
 
 async def _siblings(door: StatusDoor, request: Browse) -> Sheet:
@@ -74,9 +116,9 @@ async def _siblings(door: StatusDoor, request: Browse) -> Sheet:
         return ", ".join(f"{names.get(node.hex(), node[:4].hex())}: {n}" for node, n in counts)
 
     rows = [
-        Row(
+        row_of(
             [
-                cell(version.value),
+                version.value,
                 version.media_type,
                 time_text(bucket_rows.stamp_of(version.dot) // 1000),
                 vector_text(version),
@@ -93,9 +135,9 @@ async def _siblings(door: StatusDoor, request: Browse) -> Sheet:
 
 async def browse_files(_: StatusDoor, request: Browse) -> Sheet:
     request.require(table_path(FILES, NAMES))
-    if request.path:
-        raise request.not_found()
     table, now_ms = request.ring.backend.table(FILES, NAMES), request.ring.backend.now_ms()
+    if request.path[1:] or (request.path and table is None):
+        raise request.not_found()
     if table is None:
         return Sheet(note=_NO_FILES)
 
@@ -104,12 +146,28 @@ async def browse_files(_: StatusDoor, request: Browse) -> Sheet:
         file = read_file(raw, now_ms) if path.startswith(request.filter) else None
         if file is None:
             return None
-        return Row([cell(path), f"{file.size:,}", file.media_type, time_text(file.modified_ms)])
+        return Row(
+            [cell(path), f"{file.size:,}", file.media_type, time_text(file.modified_ms)],
+            link_to(path),
+        )
 
-    rows, cursor = await scan(request.ring, table, request.cursor, take)
+    if request.path:
+        rows, _cursor = await scan(
+            request.ring, table, "", take, prefix=prefix_of(table, request.path[0].encode())
+        )
+        if not rows:
+            raise request.not_found()
+        return Sheet(
+            _FILE_COLUMNS, [Row(rows[0].cells)], download=f"/files/{quote(request.path[0])}"
+        )
+    rows, cursor = await _search(request, table, request.filter.encode(), take)
     rows.sort(key=lambda row: row.cells[0] or "")
     return Sheet(
-        ["Path", "Bytes", "Type", "Modified"], rows, filter="Path prefix", cursor=cursor
+        _FILE_COLUMNS,
+        rows,
+        filter="Path prefix",
+        cursor=cursor,
+        searched=_searched(request, cursor),
     )
 
 
@@ -144,7 +202,7 @@ async def browse_functions(door: StatusDoor, request: Browse) -> Sheet:
         )
     return Sheet(
         ["Time", "Node", "Output"],
-        [Row([time_text(line.time_us // 1000), line.node, cell(line.text)]) for line in shown],
+        [row_of([time_text(line.time_us // 1000), line.node, line.text]) for line in shown],
         facts,
         filter="Output contains",
         cursor=str(shown[-1].time_us) if matching[VIEW_ROWS:] else "",

@@ -2,7 +2,7 @@
 
 A door names its functions in its registration (`anel.registry.View`, `QueryLanguage`). Each is a
 flow that takes the door's shared state and a `Browse` or a `Query`, checks the caller's rights,
-reads one page, and returns a `Sheet`.
+reads one page, and returns a `Sheet`. A sheet may offer actions (`anel.doors.kit.actions`).
 """
 
 import json
@@ -10,12 +10,15 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from hashlib import sha256
 from typing import NamedTuple, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
+from anel.doors.kit.actions import Action
 from anel.doors.kit.backend import Table
+from anel.doors.kit.http import Response
 from anel.doors.kit.ring import Ring
 from anel.errors import InvalidRequest, NotAuthorised, UnknownTable
 from anel.limits import VIEW_CELL_CHARS_MAX, VIEW_DOCUMENT_BYTES_MAX, VIEW_READS_MAX, VIEW_ROWS
@@ -26,21 +29,35 @@ from anel.storage.summary import after
 
 T = TypeVar("T")
 
+FROM_START = "0"  # As `Sheet.follow`: no row has been seen yet.
 UNKNOWN = "unknown"  # In place of a size that could not be measured.
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _LINK_CHARS_MAX = 4_000
-_ESCAPE = re.compile(rb"\\x([0-9a-f]{2})")
+_ESCAPE = re.compile(rb"(?:\\x[0-9a-fA-F]{2})++")
+# What a text box would hide or alter: controls, changes of direction, and bytes that are not UTF-8.
+_UNEDITABLE = {
+    code: "".join(f"\\x{byte:02x}" for byte in chr(code).encode(errors="surrogateescape"))
+    for first, last in (
+        *((0, 8), (0x0B, 0x1F), (0x5C, 0x5C), (0x7F, 0x9F), (0xDC80, 0xDCFF)),
+        *((0x200E, 0x200F), (0x202A, 0x202E), (0x2066, 0x2069)),
+    )
+    for code in range(first, last + 1)
+}
 
 
 class Browse(NamedTuple):
-    """Asks for one page of a view; `path` is relative to the view."""
+    """Asks for one page of a view; `path` is relative to the view.
+
+    With `after`, which is an earlier sheet's `follow`, it asks for the rows that have come since.
+    """
 
     ring: Ring
     principal: Principal
     path: Sequence[str]
     filter: str = ""
     cursor: str = ""
+    after: str = ""
 
     def may_read(self, resource: str) -> bool:
         return self.principal.may(Permission.SELECT, resource)
@@ -67,22 +84,45 @@ class Query(NamedTuple):
     cursor: str = ""
     allows_writes: bool = False
     address: str = ""
+    is_download: bool = False
 
     def check_write(self) -> None:
         """Refuse a statement that may change something, unless the operator allows those."""
         if not self.allows_writes:
-            raise NotAuthorised(
-                "the console is read-only; to allow writes, set console.allow_writes = true"
+            raise read_only()
+        if self.is_download:  # It runs the statement again.
+            raise InvalidRequest(
+                "only the values of a read can be downloaded; nothing was done"
             )
         if self.cursor:
             raise InvalidRequest("only a read has further pages; nothing was done")
 
 
+class Original:
+    """The bytes behind a cell or a document.
+
+    A page carries only their digest. To download them, a browser asks for the same page again
+    with that digest, so a view needs no second way to its data.
+    """
+
+    def __init__(self, data: bytes, *, is_cut: bool) -> None:
+        self.data = data
+        self.is_cut = is_cut
+
+
 class Row(msgspec.Struct):
-    """One row of a sheet; `path` leads to a page with details, relative to the view."""
+    """One row of a sheet.
+
+    Attributes:
+        path: Leads to a page with details, relative to the view.
+        originals: By column, the values that their cells cut or escape.
+        target: Names the row to the sheet's actions for rows.
+    """
 
     cells: list[str | None]
     path: list[str] | None = None
+    originals: dict[int, Original] = {}
+    target: dict[str, str] | None = None
 
 
 class Statement(msgspec.Struct):
@@ -100,6 +140,7 @@ class Document(msgspec.Struct):
     text: str
     is_json: bool = False
     note: str = ""
+    original: Original | None = None
 
 
 class Crumb(msgspec.Struct):
@@ -121,7 +162,13 @@ class Sheet(msgspec.Struct):
         crumbs: The pages down to this one. A view gives them if they are not simply its path.
         download: The URL of the item's bytes.
         upload: The URL to which a file can be put, once its name is appended.
-        is_partial: The next page replaces this one, and should be asked for at once.
+        is_partial: The next page should be asked for at once. It replaces this one, unless this
+            is a step of a search.
+        searched: Marks a step of a search, whose rows add to those of the earlier steps. It is
+            the share of the data that has been searched, or 0 if that is not known.
+        follow: Asks, as `Browse.after`, for newer rows. They come newest first.
+        image: The URL of a picture that is safe to show.
+        allows_writes: Whether this node accepts actions. The HTTP door fills it in.
     """
 
     columns: list[str] = []
@@ -140,6 +187,48 @@ class Sheet(msgspec.Struct):
     download: str = ""
     upload: str = ""
     is_partial: bool = False
+    searched: float | None = None
+    follow: str = ""
+    image: str = ""
+    actions: list[Action] = []
+    allows_writes: bool = False
+
+
+def read_only() -> NotAuthorised:
+    return NotAuthorised(
+        "the console is read-only; to allow writes, set console.allow_writes = true"
+    )
+
+
+def as_file(response: Response, name: str) -> Response:
+    """Make a response a download. As a page, its scripts would act with the reader's rights."""
+    headers = (
+        *response.headers,
+        ("Content-Disposition", f"attachment; filename*=UTF-8''{quote(name)}"),
+        ("Content-Security-Policy", "sandbox; default-src 'none'"),
+        ("Cross-Origin-Resource-Policy", "same-origin"),
+    )
+    return response._replace(
+        content_type="application/octet-stream", headers=headers, is_verbatim=False
+    )
+
+
+def digest_of(value: bytes) -> str:
+    return sha256(value).hexdigest()[:32]
+
+
+def row_of(
+    values: Sequence[bytes | str | None],
+    path: list[str] | None = None,
+    size_max: int = VIEW_CELL_CHARS_MAX,
+) -> Row:
+    """Make a row of users' values, and keep those that their cells do not show exactly."""
+    row = Row([None if each is None else cell(each, size_max) for each in values], path)
+    for column, (value, text) in enumerate(zip(values, row.cells, strict=True)):
+        data = value.encode(errors="backslashreplace") if isinstance(value, str) else value
+        if value and data and text and data != text.encode():
+            row.originals[column] = Original(data, is_cut=len(value) > size_max)
+    return row
 
 
 def cell(value: bytes | str, size_max: int = VIEW_CELL_CHARS_MAX) -> str:
@@ -153,13 +242,14 @@ def cell(value: bytes | str, size_max: int = VIEW_CELL_CHARS_MAX) -> str:
 
 def document(title: str, value: bytes) -> Document:
     """Show a value as JSON if it is an object or an array, and otherwise as text."""
-    if len(value) <= VIEW_DOCUMENT_BYTES_MAX and value.lstrip()[:1] in (b"{", b"["):
+    is_cut = len(value) > VIEW_DOCUMENT_BYTES_MAX
+    original = Original(value, is_cut=is_cut)
+    if not is_cut and value.lstrip()[:1] in (b"{", b"["):
         with suppress(msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             compact = msgspec.json.format(value, indent=-1).decode()  # Numbers keep all digits.
-            return Document(title, _json_printable(compact), is_json=True)
-    is_cut = len(value) > VIEW_DOCUMENT_BYTES_MAX
+            return Document(title, _json_printable(compact), is_json=True, original=original)
     note = f"Only the first {size_text(VIEW_DOCUMENT_BYTES_MAX)} are shown." if is_cut else ""
-    return Document(title, cell(value, VIEW_DOCUMENT_BYTES_MAX), note=note)
+    return Document(title, cell(value, VIEW_DOCUMENT_BYTES_MAX), note=note, original=original)
 
 
 def _json_printable(text: str) -> str:
@@ -188,8 +278,15 @@ def name_text(name: bytes, special: str = "") -> str:
     )
 
 
+def bytes_text(value: bytes) -> str:
+    """Like `name_text`, for a text box: lines and tabs stay, and a long value is cheap."""
+    return value.decode(errors="surrogateescape").translate(_UNEDITABLE)
+
+
 def name_bytes(text: str) -> bytes:
-    return _ESCAPE.sub(lambda found: bytes.fromhex(found[1].decode()), text.encode())
+    return _ESCAPE.sub(
+        lambda found: bytes.fromhex(found[0].replace(b"\\x", b"").decode()), text.encode()
+    )
 
 
 def time_text(time_ms: int) -> str:

@@ -1,17 +1,43 @@
-"""/data and /query: finds the view or the language that a door has registered, and runs it."""
+"""/data and /query: finds the view, action or language that a door has registered, and runs it."""
 
+from collections import deque
 from functools import partial
-from typing import Any
+from typing import Annotated, Any, TypeVar
 
 import msgspec
 
 from anel.doors.http.backend import InspectedHost
+from anel.doors.kit.actions import Done, Submission
 from anel.doors.kit.http import Request, Response
 from anel.doors.kit.ring import Ring, call
-from anel.doors.kit.views import Browse, Crumb, Query, Row, Sheet, crumbs_of
-from anel.errors import InvalidRequest, UnknownTable
+from anel.doors.kit.views import (
+    Browse,
+    Crumb,
+    Original,
+    Query,
+    Row,
+    Sheet,
+    as_file,
+    crumbs_of,
+    digest_of,
+    read_only,
+)
+from anel.errors import InvalidRequest, RequestFailed, UnknownTable
 from anel.registry import DOORS, OBJECT_TRANSFER, load
 from anel.security.roles import Principal
+
+T = TypeVar("T")
+
+_IDS_KEPT = 1_000  # A browser repeats a request at once, or not at all.
+
+
+class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The body of POST /data. Requests with the same `id` run only once on a node."""
+
+    view: str
+    action: str
+    values: dict[str, str] = {}
+    id: Annotated[str, msgspec.Meta(max_length=64)] = ""
 
 
 class QueryBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -20,6 +46,7 @@ class QueryBody(msgspec.Struct, forbid_unknown_fields=True):
     language: str
     text: str
     cursor: str = ""
+    download: str = ""
 
 
 class Data:
@@ -28,6 +55,7 @@ class Data:
     def __init__(self, host: InspectedHost) -> None:
         self._host = host
         self._ring = Ring(host.backend)
+        self._action_ids: deque[str] = deque(maxlen=_IDS_KEPT)
         doors = [door for door in DOORS.values() if door.name in host.addresses]
         doors.sort(key=lambda door: door.name == "http")
         self._views = {
@@ -37,7 +65,7 @@ class Data:
             name: (door, each) for door in doors for name, each in door.query_languages.items()
         }
 
-    async def browse(self, who: Principal, request: Request) -> Sheet:
+    async def browse(self, who: Principal, request: Request) -> Response:
         path = request.query.get("path", [])
         crumbs = [Crumb("Data", [])]
         if not path:
@@ -45,14 +73,17 @@ class Data:
                 Row([view.label, view.summary], [name])
                 for name, (_, view) in self._views.items()
             ]
-            return Sheet(["View", "Shows"], rows, title="Data", crumbs=crumbs)
+            return _response(Sheet(["View", "Shows"], rows, title="Data", crumbs=crumbs))
         name, *rest = path
         if name not in self._views:
             raise UnknownTable(f"there is no view {name[:40]!r}; use {', '.join(self._views)}")
         door, view = self._views[name]
-        filter_, cursor = (request.query.get(each, [""])[-1] for each in ("filter", "cursor"))
+        filter_, cursor, after, download = (
+            request.query.get(each, [""])[-1]
+            for each in ("filter", "cursor", "after", "download")
+        )
         sheet: Sheet = await self._run(
-            door.name, view.browse, Browse(self._ring, who, rest, filter_, cursor)
+            door.name, view.browse, Browse(self._ring, who, rest, filter_, cursor, after)
         )
         for row in sheet.rows:
             row.path = row.path and [name, *row.path]
@@ -61,7 +92,35 @@ class Data:
             link.path = [name, *link.path]
         crumbs += (Crumb(view.label, [name]), *below)
         sheet.title, sheet.path, sheet.crumbs = crumbs[-1].label, path, crumbs
-        return sheet
+        sheet.allows_writes = self._host.config.console.allow_writes
+        if (
+            sheet.cursor and not sheet.rows
+        ):  # Only the last page can tell that there is nothing.
+            sheet.searched = sheet.searched or 0.0
+        sheet.is_partial |= bool(sheet.cursor) and sheet.searched is not None
+        return _response(sheet, download)
+
+    async def act(self, who: Principal, request: Request) -> Done:
+        if not self._host.config.console.allow_writes:
+            raise read_only()
+        body = _decoded(request.body, ActionBody)
+        door, view = self._views.get(body.view, (None, None))
+        if not (door and view and view.actions):
+            raise UnknownTable(f"there is no view {body.view[:40]!r} that has actions")
+        shared, actions = await self._reach(door.name, view.actions)
+        if body.action not in actions:
+            raise InvalidRequest(
+                f"unknown action {body.action[:40]!r}; use {', '.join(actions)}"
+            )
+        # Browsers send even a POST again if a connection that they have reused breaks.
+        if body.id and body.id in self._action_ids:
+            raise RequestFailed("this request has arrived before, and was not run again")
+        self._action_ids.append(body.id)
+        done: Done = await actions[body.action](
+            shared, Submission(who, body.values, request.client)
+        )
+        done.path = done.path and [body.view, *done.path]
+        return done
 
     async def languages(self) -> dict[str, object]:
         languages = [
@@ -70,19 +129,17 @@ class Data:
         ]
         return {"allows_writes": self._host.config.console.allow_writes, "languages": languages}
 
-    async def query(self, who: Principal, request: Request) -> Sheet:
-        try:
-            body = msgspec.json.decode(request.body, type=QueryBody)
-        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-            raise InvalidRequest(f"invalid request body: {error}") from None
+    async def query(self, who: Principal, request: Request) -> Response:
+        body = _decoded(request.body, QueryBody)
         if body.language not in self._languages:
             known = ", ".join(self._languages)
             raise InvalidRequest(f"unknown language {body.language[:40]!r}; use {known}")
         door, language = self._languages[body.language]
         allows_writes = self._host.config.console.allow_writes
-        query = Query(who, body.text, body.cursor, allows_writes, request.client)
-        sheet: Sheet = await self._run(door.name, language.run, query)
-        return sheet
+        query = Query(
+            who, body.text, body.cursor, allows_writes, request.client, bool(body.download)
+        )
+        return _response(await self._run(door.name, language.run, query), body.download)
 
     async def transfer(self, who: Principal, request: Request) -> Response:
         if "aws" not in self._host.addresses:
@@ -91,5 +148,32 @@ class Data:
         return response
 
     async def _run(self, door: str, place: str, *arguments: object) -> Any:
+        shared, flow = await self._reach(door, place)
+        return await flow(shared, *arguments)
+
+    async def _reach(self, door: str, place: str) -> tuple[Any, Any]:
+        """Return a door's shared state, and what is at MODULE:NAME."""
         shared = await call(partial(self._host.reach_door, door, place.partition(":")[0]))
-        return await load(place)(shared, *arguments)
+        return shared, load(place)
+
+
+def _decoded(body: bytes, kind: type[T]) -> T:
+    try:
+        return msgspec.json.decode(body, type=kind)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        raise InvalidRequest(f"invalid request body: {error}") from None
+
+
+def _response(sheet: Sheet, download: str = "") -> Response:
+    """Answer with a sheet, or with its value whose digest is `download`."""
+    originals: dict[str, bytes] = {}
+
+    def describe(original: Original) -> dict[str, object]:
+        digest = digest_of(original.data)
+        originals[digest] = original.data
+        return {"digest": digest, "is_cut": original.is_cut}
+
+    body = msgspec.json.encode(sheet, enc_hook=describe)
+    if download and download not in originals:
+        raise UnknownTable("this value has changed since it was shown; refresh the page")
+    return as_file(Response(originals[download]), "value") if download else Response(body)

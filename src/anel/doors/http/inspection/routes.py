@@ -36,7 +36,7 @@ ROUTES = {
     "/space": "the tables, queues, topics and buckets that take most space",
     "/limits": "the size limits of Redis databases and buckets; a POST sets one",
     "/why": "each replica's copy of a key, and which write wins",
-    "/data": "one page of a view of the data",
+    "/data": "one page of a view of the data; a POST runs one of its actions",
     OBJECT: "download an object of S3; a PUT uploads one",
     "/query": "run a CQL statement, a Redis command or PartiQL",
 }
@@ -59,6 +59,7 @@ class Inspection:
             ("POST", "/limits"): self._change_limit,
             ("GET", "/why"): self._why,
             ("GET", "/data"): lambda who, request: self._data.browse(who, request),
+            ("POST", "/data"): self._act,
             ("GET", OBJECT): self._transfer,
             ("PUT", OBJECT): self._transfer,
             ("GET", "/query"): lambda *_: self._data.languages(),
@@ -181,6 +182,9 @@ class Inspection:
         if refusal := refusal_of_origin(request.headers):
             return failure(InvalidRequest(refusal), 403)
         return await self._data.transfer(who, request)
+
+    async def _act(self, who: Principal, request: Request) -> object:
+        return _refusal_of_post(request) or await self._data.act(who, request)
 
     async def _query(self, who: Principal, request: Request) -> object:
         return _refusal_of_post(request) or await self._data.query(who, request)

@@ -119,6 +119,10 @@ def headers_of(record: Record) -> list[tuple[bytes, bytes | None]]:
     return headers
 
 
+def pack_headers(headers: Sequence[tuple[bytes, bytes | None]]) -> bytes:
+    return _number(len(headers)) + b"".join(_sized(part) for each in headers for part in each)
+
+
 def pack(header: Header, records: Sequence[Record]) -> bytes:
     """Return a batch of these records, with the header's offsets, producer and compression."""
     return _batch_of(header, records, list(_encoded(header, records)))

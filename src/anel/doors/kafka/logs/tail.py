@@ -11,14 +11,16 @@ READ_BYTES = 64 * KIB
 _FIRST_SPAN = 4  # Offsets; few, because each record may need a read of its own.
 
 
-async def read_from(logs: Logs, key: bytes, offset: int) -> tuple[list[records.Record], int]:
+async def read_from(
+    logs: Logs, key: bytes, offset: int, enough: int = 2 * VIEW_ROWS
+) -> tuple[list[records.Record], int]:
     """Read whole batches from the one around an offset on; also return where they end."""
     reply = (await logs.run(key, Read(offset, READ_BYTES))).checked()
     found: list[records.Record] = []
     for header, batch in batches.split(reply.records):
         if not header.attributes & batches.CONTROL:
             found += await records.unpack_in_slices(batch, logs.pace)
-        if len(found) > 2 * VIEW_ROWS and header.last_offset >= offset:
+        if len(found) > enough and header.last_offset >= offset:
             return found, header.last_offset + 1
     return found, reply.offset
 

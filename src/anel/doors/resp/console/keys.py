@@ -6,41 +6,53 @@
     db0               its keys; those that share a part up to a colon are folded into one row
     db0, user:*       the keys under that prefix
     db0, user:7       one page of a key's value
+    db0, user:7, age  one of its elements
 """
 
 import re
-from functools import partial
+from itertools import dropwhile
 
 from anel.doors.kit.views import (
+    FROM_START,
     Browse,
     Row,
     Sheet,
     Statement,
-    cell,
+    bytes_text,
     document,
     name_bytes,
     name_text,
     number_in,
+    row_of,
 )
 from anel.doors.resp.client import Client, RespDoor
-from anel.doors.resp.console.queries import connected, execute, scan_sheet, text_of
-from anel.doors.resp.layout import SHORT_KEY_BYTES
-from anel.limits import VIEW_CELL_CHARS_MAX, VIEW_COUNTED_ROWS_MAX, VIEW_READS_MAX, VIEW_ROWS
+from anel.doors.resp.console import actions
+from anel.doors.resp.console.elements import (
+    TYPES,
+    WILDCARD,
+    label_of,
+    messages_in,
+    path_to,
+    read_element,
+    read_page,
+)
+from anel.doors.resp.console.queries import connected, execute
+from anel.doors.resp.layout import KEY_HASH_SIZE, SHORT_KEY_BYTES
+from anel.doors.resp.state.cursors import CURSOR_BITS
+from anel.limits import (
+    KIB,
+    VIEW_COUNTED_ROWS_MAX,
+    VIEW_DOCUMENT_BYTES_MAX,
+    VIEW_READS_MAX,
+    VIEW_ROWS,
+)
 from anel.printable import duration_text
 
-_WILDCARD = "*"
 _GLOB = re.compile(rb"[][*?\\]")
 _TYPE_FILTER = re.compile(r"(?:^|\s)type:(string|list|set|zset|hash|stream)\Z")
-_FILTER = "Key prefix, and optionally type:hash"
-_SIZES = {  # By type: the command that measures a key, and the unit.
-    b"string": (b"STRLEN", "byte"),
-    b"list": (b"LLEN", "element"),
-    b"set": (b"SCARD", "member"),
-    b"zset": (b"ZCARD", "member"),
-    b"hash": (b"HLEN", "field"),
-    b"stream": (b"XLEN", "message"),
-}
-_text = partial(name_text, special=_WILDCARD)
+_FILTER = "Key, prefix or pattern, and optionally type:hash"
+_SEARCHED_KEYS = 1_000  # By one SCAN, while few of them match.
+_SELECTABLE_BYTES_MAX = 64 * KIB  # Of a row's name, which the page must carry whole.
 
 
 async def browse(door: RespDoor, request: Browse) -> Sheet:
@@ -51,10 +63,20 @@ async def browse(door: RespDoor, request: Browse) -> Sheet:
         if request.path[0] not in databases:
             raise request.not_found()
         client.database = databases[request.path[0]]
-        last = request.path[-1] if request.path[1:] else _WILDCARD
-        if last.endswith(_WILDCARD):
-            return await _keys(client, request, name_bytes(last.removesuffix(_WILDCARD)))
-        return await _value(client, request, name_bytes(last))
+        names = list(dropwhile(lambda name: name.endswith(WILDCARD), request.path[1:]))
+        if not names:
+            folder = request.path[-1].removesuffix(WILDCARD) if request.path[1:] else ""
+            return await _keys(client, request, name_bytes(folder))
+        key, *element = map(name_bytes, names)
+        facts = await _facts(client, key)
+        if facts is None or len(element) > (facts[0] != "string"):
+            raise request.not_found()
+        if element:
+            return await _element(client, request, key, facts[0], element[0])
+        sheet = await _value(client, request, key, facts[0])
+        sheet.facts = list(zip(("Type", "Size", "Expires"), facts, strict=True))
+        sheet.actions += actions.of_key(client, key, facts[0])
+        return sheet
 
 
 async def _databases(client: Client) -> Sheet:
@@ -75,125 +97,154 @@ async def _databases(client: Client) -> Sheet:
 
 
 async def _keys(client: Client, request: Browse, folder: bytes) -> Sheet:
-    wanted = _TYPE_FILTER.search(request.filter)
-    typed = name_bytes(request.filter[: wanted.start()] if wanted else request.filter)
-    prefix = typed if typed.startswith(folder) else folder + typed
-    pattern = _GLOB.sub(rb"\\\g<0>", prefix) + b"*"
-    options = [b"MATCH", pattern, b"COUNT", b"%d" % VIEW_ROWS]
-    options += [b"TYPE", wanted[1].encode()] if wanted else []
-
-    cursor = b"%d" % number_in(request.cursor)
-    groups: dict[bytes, list[bytes]] = {}
-    for _ in range(VIEW_READS_MAX):
-        cursor, keys = await execute(client, b"SCAN", cursor, *options)
-        for key in filter(client.may_read, keys):
-            colon = key.find(b":", len(prefix), SHORT_KEY_BYTES)
-            groups.setdefault(key if colon < 0 or wanted else key[: colon + 1], []).append(key)
-        if cursor == b"0" or len(groups) >= VIEW_ROWS:
-            break
-
-    is_whole = cursor == b"0" and not request.cursor
+    """Show a page of keys, or one step of a search, which begins with the key of that very name."""
+    typed = name_bytes(request.filter)
+    above = b"" if typed.startswith(folder) else folder
+    exact = above + typed if typed else None
+    options = _scan_options(request.filter, above)
     rows = []
+    if exact and not request.cursor and client.may_read(exact):
+        rows = await _key_rows(client, request, exact)
+
+    cursor, count = number_in(request.cursor), VIEW_ROWS
+    groups: dict[bytes, list[bytes]] = {}
+    for _ in range(1 if rows else VIEW_READS_MAX):
+        following, found = await execute(
+            client, b"SCAN", b"%d" % cursor, *options, b"COUNT", b"%d" % count
+        )
+        keys = [key for key in found if key != exact and client.may_read(key)]
+        if count > VIEW_ROWS and keys[2 * VIEW_ROWS :]:  # Too many for a page: read fewer.
+            count = VIEW_ROWS
+            continue
+        for key in keys:
+            colon = -1 if typed else key.find(b":", len(folder), SHORT_KEY_BYTES)
+            groups.setdefault(key if colon < 0 else key[: colon + 1], []).append(key)
+        cursor = int(following)
+        if not cursor or len(groups) >= VIEW_ROWS:
+            break
+        if len(keys) < VIEW_ROWS // 4:
+            count = min(4 * count, _SEARCHED_KEYS)
+
+    is_whole = not cursor and not request.cursor
     for name, keys in sorted(groups.items(), key=lambda each: (len(each[1]) == 1, each[0])):
         if len(keys) > 1:
-            label = _text(name) + _WILDCARD
+            label = label_of(name) + WILDCARD
             size = f"{len(keys):,} keys" + ("" if is_whole else " or more")
             rows.append(Row([label, "prefix", size, None], [*request.path, label]))
-        elif facts := await _facts(client, keys[0]):
-            is_short = len(keys[0]) <= SHORT_KEY_BYTES  # It must fit into a URL.
-            label = _text(keys[0]) if is_short else cell(keys[0])
-            rows.append(Row([label, *facts], [*request.path, label] if is_short else None))
+        else:
+            rows += await _key_rows(client, request, keys[0])
+    cursor_bits = CURSOR_BITS if client.database.tag is None else 8 * KEY_HASH_SIZE
     return Sheet(
         ["Key", "Type", "Size", "Expires"],
         rows,
         filter=_FILTER,
-        cursor="" if cursor == b"0" else cursor.decode(),
-        note=""
-        if rows or not is_whole
-        else "No keys match."
-        if prefix or wanted
-        else "There are no keys yet.",
-        query=_statement(client, b"SCAN", b"0", *options),
+        cursor=str(cursor or ""),
+        note="There are no keys yet." if is_whole and not (rows or typed or folder) else "",
+        query=_statement(client, b"SCAN", b"0", *options, b"COUNT", b"%d" % VIEW_ROWS),
+        searched=(cursor / (1 << cursor_bits) or 1) if typed or folder else None,
+        actions=actions.of_keys(client, folder),
     )
+
+
+def _scan_options(text: str, folder: bytes) -> list[bytes]:
+    r"""Translate a filter. It is a pattern if it has * or ?, and `\xNN` is always literal."""
+    wanted = _TYPE_FILTER.search(text)
+    text = text[: wanted.start()] if wanted else text
+    if "*" in text or "?" in text:
+        pattern = name_bytes(re.sub(r"\\x[0-9a-fA-F]{2}", r"\\x5c\g<0>", text))
+    else:
+        pattern = _literal(name_bytes(text)) + b"*"
+    return [
+        b"MATCH",
+        _literal(folder) + pattern,
+        *((b"TYPE", wanted[1].encode()) if wanted else ()),
+    ]
+
+
+def _literal(text: bytes) -> bytes:
+    return _GLOB.sub(rb"\\\g<0>", text)
+
+
+async def _key_rows(client: Client, request: Browse, key: bytes) -> list[Row]:
+    """Return a key's row, or none if the key does not exist."""
+    facts, path = await _facts(client, key), path_to(request.path, key)
+    if facts is None:
+        return []
+    row = Row([path[-1], *facts], path) if path else row_of([key, *facts])
+    row.target = {"key": bytes_text(key)} if len(key) <= _SELECTABLE_BYTES_MAX else None
+    return [row]
 
 
 async def _facts(client: Client, key: bytes) -> tuple[str, str, str] | None:
     """Return a key's type, size and expiry; None if it is gone."""
-    kind = await execute(client, b"TYPE", key)
-    if kind not in _SIZES:
+    kind = (await execute(client, b"TYPE", key)).decode()
+    if kind not in TYPES:
         return None
-    command, unit = _SIZES[kind]
+    command, unit, _ = TYPES[kind]
     size, ttl_ms = (
         int(await execute(client, command, key)),
         int(await execute(client, b"PTTL", key)),
     )
     expires = "never" if ttl_ms < 0 else f"in {duration_text(ttl_ms / 1000)}"
-    return kind.decode(), f"{size:,} {unit}{'s' * (size != 1)}", expires
+    return kind, f"{size:,} {unit}{'s' * (size != 1)}", expires
 
 
-async def _value(client: Client, request: Browse, key: bytes) -> Sheet:
-    facts = await _facts(client, key)
-    if facts is None:
-        raise request.not_found()
-    kind = facts[0]
-    if kind == "stream":
-        words = [
-            b"XRANGE",
-            key,
-            request.cursor.encode() or b"-",
-            b"+",
-            b"COUNT",
-            b"%d" % (VIEW_ROWS + 1),
-        ]
-        entries = await execute(client, *words)
-        rows = [Row([cell(id_), _fields(fields)]) for id_, fields in entries[:VIEW_ROWS]]
-        sheet = Sheet(
-            ["ID", "Fields"],
-            rows,
-            cursor=entries[-1][0].decode() if entries[VIEW_ROWS:] else "",
+async def _value(client: Client, request: Browse, key: bytes, kind: str) -> Sheet:
+    if kind == "string":
+        sheet = await _element(client, request, key, kind, b"")
+        sheet.query = _statement(client, b"GET", key)
+        return sheet
+    columns = TYPES[kind].columns
+    sheet = Sheet(
+        list(columns),
+        filter=f"Exact {columns[-2:][0].lower()}",
+        follow=FROM_START * (kind == "stream"),
+    )
+    first_rank = None
+    if request.after and sheet.follow:
+        since, count = b"(" + request.after.encode(), b"%d" % (VIEW_ROWS + 1)
+        found = messages_in(
+            await execute(client, b"XREVRANGE", key, b"+", since, b"COUNT", count)
         )
-    elif kind in ("hash", "set"):
-        name = "hscan" if kind == "hash" else "sscan"
-        words = [
-            name.upper().encode(),
-            key,
-            b"%d" % number_in(request.cursor),
-            b"COUNT",
-            b"%d" % VIEW_ROWS,
-        ]
-        sheet = scan_sheet(name, *await execute(client, *words))
+        sheet.follow = found[0][0].decode() if found else request.after
+        sheet.note = "Messages came faster than they can be shown, so some are left out." * (
+            len(found) > VIEW_ROWS
+        )
+        del found[VIEW_ROWS:]
+    elif name := name_bytes(request.filter):
+        value = await read_element(client, key, kind, name)
+        found = [] if value is None else [(name, value)]
     else:
-        words, sheet = await _range(client, kind, key, number_in(request.cursor))
-    sheet.facts = list(zip(("Type", "Size", "Expires"), facts, strict=True))
-    sheet.query = _statement(client, *words)
+        words, found, sheet.cursor = await read_page(client, key, kind, request.cursor)
+        sheet.query = _statement(client, *words)
+        first_rank = number_in(request.cursor) if kind == "zset" else None
+    if first_rank is None:
+        sheet.columns = sheet.columns[-2:]
+    for rank, (name, value) in enumerate(found, first_rank or 0):
+        cells = [b"%d" % rank, name, value][-len(sheet.columns) :]
+        row = row_of(cells, path_to(request.path, name))
+        row.target = (
+            actions.element_target(name, value) if len(name) <= _SELECTABLE_BYTES_MAX else None
+        )
+        sheet.rows.append(row)
     return sheet
 
 
-async def _range(
-    client: Client, kind: str, key: bytes, start: int
-) -> tuple[list[bytes], Sheet]:
-    """Read a page of a string, list or sorted set, plus one item to detect a next page."""
-    size = VIEW_CELL_CHARS_MAX if kind == "string" else VIEW_ROWS
-    command = {"string": b"GETRANGE", "list": b"LRANGE", "zset": b"ZRANGE"}[kind]
-    words = [command, key, b"%d" % start, b"%d" % (start + size)]
-    words += [b"WITHSCORES"] if kind == "zset" else []
-    found = await execute(client, *words)
-    cursor = str(start + size) if len(found) > size else ""
-    if kind == "string":
-        sheet = Sheet(["Value"], [Row([cell(found[:size])])], cursor=cursor)
-        if not (start or cursor) and (whole := document("Formatted", found)).is_json:
-            sheet.documents = [whole]
-        return words, sheet
-    rows = [
-        Row([str(index), *map(cell, each if kind == "zset" else [each])])
-        for index, each in enumerate(found[:size], start)
-    ]
-    columns = ["Rank", "Member", "Score"] if kind == "zset" else ["Index", "Value"]
-    return words, Sheet(columns, rows, cursor=cursor)
-
-
-def _fields(words: list[bytes]) -> str:
-    return text_of(dict(zip(map(cell, words[::2]), words[1::2], strict=True)))
+async def _element(
+    client: Client, request: Browse, key: bytes, kind: str, name: bytes
+) -> Sheet:
+    """Show one element in full, or a string."""
+    value = await read_element(client, key, kind, name)
+    if value is None:
+        raise request.not_found()
+    formatted = document("Formatted", value)
+    return Sheet(
+        [TYPES[kind].columns[-1]],
+        [row_of([value], size_max=VIEW_DOCUMENT_BYTES_MAX)],
+        total=1,
+        documents=[formatted] * formatted.is_json,
+        actions=actions.of_element(client, key, kind, name, value),
+    )
 
 
 def _statement(client: Client, *words: bytes) -> Statement:

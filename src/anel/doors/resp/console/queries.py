@@ -1,11 +1,12 @@
 """Runs one Redis command for the console, under the caller's ACL, and lays out its reply."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.views import Query, Row, Sheet, cell, number_in, page_of
+from anel.doors.kit.views import Query, Sheet, cell, number_in, page_of, row_of
 from anel.doors.resp.client import Client, RespDoor
 from anel.doors.resp.command_table import TABLE
 from anel.doors.resp.declarations.command import Command
@@ -13,7 +14,8 @@ from anel.doors.resp.declarations.subcommand import find_subcommand
 from anel.doors.resp.execution.flows import reply_of
 from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.inline import split_words
-from anel.errors import InvalidRequest, NotAuthorised, NotReady
+from anel.doors.resp.transaction import keep
+from anel.errors import AnelError, InvalidRequest, NotAuthorised, NotReady, error_of
 from anel.limits import VIEW_REPLY_VALUES_MAX
 from anel.security.roles import Principal
 
@@ -25,6 +27,7 @@ _HARMLESS = frozenset(
     cluster|info cluster|nodes cluster|slots cluster|shards cluster|keyslot command|count
     command|docs command|info command|list""".split()  # noqa: SIM905 - It would fill a page.
 )
+_RING_ERROR = re.compile(r"[A-Z]++ (?:internal )?([ASX][0-9]++): ")
 _CURSOR_AT = {"scan": 1, "hscan": 2, "sscan": 2, "zscan": 2}
 
 
@@ -55,13 +58,26 @@ async def execute(client: Client, *words: bytes) -> Any:
         return _Decoder(wrong_arity(command.name)).value()
     if command.needs_libraries:
         await client.door.libraries.refreshed()
-    return _Decoder(await reply_of(command.run(client, given))).value()
+    is_exec = command.name == "exec"
+    if client.transaction is not None and not is_exec:
+        return _Decoder(keep(client, client.transaction, command, given)).value()
+    return _Decoder(await reply_of(command.run(client, given)), is_strict=is_exec).value()
+
+
+def _error(text: str) -> AnelError:
+    """Keep the class of a failure of the ring, which tells whether the command may have run."""
+    found = _RING_ERROR.match(text)
+    return error_of(found[1], text) if found else InvalidRequest(text)
 
 
 class _Decoder:
-    """Decodes a RESP3 reply. Numbers are returned as their text, in bytes."""
+    """Decodes a RESP3 reply. Numbers are returned as their text, in bytes.
 
-    def __init__(self, data: bytes) -> None:
+    An error reply is raised, and with `is_strict` so is an error inside the reply.
+    """
+
+    def __init__(self, data: bytes, *, is_strict: bool = False) -> None:
+        self._is_strict = is_strict
         self._data = data
         self._at = self._count = 0
 
@@ -75,8 +91,8 @@ class _Decoder:
         end = self._data.index(b"\r\n", self._at)
         kind, line = self._data[self._at : self._at + 1], self._data[self._at + 1 : end]
         self._at = end + 2
-        if kind == b"-" and self._count == 1:
-            raise InvalidRequest(line.decode(errors="replace"))
+        if kind == b"-" and (self._count == 1 or self._is_strict):
+            raise _error(line.decode(errors="replace"))
         if kind == b"_" or (kind in b"$*" and line == b"-1"):
             return None
         if kind in b"$=":
@@ -92,10 +108,10 @@ class _Decoder:
 def text_of(value: Any) -> str:
     """Write a decoded value on one line."""
     if isinstance(value, list):
-        return cell(f"[{', '.join(map(text_of, value))}]")
+        return f"[{', '.join(map(text_of, value))}]"
     if isinstance(value, dict):
-        return cell("{" + ", ".join(f"{k}: {text_of(v)}" for k, v in value.items()) + "}")
-    return "(nil)" if value is None else cell(value)
+        return "{" + ", ".join(f"{k}: {text_of(v)}" for k, v in value.items()) + "}"
+    return "(nil)" if value is None else str(value, errors="backslashreplace")
 
 
 async def run_query(door: RespDoor, query: Query) -> Sheet:
@@ -120,12 +136,12 @@ async def run_query(door: RespDoor, query: Query) -> Sheet:
         elif command.name == "keys":
             reply = list(filter(client.may_read, reply))
     if cursor_at is not None:
-        return scan_sheet(command.name, *reply)
+        return _scan_sheet(command.name, *reply)
     columns, rows = _layout(reply)
     page, cursor = page_of(rows, query.cursor)
     if cursor and not is_read:  # A second page would run the command again.
         page, cursor = rows, ""
-    return Sheet(columns, [Row(cells) for cells in page], cursor=cursor)
+    return Sheet(columns, [row_of(values) for values in page], cursor=cursor)
 
 
 def _resolved(words: list[bytes]) -> Command:
@@ -157,23 +173,23 @@ def _check(command: Command, words: list[bytes], query: Query) -> bool:
     return is_read
 
 
-def scan_sheet(name: str, cursor: bytes, found: list[bytes]) -> Sheet:
+def _scan_sheet(name: str, cursor: bytes, found: list[bytes]) -> Sheet:
     columns = {"hscan": ["Field", "Value"], "zscan": ["Member", "Score"], "sscan": ["Member"]}
     names = columns.get(name, ["Key"])
-    rows = [
-        Row(list(map(cell, found[at : at + len(names)])))
-        for at in range(0, len(found), len(names))
-    ]
+    rows = [row_of(found[at : at + len(names)]) for at in range(0, len(found), len(names))]
     return Sheet(names, rows, cursor="" if cursor == b"0" else cursor.decode())
 
 
-def _layout(reply: Any) -> tuple[list[str], list[list[str | None]]]:
+def _layout(reply: Any) -> tuple[list[str], list[list[bytes | str | None]]]:
+    def flat(value: Any) -> bytes | str:
+        return value if isinstance(value, bytes) else text_of(value)
+
     if isinstance(reply, dict):
-        return ["Field", "Value"], [[name, text_of(value)] for name, value in reply.items()]
+        return ["Field", "Value"], [[name, flat(value)] for name, value in reply.items()]
     if isinstance(reply, list):
-        return ["#", "Value"], [[str(at), text_of(value)] for at, value in enumerate(reply, 1)]
+        return ["#", "Value"], [[str(at), flat(value)] for at, value in enumerate(reply, 1)]
     if isinstance(reply, bytes) and b"\r\n" in reply:  # INFO and the like.
         return ["Line"], [
-            [cell(line)] for line in reply.split(b"\r\n", VIEW_REPLY_VALUES_MAX) if line
+            [line] for line in reply.split(b"\r\n", VIEW_REPLY_VALUES_MAX) if line
         ]
-    return ["Value"], [[None if reply is None else cell(reply)]]
+    return ["Value"], [[reply]]

@@ -16,7 +16,12 @@ export function pageLink(name, parameters) {
   return `#/${name}${queryString(parameters)}`;
 }
 
-/** Resolves to `{ data }` or `{ error }`, where `error` is a message for people. */
+/** Returns whether an HTTP status, or 0 for none, leaves open whether a change was made. */
+export function leavesOpen(status) {
+  return [0, 500, 502, 504].includes(status);
+}
+
+/** Resolves to `{ data }`, which is JSON or a download, or to `{ error, status, isUnknown }` with a message for people. */
 export function get(path, parameters, { isSlow = false } = {}) {
   const signal = AbortSignal.timeout(isSlow ? SLOW_TIMEOUT_MS : POLL_TIMEOUT_MS);
   return send(path + queryString(parameters), { signal });
@@ -48,9 +53,10 @@ async function send(url, options) {
   try {
     const response = await fetch(url, options);
     if (response.status === 401) location.reload(); // The session has ended: show the login.
-    const body = await response.json();
-    return response.ok ? { data: body } : { error: body.message };
+    const { ok, status, headers } = response;
+    const body = await (headers.has("Content-Disposition") ? response.blob() : response.json());
+    return ok ? { data: body } : { error: body.message, status, isUnknown: leavesOpen(status) };
   } catch {
-    return { error: "This node does not answer." };
+    return { error: "This node does not answer.", isUnknown: true };
   }
 }

@@ -91,6 +91,11 @@ class Page {
     );
   }
 
+  /** Listens to an event of the window for as long as the page is open. */
+  listen(type, handler) {
+    addEventListener(type, handler, { signal: this.#leaving.signal });
+  }
+
   /** Opens this page again with some parameters changed. */
   go(changes) {
     const kept = [...this.parameters.keys()].map((name) => [name, this.parameters.getAll(name)]);

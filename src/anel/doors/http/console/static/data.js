@@ -1,73 +1,155 @@
 // The page "Data". It knows no protocol: each door describes its own pages through /data.
 
+import { actionButton, obstacles } from "./actions.js";
 import { get, pageLink } from "./api.js";
 import { documentView } from "./documents.js";
 import { h } from "./dom.js";
 import { capitalized } from "./format.js";
-import { rowsTable } from "./rows.js";
+import { Listing } from "./listing.js";
+import { rowsTable, save } from "./rows.js";
 import { uploader } from "./upload.js";
 import { empty, errorBanner, facts, heading, onSubmit } from "./widgets.js";
 
-const PARTIAL_PAUSE_MS = 100; // Leaves the node to its clients between two steps of a count.
+let handedOver = {}; // What an action leaves for the page that is opened after it.
 
 export function open(page) {
   const path = page.parameters.getAll("path");
   const [filter, cursor] = ["filter", "cursor"].map((name) => page.parameters.get(name));
-  const answer = page.load("/data", { path, filter, cursor });
-  const reload = async (from = cursor) => {
-    const result = await get("/data", { path, filter, cursor: from }, { isSlow: true });
-    Object.assign(answer, { error: "" }, result);
-  };
-  page.repeat(async () => Boolean(answer.data?.is_partial && !answer.error) && reload(answer.data.cursor), PARTIAL_PAUSE_MS);
+  const { message, isFollowing = false } = handedOver;
+  handedOver = {};
+  const listing = new Listing(page, { path, filter, cursor }, isFollowing);
+  const selected = new Set();
   let documents = null;
   let uploads = null;
+  let downloadError = "";
+
+  async function afterAction({ message, path: next }) {
+    const address = location.hash;
+    next ??= await page.waitFor(nearestExisting(path));
+    if (location.hash !== address) return;
+    handedOver = { message, isFollowing: listing.isFollowing };
+    page.go(`${next}` === `${path}` ? {} : { path: next, filter: null, cursor: null });
+  }
+
+  async function download({ digest }, row) {
+    const asked = { path, filter, cursor: row?.cursor ?? cursor, download: digest };
+    const { data, error } = await page.waitFor(get("/data", asked, { isSlow: true }));
+    if (data) save(path.at(-1), data);
+    page.change(() => (downloadError = error));
+  }
+
+  const select = (rows, isOn) => page.change(() => rows.forEach((row) => (isOn ? selected.add(row) : selected.delete(row))));
+
+  function buttons(sheet, isForRows) {
+    const rows = sheet.rows.filter((row) => selected.has(row));
+    const actions = sheet.actions.filter((action) => action.is_for_rows === isForRows);
+    return actions.map((action) => actionButton(sheet, action, rows, afterAction));
+  }
+
+  function toolbar(sheet) {
+    const rows = sheet.rows.filter((row) => row.target);
+    const hasAll = rows.every((row) => selected.has(row));
+    const toggle = () => page.change(() => (listing.isFollowing = !listing.isFollowing));
+    return h(
+      "div.toolbar",
+      sheet.filter && filterForm(page, sheet.filter, filter),
+      h(
+        "div.buttons",
+        sheet.follow && !filter && h("button", { onclick: toggle }, listing.isFollowing ? "Stop following" : "Follow"),
+        rows.length > 0 && [
+          sheet.allows_writes && h("button", { onclick: () => select(rows, !hasAll) }, hasAll ? "Select none" : "Select all"),
+          buttons(sheet, true),
+        ],
+      ),
+    );
+  }
+
+  function list(sheet) {
+    const link = (text, parameters) => h("a.button", { href: pageLink("data", { path, filter, ...parameters }) }, text);
+    return rowsTable(sheet, {
+      controls: [
+        cursor && link("First page"),
+        sheet.cursor && !sheet.is_partial && link("Next page", { cursor: sheet.cursor }),
+      ],
+      ifEmpty: cursor ? "There are no more rows." : filter && "Nothing found.",
+      selection: sheet.allows_writes && { selected, select },
+      download,
+    });
+  }
 
   return () => {
-    const { data } = answer;
-    if (!data)
+    const { sheet, error } = listing;
+    if (!sheet)
       return [
         heading(path.slice(1).at(-1) ?? "Data", path.length > 0 && h("a", { href: pageLink("data") }, "All data")),
-        errorBanner(answer.error) || h("section.card", empty("Reading from the ring…")),
+        h("div.contents", message && h("p.banner.good", { role: "status" }, message)),
+        errorBanner(error) || h("section.card", empty("Reading from the ring…")),
       ];
     if (!path.length)
       return [
         heading("Data", "Everything that the ring stores, by the protocol that wrote it."),
-        tiles(data),
+        tiles(sheet),
       ];
-    documents ??= data.documents.map(documentView);
-    uploads ??= data.upload ? uploader(page, data.upload, reload) : null;
-    const link = (text, parameters) =>
-      h("a.button", { href: pageLink("data", { path, filter, ...parameters }) }, text);
-    const list = rowsTable(
-      data,
-      cursor && link("First page"),
-      data.cursor && !data.is_partial && link("Next page", { cursor: data.cursor }),
-    );
+    documents ??= sheet.documents.map((each) => documentView(each, download));
+    uploads ??= sheet.upload ? uploader(page, sheet.upload, () => listing.reload()) : null;
+    const content = sheet.image
+      ? [h("img.preview", { src: sheet.image, alt: `Preview of ${sheet.title}` })]
+      : documents.map((view) => view());
     return [
       heading(
-        data.title,
-        breadcrumbs(data.crumbs),
-        data.links.length > 0 && tabs(data),
-        data.query && h("a.button", { href: pageLink("query", data.query) }, "Open as a query"),
-        data.download && h("a.button", { href: data.download, download: true }, "Download"),
-        uploads?.button(),
-      ),
-      errorBanner(answer.error),
-      uploads?.progress(),
-      h(
-        "section.card.tall",
-        data.facts.length > 0 && facts(data.facts),
-        data.filter && filterForm(page, data.filter, filter),
-        !documents.length && list,
-      ),
-      documents.length > 0 &&
+        sheet.title || "(empty)",
+        breadcrumbs(sheet.crumbs),
         h(
-          "div.columns.even",
-          h("section.card", documents.map((view) => view())),
-          h("section.card.tall", list),
+          "div.buttons",
+          sheet.links.length > 0 && tabs(sheet),
+          h("button", { onclick: () => page.go({}) }, "Refresh"),
+          sheet.query && h("a.button", { href: pageLink("query", sheet.query) }, "Open as a query"),
+          sheet.download && h("a.button", { href: sheet.download, download: true }, "Download"),
+          uploads?.buttons(),
+          buttons(sheet, false),
         ),
+      ),
+      h(
+        "div.contents",
+        obstacles(sheet),
+        message && h("p.banner.good", { role: "status" }, message),
+        errorBanner(error || downloadError),
+        uploads?.progress(),
+      ),
+      (sheet.facts.length > 0 || !content.length) &&
+        h(
+          "section.card.tall",
+          { class: uploads?.isDraggedOver() && "dropping" },
+          h("div.contents", sheet.facts.length > 0 && facts(sheet.facts)),
+          toolbar(sheet),
+          h("div.contents", activity(page, listing)),
+          !content.length && list(sheet),
+          uploads && h("p.note.optional", "Drop files or a folder on this page to upload them."),
+        ),
+      content.length > 0 && h("div.columns.even", h("section.card", content), h("section.card.tall", list(sheet))),
     ];
   };
+}
+
+/** Resolves to a path, or to the nearest one above it if an action has deleted what it shows. */
+async function nearestExisting(path) {
+  const isGone = path.length > 1 && (await get("/data", { path })).status === 404;
+  return isGone ? nearestExisting(path.slice(0, -1)) : path;
+}
+
+/** Returns the line that says that the page is following, or how far it has searched. */
+function activity(page, listing) {
+  const { sheet, isRunning, isFollowing } = listing;
+  if (isFollowing && sheet.follow) return h("p.good", { role: "status" }, "● Following. New rows appear at the top.");
+  if (sheet.searched == null || !sheet.is_partial) return null;
+  const share = sheet.searched ? ` at about ${Math.floor(100 * sheet.searched)} %` : "";
+  const toggle = () => page.change(() => (isRunning ? listing.stop() : listing.resume()));
+  return h(
+    "div.movement",
+    h("button", { onclick: toggle }, isRunning ? "Stop" : "Search on"),
+    h("progress", { value: sheet.searched || (isRunning ? null : 0), "aria-label": "Searched so far" }),
+    h("span.note", isRunning ? `Searching${share && ", now"}${share}…` : `The search has paused${share}. There may be more.`),
+  );
 }
 
 function tiles({ rows }) {

@@ -8,7 +8,7 @@ const DEPTH_MAX = 20; // Deeper levels are not indented further.
 const COLOURED_CHARS_MAX = 20_000; // A longer text would need too many elements.
 
 /** Returns a function that builds the document's box; the text is formatted only once. */
-export function documentView({ title, text, is_json: isJson, note }) {
+export function documentView({ title, text, is_json: isJson, note, original }, download) {
   const pieces = isJson ? indented(text) : [[text]];
   const plain = pieces.map(([piece]) => piece).join("");
   const content = () =>
@@ -18,7 +18,11 @@ export function documentView({ title, text, is_json: isJson, note }) {
   return () =>
     h(
       "div.document",
-      h("h2", title, isJson && h("span.note", " JSON")),
+      h(
+        "header",
+        h("h2", title, isJson && h("span.note", " JSON")),
+        original && h("button.plain", { onclick: () => download(original), "aria-label": `Download ${title}` }, "Download"),
+      ),
       h("pre", { role: "region", "aria-label": title, tabindex: 0 }, content()),
       note && h("p.note", note),
     );

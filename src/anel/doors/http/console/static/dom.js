@@ -50,6 +50,7 @@ function patchElement(current, next) {
     else current.setAttribute(name, value);
     if (name === "value") current.value = value; // What was typed would hide the attribute.
   }
+  if (next.type === "checkbox") current.checked = next.checked;
   for (const name of HANDLERS) current[name] = next[name];
   patch(current, ...next.childNodes);
 }

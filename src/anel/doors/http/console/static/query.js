@@ -3,7 +3,7 @@
 import { post } from "./api.js";
 import { h } from "./dom.js";
 import { milliseconds } from "./format.js";
-import { rowsTable } from "./rows.js";
+import { rowsTable, save } from "./rows.js";
 import { card, choice, errorBanner, heading, onSubmit, withCode } from "./widgets.js";
 
 const READ_ONLY = "Read-only. The setting `console.allow_writes` lets statements change data.";
@@ -60,7 +60,16 @@ export function open(page) {
     if (error) return errorBanner(error);
     const next =
       data.cursor && h("button", { onclick: () => run({ ...query, cursor: data.cursor }) }, "Next page");
-    return card(["Result", h("span.note", milliseconds(ms))], rowsTable(data, next));
+    const download = async ({ digest }) => {
+      const answer = await page.waitFor(post("/query", { ...query, download: digest }));
+      if (answer.data) save("value", answer.data);
+      page.change(() => (result.downloadError = answer.error));
+    };
+    return card(
+      ["Result", h("span.note", milliseconds(ms))],
+      errorBanner(result.downloadError),
+      rowsTable(data, { controls: next, download }),
+    );
   }
 
   return () => [

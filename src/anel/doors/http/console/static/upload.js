@@ -1,51 +1,117 @@
-// Uploads files from the page "Data", one after the other, and shows their progress.
+// Uploads files and folders from the page "Data", one file after the other, and shows their progress.
 
+import { leavesOpen } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, capitalized } from "./format.js";
+import { bytes, capitalized, number } from "./format.js";
 import { errorBanner } from "./widgets.js";
 
-/** Returns the views of the button and of the progress. A file's name is appended to `address`. */
+const NAMES_SHOWN = 10;
+const ERRORS_MAX = 10; // The remaining files would most likely fail alike.
+
+/** Returns the views of the buttons and of the progress. A file's path is appended to `address`. */
 export function uploader(page, address, onStored) {
   let running = null;
   let outcome = null;
+  let isDraggedOver = false;
 
-  async function upload(files) {
+  /** Uploads a list of { name, file }, or a promise of one. */
+  async function upload(chosen) {
     const warn = (event) => event.preventDefault();
     addEventListener("beforeunload", warn);
     outcome = { stored: [], errors: [] };
-    for (const file of files) {
-      page.change(() => (running = { file, sent: 0 }));
-      const url = address + encodeURIComponent(file.name);
-      const exists = await fetch(url, { method: "HEAD" }).then((response) => response.ok, () => false);
-      if (exists && !confirm(`${file.name} exists already. Replace it?`)) continue;
-      const error = await put(url, file, exists, (sent) => page.change(() => (running = { file, sent })));
-      if (error) outcome.errors.push(`The upload of ${file.name} failed. ${capitalized(error)}`);
-      else outcome.stored.push(file.name);
+    page.change(() => (running = { label: "Preparing…" }));
+    try {
+      await putAll(await confirmed(await chosen));
+    } catch (error) {
+      outcome.errors.push(`The files could not be read: ${error.message}`);
     }
     removeEventListener("beforeunload", warn);
     await onStored();
     page.change(() => (running = null));
   }
 
-  const choose = () =>
-    h("input", { type: "file", multiple: true, onchange: (event) => upload([...event.target.files]) }).click();
+  /** Asks once about all files that exist already, and resolves to those to upload. */
+  async function confirmed(files) {
+    for (const each of files) {
+      if (running.isStopped) return [];
+      each.url = address + encodeURIComponent(each.name);
+      each.exists = await fetch(each.url, { method: "HEAD" }).then((response) => response.ok, () => false);
+    }
+    const names = files.filter((each) => each.exists).map((each) => each.name);
+    const question = names.length > 1 ? "exist already. Replace them?" : "exists already. Replace it?";
+    return !names.length || confirm(`${some(names)} ${question}`) ? files : files.filter((each) => !each.exists);
+  }
+
+  async function putAll(files) {
+    for (const [index, { name, file, url, exists }] of files.entries()) {
+      if (running.isStopped || outcome.errors.length >= ERRORS_MAX) {
+        outcome.errors.push(`Not uploaded: ${some(files.slice(index).map((each) => each.name))}.`);
+        return;
+      }
+      const label = files.length > 1 ? `${name} (${number(index + 1)} of ${number(files.length)})` : name;
+      const show = (sent) => page.change(() => Object.assign(running, { label, file, sent }));
+      show(0);
+      const error = await put(url, file, exists, show);
+      if (error) outcome.errors.push(`The upload of ${name} ${error}`);
+      else outcome.stored.push(name);
+    }
+  }
+
+  function onDrag(event) {
+    if (!event.dataTransfer.types.includes("Files")) return;
+    event.preventDefault(); // Or else the browser would open the file.
+    if (running) event.dataTransfer.dropEffect = "none";
+    const isOver = event.type === "dragover" && !running;
+    if (isOver !== isDraggedOver) page.change(() => (isDraggedOver = isOver));
+    if (event.type === "drop" && !running) {
+      upload(filesIn([...event.dataTransfer.items].map((item) => item.webkitGetAsEntry()).filter(Boolean)));
+    }
+  }
+  for (const type of ["dragover", "dragleave", "drop"]) page.listen(type, onDrag);
+
+  const onchange = ({ target }) => upload([...target.files].map((file) => ({ name: file.webkitRelativePath || file.name, file })));
+  const choose = (isFolder) => h("input", { type: "file", multiple: true, webkitdirectory: isFolder, onchange }).click();
   return {
-    button: () => h("button.primary", { onclick: choose, disabled: Boolean(running) }, "Upload files"),
+    isDraggedOver: () => isDraggedOver,
+    buttons: () => [
+      h("button", { onclick: () => choose(true), disabled: Boolean(running) }, "Upload folder"),
+      h("button.primary", { onclick: () => choose(false), disabled: Boolean(running) }, "Upload files"),
+    ],
     progress: () => [
       running &&
         h(
-          "label.movement",
-          running.file.name,
-          h("progress", { max: running.file.size || 1, value: running.sent }),
-          `${bytes(running.sent)} of ${bytes(running.file.size)}`,
+          "div.movement",
+          h("button", { onclick: () => page.change(() => (running.isStopped = true)), disabled: running.isStopped }, "Stop after this file"),
+          h("progress", { max: running.file?.size || 1, value: running.sent, "aria-label": running.label }),
+          running.label,
+          running.file && `: ${bytes(running.sent)} of ${bytes(running.file.size)}`,
         ),
-      outcome?.stored.length > 0 && h("p.banner.good", { role: "status" }, `Uploaded ${outcome.stored.join(", ")}.`),
+      outcome?.stored.length > 0 && h("p.banner.good", { role: "status" }, `Uploaded ${some(outcome.stored)}.`),
       errorBanner(outcome?.errors.join("\n")),
     ],
   };
 }
 
-// Resolves to an error message, or to "". Unlike `fetch`, XMLHttpRequest reports an upload's progress.
+function some(names) {
+  const others = names.length - NAMES_SHOWN;
+  return names.slice(0, NAMES_SHOWN).join(", ") + (others > 0 ? ` and ${number(others)} more` : "");
+}
+
+/** Resolves to the files among some dropped entries, and in their folders. */
+async function filesIn(entries, found = []) {
+  for (const entry of entries) {
+    if (entry.isFile) {
+      found.push({ name: entry.fullPath.slice(1), file: await new Promise(entry.file.bind(entry)) });
+      continue;
+    }
+    const reader = entry.createReader(); // It returns only a hundred entries at a time.
+    const read = () => new Promise(reader.readEntries.bind(reader));
+    for (let batch = await read(); batch.length; batch = await read()) await filesIn(batch, found);
+  }
+  return found;
+}
+
+// Resolves to the end of an error message, or to "". Unlike `fetch`, XMLHttpRequest reports an upload's progress.
 function put(url, file, mayReplace, onProgress) {
   return new Promise((resolve) => {
     const request = new XMLHttpRequest();
@@ -55,7 +121,8 @@ function put(url, file, mayReplace, onProgress) {
     request.upload.onprogress = (event) => onProgress(event.loaded);
     request.onloadend = () => {
       const unexplained = request.status ? `The answer was ${request.status}.` : "The connection was lost.";
-      resolve(request.status === 200 ? "" : (request.response?.message ?? unexplained));
+      const verdict = leavesOpen(request.status) ? "may or may not have succeeded" : "failed";
+      resolve(request.status === 200 ? "" : `${verdict}. ${capitalized(request.response?.message ?? unexplained)}`);
     };
     request.send(file);
   });

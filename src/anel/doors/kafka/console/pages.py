@@ -3,21 +3,25 @@
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from functools import partial, wraps
 from heapq import nlargest
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import Any, TypeAlias
+
+from msgspec.structs import replace
 
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.broker import Broker
+from anel.doors.kafka.console import actions
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.groups.lag import Lag, describe_logs, lag_of
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import records
 from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Describe, Reply
-from anel.doors.kafka.logs.tail import Tail, newest, read_from
+from anel.doors.kafka.logs.tail import READ_BYTES, Tail, newest, read_from
 from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.views import (
+    FROM_START,
     UNKNOWN,
     Browse,
     Crumb,
@@ -25,8 +29,10 @@ from anel.doors.kit.views import (
     Sheet,
     cell,
     document,
+    name_bytes,
     number_in,
     page_of,
+    row_of,
     size_text,
     time_text,
 )
@@ -39,6 +45,8 @@ _View: TypeAlias = Callable[[Broker, Browse], Coroutine[Any, Any, Sheet]]
 _GROUP_FACTS = ("State", "Protocol", "Members", "Lag")
 _PARTITIONS = "partitions"
 _NO_RECORDS = "The topic has no records."
+_COLUMNS = ("Offset", "Partition", "Time", "Key", "Value")
+_FOLLOWED_PARTITIONS_MAX = 500  # Their offsets must fit into a URL.
 
 
 def _guarded(kind: Kind) -> Callable[[_View], _View]:
@@ -60,7 +68,10 @@ def _guard(kind: Kind, view: _View) -> _View:
         if broker.backend.schema.keyspace(KAFKA) is None:  # Looking creates no tables.
             if request.path:
                 raise request.not_found()
-            return Sheet(note="There is nothing yet. Connect with any Kafka client.")
+            return Sheet(
+                note="There is nothing yet. Connect with any Kafka client.",
+                actions=[actions.CREATE_TOPIC] * (kind is Kind.KAFKA_TOPIC),
+            )
         try:
             broker.check_ring()
             return await view(broker, request)
@@ -86,8 +97,13 @@ async def browse_topics(broker: Broker, request: Browse) -> Sheet:
             raise NotAuthorised(f"this role lacks {permission} on the table of {name}")
     if topic is None or rest[2:]:
         raise request.not_found()
+    if not rest and request.after:
+        return await _arrivals(broker, request, topic, range(topic.partitions))
     if not rest:
-        return await _newest(broker, request, topic)
+        sheet = await (_search if request.filter else _newest)(broker, request, topic)
+        sheet.filter, sheet.links = "Key, value or header contains", _tabs(topic)
+        sheet.actions = [] if is_table_key(topic.id) else actions.of_topic(name)
+        return sheet
     if rest == [_PARTITIONS]:
         return await _partitions(broker, request, topic)
     number = _number_after("partition ", rest[0])
@@ -96,6 +112,8 @@ async def browse_topics(broker: Broker, request: Browse) -> Sheet:
         raise request.not_found()
     if rest[1:]:
         return await _record(broker, request, topic.log_key(number), offset)
+    if request.after:
+        return await _arrivals(broker, request, topic, [number])
     return await _records(broker, request, topic, number)
 
 
@@ -140,6 +158,7 @@ async def _topics(broker: Broker, request: Browse) -> Sheet:
         cursor=cursor,
         note="Records are counted by offsets, including transaction markers." if rows else "",
         total=len(topics),
+        actions=[actions.CREATE_TOPIC],
     )
 
 
@@ -168,26 +187,88 @@ def _tabs(topic: Topic) -> list[Crumb]:
 async def _newest(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     """Show the newest records of all partitions."""
     logs = await _bounds(broker, topic, range(topic.partitions))
-    filled = [number for number, log in enumerate(logs) if log.start < log.end]
-    numbers = nlargest(VIEW_ROWS, filled, key=lambda number: logs[number].time_ms)
-    tails = [Tail(broker.logs, topic.log_key(n), logs[n], logs[n].end) for n in numbers]
-    rows = []
-    for index, record in await newest(tails, VIEW_READS_MAX + 2 * len(tails)):
-        row = _row_of(topic, numbers[index], record)
-        row.cells.insert(1, str(numbers[index]))
-        rows.append(row)
-    has_more = len(filled) > len(tails) or any(each.position is not None for each in tails)
+    rows, has_more = await _newest_rows(broker, topic, dict(enumerate(logs)))
     values = (*_sizes(topic, logs), f"{topic.partitions:,}", *_cleanup(topic))
     facts = list(
         zip(("Records", "Size", "Partitions", "Cleanup", "Retention"), values, strict=True)
     )
     return Sheet(
-        ["Offset", "Partition", "Time", "Key", "Value"],
+        list(_COLUMNS),
         rows,
         facts + await _readers(request, topic),
         note="Open a partition for older records." if has_more else "" if rows else _NO_RECORDS,
-        links=_tabs(topic),
+        follow=FROM_START * (topic.partitions <= _FOLLOWED_PARTITIONS_MAX),
     )
+
+
+async def _newest_rows(
+    broker: Broker, topic: Topic, logs: dict[int, Reply]
+) -> tuple[list[Row], bool]:
+    """Return the newest records within some partitions' bounds, and whether there are more."""
+    filled = [number for number, log in logs.items() if log.start < log.end]
+    numbers = nlargest(VIEW_ROWS, filled, key=lambda number: logs[number].time_ms)
+    tails = [Tail(broker.logs, topic.log_key(n), logs[n], logs[n].end) for n in numbers]
+    found = await newest(tails, VIEW_READS_MAX + 2 * len(tails))
+    has_more = len(filled) > len(tails) or any(each.position is not None for each in tails)
+    return [_row_of(topic, numbers[index], record) for index, record in found], has_more
+
+
+async def _arrivals(
+    broker: Broker, request: Browse, topic: Topic, numbers: Sequence[int]
+) -> Sheet:
+    """Show the records that came after the offsets in `request.after`, one for each partition."""
+    seen = dict(zip(numbers, map(number_in, request.after.split(".")), strict=False))
+    logs = {
+        number: replace(log, start=max(log.start, seen.get(number, 0)))
+        for number, log in zip(numbers, await _bounds(broker, topic, numbers), strict=True)
+    }
+    rows, has_more = await _newest_rows(broker, topic, logs)
+    return Sheet(
+        list(_COLUMNS),
+        rows,
+        note="Records came faster than they can be shown, so some are left out." * has_more,
+        follow=".".join(str(log.end) for log in logs.values()),
+    )
+
+
+async def _search(broker: Broker, request: Browse, topic: Topic) -> Sheet:
+    """Take one step of a search, which reads partition after partition, oldest records first.
+
+    The cursor has a partition, an offset, and the end that the partition had when the search
+    reached it. Without that end, a fast producer would keep the search there for ever.
+    """
+    number, offset, end = map(number_in, [*request.cursor.split("."), "", ""][:3])
+    text, logs = (
+        name_bytes(request.filter),
+        await _bounds(broker, topic, range(topic.partitions)),
+    )
+    rows: list[Row] = []
+    reads = 0
+    while number < len(logs) and reads < VIEW_READS_MAX and len(rows) < VIEW_ROWS:
+        log = logs[number]
+        offset, end = max(offset, log.start), min(end or log.end, log.end)
+        if offset >= end:
+            number, offset, end = number + 1, 0, 0
+            continue
+        some, following = await read_from(
+            broker.logs, topic.log_key(number), offset, READ_BYTES
+        )
+        found = [each for each in some if each.offset >= offset and _contains(each, text)]
+        room, reads = VIEW_ROWS - len(rows), reads + 1
+        rows += (_row_of(topic, number, each) for each in found[:room])
+        offset = found[room].offset if found[room:] else following
+    if number >= len(logs):
+        return Sheet(list(_COLUMNS), rows, searched=1)
+    sizes = [log.end - log.start for log in logs]
+    searched = (sum(sizes[:number]) + offset - logs[number].start) / sum(sizes)
+    return Sheet(
+        list(_COLUMNS), rows, cursor=f"{number}.{offset}.{end}", searched=min(searched, 1)
+    )
+
+
+def _contains(record: records.Record, text: bytes) -> bool:
+    headers = records.headers_of(record) if text in record.headers else ()
+    return any(part and text in part for part in chain((record.key, record.value), *headers))
 
 
 async def _partitions(broker: Broker, request: Browse, topic: Topic) -> Sheet:
@@ -221,11 +302,13 @@ async def _records(broker: Broker, request: Browse, topic: Topic, number: int) -
         position = tail.position
     return Sheet(
         ["Offset", "Time", "Key", "Value"],
-        [_row_of(topic, number, record) for record in found],
+        [_row_of(topic, number, record, names_partition=False) for record in found],
         [("First offset", f"{log.start:,}"), ("Next offset", f"{log.end:,}")],
         filter="From offset",
         cursor="" if position is None else str(position),
         links=_tabs(topic),
+        follow=FROM_START,
+        actions=[] if is_table_key(topic.id) else actions.of_topic(topic.name, str(number)),
     )
 
 
@@ -246,14 +329,14 @@ async def _from(
     return found, offset if offset < log.end else None
 
 
-def _row_of(topic: Topic, number: int, record: records.Record) -> Row:
-    data = (
-        None if each is None else cell(each, VIEW_PREVIEW_CHARS)
-        for each in (record.key, record.value)
-    )
-    return Row(
-        [str(record.offset), time_text(record.timestamp), *data],
+def _row_of(
+    topic: Topic, number: int, record: records.Record, *, names_partition: bool = True
+) -> Row:
+    place = [str(record.offset), *[str(number)] * names_partition]
+    return row_of(
+        [*place, time_text(record.timestamp), record.key, record.value],
         [topic.name, f"partition {number}", f"offset {record.offset}"],
+        VIEW_PREVIEW_CHARS,
     )
 
 
@@ -275,7 +358,7 @@ async def _record(broker: Broker, request: Browse, key: bytes, offset: int) -> S
     )
     return Sheet(
         ["Header", "Value"],
-        [Row([cell(name), None if value is None else cell(value)]) for name, value in page],
+        [row_of(header) for header in page],
         facts,
         cursor=cursor,
         note="" if headers else "The record has no headers.",
@@ -325,6 +408,11 @@ async def browse_groups(broker: Broker, request: Browse) -> Sheet:
         list(zip(_GROUP_FACTS, _summary(found, lags), strict=True)),
         cursor=cursor,
         total=len(lags),
+        actions=actions.of_group(
+            found.group_id,
+            list(dict.fromkeys(each.topic for each in lags)),
+            has_members=found.members > 0,
+        ),
     )
 
 

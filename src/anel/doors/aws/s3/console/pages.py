@@ -2,24 +2,19 @@
 
 A path is a bucket, then folders, which end in a slash, and then the rest of a key. A further name
 leads to the key's torrent, to its history and on to one version, or to all versions in its folder
-and their size. Downloads and uploads are S3's own operations, with their permissions and events.
+and their size.
 """
 
+import re
 import shlex
 from collections.abc import Sequence
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 import msgspec
 
 from anel.data.size_limits import Limitable
 from anel.doors.aws.door import AwsDoor
-from anel.doors.aws.errors import AwsError
-from anel.doors.aws.s3.body import Payload, Reader
-from anel.doors.aws.s3.errors import in_own_terms
-from anel.doors.aws.s3.exchange import API
-from anel.doors.aws.s3.reads import EMBEDDING
-from anel.doors.aws.service import Caller
-from anel.doors.kit.http import Request, Response
+from anel.doors.aws.s3.console import actions
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.objects.records import (
     NULL,
@@ -49,32 +44,23 @@ from anel.doors.kit.views import (
     name_bytes,
     name_text,
     page_of,
+    row_of,
     size_text,
     time_text,
 )
 from anel.env import address_text
 from anel.errors import AnelError, InvalidRequest
 from anel.files.torrent import read_torrent
-from anel.limits import VIEW_DOCUMENT_BYTES_MAX, VIEW_ROWS
+from anel.limits import MIB, VIEW_DOCUMENT_BYTES_MAX, VIEW_ROWS
 from anel.security.permissions import Kind, Permission
-from anel.security.roles import Principal
 
-_NO_BUCKETS = "There are no buckets yet. Create one with `aws s3 mb s3://NAME`."
 _ITSELF = "."  # Stands for the empty rest of a key that ends in a slash.
 _TORRENT, _HISTORY, _ALL_VERSIONS, _SIZE = "torrent", "history", "versions", "size"
 _OF_FOLDERS = {_SIZE: "Total size", _ALL_VERSIONS: "All versions"}
 _FOLDERS_MAX = 16  # In a path; more are joined, since a query has few fields.
-_OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject"}
-_REQUEST_HEADERS = (
-    *("content-length", "content-md5", "content-type", "x-amz-content-sha256"),
-    *("if-match", "if-none-match", "if-range", "range"),
-)
-_RESPONSE_HEADERS = ("Accept-Ranges", "Content-Range", "ETag", "Last-Modified")
-# An object may be a page with scripts, which would act with the rights of whoever opened it.
-_INERT = (
-    ("Content-Security-Policy", "sandbox; default-src 'none'"),
-    (EMBEDDING, "same-origin"),
-)
+# PNG, JPEG, GIF and WebP, by their first bytes: unlike SVG, they can hold no script.
+_PICTURE = re.compile(rb"\x89PNG\r\n\x1a\n|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP", re.DOTALL)
+_PICTURE_BYTES_MAX = 32 * MIB  # Merely opening a page should not download more.
 
 
 class _Count(msgspec.Struct, array_like=True):
@@ -102,49 +88,6 @@ class _Count(msgspec.Struct, array_like=True):
     def cells(self) -> list[str]:
         figures = f"{self.objects:,}", f"{self.old_versions:,}", size_text(self.size_bytes)
         return [f"at least {each}" if self.after else each for each in figures]
-
-
-async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
-    """Answer /object?bucket=NAME&key=KEY; a download is always a file to save, never a page."""
-    bucket_name, key, version_id = (
-        request.query.get(name, [""])[-1] for name in ("bucket", "key", "version")
-    )
-    if not (bucket_name and key):
-        raise InvalidRequest("no object is named; use /object?bucket=NAME&key=KEY")
-    headers = {
-        name: request.headers[name] for name in _REQUEST_HEADERS if name in request.headers
-    }
-    try:
-        parameters = {
-            "Path": request.path,
-            "Bucket": bucket_name,
-            "Key": key,
-            "Query": {"versionId": version_id} if version_id else {},
-            "QueryLists": {},
-            "Headers": headers,
-            "Payload": Payload(Reader(request, door.backend), headers, None),
-            "RequestId": door.objects.parts.draw(16).hex(),
-        }
-        caller = Caller(who, "us-east-1", "", address=request.client)
-        result = await door.services[API].handle(
-            _OPERATIONS[request.method], parameters, caller
-        )
-    except AwsError as error:
-        code, status = in_own_terms(error)
-        body = {"code": code, "message": error.message, "next": ""}
-        return Response(msgspec.json.encode(body), status=status)
-    response: Response = result["Response"]
-    kept = [each for each in response.headers if each[0] in _RESPONSE_HEADERS]
-    name = quote(key.rstrip("/").rpartition("/")[2])
-    return response._replace(
-        content_type="application/octet-stream",
-        headers=(
-            *kept,
-            ("Content-Disposition", f"attachment; filename*=UTF-8''{name}"),
-            *_INERT,
-        ),
-        is_verbatim=False,
-    )
 
 
 async def browse(door: AwsDoor, request: Browse) -> Sheet:
@@ -218,7 +161,8 @@ async def _buckets(store: ObjectStore, request: Browse) -> Sheet:
         rows,
         filter="Name prefix",
         cursor=cursor,
-        note="" if buckets else _NO_BUCKETS,
+        note="" if buckets else "There are no buckets yet.",
+        actions=[actions.CREATE_BUCKET],
     )
 
 
@@ -254,16 +198,27 @@ async def _folder(
         bucket.name, prefix=folder + request.filter, delimiter="/", after=after, limit=VIEW_ROWS
     )
 
-    def row(key: str, *details: str) -> Row:
+    def row(key: str, target: dict[str, str], *details: str) -> Row:
         *above, name = _path_of(folders, key)
-        return Row([cell(name), *details], link_to(bucket.name, *above, name))
+        return Row([cell(name), *details], link_to(bucket.name, *above, name), target=target)
 
     public = bucket.public or PRIVATE
-    rows = [row(each, "", "", "yes" * public.may_read_all(each)) for each in listing.prefixes]
+    rows = [
+        row(each, {"folder": each}, "", "", "yes" * public.may_read_all(each))
+        for each in listing.prefixes
+    ]
     for entry in listing.entries:
         is_public = public.may_read(entry.key, has_public_acl=entry.has_public_acl)
         size, modified = size_text(entry.size), time_text(entry.modified_ms)
-        rows.append(row(entry.key, size, modified, "yes" * is_public))
+        rows.append(
+            row(
+                entry.key,
+                {"key": entry.key, "etag": entry.etag},
+                size,
+                modified,
+                "yes" * is_public,
+            )
+        )
     facts = [("Created", time_text(bucket.created_ms))]
     facts += [("Versioning", bucket.versioning.lower())] * bool(bucket.versioning)
     facts += (("Public", cell(each)) for each in public.described())
@@ -278,6 +233,9 @@ async def _folder(
         cursor=(listing.next or "").encode().hex(),
         links=[Crumb(_OF_FOLDERS[each], [*request.path, _ITSELF, each]) for each in pages],
         upload=_url(bucket=bucket.name, key=folder) if may_write else "",
+        actions=actions.of_folder(
+            bucket.name, is_empty_bucket=not (rows or folders or request.filter or after)
+        ),
     )
 
 
@@ -346,21 +304,29 @@ async def _object(
     if stored.parts:
         facts.append(("Uploaded in", f"{len(stored.parts):,} parts"))
     rows = [
-        Row([kind, cell(name), cell(value)])
+        row_of([kind, name, value])
         for kind, pairs in (("header", stored.metadata.headers), ("tag", stored.metadata.tags))
         for name, value in sorted(pairs.items())
     ]
     head = await store.read(stored, 0, min(stored.size, VIEW_DOCUMENT_BYTES_MAX + 1)).read_all()
-    is_text = b"\0" not in head
-    return Sheet(
+    url = _url(bucket=path[0], key=stored.key, version=stored.version_id)
+    sheet = Sheet(
         ["Kind", "Name", "Value"],
         rows,
         facts,
-        note="" if is_text else "The content is binary, and is not shown.",
-        documents=[document("Content", head)] if head and is_text else [],
         links=[] if is_named else links,
-        download=_url(bucket=path[0], key=stored.key, version=stored.version_id),
+        download=url,
+        actions=(actions.of_version if is_named else actions.of_object)(path[0], stored),
     )
+    if _PICTURE.match(head) and stored.size <= _PICTURE_BYTES_MAX:
+        sheet.image = f"{url}&etag={stored.etag}"  # A browser keeps the picture of a URL.
+    elif _PICTURE.match(head):
+        sheet.note = f"Pictures of more than {size_text(_PICTURE_BYTES_MAX)} are not shown."
+    elif b"\0" in head:
+        sheet.note = "The content is binary, and is not shown."
+    elif head:  # It may be only the beginning, so the page's own download is the one to use.
+        sheet.documents = [msgspec.structs.replace(document("Content", head), original=None)]
+    return sheet
 
 
 async def _torrent(store: ObjectStore, path: Sequence[str], stored: Object) -> Sheet:

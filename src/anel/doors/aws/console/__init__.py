@@ -1,0 +1,1 @@
+"""DynamoDB, SQS and SNS in the console."""

@@ -1,0 +1,181 @@
+"""The console's requests to S3: downloads, uploads and actions (`doors.kit.actions`)."""
+
+import re
+from contextlib import suppress
+from urllib.parse import quote, unquote_plus
+
+import msgspec
+
+from anel.doors.aws.console.calls import call_service, caller_of
+from anel.doors.aws.door import AwsDoor
+from anel.doors.aws.errors import AwsError
+from anel.doors.aws.s3.body import Payload, Reader
+from anel.doors.aws.s3.errors import in_own_terms
+from anel.doors.aws.s3.exchange import API
+from anel.doors.aws.shapes import Json
+from anel.doors.kit.actions import Action, Done, Field, Submission, changed
+from anel.doors.kit.http import Request, Response
+from anel.doors.kit.objects.records import NULL, Object
+from anel.doors.kit.views import as_file, cell
+from anel.errors import (
+    AlreadyExists,
+    AnelError,
+    InvalidRequest,
+    NotAuthorised,
+    UnknownTable,
+    partly_done,
+)
+from anel.limits import VIEW_ROWS
+from anel.security.roles import Principal
+
+CREATE_BUCKET = Action("create", "Create bucket", fields=[Field("bucket", "Name")])
+_OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject"}
+_REQUEST_HEADERS = (
+    *("content-length", "content-md5", "content-type", "x-amz-content-sha256"),
+    *("if-match", "if-none-match", "if-range", "range"),
+)
+_RESPONSE_HEADERS = ("Accept-Ranges", "Content-Range", "ETag", "Last-Modified")
+
+
+async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
+    """Answer /object?bucket=NAME&key=KEY; a download is always a file to save, never a page."""
+    bucket_name, key, version_id = (
+        request.query.get(name, [""])[-1] for name in ("bucket", "key", "version")
+    )
+    if not (bucket_name and key):
+        raise InvalidRequest("no object is named; use /object?bucket=NAME&key=KEY")
+    headers = {
+        name: request.headers[name] for name in _REQUEST_HEADERS if name in request.headers
+    }
+    try:
+        parameters = _parameters(door, request._replace(headers=headers), bucket_name, key)
+        parameters["Query"] = {"versionId": version_id} if version_id else {}
+        result = await door.services[API].handle(
+            _OPERATIONS[request.method], parameters, caller_of(who, request.client)
+        )
+    except AwsError as error:
+        code, status = in_own_terms(error)
+        body = {"code": code, "message": error.message, "next": ""}
+        return Response(msgspec.json.encode(body), status=status)
+    response: Response = result["Response"]
+    kept = tuple(each for each in response.headers if each[0] in _RESPONSE_HEADERS)
+    return as_file(response._replace(headers=kept), key.rstrip("/").rpartition("/")[2])
+
+
+def of_folder(bucket_name: str, *, is_empty_bucket: bool) -> list[Action]:
+    target = {"bucket": bucket_name}
+    if is_empty_bucket:
+        return [
+            Action(
+                "drop",
+                "Delete bucket",
+                target,
+                warning=f"The bucket {bucket_name} will be deleted.",
+            )
+        ]
+    warning = (
+        f"These objects of {bucket_name} will be deleted, and folders with all that they hold:"
+    )
+    return [Action("delete", "Delete objects", target, warning=warning, is_for_rows=True)]
+
+
+def of_object(bucket_name: str, stored: Object) -> list[Action]:
+    target = {"bucket": bucket_name, "key": stored.key, "etag": stored.etag}
+    fate = " for good." if stored.version_id in ("", NULL) else ". Its history remains."
+    warning = f"The object {cell(stored.key)} of {bucket_name} will be deleted{fate}"
+    return [Action("delete", "Delete object", target, warning=warning)]
+
+
+def of_version(bucket_name: str, stored: Object) -> list[Action]:
+    target = {"bucket": bucket_name, "key": stored.key, "version": stored.version_id or NULL}
+    warning = (
+        f"A copy of this version, without its ACL, will replace the current {cell(stored.key)}. "
+        "That one stays in the history, unless versioning is suspended."
+    )
+    return [Action("restore", "Restore version", target, warning=warning)]
+
+
+async def _create(door: AwsDoor, form: Submission) -> Done:
+    # Creating a bucket again would succeed, and reset its ACL.
+    with suppress(UnknownTable, NotAuthorised, InvalidRequest):
+        await _call(door, form, "HeadBucket")
+        raise AlreadyExists("this bucket exists already; nothing was done")
+    await _call(door, form, "CreateBucket")
+    return Done("The bucket was created.", [form.text("bucket")])
+
+
+async def _drop(door: AwsDoor, form: Submission) -> Done:
+    await _call(door, form, "DeleteBucket")
+    return Done("The bucket was deleted.")
+
+
+async def _delete(door: AwsDoor, form: Submission) -> Done:
+    if form.optional("folder"):
+        return await _delete_folder(door, form)
+    await _call(door, form, "DeleteObject", _key(form), {"if-match": form.text("etag")})
+    return Done("The object was deleted.")
+
+
+async def _delete_folder(door: AwsDoor, form: Submission) -> Done:
+    """Delete the next page of a folder's objects."""
+    query = {
+        "prefix": form.text("folder"),
+        "max-keys": str(VIEW_ROWS),
+        "encoding-type": "url",
+        "list-type": "2",
+    }
+    query |= {"continuation-token": form.text("cursor")} if form.optional("cursor") else {}
+    listing = (await _call(door, form, "ListObjectsV2", query=query)).body.decode()
+    keys = [unquote_plus(each) for each in re.findall("<Key>([^<]*+)</Key>", listing)]
+    following = re.search("<NextContinuationToken>([^<]++)", listing)
+    for count, key in enumerate(keys):
+        try:
+            await _call(door, form, "DeleteObject", key)
+        except AnelError as error:
+            if count or form.optional("cursor"):
+                raise partly_done("a part of the folder was deleted", error) from None
+            raise
+    return Done("The folder was deleted.", cursor=following[1] if following else "")
+
+
+async def _restore(door: AwsDoor, form: Submission) -> Done:
+    source = quote(f"{form.text('bucket')}/{_key(form)}") + f"?versionId={form.text('version')}"
+    await _call(door, form, "CopyObject", _key(form), {"x-amz-copy-source": source})
+    return Done("A copy of this version is now the current one.")
+
+
+def _key(form: Submission) -> str:
+    if not form.text("key"):
+        raise InvalidRequest("an object's key cannot be empty")
+    return form.text("key")
+
+
+async def _call(
+    door: AwsDoor,
+    form: Submission,
+    operation: str,
+    key: str = "",
+    headers: dict[str, str] | None = None,
+    query: dict[str, str] | None = None,
+) -> Response:
+    request = Request("POST", "/data", {}, headers or {}, b"", keep_alive=False)
+    parameters = _parameters(door, request, form.text("bucket"), key) | {"Query": query or {}}
+    caller = caller_of(form.principal, form.address)
+    result = await call_service(API, door, caller, operation, parameters, changed("the object"))
+    response: Response = result["Response"]
+    return response
+
+
+def _parameters(door: AwsDoor, request: Request, bucket_name: str, key: str) -> Json:
+    return {
+        "Path": request.path,
+        "Bucket": bucket_name,
+        "Key": key,
+        "QueryLists": {},
+        "Headers": request.headers,
+        "Payload": Payload(Reader(request, door.backend), request.headers, None),
+        "RequestId": door.objects.parts.draw(16).hex(),
+    }
+
+
+ACTIONS = {"create": _create, "drop": _drop, "delete": _delete, "restore": _restore}

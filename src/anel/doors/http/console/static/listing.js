@@ -1,0 +1,82 @@
+// Keeps a page of /data up to date while it counts, searches or follows.
+//
+// Each step is one short request, and the node remembers nothing between two of them. So the work
+// ends as soon as the page is stopped, hidden or closed.
+
+import { get } from "./api.js";
+
+const STEP_PAUSE_MS = 100; // Leaves the node to its clients between two steps.
+const FOLLOW_PAUSE_MS = 1000;
+const FOUND_ROWS = 50; // A search pauses once it has found so many more.
+const KEPT_ROWS_MAX = 500; // The page is drawn anew every second.
+
+export class Listing {
+  #page;
+  #parameters;
+  #answer;
+  #wantedRows = FOUND_ROWS;
+  #hasFollowed = false;
+
+  constructor(page, parameters, isFollowing) {
+    this.#page = page;
+    this.#parameters = parameters;
+    this.#answer = page.load("/data", parameters);
+    this.isFollowing = isFollowing;
+    page.repeat(async () => this.isRunning && this.#step(), STEP_PAUSE_MS);
+    page.repeat(async () => Boolean(this.isFollowing && this.sheet?.follow) && this.#follow(), FOLLOW_PAUSE_MS);
+  }
+
+  get sheet() {
+    return this.#answer.data;
+  }
+
+  get error() {
+    return this.#answer.error;
+  }
+
+  get isRunning() {
+    return Boolean(this.sheet?.is_partial) && !this.error && this.sheet.rows.length < this.#wantedRows;
+  }
+
+  stop() {
+    this.#wantedRows = 0;
+  }
+
+  resume() {
+    if (this.sheet.rows.length >= KEPT_ROWS_MAX) return this.#page.go({ cursor: this.sheet.cursor });
+    this.#wantedRows = this.sheet.rows.length + FOUND_ROWS;
+    this.#answer.error = "";
+  }
+
+  async reload() {
+    this.#answer.data = (await this.#get()) ?? this.sheet;
+  }
+
+  async #get(changes) {
+    const { data, error } = await get("/data", { ...this.#parameters, ...changes }, { isSlow: true });
+    this.#answer.error = error;
+    return data;
+  }
+
+  async #step() {
+    const { cursor, rows, searched } = this.sheet;
+    const next = await this.#get({ cursor });
+    if (!next) return;
+    if (searched != null) {
+      // A scan may return a key twice, and several steps may meet the same folder.
+      const known = new Set(rows.map(({ path }) => JSON.stringify(path)));
+      const found = next.rows.filter(({ path }) => !(path && known.has(JSON.stringify(path))));
+      next.rows = [...rows, ...found.map((row) => ({ ...row, cursor }))];
+    }
+    this.#answer.data = next;
+  }
+
+  async #follow() {
+    const next = await this.#get({ after: this.sheet.follow });
+    if (!next || !this.isFollowing) return;
+    const [rows, note] = this.#hasFollowed ? [this.sheet.rows, next.note || this.sheet.note] : [[], ""];
+    const { columns, facts, follow } = next;
+    Object.assign(this.sheet, { columns, facts, follow, note, cursor: "", rows: [...next.rows, ...rows].slice(0, KEPT_ROWS_MAX) });
+    this.#hasFollowed = true;
+  }
+}

@@ -1,0 +1,233 @@
+"""Creates, edits and deletes keys and their elements from the console (`doors.kit.actions`).
+
+A change that depends on what was shown is an optimistic transaction, as any client would write
+it: WATCH, read and compare, MULTI, EXEC.
+"""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TypeAlias
+
+from msgspec.structs import replace
+
+from anel.doors.kit.actions import Action, Done, Field, Submission, changed, pairs_field
+from anel.doors.kit.views import bytes_text, digest_of, name_bytes
+from anel.doors.resp.client import Client, RespDoor
+from anel.doors.resp.console.elements import TYPES, label_of, path_to, read_element
+from anel.doors.resp.console.queries import connected, execute
+from anel.errors import AlreadyExists, Overloaded, UnknownTable
+from anel.limits import VIEW_DOCUMENT_BYTES_MAX
+
+_Commands: TypeAlias = list[list[bytes]]
+_Handler: TypeAlias = Callable[[Client, Submission, bytes], Awaitable[Done]]
+
+_ATTEMPTS_MAX = 5  # Of a transaction that writes to other elements of its key keep aborting.
+_ESCAPES = r"\xNN stands for any byte."
+_CONTENT = (  # What a new key or element consists of, by its type.
+    Field("field", "Field", hint=_ESCAPES, when=("type", "hash")),
+    Field("member", "Member", "bytes", when=("type", "set", "zset")),
+    Field("score", "Score", value="0", when=("type", "zset")),
+    Field("value", "Value", "bytes", when=("type", "string", "hash", "list")),
+    replace(pairs_field("fields", "Fields", is_optional=False), when=("type", "stream")),
+)
+_REMOVALS = {"hash": b"HDEL", "set": b"SREM", "zset": b"ZREM", "stream": b"XDEL"}
+
+
+def of_keys(client: Client, prefix: bytes) -> list[Action]:
+    target = {"database": str(client.database.number)}
+    fields = [
+        Field("key", "Key", value=label_of(prefix), hint=_ESCAPES),
+        Field("type", "Type", choices=list(TYPES)),
+        *_CONTENT,
+    ]
+    warning = "These keys will be deleted, with all that they hold:"
+    return [
+        Action("create", "Create key", target, fields),
+        Action("delete", "Delete keys", target, warning=warning, is_for_rows=True),
+    ]
+
+
+def of_key(client: Client, key: bytes, kind: str) -> list[Action]:
+    target, unit = _target(client, key, kind), TYPES[kind].unit
+    hint = "Leave it empty to keep the key for ever."
+    seconds = Field("seconds", "Seconds from now", "number", hint=hint, is_optional=True)
+    warning = f"These {unit}s of {label_of(key)} will be deleted:"
+    on_elements = [
+        Action("add", f"Add {unit}", target, _CONTENT),
+        Action("remove", f"Delete {unit}s", target, warning=warning, is_for_rows=True),
+    ]
+    return [
+        *(() if kind == "string" else on_elements),
+        Action("expire", "Set expiry", target, [seconds]),
+        Action(
+            "delete",
+            "Delete key",
+            target,
+            warning=f"The {kind} {label_of(key)} will be deleted.",
+        ),
+    ]
+
+
+def of_element(
+    client: Client, key: bytes, kind: str, name: bytes, value: bytes
+) -> list[Action]:
+    """Offer to edit and to delete an element. A string counts as its key's only element."""
+    target, unit = _target(client, key, kind) | element_target(name, value), TYPES[kind].unit
+    edit = Action("edit", "Edit", target)
+    if len(value) > VIEW_DOCUMENT_BYTES_MAX:
+        edit.obstacle = "The value is too large to edit here."
+    else:
+        label = TYPES[kind].columns[-1]
+        edit.fields = [
+            Field("value", label, "line" if kind == "zset" else "bytes", bytes_text(value))
+        ]
+    warning = f"The {unit} {label_of(name)} of {label_of(key)} will be deleted."
+    remove = Action("remove", f"Delete {unit}", target, warning=warning)
+    return {"string": [edit], "stream": [remove]}.get(kind, [edit, remove])
+
+
+def element_target(name: bytes, value: bytes) -> dict[str, str]:
+    return {"element": bytes_text(name), "shown": digest_of(value)}
+
+
+def _target(client: Client, key: bytes, kind: str) -> dict[str, str]:
+    return {"database": str(client.database.number), "key": bytes_text(key), "type": kind}
+
+
+async def _create(client: Client, form: Submission, key: bytes) -> Done:
+    async def plan() -> _Commands:
+        if await execute(client, b"TYPE", key) != b"none":
+            raise AlreadyExists("this key exists already; nothing was done")
+        return [_addition(form, key)]
+
+    await _transact(client, key, plan)
+    return Done("The key was created.", path_to([f"db{client.database.number}"], key))
+
+
+async def _add(client: Client, form: Submission, key: bytes) -> Done:
+    reply, unit = await execute(client, *_addition(form, key)), TYPES[_type(form)].unit
+    if reply in (b"0", None):
+        raise AlreadyExists(f"this {unit} exists already; nothing was done")
+    return Done(f"The {unit} was added.")
+
+
+def _addition(form: Submission, key: bytes) -> list[bytes]:
+    """Return the command that adds an element, and overwrites none."""
+    given = partial(_bytes, form)
+    match _type(form):
+        case "string":
+            return [b"SET", key, given("value"), b"NX"]
+        case "hash":
+            return [b"HSETNX", key, given("field"), given("value")]
+        case "list":
+            return [b"RPUSH", key, given("value")]
+        case "set":
+            return [b"SADD", key, given("member")]
+        case "zset":
+            return [b"ZADD", key, b"NX", given("score"), given("member")]
+        case _:
+            return [
+                b"XADD",
+                key,
+                b"*",
+                *(each.encode() for pair in form.pairs("fields") for each in pair),
+            ]
+
+
+async def _edit(client: Client, form: Submission, key: bytes) -> Done:
+    kind = form.choice("type", [each for each in TYPES if each != "stream"])
+    name, value = _bytes(form, "element"), _bytes(form, "value")
+
+    async def plan() -> _Commands:
+        await _check_unchanged(client, form, key)
+        match kind:
+            case "string":
+                return [[b"SET", key, value, b"XX", b"KEEPTTL"]]
+            case "hash":
+                return [[b"HSET", key, name, value]]
+            case "list":
+                return [[b"LSET", key, name, value]]
+            case "zset":
+                return [[b"ZADD", key, b"XX", value, name]]
+            case _:  # In the other order, a set of one member would vanish with its expiry.
+                return [[b"SADD", key, value], [b"SREM", key, name]] if value != name else []
+
+    await _transact(client, key, plan)
+    return Done("The change was saved.")
+
+
+async def _remove(client: Client, form: Submission, key: bytes) -> Done:
+    kind, name = form.choice("type", [*_REMOVALS, "list"]), _bytes(form, "element")
+
+    async def plan() -> _Commands:
+        await _check_unchanged(client, form, key)
+        if kind != "list":
+            return [[_REMOVALS[kind], key, name]]
+        # Redis removes from a list only by value, so the element first gets a unique one.
+        marker = b"deleted by Anel's console at %d" % client.backend.now()
+        return [[b"LSET", key, name, marker], [b"LREM", key, b"1", marker]]
+
+    await _transact(client, key, plan)
+    return Done(f"The {TYPES[kind].unit} was deleted.")
+
+
+async def _expire(client: Client, form: Submission, key: bytes) -> Done:
+    if form.optional("seconds"):  # With 0, Redis would delete the key, which asks first here.
+        found = await execute(client, b"EXPIRE", key, b"%d" % form.number("seconds", 1))
+    else:
+        await execute(client, b"PERSIST", key)
+        found = await execute(client, b"EXISTS", key)
+    if found == b"0":
+        raise UnknownTable("the key does not exist any more")
+    return Done(
+        "The expiry was set." if form.optional("seconds") else "The key does not expire."
+    )
+
+
+async def _delete(client: Client, _: Submission, key: bytes) -> Done:
+    await execute(client, b"DEL", key)
+    return Done("The key was deleted.")
+
+
+async def _check_unchanged(client: Client, form: Submission, key: bytes) -> None:
+    value = await read_element(client, key, _type(form), _bytes(form, "element"))
+    if value is None or digest_of(value) != form.text("shown"):
+        raise changed("the value")
+
+
+async def _transact(
+    client: Client, key: bytes, plan: Callable[[], Awaitable[_Commands]]
+) -> None:
+    """Run the commands that `plan` returns, provided that the key is still as `plan` read it."""
+    for _ in range(_ATTEMPTS_MAX):
+        await execute(client, b"WATCH", key)
+        for words in ([b"MULTI"], *await plan()):
+            await execute(client, *words)
+        if await execute(client, b"EXEC") is not None:
+            return
+    raise Overloaded("other clients keep changing this key, so nothing was done; try again")
+
+
+def _type(form: Submission) -> str:
+    return form.choice("type", list(TYPES))
+
+
+def _bytes(form: Submission, name: str) -> bytes:
+    return name_bytes(form.text(name))
+
+
+async def _on_key(handler: _Handler, door: RespDoor, form: Submission) -> Done:
+    with connected(door, form.principal) as client:
+        if number := form.number("database"):
+            await execute(client, b"SELECT", b"%d" % number)
+        return await handler(client, form, _bytes(form, "key"))
+
+
+ACTIONS = {
+    "create": partial(_on_key, _create),
+    "add": partial(_on_key, _add),
+    "edit": partial(_on_key, _edit),
+    "remove": partial(_on_key, _remove),
+    "expire": partial(_on_key, _expire),
+    "delete": partial(_on_key, _delete),
+}

@@ -1,0 +1,111 @@
+"""Reads the elements of a key of any type as pairs of a name and a value.
+
+The name is a field, an index, a member or a stream's id. A member's value is its score, or in a
+set the member itself. A stream's message has a JSON object of its fields.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, NamedTuple, TypeAlias
+
+import msgspec
+
+from anel.doors.kit.views import name_text, number_in
+from anel.doors.resp.client import Client
+from anel.doors.resp.console.queries import execute
+from anel.doors.resp.layout import SHORT_KEY_BYTES
+from anel.limits import VIEW_ROWS
+
+Element: TypeAlias = tuple[bytes, bytes]
+
+WILDCARD = "*"
+label_of = partial(name_text, special=WILDCARD)
+
+
+class KeyType(NamedTuple):
+    """How a type is shown: the command that measures a key, in `unit`s, and its table's columns."""
+
+    measure: bytes
+    unit: str
+    columns: tuple[str, ...]
+
+
+TYPES = {
+    "string": KeyType(b"STRLEN", "byte", ("Value",)),
+    "hash": KeyType(b"HLEN", "field", ("Field", "Value")),
+    "list": KeyType(b"LLEN", "element", ("Index", "Value")),
+    "set": KeyType(b"SCARD", "member", ("Member",)),
+    "zset": KeyType(b"ZCARD", "member", ("Rank", "Member", "Score")),
+    "stream": KeyType(b"XLEN", "message", ("ID", "Fields")),
+}
+
+
+def path_to(above: Sequence[str], name: bytes) -> list[str] | None:
+    """Return the path of a key or an element, unless its name would not fit into a URL."""
+    return [*above, label_of(name)] if len(name) <= SHORT_KEY_BYTES else None
+
+
+async def read_element(client: Client, key: bytes, kind: str, name: bytes) -> bytes | None:
+    value: bytes | None
+    match kind:
+        case "string":
+            value = await execute(client, b"GET", key)
+        case "set":
+            value = name if await execute(client, b"SISMEMBER", key, name) == b"1" else None
+        case "stream":
+            entries = await execute(client, b"XRANGE", key, name, name, b"COUNT", b"1")
+            value = dict(messages_in(entries)).get(name)
+        case _:
+            command = {"hash": b"HGET", "list": b"LINDEX", "zset": b"ZSCORE"}[kind]
+            value = await execute(client, command, key, name)
+    return value
+
+
+async def read_page(
+    client: Client, key: bytes, kind: str, cursor: str
+) -> tuple[list[bytes], list[Element], str]:
+    """Return the command that reads a page of a collection, its elements, and the next cursor."""
+    if kind == "stream":
+        words = [
+            b"XRANGE",
+            key,
+            cursor.encode() or b"-",
+            b"+",
+            b"COUNT",
+            b"%d" % (VIEW_ROWS + 1),
+        ]
+        found = messages_in(await execute(client, *words))
+        return words, found[:VIEW_ROWS], found[-1][0].decode() if found[VIEW_ROWS:] else ""
+    start = number_in(cursor)
+    if kind in ("hash", "set"):
+        words = [
+            b"HSCAN" if kind == "hash" else b"SSCAN",
+            key,
+            b"%d" % start,
+            b"COUNT",
+            b"%d" % VIEW_ROWS,
+        ]
+        following, flat = await execute(client, *words)
+        names, values = (flat[::2], flat[1::2]) if kind == "hash" else (flat, flat)
+        return (
+            words,
+            list(zip(names, values, strict=True)),
+            "" if following == b"0" else following.decode(),
+        )
+    ranks = [key, b"%d" % start, b"%d" % (start + VIEW_ROWS)]  # One more tells of a next page.
+    words = [b"LRANGE", *ranks] if kind == "list" else [b"ZRANGE", *ranks, b"WITHSCORES"]
+    found = [
+        (b"%d" % index, each) if kind == "list" else (each[0], each[1])
+        for index, each in enumerate(await execute(client, *words), start)
+    ]
+    return words, found[:VIEW_ROWS], str(start + VIEW_ROWS) if found[VIEW_ROWS:] else ""
+
+
+def messages_in(entries: Sequence[Any]) -> list[Element]:
+    return [(id_, _json_of(words)) for id_, words in entries]
+
+
+def _json_of(words: list[bytes]) -> bytes:
+    """Write a message's fields; a dictionary would drop those that are repeated."""
+    texts = [msgspec.json.encode(each.decode(errors="backslashreplace")) for each in words]
+    return b"{%b}" % b", ".join(map(b": ".join, zip(texts[::2], texts[1::2], strict=True)))

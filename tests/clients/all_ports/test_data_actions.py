@@ -1,0 +1,379 @@
+"""The console's actions are guarded and exact, and its searches and downloads are complete."""
+
+import json
+from contextlib import closing
+from itertools import product
+
+import pytest
+import redis
+from confluent_kafka import Producer
+
+from anel.data.consistency import ConsistencyLevel
+from anel.doors.kit.views import bytes_text
+from anel.doors.resp.console import actions, keys
+from anel.doors.resp.console.queries import connected, execute
+from anel.errors import OutcomeUnknown
+from anel.registry import DOORS, load
+from anel.testing import cluster
+from tests.clients.all_ports.test_data_views import NASTY, browse, cells, query, writes_allowed
+from tests.clients.s3.kit.versioning import set_versioning
+from tests.kit import aws
+from tests.kit.http import HttpClient
+from tests.kit.kafka import Wire
+from tests.kit.kafka_groups import Member
+from tests.kit.queues import Queue
+
+DECLARED = [
+    (name, action)
+    for door in DOORS.values()
+    for name, view in door.views.items()
+    for action in (load(view.actions) if view.actions else ())
+]
+ITEM = '{"p": {"S": "a"}}'
+VALUES = {  # Enough for each action of a view to reach its protocol.
+    "redis": {
+        "database": "0", "key": "k", "type": "hash", "field": "g", "value": "w",
+        "seconds": "900", **actions.element_target(b"f", b"v"),
+    },
+    "s3": {
+        "bucket": "things",
+        "key": "k",
+        "etag": "*",
+        "version": "null",
+        "folder": "",
+        "cursor": "",
+    },
+    "dynamodb": {
+        "table": "things",
+        "key": ITEM,
+        "shown": ITEM,
+        "item": '{"p": {"S": "a"}, "n": {"N": "1"}}',
+    },
+    "sqs": {
+        "name": "things",
+        "body": "b",
+        "attributes": "a=b",
+        "destination": "",
+        "dead_letters": "",
+        "receives": "1",
+    },
+    "sns": {"name": "things", "body": "b", "attributes": "a=b"},
+    "topics": {
+        "topic": "things",
+        "partitions": "1",
+        "partition": "0",
+        "value": "v",
+        "settings": "",
+        "headers": "",
+    },
+    "groups": {"group": "g", "topic": "things", "position": "a time", "time": "2030-01-01"},
+}
+
+
+@pytest.fixture(scope="module")
+def node(patient_nodes):
+    with cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
+        yield ring.nodes[0]
+
+
+@pytest.fixture
+def http(node):
+    return HttpClient(node)
+
+
+@pytest.fixture
+def cache(node):
+    with redis.Redis(*node.address("resp")) as client:
+        client.flushall()
+        yield client
+
+
+def act(http, view, action, values, headers=(), **more):
+    body = json.dumps({"view": view, "action": action, "values": values, **more})
+    status, answer = http.send("POST", "/data", body, headers)
+    return status, json.loads(answer)["message"]
+
+
+def offered(http, name, *path):
+    """Open a page, and return a function that submits one of its actions as a browser would."""
+    (action,) = (
+        each for each in http.get("/data", path=path)["actions"] if each["name"] == name
+    )
+    values = action["target"] | {
+        each["name"]: each.get("value", "") for each in action["fields"]
+    }
+    return lambda **typed: act(http, path[0], name, values | typed)
+
+
+def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_nodes):
+    with cluster(1, store="memory", roles={"root": "secret"}) as ring:
+        (node,) = ring.nodes
+        root, reader = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
+        with writes_allowed(node):
+            query(root, "redis", "ACL SETUSER ana on >pw ~* +@read +@transaction")
+            query(root, "redis", "HSET k f v")
+            for view in ("s3", "sqs", "sns", "topics"):
+                assert act(root, view, "create", VALUES[view])[0] == 200
+            for keyspace in ("anel_aws", "anel_s3"):
+                query(root, "cql", f"GRANT SELECT ON KEYSPACE {keyspace} TO ana")
+        foreign = [{"Origin": "http://other.example"}, {"Sec-Fetch-Site": "cross-site"}]
+        for view, action in DECLARED:
+            values = VALUES[view] | (
+                {"key": "new", "bucket": "new"} if action == "create" else {}
+            )
+            status, message = act(root, view, action, values)
+            assert (status, "allow_writes" in message) == (403, True)
+            with writes_allowed(node):
+                assert act(HttpClient(node), view, action, values)[0] == 401
+                assert act(reader, view, action, values)[0] == 403, (view, action)
+                assert act(root, view, action, values, {"Content-Type": "text/plain"})[0] == 415
+                for headers in foreign:
+                    assert act(root, view, action, values, headers)[0] == 403
+        assert cells(query(root, "redis", "HGETALL k")) == [["f", "v"]]
+
+        def upload(who, headers=()):
+            return who.send("PUT", "/object", b"x", headers, bucket="things", key="d/a")[0]
+
+        assert [upload(reader), *(upload(root, each) for each in foreign), upload(root)] == [
+            403,
+            403,
+            403,
+            200,
+        ]
+        with writes_allowed(node):
+            assert act(reader, "s3", "delete", {"bucket": "things", "folder": "d/"})[0] == 403
+
+
+def test_odd_values_are_no_internal_errors(node, http):
+    aws.create_table(aws.connect(node.url("aws")), "things")
+    odd = [
+        None,
+        "",
+        "-1",
+        "é\0/:=",
+        "9" * 70_000,
+        '{"p": 1, "": null}',
+        '{"p": {"S": "a"}, "x": [1]}',
+    ]
+    for view, action in DECLARED:
+        act(http, view, "create", VALUES[view])
+        for name, value in product(VALUES[view], odd):
+            values = {n: v for n, v in (VALUES[view] | {name: value}).items() if v is not None}
+            status, message = act(http, view, action, values)
+            assert status < 500, (view, action, name, value and value[:30], message)
+    assert [act(http, *each, {})[0] for each in (("cql", "drop"), ("redis", "flush"))] == [
+        404,
+        400,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("create", "element", "read"),
+    [
+        (("SET", "k", "1"), (), ("GET", "k")),
+        (("HSET", "k", "*", "1"), ("\\x2a",), ("HGET", "k", "*")),
+        (("RPUSH", "k", "1"), ("0",), ("LINDEX", "k", 0)),
+        (("SADD", "k", "1"), ("1",), ("SRANDMEMBER", "k")),
+        (("ZADD", "k", "1", "m"), ("m",), ("ZSCORE", "k", "m")),
+    ],
+)
+def test_an_edit_keeps_the_expiry_and_needs_the_value_that_was_shown(
+    http, cache, create, element, read
+):
+    cache.execute_command(*create)
+    cache.expire("k", 10_000)
+    expiry, edit = cache.pexpiretime("k"), offered(http, "edit", "redis", "db0", "k", *element)
+    value = 0.1 + 0.2 if create[0] == "ZADD" else bytes(range(256)) + b"\\x41"
+    assert edit()[0] == 200
+    assert edit(value=bytes_text(value) if isinstance(value, bytes) else str(value))[0] == 200
+    assert "has changed" in edit(value="3")[1]
+    assert (cache.execute_command(*read), cache.pexpiretime("k")) == (value, expiry)
+
+
+@pytest.mark.parametrize(("field", "kept"), [(b"f", b"theirs"), (b"other", b"mine")])
+def test_an_edit_notices_a_write_after_its_comparison(http, cache, monkeypatch, field, kept):
+    cache.hset("k", "f", "old")
+    check, writes = actions._check_unchanged, [field]
+
+    async def check_and_interfere(client, form, key):
+        await check(client, form, key)
+        if writes:
+            with connected(client.door, form.principal) as other:
+                await execute(other, b"HSET", key, writes.pop(), b"theirs")
+
+    monkeypatch.setattr(actions, "_check_unchanged", check_and_interfere)
+    status, _ = offered(http, "edit", "redis", "db0", "k", "f")(value="mine")
+    assert (status == 200, cache.hget("k", "f")) == (kept == b"mine", kept)
+
+
+def test_an_error_inside_the_transaction_is_reported(http, cache):
+    cache.zadd("k", {"m": 1})
+    assert "not a valid float" in offered(http, "edit", "redis", "db0", "k", "m")(value="x")[1]
+
+
+def test_a_request_that_arrives_twice_runs_once(http, cache):
+    values = {"database": "0", "key": "k", "type": "list", "value": "v"}
+    assert [act(http, "redis", "add", values, id="one")[0] for _ in range(2)] == [200, 500]
+    assert cache.llen("k") == 1
+
+
+@pytest.mark.parametrize(
+    ("view", "action"),
+    [("redis", "add"), ("sqs", "send"), ("s3", "delete"), ("topics", "produce")],
+)
+def test_an_unknown_outcome_is_not_reported_as_a_refusal(node, http, monkeypatch, view, action):
+    act(http, view, "create", VALUES[view])
+    runner = node.server.node.programs
+    run = runner.run
+
+    def lose_writes(table, program, level, commit_level, done, *more, **options):
+        lost = OutcomeUnknown(ConsistencyLevel.QUORUM, 2, 1)
+        answer = (lambda _: done(lost)) if program.writes else done
+        run(table, program, level, commit_level, answer, *more, **options)
+
+    monkeypatch.setattr(runner, "run", lose_writes)
+    assert act(http, view, action, VALUES[view])[0] in (500, 504)
+
+
+def test_an_items_edit_touches_only_its_changed_attributes(node, http):
+    dynamodb = aws.connect(node.url("aws"))
+    table, key = aws.create_table(dynamodb), {"p": {"S": "a"}}
+    shown = key | {"a.b": {"NS": ["1", "2"]}, "gone": {"NULL": True}, "theirs": {"N": "1"}}
+    dynamodb.put_item(TableName=table, Item=shown)
+    edit = offered(http, "edit", "dynamodb", table, "a")
+    dynamodb.put_item(TableName=table, Item=shown | {"theirs": {"N": "2"}})
+    assert "has changed" in edit(item=json.dumps(shown | {"theirs": {"N": "3"}}))[1]
+    assert "key cannot change" in edit(item=json.dumps(shown | {"p": {"S": "b"}}))[1]
+    mine = key | {"a.b": {"N": "9" * 38}, "theirs": {"N": "1"}}
+    assert edit(item=json.dumps(mine))[0] == 200
+    assert offered(http, "create", "dynamodb", table)(item=ITEM)[0] == 409
+    assert dynamodb.scan(TableName=table)["Items"] == [mine | {"theirs": {"N": "2"}}]
+    dynamodb.delete_item(TableName=table, Key=key)
+    assert "has changed" in edit(item=json.dumps(shown | {"new": {"N": "1"}}))[1]
+
+
+def test_a_replaced_object_is_not_deleted_nor_a_bucket_created_twice(node, http):
+    with closing(aws.connect(node.url("aws"), "s3")) as s3:
+        s3.create_bucket(Bucket="kept")
+        drop = offered(http, "drop", "s3", "kept")
+        s3.put_object(Bucket="kept", Key="a", Body=b"shown")
+        delete = offered(http, "delete", "s3", "kept", "a")
+        s3.put_object(Bucket="kept", Key="a", Body=b"newer")
+        assert ("has changed" in delete()[1], "BucketNotEmpty" in drop()[1]) == (True, True)
+        assert offered(http, "create", "s3")(bucket="kept")[0] == 409
+        set_versioning(s3, "kept")
+        s3.delete_object(Bucket="kept", Key="a")
+        assert offered(http, "restore", "s3", "kept", "a", "history", "null")()[0] == 200
+        assert s3.get_object(Bucket="kept", Key="a")["Body"].read() == b"newer"
+
+
+def test_a_fifo_topic_publishes_to_a_fifo_queue(node, http):
+    for view in ("sqs", "sns"):
+        assert offered(http, "create", view)(name="ordered.fifo")[0] == 200
+    sns, queue = (
+        aws.connect(node.url("aws"), "sns"),
+        Queue(aws.connect(node.url("aws"), "sqs"), "ordered.fifo", FifoQueue="true"),
+    )
+    sns.subscribe(TopicArn=queue.arn.replace("sqs", "sns"), Protocol="sqs", Endpoint=queue.arn)
+    for view, action in (("sqs", "send"), ("sns", "publish")):
+        offered(http, action, view, queue.name)(
+            body="b", MessageGroupId="g", MessageDeduplicationId=view
+        )
+    assert len(queue.bodies()) == 2
+
+
+def test_a_key_goes_to_the_partition_that_the_java_partitioner_chooses(node, http):
+    assert offered(http, "create", "topics")(topic="keyed", partitions="7")[0] == 200
+    producer = Producer(
+        {"bootstrap.servers": "{}:{}".format(*node.address("kafka")), "partitioner": "murmur2"}
+    )
+    produce = offered(http, "produce", "topics", "keyed")
+    for size in range(1, 13):
+        producer.produce("keyed", key="é-customer-17"[:size])
+        assert produce(key="é-customer-17"[:size], is_tombstone="yes")[0] == 200
+    assert producer.flush(100) == 0
+    found = [(each[1], *each[3:]) for each in cells(browse(http, "topics", "keyed"))]
+    assert (len(found), len(set(found))) == (24, 12)
+
+
+def test_offsets_are_reset_to_a_time_but_not_under_a_member(node, http):
+    with Wire(node.address("kafka")) as wire:
+        topic, member = wire.create(partitions=2), Member(wire, "timed")
+        for index, time_ms in ((0, 1_000), (0, 61_000), (0, 62_000), (1, 1_000), (1, 2_000)):
+            wire.append(topic, b"x", index=index, time_ms=time_ms)
+        member.commit(topic, 0)
+        reset = offered(http, "reset", "groups", "timed")
+        assert reset(topic=topic, position="a time", time="1970-01-01T00:01")[0] == 200
+        member.join_alone()
+        assert "Stop its consumers" in reset(topic=topic, position="the beginning")[1]
+        assert [each[2] for each in cells(browse(http, "groups", "timed"))] == ["1", "2"]
+
+
+@pytest.mark.parametrize("database", [0, 1])
+def test_a_key_is_found_at_once_and_a_pattern_in_steps(
+    node, http, cache, monkeypatch, database
+):
+    monkeypatch.setattr(keys, "VIEW_READS_MAX", 3)
+    path, names = ("redis", f"db{database}"), [f"user:{n:04}" for n in range(1_500)]
+    with redis.Redis(*node.address("resp"), db=database) as client:
+        for start in range(0, len(names), 500):
+            client.mset(dict.fromkeys([*names[start : start + 500], "a*[b", "ax[b", NASTY], 1))
+    for name in (*names[::300], "a*[b"):
+        assert http.get("/data", path=path, filter=name)["rows"][0]["target"] == {"key": name}
+    for text, expected in (
+        ("*7", names[7::10]),
+        ("user:000", names[:10]),
+        ("a\\x2a*", ["a\\x2a[b"]),
+        ("none", []),
+    ):
+        steps = browse(http, *path, filter=text)
+        assert sorted(each[0] for each in cells(steps)) == expected
+        assert [(each["is_partial"], 0 < each["searched"] < 1) for each in steps] == [
+            (True, True)
+        ] * (len(steps) - 1) + [(False, False)]
+        assert len(steps) > 1
+
+
+def test_a_topic_is_searched_to_its_end_and_followed_from_there(node, http):
+    with Wire(node.address("kafka")) as wire:
+        topic = wire.create(partitions=3)
+        for index in (0, 2):
+            wire.append(topic, *[b"hay", b"a needle"] * 70, index=index)
+        found = [
+            (int(each[1]), int(each[0]))
+            for each in cells(browse(http, "topics", topic, filter="needle"))
+        ]
+        assert found == list(product((0, 2), range(1, 140, 2)))
+        first = http.get("/data", path=["topics", topic], after="0")
+        assert "left out" in first["note"]
+        wire.append(topic, b"late", index=2, time_ms=1)
+        second = http.get("/data", path=["topics", topic], after=first["follow"])
+        assert ([each[-1] for each in cells([second])], second["note"]) == (["late"], "")
+
+
+def test_a_file_and_a_map_are_found_at_once_by_their_names(http, monkeypatch):
+    monkeypatch.setattr("anel.doors.kit.views.VIEW_ROWS", 1)
+    monkeypatch.setattr("anel.doors.kit.views.VIEW_READS_MAX", 1)
+    for root, view in (("/files", "files"), ("/kv", "buckets")):
+        for number in range(9):
+            http.send("PUT", f"{root}/d/{number}", b"abc")
+        for number in range(9):
+            steps = browse(http, view, filter=f"d/{number}")
+            assert [len(each["rows"]) for each in steps] == [1] + [0] * (len(steps) - 1)
+    assert http.send("GET", http.get("/data", path=["files", "d/1"])["download"]) == (
+        200,
+        b"abc",
+    )
+
+
+def test_a_cut_value_is_downloaded_whole_unless_it_has_changed(http, cache):
+    value, path = NASTY + b"x" * 300_000, ["redis", "db0", "k"]
+    cache.set("k", value)
+    (original,) = http.get("/data", path=path)["rows"][0]["originals"].values()
+    assert original["is_cut"]
+    assert http.send("GET", "/data", path=path, download=original["digest"]) == (200, value)
+    for text, is_served in (("GETDEL k", False), ("GET k", True)):
+        body = json.dumps({"language": "redis", "text": text, "download": original["digest"]})
+        assert (http.send("POST", "/query", body) == (200, value)) == is_served
+    cache.append("k", "y")
+    assert http.send("GET", "/data", path=path, download=original["digest"])[0] == 404
