@@ -11,6 +11,7 @@ services:
       ANEL_PASSWORD: ${ANEL_PASSWORD:?set it in .env}
       ANEL_ACCESS_KEY_ID: ${ANEL_ACCESS_KEY_ID:?set it in .env}
       ANEL_SECRET_ACCESS_KEY: ${ANEL_SECRET_ACCESS_KEY:?set it in .env}
+      ANEL_CONSOLE_ALLOW_WRITES: ${ANEL_CONSOLE_ALLOW_WRITES:-false} # With true, the console can edit data.
       # These are created if they are absent. Commas separate several names.
       ANEL_DECLARE_ENABLED: ${ANEL_DECLARE_ENABLED:-true} # A restore turns it off.
       ANEL_DECLARE_BUCKETS: uploads # Or with options: uploads:public:versioning:expire_days=90

@@ -236,7 +236,7 @@ def test_a_search_can_be_stopped_and_finds_nothing_only_at_its_end(
     expect(console.main).to_contain_text("There may be more")
     expect(console.main).not_to_contain_text("Nothing found")
     audit(page)
-    console.press("Search on")
+    console.press("Continue")
     expect(console.main).to_contain_text("Nothing found")
     console.open("redis", "db0", filter="user:*7")
     expect(console.main.locator("tbody tr")).to_have_count(30)

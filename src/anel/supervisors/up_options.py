@@ -29,6 +29,7 @@ class UpOptions:
         "bits",
         "capacity",
         "config",
+        "console_writes",
         "data",
         "datacenters",
         "detach",
@@ -71,6 +72,7 @@ class UpOptions:
         self.protocols: str | None = None
         self.functions: str | None = None
         self.own_addresses = False
+        self.console_writes = False
         self.faults = False
         self.in_process = False
         self.detach = False
@@ -81,6 +83,7 @@ class UpOptions:
 
 _FLAGS = {
     "--own-addresses": "own_addresses",
+    "--console-writes": "console_writes",
     "--faults": "faults",
     "--in-process": "in_process",
     "--detach": "detach",

@@ -15,13 +15,21 @@ from anel.doors.resp.console.queries import connected, execute
 from anel.errors import OutcomeUnknown
 from anel.registry import DOORS, load
 from anel.testing import cluster
-from tests.clients.all_ports.test_data_views import NASTY, browse, cells, query, writes_allowed
+from tests.clients.all_ports.test_data_views import (
+    NASTY,
+    browse,
+    cells,
+    post,
+    query,
+    writes_allowed,
+)
 from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire
 from tests.kit.kafka_groups import Member
 from tests.kit.queues import Queue
+from tests.process.kit.waiting import wait_until
 
 DECLARED = [
     (name, action)
@@ -32,8 +40,13 @@ DECLARED = [
 ITEM = '{"p": {"S": "a"}}'
 VALUES = {  # Enough for each action of a view to reach its protocol.
     "redis": {
-        "database": "0", "key": "k", "type": "hash", "field": "g", "value": "w",
-        "seconds": "900", **actions.element_target(b"f", b"v"),
+        "database": "0",
+        "key": "k",
+        "type": "hash",
+        "field": "g",
+        "value": "w",
+        "seconds": "900",
+        **actions.element_target(b"f", b"v"),
     },
     "s3": {
         "bucket": "things",
@@ -377,3 +390,21 @@ def test_a_cut_value_is_downloaded_whole_unless_it_has_changed(http, cache):
         assert (http.send("POST", "/query", body) == (200, value)) == is_served
     cache.append("k", "y")
     assert http.send("GET", "/data", path=path, download=original["digest"])[0] == 404
+
+
+def test_a_binary_field_of_a_streams_message_is_downloaded_exactly(http, cache):
+    path = ["redis", "db0", "k", cache.xadd("k", {"a": "1", "b": NASTY}).decode()]
+    digest = http.get("/data", path=path)["rows"][1]["originals"]["1"]["digest"]
+    assert http.send("GET", "/data", path=path, download=digest) == (200, NASTY)
+
+
+def test_a_member_survives_an_edit_that_is_refused(patient_nodes):
+    with cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
+        http = HttpClient(ring.nodes[0])
+        query(http, "redis", "SADD k a b")
+        offered(http, "edit", "redis", "db0", "k", "a")(value="x" * 1_500_000)
+        query(http, "redis", "SETRANGE large 2000000 x")
+        query(http, "redis", "CONFIG SET maxmemory 1mb")
+        wait_until(lambda: post(http, "redis", "APPEND more x")[0] != 200)
+        assert "OOM" in offered(http, "edit", "redis", "db0", "k", "b")(value="c")[1]
+        assert cells(query(http, "redis", "SCARD k")) == [["2"]]

@@ -152,7 +152,7 @@ def test_a_large_redis_key_of_any_type_is_read_page_by_page(ring, http) -> None:
     for key, column in (("list", 1), ("set", 0), ("hash", 0), ("zset", 1), ("stream", 1)):
         found = browse(http, "redis", "db1", key)
         assert len(found) > 1
-        assert sorted(each[column].strip('{"n: }') for each in cells(found)) == names, key
+        assert sorted(each[column].strip("{n: }") for each in cells(found)) == names, key
         assert cells(query(http, **found[0]["query"]))
     assert (
         "".join(each[0] for each in cells(browse(http, "redis", "db1", "string"))) == "x" * 5000

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.process.kit.live_ring import started
+from tests.process.kit.live_ring import get, started
 from tests.process.kit.redis_wire import answers, ask
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
@@ -52,7 +52,8 @@ def with_words(
 
 def test_status_tells_how_the_ring_is_and_what_to_do(data: Path) -> None:
     where = ("--data", str(data))
-    with UpProcess(data, "--nodes", "3") as up:
+    with UpProcess(data, "--nodes", "3", "--console-writes") as up:
+        assert get(up, 2, "/query")["allows_writes"]
         contact = ("--contact", f"127.0.0.1:{up.port(2, 'http')}")
         wait_until(lambda: anel("status", *where).returncode == 0)
         # Another node may hear of the last one a moment later than the first asked.

@@ -44,6 +44,12 @@ def run(options: UpOptions, started_at: float) -> int:
         fill_in(options, Path(file))
     if (options.functions or options.settings) and not _can_import(options):
         return 1
+    if options.console_writes:
+        from anel.supervisors.toml_text import merged
+
+        options.settings.setdefault(None, {})
+        for node, own in options.settings.items():
+            options.settings[node] = merged(own, {"console": {"allow_writes": True}})
     if options.detach:
         from anel.cli.local.detach import run_detached
 

@@ -13,7 +13,7 @@ import msgspec
 from anel.errors import InvalidRequest
 from anel.security.roles import Principal
 
-_PAIRS_MAX = 1_000  # More are typed by nobody, and would stall the node.
+_PAIRS_MAX = 1_000  # Far more than anyone types.
 
 
 class Field(msgspec.Struct, omit_defaults=True):

@@ -137,7 +137,10 @@ async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
             ("Last redrive", f"{outcome}: {task.failure}" if task.failure else outcome)
         )
     actions = queue_actions.of_queue(name, has_dead_letters=has_dead_letters)
-    return Sheet(["Body", *_STATE, "Group"], found, facts, cursor=cursor, actions=actions)
+    note = "" if found or cursor or request.cursor else "The queue has no messages."
+    return Sheet(
+        ["Body", *_STATE, "Group"], found, facts, cursor=cursor, note=note, actions=actions
+    )
 
 
 def _state_cells(state: rows.State) -> tuple[str, str, str]:

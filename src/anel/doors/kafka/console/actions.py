@@ -36,7 +36,7 @@ CREATE_TOPIC = Action(
 
 
 def of_topic(name: str, partition: str = "") -> list[Action]:
-    hint = "If it is empty, the key chooses it as in Kafka's Java client."
+    hint = "By default the key decides, as in Kafka's Java client."
     fields = [
         Field("key", "Key", hint=r"\xNN stands for any byte.", is_optional=True),
         Field("value", "Value", "bytes", when=("is_tombstone", "")),

@@ -1,14 +1,12 @@
 """Reads the elements of a key of any type as pairs of a name and a value.
 
 The name is a field, an index, a member or a stream's id. A member's value is its score, or in a
-set the member itself. A stream's message has a JSON object of its fields.
+set the member itself. A stream's message has its fields on one line.
 """
 
 from collections.abc import Sequence
 from functools import partial
 from typing import Any, NamedTuple, TypeAlias
-
-import msgspec
 
 from anel.doors.kit.views import name_text, number_in
 from anel.doors.resp.client import Client
@@ -86,12 +84,8 @@ async def read_page(
             b"%d" % VIEW_ROWS,
         ]
         following, flat = await execute(client, *words)
-        names, values = (flat[::2], flat[1::2]) if kind == "hash" else (flat, flat)
-        return (
-            words,
-            list(zip(names, values, strict=True)),
-            "" if following == b"0" else following.decode(),
-        )
+        found = pairs_in(flat) if kind == "hash" else [(each, each) for each in flat]
+        return words, found, "" if following == b"0" else following.decode()
     ranks = [key, b"%d" % start, b"%d" % (start + VIEW_ROWS)]  # One more tells of a next page.
     words = [b"LRANGE", *ranks] if kind == "list" else [b"ZRANGE", *ranks, b"WITHSCORES"]
     found = [
@@ -102,10 +96,10 @@ async def read_page(
 
 
 def messages_in(entries: Sequence[Any]) -> list[Element]:
-    return [(id_, _json_of(words)) for id_, words in entries]
+    return [
+        (id_, b"{%b}" % b", ".join(map(b": ".join, pairs_in(words)))) for id_, words in entries
+    ]
 
 
-def _json_of(words: list[bytes]) -> bytes:
-    """Write a message's fields; a dictionary would drop those that are repeated."""
-    texts = [msgspec.json.encode(each.decode(errors="backslashreplace")) for each in words]
-    return b"{%b}" % b", ".join(map(b": ".join, zip(texts[::2], texts[1::2], strict=True)))
+def pairs_in(words: Sequence[bytes]) -> list[Element]:
+    return list(zip(words[::2], words[1::2], strict=True))

@@ -23,6 +23,7 @@ from anel.doors.kit.views import (
     name_bytes,
     name_text,
     number_in,
+    page_of,
     row_of,
 )
 from anel.doors.resp.client import Client, RespDoor
@@ -32,6 +33,7 @@ from anel.doors.resp.console.elements import (
     WILDCARD,
     label_of,
     messages_in,
+    pairs_in,
     path_to,
     read_element,
     read_page,
@@ -227,6 +229,8 @@ async def _value(client: Client, request: Browse, key: bytes, kind: str) -> Shee
             actions.element_target(name, value) if len(name) <= _SELECTABLE_BYTES_MAX else None
         )
         sheet.rows.append(row)
+    if sheet.rows and kind != "stream":
+        sheet.note = "Open a row to see or edit all of its value."
     return sheet
 
 
@@ -237,13 +241,22 @@ async def _element(
     value = await read_element(client, key, kind, name)
     if value is None:
         raise request.not_found()
+    offered = actions.of_element(client, key, kind, name, value)
+    if kind == "stream":
+        entries = await execute(client, b"XRANGE", key, name, name)
+        page, cursor = page_of(
+            [pair for _, words in entries for pair in pairs_in(words)], request.cursor
+        )
+        return Sheet(
+            ["Field", "Value"], [row_of(each) for each in page], cursor=cursor, actions=offered
+        )
     formatted = document("Formatted", value)
     return Sheet(
         [TYPES[kind].columns[-1]],
         [row_of([value], size_max=VIEW_DOCUMENT_BYTES_MAX)],
         total=1,
         documents=[formatted] * formatted.is_json,
-        actions=actions.of_element(client, key, kind, name, value),
+        actions=offered,
     )
 
 

@@ -231,6 +231,7 @@ async def _folder(
         [] if folders else facts,
         filter="Name prefix",
         cursor=(listing.next or "").encode().hex(),
+        note="" if rows or request.filter or listing.next else "There are no objects here.",
         links=[Crumb(_OF_FOLDERS[each], [*request.path, _ITSELF, each]) for each in pages],
         upload=_url(bucket=bucket.name, key=folder) if may_write else "",
         actions=actions.of_folder(
@@ -314,6 +315,7 @@ async def _object(
         ["Kind", "Name", "Value"],
         rows,
         facts,
+        note="" if rows else "The object has no headers or tags.",
         links=[] if is_named else links,
         download=url,
         actions=(actions.of_version if is_named else actions.of_object)(path[0], stored),

@@ -7,7 +7,7 @@ import { rowName } from "./rows.js";
 import { errorBanner, withCode } from "./widgets.js";
 
 const READ_ONLY =
-  "The console is read-only. To change data, start with `anel up --console-writes`, or set `console.allow_writes = true` " +
+  "Editing is off. To turn it on, start with `anel up --console-writes`, or set `console.allow_writes = true` " +
   "(in a container, `ANEL_CONSOLE_ALLOW_WRITES=true`).";
 const UNKNOWN = "The outcome is unknown: the change may or may not have been made. Check the data before you try again.";
 const INPUT_TYPES = { line: "text", number: "number", time: "datetime-local", check: "checkbox" };
@@ -19,10 +19,10 @@ export function actionButton(sheet, action, rows, onEnd) {
   return h(
     "button",
     {
-      class: action.warning && "danger",
+      class: action.warning ? "danger" : action === sheet.actions[0] && "primary",
       "aria-disabled": Boolean(obstacle),
       title: obstacle && obstacle.replaceAll("`", ""),
-      onclick: () => obstacle || ask(sheet.path[0], action, action.is_for_rows ? rows : [], onEnd),
+      onclick: () => obstacle || ask(sheet, action, action.is_for_rows ? rows : [], onEnd),
     },
     action.label,
   );
@@ -38,7 +38,7 @@ function obstacleOf(sheet, action) {
   return sheet.allows_writes ? action.obstacle : READ_ONLY;
 }
 
-function ask(view, action, rows, onEnd) {
+function ask({ path: [view], crumbs }, action, rows, onEnd) {
   const inputs = action.fields.map(inputOf);
   const status = h("div.contents");
   const confirm = h("button.primary", { class: action.warning && "danger" }, action.label === "Edit" ? "Save" : action.label);
@@ -47,7 +47,7 @@ function ask(view, action, rows, onEnd) {
   const form = h(
     "form.card",
     { onsubmit: submit, onchange: showRelevant },
-    h("h2", action.label),
+    h("div", h("h2", action.label), h("p.note", crumbs.slice(1).map(({ label }) => label).join(" / "))),
     action.warning && h("p", { id: "warning" }, action.warning),
     rows.length > 0 && h("ul.lines.bounded", { tabindex: 0, "aria-label": "Selected rows" }, names),
     inputs.map(({ box }) => box),

@@ -15,9 +15,9 @@ let handedOver = {}; // What an action leaves for the page that is opened after 
 export function open(page) {
   const path = page.parameters.getAll("path");
   const [filter, cursor] = ["filter", "cursor"].map((name) => page.parameters.get(name));
-  const { message, isFollowing = false } = handedOver;
+  const listing = new Listing(page, { path, filter, cursor }, handedOver.isFollowing);
+  let { message } = handedOver;
   handedOver = {};
-  const listing = new Listing(page, { path, filter, cursor }, isFollowing);
   const selected = new Set();
   let documents = null;
   let uploads = null;
@@ -29,6 +29,11 @@ export function open(page) {
     if (location.hash !== address) return;
     handedOver = { message, isFollowing: listing.isFollowing };
     page.go(`${next}` === `${path}` ? {} : { path: next, filter: null, cursor: null });
+  }
+
+  function afterUpload() {
+    message = "";
+    return listing.reload();
   }
 
   async function download({ digest }, row) {
@@ -91,7 +96,7 @@ export function open(page) {
         tiles(sheet),
       ];
     documents ??= sheet.documents.map((each) => documentView(each, download));
-    uploads ??= sheet.upload ? uploader(page, sheet.upload, () => listing.reload()) : null;
+    uploads ??= sheet.upload ? uploader(page, sheet.upload, afterUpload) : null;
     const content = sheet.image
       ? [h("img.preview", { src: sheet.image, alt: `Preview of ${sheet.title}` })]
       : documents.map((view) => view());
@@ -146,7 +151,7 @@ function activity(page, listing) {
   const toggle = () => page.change(() => (isRunning ? listing.stop() : listing.resume()));
   return h(
     "div.movement",
-    h("button", { onclick: toggle }, isRunning ? "Stop" : "Search on"),
+    h("button", { onclick: toggle }, isRunning ? "Stop" : "Continue"),
     h("progress", { value: sheet.searched || (isRunning ? null : 0), "aria-label": "Searched so far" }),
     h("span.note", isRunning ? `Searching${share && ", now"}${share}…` : `The search has paused${share}. There may be more.`),
   );
