@@ -37,6 +37,8 @@ def may_read_weakly(client: Client) -> bool:
 
 def read_level(client: Client, tag: bytes | None = None) -> ConsistencyLevel:
     """Return the level at which a client reads the keys of a hash tag, or of all tags."""
+    if client.watched and may_read_weakly(client):
+        return ConsistencyLevel.QUORUM  # EXEC would not notice a value from before the WATCH.
     if client.is_readonly and _lacks_majority(client, tag, client.backend.dead_nodes):
         return ConsistencyLevel.ONE
     return client.door.read_level

@@ -59,6 +59,13 @@ def test_a_door_whose_setting_is_one_reads_rows_and_writes_programs() -> None:
     assert node.levels == [("read", ConsistencyLevel.ONE)]
 
 
+def test_a_read_after_watch_is_never_weak() -> None:
+    client = reading_at_one()
+    client.send(b"SET a 1")
+    assert client.send(b"WATCH a") + client.send(b"GET a") == b"+OK\r\n$1\r\n1\r\n"
+    assert client.node.levels == []
+
+
 def test_a_damaged_row_read_at_one_is_an_error() -> None:
     client = reading_at_one()
     client.node.merge(prefix_of_tag(b"T" * 16, b"a") + suffix_of(b"a"), b"\1garbage")
