@@ -406,5 +406,5 @@ def test_a_member_survives_an_edit_that_is_refused(patient_nodes):
         query(http, "redis", "SETRANGE large 2000000 x")
         query(http, "redis", "CONFIG SET maxmemory 1mb")
         wait_until(lambda: post(http, "redis", "APPEND more x")[0] != 200)
-        assert "OOM" in offered(http, "edit", "redis", "db0", "k", "b")(value="c")[1]
+        assert "OOM" in offered(http, "edit", "redis", "db0", "k", "b")(value="c" * 500_000)[1]
         assert cells(query(http, "redis", "SCARD k")) == [["2"]]
