@@ -219,6 +219,15 @@ def test_an_edit_notices_a_write_after_its_comparison(http, cache, monkeypatch, 
     assert (status == 200, cache.hget("k", "f")) == (kept == b"mine", kept)
 
 
+def test_an_edit_keeps_the_expiry_of_a_field(http, cache):
+    cache.hset("k", "f", "old")
+    cache.hexpire("k", 10_000, "f")
+    expiry, path = cache.hpexpiretime("k", "f"), ("redis", "db0", "k", "f")
+    assert offered(http, "edit", *path)(value="new")[0] == 200
+    assert (cache.hget("k", "f"), cache.hpexpiretime("k", "f")) == (b"new", expiry)
+    assert "hours" in dict(http.get("/data", path=path)["facts"])["Expires"]
+
+
 def test_an_error_inside_the_transaction_is_reported(http, cache):
     cache.zadd("k", {"m": 1})
     assert "not a valid float" in offered(http, "edit", "redis", "db0", "k", "m")(value="x")[1]

@@ -137,12 +137,15 @@ def _addition(form: Submission, key: bytes) -> list[bytes]:
 async def _edit(client: Client, form: Submission, key: bytes) -> Done:
     kind = form.choice("type", [each for each in TYPES if each != "stream"])
     name, value = _bytes(form, "element"), _bytes(form, "value")
+    may_expire = kind == "hash" and client.backend.allows_new_forms()
 
     async def plan() -> _Commands:
         await _check_unchanged(client, form, key)
         match kind:
             case "string":
                 return [[b"SET", key, value, b"XX", b"KEEPTTL"]]
+            case "hash" if may_expire:
+                return [[b"HSETEX", key, b"FXX", b"KEEPTTL", b"FIELDS", b"1", name, value]]
             case "hash":
                 return [[b"HSET", key, name, value]]
             case "list":
@@ -152,7 +155,8 @@ async def _edit(client: Client, form: Submission, key: bytes) -> Done:
             case _:  # In the other order, a set of one member would vanish with its expiry.
                 return [[b"SADD", key, value], [b"SREM", key, name]] if value != name else []
 
-    await _transact(client, key, plan)
+    if await _transact(client, key, plan) == [b"0" if may_expire else None]:
+        raise changed("the value")  # It has expired since the comparison.
     return Done("The change was saved.")
 
 
@@ -197,14 +201,14 @@ async def _check_unchanged(client: Client, form: Submission, key: bytes) -> None
 
 async def _transact(
     client: Client, key: bytes, plan: Callable[[], Awaitable[_Commands]]
-) -> None:
+) -> list[object]:
     """Run the commands that `plan` returns, provided that the key is still as `plan` read it."""
     for _ in range(_ATTEMPTS_MAX):
         await execute(client, b"WATCH", key)
         for words in ([b"MULTI"], *await plan()):
             await execute(client, *words)
-        if await execute(client, b"EXEC") is not None:
-            return
+        if (replies := await execute(client, b"EXEC")) is not None:
+            return list(replies)
     raise Overloaded("other clients keep changing this key, so nothing was done; try again")
 
 

@@ -187,8 +187,11 @@ async def _facts(client: Client, key: bytes) -> tuple[str, str, str] | None:
         int(await execute(client, command, key)),
         int(await execute(client, b"PTTL", key)),
     )
-    expires = "never" if ttl_ms < 0 else f"in {duration_text(ttl_ms / 1000)}"
-    return kind, f"{size:,} {unit}{'s' * (size != 1)}", expires
+    return kind, f"{size:,} {unit}{'s' * (size != 1)}", _expiry_text(ttl_ms)
+
+
+def _expiry_text(ttl_ms: int) -> str:
+    return "never" if ttl_ms < 0 else f"in {duration_text(ttl_ms / 1000)}"
 
 
 async def _value(client: Client, request: Browse, key: bytes, kind: str) -> Sheet:
@@ -250,10 +253,14 @@ async def _element(
         return Sheet(
             ["Field", "Value"], [row_of(each) for each in page], cursor=cursor, actions=offered
         )
-    formatted = document("Formatted", value)
+    formatted, facts = document("Formatted", value), []
+    if kind == "hash" and client.backend.allows_new_forms():
+        (ttl_ms,) = map(int, await execute(client, b"HPTTL", key, b"FIELDS", b"1", name))
+        facts = [("Expires", _expiry_text(ttl_ms))] * (ttl_ms >= 0)
     return Sheet(
         [TYPES[kind].columns[-1]],
         [row_of([value], size_max=VIEW_DOCUMENT_BYTES_MAX)],
+        facts,
         total=1,
         documents=[formatted] * formatted.is_json,
         actions=offered,
