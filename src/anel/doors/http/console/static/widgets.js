@@ -119,6 +119,7 @@ export function levelsCard() {
     { title: "Copies", cell: ([keyspace]) => keyspace.replication },
     ...Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
       title: level,
+      class: "wraps",
       cell: ([keyspace]) =>
         applies(keyspace, level)
           ? availability(share(keyspace, level), keyspace.full_share)
@@ -135,8 +136,8 @@ function availability(part, fullShare) {
   if (part >= 1 && fullShare > 0) {
     return h("span.warn", fullShare >= 1 ? "no new data" : `no new data for ${percent(fullShare)} of keys`);
   }
-  if (part >= 1) return h("span.good", "✓ works");
+  if (part >= 1) return h("span.good", "✓\u00a0works");
   return part > 0
     ? h("span.warn", `${percent(Math.floor(part * 1000) / 1000)} of keys`)
-    : h("span.bad", "✕ fails");
+    : h("span.bad", "✕\u00a0fails");
 }
