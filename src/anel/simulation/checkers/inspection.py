@@ -38,6 +38,7 @@ WALK_MAX = 200_000  # A node has a few hundred objects, and its schema adds more
 BOUNDED = {
     "env": "of the world",
     "timers": "the env of a job",
+    "jobs": "one for each kind of work, with the rows on which it has lately failed",
     "settings": "never change",
     "records": "clients' data",
     "files": "clients' data",
