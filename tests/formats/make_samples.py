@@ -130,12 +130,7 @@ RELEASES = {
         "a09223ba", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
     ),
     "69f354f0": Release(
-        "69f354f0",
-        gained=_SINCE_0_7,
-        has_backup=True,
-        has_target=True,
-        has_healed=True,
-        declares=True,
+        "69f354f0", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
     ),
 }
 
