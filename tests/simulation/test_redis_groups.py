@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema import REDIS, REDIS_TABLE_ID
 from anel.doors.http.backend import RingQuestion
@@ -11,7 +13,6 @@ from anel.node.health.verdict import State
 from anel.node.judge import Plan, judge
 from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.healed import is_only_healing
-from anel.ring.obstacle import Cause
 from anel.ring.placement import grown, has_one_redis_group, redis_placement, spread_anew
 from anel.ring.ring_view import Location, Placed
 from anel.runtime.admin.redis_groups import redis_report
@@ -23,7 +24,7 @@ from anel.simulation.world import World
 from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import QUORUM, WAIT_MS, WholeRing, hold_up_handovers
-from tests.unit.node.test_disk_space import FULL, Disks
+from tests.unit.node.test_disk_space import FULL, NOTHING, Disks
 
 KEYS, VALUE = [f"key{number}" for number in range(60)], "v" * (16 * KIB)
 REDIS_BYTES = len(KEYS) * len(VALUE)
@@ -201,10 +202,43 @@ def test_every_node_knows_what_a_new_replica_of_the_one_group_must_hold():
     holder = ring.ids[ring.holders()[0]]
     for node in map(ring.node, ring.all):
         plan = plan_ring(node, RingQuestion("leave", [holder.hex()]))
-        assert 0.9 * REDIS_BYTES < plan.moved_bytes < 2 * REDIS_BYTES
-        assert judge(node, Plan((holder,))).cause is Cause.NO_ROOM
-    ring.leave_free(FULL)
+        assert plan.moved_bytes == pytest.approx(REDIS_BYTES, rel=0.1)
+        plan = plan_ring(node, RingQuestion("redis_many"))
+        assert plan.moved_bytes == pytest.approx(
+            3 * REDIS_BYTES * plan.moved_percent / 100, rel=0.1
+        )
+        assert "--redis-groups many" in judge(node, Plan((holder,))).remedy
+
+
+def test_spreading_redis_needs_room_too():
+    ring = Ring()
+    ring.move(True)
+    ring.leave_free(DISK_HEADROOM_BYTES // 2 + REDIS_BYTES // 8)
+    assert "would get about" in ring.begin_move(False).text
+
+
+def test_room_is_judged_by_the_copies_that_a_keyspace_has_now():
+    ring = Ring()
+    schema = ring.node(0).schema
+
+    def alter(copies):
+        return ring.request(lambda done: schema.alter_keyspace(REDIS, copies, done=done))
+
+    assert alter(1) is None
+    ring.settle()
+    ring.leave_free(DISK_HEADROOM_BYTES // 2 + REDIS_BYTES // 8)
+    assert "would get about" in alter(3).text  # As many as its definition has.
+
+
+@pytest.mark.parametrize("free_bytes", [FULL, NOTHING], ids=["full", "exhausted"])
+def test_full_replicas_of_the_one_group_are_advised_to_spread_it_and_can(free_bytes):
+    ring = Ring()
+    ring.move(True)
+    ring.disks.free |= {ring.ids[each]: free_bytes for each in ring.holders()}
+    ring.world.run(10_000)
     assert "--redis-groups many" in ring.node(0).health.findings()[0].remedy
+    ring.move(False)
+    assert (len(ring.holders()), ring.has_all_keys()) == (5, True)
 
 
 def test_only_the_join_that_would_split_redis_is_warned_of():

@@ -103,7 +103,7 @@ class Fitting:
         present = TokenMap(replace(view, change=None))
         future = TokenMap(replace(view, members=change.members, change=None))
         nodes = dict.fromkeys((*present.nodes, *future.nodes))
-        shares = {node: present.share(node, redis.replication) for node in nodes}
+        shares = {node: present.share(node, self._services.place(redis)) for node in nodes}
         held = {
             node: it.redis_bytes for node, it in self._spaces(view).items() if shares.get(node)
         }
@@ -133,7 +133,12 @@ class Fitting:
             gain_bytes = gain.peak_bytes - granted.get(node, _Gain()).peak_bytes
             if gain_bytes > room_bytes or _overflows(gain, space):
                 text = _lack(node, "might get", max(0, gain_bytes), room_bytes)
-                return Obstacle(Cause.NO_ROOM, text, _REMEDY, nodes=(node,))
+                remedy = _REMEDY
+                if self.redis_gains(view, change).get(node, 0) > 0:
+                    remedy += (
+                        f", or spread Redis with {MANY_GROUPS_COMMAND} while all nodes are up"
+                    )
+                return Obstacle(Cause.NO_ROOM, text, remedy, nodes=(node,))
             if is_recent and room_bytes < self._needed_bytes.get(node, 0):
                 text = f"node {short(node)} ran out of room at the last attempt"
                 return Obstacle(Cause.NO_ROOM, text, _REMEDY, nodes=(node,))
@@ -231,7 +236,8 @@ class Fitting:
         placed = {each.keyspace: each.replication for each in change.placed}
         found: dict[Replication, float] = {}
         for keyspace in filter(may_hold_rows, services.schema().keyspaces()):
-            now = keyspace.replication
+            now = services.place(keyspace)
+            assert isinstance(now, Replication)
             target = placed.get(keyspace.name, target_of(now))
             if now.has_one_group or target.has_one_group:
                 continue
