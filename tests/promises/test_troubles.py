@@ -26,7 +26,8 @@ def play(stage, remains, trouble, action):
     with stage.life(troubles.start_of(trouble, action), remains) as life:
         trouble(life)
         action(life)
-        back_up(life, "--keep", 1)
+        for _ in range(2):  # A pin must outlast the backup that has caused it.
+            back_up(life, "--keep", 1)
         life.judge()
 
 

@@ -3,6 +3,7 @@
 import json
 import shutil
 from contextlib import closing
+from datetime import UTC, datetime, timedelta
 from http.client import HTTPConnection
 from pathlib import Path
 from random import Random
@@ -11,16 +12,21 @@ import pytest
 
 from anel.backup.node import checkpoint_rows
 from anel.backup.taking import verifying
+from anel.backup.taking.remote_ring import RemoteRing
+from anel.backup.taking.sending import send_backup
 from anel.backup.targets.donors import Donors
 from anel.backup.targets.repository import Repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.target import FolderTarget
 from anel.cli.backup.backup import backup
 from anel.cli.backup.sending import send
+from anel.cli.contact import ask
 from anel.cli.options import ring_at
 from anel.doors.kit.backups.references import users_of
 from anel.errors import CommandFailed, DiskFailed
+from anel.limits import MIB
 from anel.testing import cluster
+from tests.kit.targets import add
 from tests.process.faults.test_damaged_parts import BUCKET, body, file_of, upload
 from tests.process.faults.test_mending import back_up, run
 from tests.process.kit.waiting import wait_until
@@ -116,6 +122,28 @@ def test_small_pages_a_silent_node_and_a_full_disk_cost_no_backup(tmp_path, sent
         assert made["lacks_parts_of"] == ["file 70000"]
         assert (made["removed"], made["chunks_read"]) == ([], 0)
         assert sorted(sent(contact)["removed"]) == sorted([first["name"], made["name"]])
+
+
+def test_the_check_of_a_target_is_paced_by_time(tmp_path):
+    def chunks_read(check_days):
+        target = Counting(tmp_path)
+        send_backup(remote, Repository(target), check_days=check_days, with_small=False)
+        return target.chunks_read
+
+    def post(order, seconds):
+        return ask(address, "POST", "/backup", body=order, seconds=seconds)
+
+    chunks = (bytes([number]) * MIB for number in range(12))
+    add(
+        FolderTarget(tmp_path),
+        "1",
+        *chunks,
+        taken_at=str(datetime.now(UTC) - timedelta(days=14)),
+    )
+    with cluster(1, replication=1) as ring:
+        address = "{}:{}".format(*ring.nodes[0].address("http"))
+        remote = RemoteRing(post, ask(address, "GET", "/status", seconds=60))
+        assert (chunks_read(30), chunks_read(0)) == (6, 0)
 
 
 def test_a_schedule_reports_damage_that_only_an_older_backup_has(tmp_path):

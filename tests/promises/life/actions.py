@@ -17,7 +17,12 @@ def advice(life):
 
 def restore(life):
     """Go back to the newest backup, which the schedule has taken in the midst of the trouble."""
-    _replace_by(life, back_up(life))
+    backup = back_up(life)
+    if life.unmendable_topic:
+        done = life.run("restore", life.target, "--backup", backup, "--replace", "--partial")
+        assert done.code == 3, done.text
+    else:
+        _replace_by(life, backup)
 
 
 def roll_back(life):

@@ -71,6 +71,7 @@ class Life(ExitStack):
         has_all: It holds all samples, which need roles and functions.
         variables: Of the rings that are started from now on.
         refusals: For each command that its trouble may refuse, a pattern of the message.
+        unmendable_topic: The one whose lost part no backup has, if there is one.
     """
 
     def __init__(self, folder, samples, memory, sources, *, has_all):
@@ -80,6 +81,7 @@ class Life(ExitStack):
         self.sources, self.has_all = sources, has_all
         self.variables = {"ANEL_HEAL_AFTER_S": "2"}
         self.refusals = {}
+        self.unmendable_topic = None
         self.ring = None
         self._running = self.enter_context(ExitStack())
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 from tests.promises.life.things import LABELS
+from tests.promises.samples.kafka import wire
 
 _STRANDED_LOOKS_MAX = 5  # Then the operator interrupts a command that waits for the ring.
 _REPEATS_MAX = 2  # Of one step. Advice that is given a third time does not help.
@@ -103,7 +104,17 @@ def _run(life, *words):
 
 
 def _mend(life, *words):
-    life.succeed(*(life.target if word == "TARGET" else word for word in words))
+    done = life.run(*(life.target if word == "TARGET" else word for word in words))
+    topic, life.unmendable_topic = life.unmendable_topic, None
+    assert done.code == (3 if topic else 0), done.text
+    if topic:
+        assert "restore them from a pinned backup with --as" in done.text
+        restore = "restore", life.target, "--backup", life.memory.sound, "--topic", topic
+        life.succeed(*restore, "--as", "copy")
+        with life.ring.clients() as clients:
+            wire(clients).delete(topic)
+        life.succeed(*restore)
+        wait_until(lambda: not life.ring.status(0)["problems"])
 
 
 def _enlarge_disk(life):

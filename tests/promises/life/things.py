@@ -3,6 +3,7 @@
 from hashlib import sha256, shake_128
 
 from tests.promises.sample import SECRET, Sample, samples
+from tests.promises.samples.kafka import checksums, wire
 
 
 class LargeValue(Sample):
@@ -24,6 +25,27 @@ class LargeValue(Sample):
         return value and (self.key, sha256(value).hexdigest())
 
 
+class MovingLog(Sample):
+    """The records of a Kafka log that have keys. They are rows until `move` makes them a part."""
+
+    name = "kafka-moving-log"
+    value = shake_128(b"moving").digest(70_000)
+
+    def write(self, clients):
+        wire(clients).create(self.name, retention_ms=-1)
+        wire(clients).append(self.name, (SECRET.encode(), self.value))
+
+    def change(self, clients, number):
+        wire(clients).append(self.name, (SECRET.encode(), b"%d" % number))
+
+    def move(self, clients):
+        wire(clients).configure(self.name, segment_bytes=800)
+        wire(clients).append(self.name, bytes(1_000))
+
+    def read(self, clients):
+        return [each for each in checksums(clients, self.name) if SECRET.encode() in each]
+
+
 def _named(*names):
     by_name = {sample.name: sample for sample in samples()}
     return [by_name[name] for name in names]
@@ -37,6 +59,7 @@ FEW = [
     *_named("redis-hash-db0", "cql-serial", "sqs-queues", "buckets"),
     *_named("s3-objects", "large-files", "kafka-large-appends"),
     LargeValue(),
+    MovingLog(),
 ]
 
 LABELS = {
@@ -44,6 +67,7 @@ LABELS = {
     "large-files": "large-files/",
     "kafka-large-appends": "kafka-large-appends",
     LargeValue.name: LargeValue.key,
+    MovingLog.name: MovingLog.name,
 }
 """What a report must say to name a sample. No trouble damages the others one by one."""
 

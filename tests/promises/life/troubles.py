@@ -11,7 +11,7 @@ from anel.node.disk_space import Level
 from tests.process.kit.waiting import wait_until
 from tests.promises.life import actions, events, operating
 from tests.promises.life.stage import Start
-from tests.promises.life.things import PART_MARKS, LargeValue, files_with
+from tests.promises.life.things import PART_MARKS, LargeValue, MovingLog, files_with
 from tests.promises.samples.aws import client
 
 
@@ -22,6 +22,29 @@ def lost_part(life):
         files_with(mark, life.store(0).glob("live/parts/*/*.part"))[-1].unlink()
     life.start()
     life.check()
+
+
+def lost_moved_part(life):
+    """A log's batches move into a part, which is lost. The sound backup has them only as rows."""
+    log = MovingLog()
+
+    def files():
+        parts = life.store(0).glob("live/parts/*/*.part")
+        return [each for each in parts if log.value in each.read_bytes()]
+
+    def is_lost():
+        """The file is written before the log refers to it, so a stop may come too early."""
+        with life.ring.clients() as clients:
+            wait_until(lambda: log.move(clients) or files())
+        life.stop()
+        for each in files():
+            each.unlink()
+        life.start()
+        return life.check()[log.name] != life.memory.expected[log.name]
+
+    assert not files()
+    wait_until(is_lost)
+    life.unmendable_topic = log.name
 
 
 def unnoticed_damage(life):
@@ -114,7 +137,7 @@ def mixed_releases(life):
 
 
 TROUBLES = (
-    *(lost_part, unnoticed_damage, set_aside, partial_salvage, accepted_loss),
+    *(lost_part, lost_moved_part, unnoticed_damage, set_aside, partial_salvage, accepted_loss),
     *(old_folder, unfinished_restore, passed_node, full_disk, mixed_releases),
 )
 
