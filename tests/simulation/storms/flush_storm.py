@@ -7,27 +7,37 @@ Source: CORRECTNESS 12; decision 0160.
 """
 
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
 from random import Random
+from typing import Any, ClassVar
 
 from anel.data.consistency import ConsistencyLevel
+from anel.env import NodeId
 from anel.errors import AnelError, NotReady, RequestRefused, Unavailable
 from anel.flow import Signal
 from anel.internode.messages import REPLY, MessageType
-from anel.simulation.script import WHOLE, Fault, Kind, Step
+from anel.simulation.checkers.history import HistoryChecker
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.script import WHOLE, Fault, Kind, Script, Step
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.client_flows import PATIENCE_MS
 from anel.simulation.workloads.conditional_collections import REFUSED
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.workloads.redis_logs import RedisClients
-from anel.simulation.world import MS
+from anel.simulation.world import MS, SimEnv
 
 ROUNDS, ROUND_MS = 3, 9_000
 # The keys of each scope. An item of "strings" is a key of its own, and KEYS reads them from a quorum.
-KEYS = {"0": ("a", "b", "strings"), "1": ("a",), "plain": ("1", "2"), "agreed": ("1", "2")}
-FLUSHES = {
+KEYS: dict[str, tuple[str, ...]] = {
+    "0": ("a", "b", "strings"),
+    "1": ("a",),
+    "plain": ("1", "2"),
+    "agreed": ("1", "2"),
+}
+FLUSHES: dict[str, tuple[str, ...]] = {
     "FLUSHALL": ("0", "1"),
     "FLUSHDB": ("0",),
     "TRUNCATE flushed.plain": ("plain",),
@@ -53,11 +63,11 @@ class Request:
     items: tuple[str, ...] = ()
 
 
-def check(adds, reads, flushes):
+def check(adds: list[Request], reads: list[Request], flushes: list[Request]) -> Iterator[str]:
     """Yield each broken rule. An addition without an acknowledgement may do anything."""
     adds = [add for add in adds if add.result == "done"]
     # Each says that an item, or all that a scope got before a time, is gone by another time.
-    gone = [
+    gone: list[tuple[str, str, float, float]] = [
         (scope, "", flush.began, flush.ended)
         for flush in flushes
         if flush.result == "done"
@@ -93,12 +103,14 @@ def check(adds, reads, flushes):
 class FlushClients(RedisClients):
     """The clients of one ring, and their history."""
 
-    def __init__(self, ring):
+    def __init__(self, ring: SimulatedRing) -> None:
         super().__init__(ring)
         self._cql = CqlClients(ring, ConsistencyLevel.QUORUM)
-        self.adds, self.reads, self.flushes = [], [], []
+        self.adds: list[Request] = []
+        self.reads: list[Request] = []
+        self.flushes: list[Request] = []
 
-    async def prepare(self):
+    async def prepare(self) -> None:
         copies = f"'class': 'SimpleStrategy', 'replication_factor': {self._ring.replication}"
         columns = "(p int, item text, PRIMARY KEY (p, item))"
         for statement in (
@@ -108,7 +120,7 @@ class FlushClients(RedisClients):
         ):
             assert (await self._ask_cql(0, statement))[0] == "done"
 
-    async def add(self, through, scope, key):
+    async def add(self, through: int, scope: str, key: str) -> None:
         item = f"item{len(self.adds)}"
         self.adds.append(request := Request(scope, key, self._world.now_ns, item))
         if not scope.isdigit():
@@ -117,7 +129,7 @@ class FlushClients(RedisClients):
             text = f"SET {item} 1" if key == "strings" else f"RPUSH {key} {item}"
         await self._ask(through, request, text)
 
-    async def read(self, through, scope, key):
+    async def read(self, through: int, scope: str, key: str) -> bool:
         """Return whether the read was answered."""
         request = Request(scope, key, self._world.now_ns)
         if not scope.isdigit():
@@ -128,17 +140,17 @@ class FlushClients(RedisClients):
         if request.result != "done":
             return False
         if not scope.isdigit():
-            found = [row["item"].decode() for row in decode_rows(found)]
+            found = [(row["item"] or b"").decode() for row in decode_rows(found)]
         self.reads.append(replace(request, items=tuple(found)))
         return True
 
-    async def flush(self, through, text):
+    async def flush(self, through: int, text: str) -> None:
         self.flushes.append(request := Request(FLUSHES[text][0], "", self._world.now_ns, text))
         await self._ask(through, request, text)
         if text == "FLUSHDB" and request.result == "unknown":
             request.ended = inf  # It may have deleted key by key, and a DEL can come late.
 
-    async def _ask(self, through, request, text):
+    async def _ask(self, through: int, request: Request, text: str) -> Any:
         if request.scope.isdigit():
             request.result, answer = await self._ask_redis(through, request.scope, text)
         else:
@@ -146,20 +158,21 @@ class FlushClients(RedisClients):
         request.ended = self._world.now_ns
         return answer
 
-    async def _ask_redis(self, through, database, text):
+    async def _ask_redis(self, through: int, database: str, text: str) -> tuple[str, Any]:
         connection = await self.connect(Random(0), through)
         reply = await connection.send(("SELECT", database), text.split())
         if not isinstance(reply, ConnectionError):
             return "done", reply
         return "refused" if str(reply).encode().startswith(REFUSED) else "unknown", reply
 
-    async def _ask_cql(self, through, text):
-        machine, answered = self._ring.machines[through], Signal()
+    async def _ask_cql(self, through: int, text: str) -> tuple[str, Any]:
+        machine, answered = self._ring.machines[through], Signal[object]()
         if not machine.serves:
             return "refused", None
         env = machine.env
+        assert env is not None
 
-        def watch(left_ms):
+        def watch(left_ms: int) -> None:
             if left_ms <= 0 or not env.is_alive:
                 answered.fire(AnelError("no reply"))
             elif not answered.is_fired:
@@ -176,36 +189,37 @@ class FlushClients(RedisClients):
 class FlushStorm(ServiceStorm):
     """A run whose client steps are flushes if they name one as their workload."""
 
-    service, subject, key_counts = "flushes", "keys", (sum(map(len, KEYS.values())),)
+    service, subject = "flushes", "keys"
+    key_counts: ClassVar[tuple[int, ...]] = (sum(map(len, KEYS.values())),)
     quiet_ms = 0
 
-    def __init__(self, script):
+    def __init__(self, script: Script) -> None:
         super().__init__(script)
         self.flushing = FlushClients(self.ring)
         self._scopes = [s for step in script.steps for s in FLUSHES.get(step.workload, ())]
         has_lists = script.agreement == "groups"
         self._keys = KEYS if has_lists else KEYS | dict.fromkeys("01", ("strings",))
-        self._fault, self._messages_left, self._struck = None, 0, 0
-        self._transmit, self.world.transmit = self.world.transmit, self._count_message
+        self._fault: Step  # It strikes when no message is left.
+        self._messages_left = self._struck = 0
+        self._transmit = self.world.transmit
+        self.world.transmit = self._count_message  # type: ignore[method-assign]
 
-    def _begin(self):
+    def _begin(self) -> None:
         super()._begin()
         self.flushing.wait(self.flushing.prepare)
 
-    def _play(self, step):
+    def _play(self, step: Step) -> None:
         if not step.workload:
             super()._play(step)
         elif living := [machine.index for machine in self.ring.living()]:
             self._flush(Random(self.seed << 34 ^ step.number), step, living)
 
-    def _flush(self, random, step, living):
+    def _flush(self, random: Random, step: Step, living: list[int]) -> None:
         clients, through = self.flushing, random.choice(living)
         clients.start(partial(clients.flush, through, step.workload))
         if random.random() < 0.2:
             clients.start(partial(clients.flush, random.choice(living), step.workload))
-        if (
-            step.workload == "FLUSHDB"
-        ):  # Database 1 must be empty at first, or nothing is truncated.
+        if step.workload == "FLUSHDB":  # It truncates only while database 1 is empty.
             add = partial(clients.add, random.choice(living), "1", self._keys["1"][0])
             self._later(random.random() * 100, partial(clients.start, add))
         kind, victim = random.choice(FAULTS), random.choice((through, random.choice(living)))
@@ -216,7 +230,7 @@ class FlushStorm(ServiceStorm):
         self._fault = Step(0, kind, step.number, victim, others, lasts_ms)
         self._messages_left = random.randint(1, 5 * len(others) + 1)
 
-    def _count_message(self, source, peer, message):
+    def _count_message(self, source: SimEnv, peer: NodeId, message: bytes) -> None:
         self._transmit(source, peer, message)
         if self._messages_left and message[0] & ~REPLY in _COUNTED:
             self._messages_left -= 1
@@ -224,22 +238,27 @@ class FlushStorm(ServiceStorm):
                 self._struck += 1
                 self._later(0, partial(self._play, self._fault))
 
-    def _client(self):
+    def _client(self) -> None:
         random, clients = self._random, self.flushing
         if living := self.ring.living():
             scope = random.choice(self._scopes)
-            act = random.choice((clients.add, clients.read))
+            act = clients.read if random.randrange(2) else clients.add
             clients.start(
                 partial(
                     act, random.choice(living).index, scope, random.choice(self._keys[scope])
                 )
             )
 
-    def _is_at_rest(self):
-        fenced = (machine.node.replica.fences.standing for machine in self.ring.living())
+    def _is_at_rest(self) -> bool:
+        fenced = (
+            machine.node.replica.fences.standing
+            for machine in self.ring.living()
+            if machine.node
+        )
         return self.flushing.is_idle and not any(fenced)
 
-    def judge_history(self, _):
+    def judge_history(self, checker: HistoryChecker) -> list[str]:
+        del checker  # Nobody uses the plain table.
         clients = self.flushing
         unread = [
             f"node {machine.index} cannot read {key} in {scope}"
@@ -250,11 +269,11 @@ class FlushStorm(ServiceStorm):
         ]
         return [*unread, *check(clients.adds, clients.reads, clients.flushes)][:5]
 
-    def events(self):
+    def events(self) -> Iterator[tuple[int, str]]:
         clients = self.flushing
         return ((it.began, str(it)) for it in clients.adds + clients.reads + clients.flushes)
 
-    def counts(self):
+    def counts(self) -> dict[str, int]:
         clients = self.flushing
         return {
             "writes": sum(add.result == "done" for add in clients.adds),
@@ -265,13 +284,13 @@ class FlushStorm(ServiceStorm):
         }
 
 
-def flush_storm(seed):
+def flush_storm(seed: int) -> FlushStorm:
     """Set up a seed's storm. A fifth of the rings change meanwhile, and a seventh use rounds."""
     random = Random(seed ^ 0xF1054)
     faults = (Fault.CLOCKS, Fault.NETWORK)[: random.randrange(3)]
     script = FlushStorm.draw_script(seed, duration_ms=ROUNDS * ROUND_MS, faults=faults)
     changes, commands = seed % 5 == 4, random.choices(list(FLUSHES), (3, 2, 2, 1), k=2)
-    drawn = []
+    drawn: list[tuple[float, Kind, str]] = []
     for begin_ms in range(0, script.duration_ms, ROUND_MS):
         flush_ms = begin_ms + 1_000
         drawn.append((flush_ms, Kind.CLIENT, random.choice(commands)))
@@ -286,5 +305,5 @@ def flush_storm(seed):
         Step(at_ms, kind, number, workload=command)
         for number, (at_ms, kind, command) in enumerate(sorted(drawn))
     )
-    agreement = "rounds" if seed % 7 == 6 else "groups"
-    return FlushStorm(replace(script, steps=steps, changes=changes, agreement=agreement))
+    script = replace(script, steps=steps, changes=changes)
+    return FlushStorm(replace(script, agreement="rounds") if seed % 7 == 6 else script)
