@@ -149,6 +149,16 @@ def test_an_accepted_value_counts_unless_a_later_one_was_chosen(
     found.close()
 
 
+@pytest.mark.parametrize("is_fenced", [False, True])
+def test_copies_that_were_fenced_for_a_truncation_count_as_empty(tmp_path, is_fenced):
+    fence = b"fence/" + PLAIN.id + b"id", (4).to_bytes(8) + (9).to_bytes(8)
+    behind = Kept([put(PLAIN, b"a", b"old", 1)], [fence] * is_fenced)
+    found = made(tmp_path, behind, behind, Kept(known=schema().truncated(PLAIN, 5)))
+    table = found.tables()[0]
+    assert (values(found, table), not found.gap(table)) == ([], is_fenced)
+    found.close()
+
+
 def test_hints_are_told_and_those_of_before_a_truncation_are_not(tmp_path: Path) -> None:
     emptied = schema().truncated(PLAIN, 5)
     hints = [
