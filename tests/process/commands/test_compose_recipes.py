@@ -93,10 +93,11 @@ def project(tmp_path):
 def test_a_saved_volume_is_restored_with_its_access_keys(project):
     project.inside("anel role add app --superuser --password-file - <<< password")
     key = json.loads(project.inside("anel role add-key app --json"))
+    project.clients.read()  # It leaves a consumer group with an offset.
     project.follow("Save its volume")
     project.shell("docker compose stop")
     shutil.rmtree(project.folder / "volume")
-    project.follow("Restore a lost volume")
+    assert "other values" not in project.follow("Restore a lost volume")
     project.clients._replace(
         key_id=key["access_key_id"], secret=key["secret_access_key"]
     ).read()

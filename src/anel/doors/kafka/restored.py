@@ -292,7 +292,7 @@ def _find_offsets(reader: Reader) -> Iterator[Position]:
             if _is_offset(suffix) and (offset := object_in(raw, Offset, 0)):
                 shard = shards.get((offset.topic_id, offset.at.partition))
                 by_log.setdefault(shard or _log_name(offset.topic_id), []).append(offset)
-        group = _empty_group(reader, key, rows)
+        group = _empty_group(reader, key, rows)._replace(is_placeholder=True)
         for log, offsets in by_log.items():
             yield Position(log, partial(at, group, offsets, log))
 
