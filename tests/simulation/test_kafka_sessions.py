@@ -24,18 +24,20 @@ IMPLICIT = -1
 class Consumer(Wire):
     """Keeps one connection to node 2, and reads a topic that is written through node 0."""
 
-    def __init__(self, partitions):
-        town = GroupRing(7)
+    def __init__(self, partitions, beside=None):
+        self.town = town = beside.town if beside else GroupRing(7)
         super().__init__(town.ring)
         self.world, self._writer = town.world, Wire(town.ring)
         self._tries = [Try(town.indexes[0], 30_000)] * 5
         machine = town.ring.machines[town.indexes[2]]
-        door = _open(machine, machine.env)
+        self.door = door = beside.door if beside else _open(machine, machine.env)
         self.sessions = door.shared.fetch_sessions
         self.watches = door.shared.news.watches
         self.connection = door.session(_Connection(lambda frame: self._answered.fire(frame)))
         self._session = {"session_id": 0, "session_epoch": 0}
-        self.create(partitions)
+        self.logs = door.shared.logs
+        if not beside:
+            self.create(partitions)
 
     async def _exchange(self, machine, frame, attempt):
         self._answered = Signal()
@@ -131,6 +133,32 @@ def test_a_write_between_two_fetches_is_found_also_if_its_notification_is_lost()
     consumer.watches._calls.functions["written"] = lambda *_: None
     consumer.produce(1)
     assert consumer.finish(consumer.begin({0: 1}, 20_000), 6_000) == [1]
+
+
+@pytest.mark.parametrize("is_implicit", [False, True])
+def test_idle_consumers_share_their_rereads_and_all_find_an_unannounced_batch(
+    is_implicit, monkeypatch
+):
+    monkeypatch.setattr(fetch_sessions, "_QUIET_NS_MAX", 1_500_000_000)
+    first = Consumer(20)
+    consumers = [first, *(Consumer(20, first) for _ in range(3))]
+    offsets = dict.fromkeys(range(20), 0)
+
+    def fetch_in_turn(named):
+        options = {"session_epoch": IMPLICIT} if is_implicit else {}
+        return [it.fetch(offsets if is_implicit else named, **options) for it in consumers]
+
+    for _ in range(2):
+        fetch_in_turn(offsets)
+    first.watches.wake = lambda _: None  # All news is lost.
+    looked, known_end = [], first.logs.known_end
+    first.logs.known_end = lambda *asked: looked.append(asked) or known_end(*asked)
+    first.world.run(1_500)
+    assert fetch_in_turn({}) == [[]] * 4
+    assert len(looked) == 20 + 3  # Each consumer checks its permission on one partition.
+    first.produce(7)
+    first.world.run(1_100)
+    assert fetch_in_turn({}) == [[7]] * 4
 
 
 def test_a_session_follows_a_topic_that_is_created_again():

@@ -1,7 +1,8 @@
 """Fetch sessions (KIP-227): a fetch does work only for the partitions that have changed.
 
 Requests and responses name only those, and only those are read: a partition whose consumer is
-at its end is left alone until there is news of its log.
+at its end is left alone until there is news of its log. News can be lost, so quiet logs are
+read again from time to time, and one such read serves all consumers of the node.
 
 A connection has at most one session, which ends with it, so nothing is evicted and no client
 can reach another's. A client that is refused a session, or has lost it, names all its
@@ -11,14 +12,15 @@ Some clients, such as librdkafka, never ask for a session. Their connection keep
 without an id: every message names all partitions, but an idle partition's answer is only repeated.
 """
 
-from collections import OrderedDict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass
+from heapq import heapify, heappop, heappush
 from itertools import count
 from operator import attrgetter
 
 from anel.doors.kafka.codec import Message, Repeated
 from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.logs.access import END_KEPT_NS, Logs
 from anel.doors.kafka.topics.topic import NAME_CHARS_MAX, NameOrId, Topic
 from anel.doors.kit.watches import StandingWatch, Watches
 from anel.limits import KAFKA_SESSION_PARTITIONS_MAX
@@ -42,6 +44,7 @@ class Subscription:
         key: The key of the partition's log, once it has been looked up.
         told: The high watermark, last stable offset and start offset last sent to the client.
         idle_answer: In an implicit session, the last answer if it was for the end of the log.
+        is_scheduled: Whether it is in its session's heap of rereads.
     """
 
     topic: NameOrId
@@ -50,6 +53,7 @@ class Subscription:
     key: bytes = b""
     told: tuple[int | None, ...] | None = None
     idle_answer: Message | None = None
+    is_scheduled: bool = False
 
 
 class FetchSession:
@@ -78,7 +82,13 @@ class FetchSession:
         self._by_key: dict[bytes, Subscription] = {}
         # Each partition is in one of these two. The quiet ones have the time of their last read.
         self._due: dict[Subscription, None] = {}
-        self._quiet: OrderedDict[Subscription, int] = OrderedDict()
+        self._quiet: dict[Subscription, int] = {}
+        # A heap with each quiet partition, under that time or an earlier one. It may have others.
+        self._rereads: list[tuple[int, int, Subscription]] = []
+        # In each period of `quiet_ns`, the session itself reads one partition of each topic, which
+        # checks its client's permissions. These are the topics of the present period, and its start.
+        self._checked: set[NameOrId] = set()
+        self._checked_ns = 0
 
     def __len__(self) -> int:
         return len(self.subscriptions)
@@ -134,6 +144,11 @@ class FetchSession:
         self._due.pop(subscription, None)
         self._quiet.pop(subscription, None)
         self._unwatch(subscription)
+        if len(self._rereads) > 2 * (len(self._quiet) + len(self._due)):
+            self._rereads = [
+                it for it in self._rereads if it[2] in self._quiet or it[2] in self._due
+            ]
+            heapify(self._rereads)
 
     def watch_logs(self, keys: Mapping[Subscription, bytes]) -> None:
         """Record the keys of partitions' logs, which change if a topic is created again."""
@@ -163,21 +178,49 @@ class FetchSession:
         self._quiet.pop(subscription, None)
         self._due[subscription] = None
 
-    def mark_read(self, subscriptions: Iterable[Subscription]) -> None:
-        """Record that reads of some due partitions begin now."""
+    def mark_read(self, subscriptions: Iterable[Subscription], logs: Logs) -> None:
+        """Record that reads of some due partitions begin now, or will come from the cache."""
         now_ns = self._watches.backend.now_ns()
         for each in subscriptions:
             del self._due[each]
-            self._quiet[each], each.idle_answer = now_ns, None
+            found = logs.last_read(each.key)
+            read_ns = found[1] if found and now_ns - found[1] < END_KEPT_NS else now_ns
+            self._quiet[each], each.idle_answer = read_ns, None
+            if not each.is_scheduled:
+                each.is_scheduled = True
+                heappush(self._rereads, (read_ns, each.turn, each))
 
-    def due(self, *, includes_quiet: bool) -> list[Subscription]:
-        """Return the partitions that may have changed since their last read, in their order."""
-        oldest_ns = self._watches.backend.now_ns() - self.quiet_ns
-        while self._quiet:
-            first, read_ns = next(iter(self._quiet.items()))
-            if read_ns > oldest_ns and not includes_quiet:
-                break
-            self.mark_due(first)
+    def due(self, logs: Logs, being_read: Container[bytes]) -> list[Subscription]:
+        """Return the partitions that may have changed since their last read, in their order.
+
+        Args:
+            being_read: The logs that other fetches are reading. Their rereads wait for the result,
+                for as long as a cached one would count.
+        """
+        now_ns = self._watches.backend.now_ns()
+        oldest_ns = now_ns - self.quiet_ns
+        if self._checked_ns <= oldest_ns:
+            self._checked, self._checked_ns = set(), now_ns
+        postponed = []
+        while self._rereads and self._rereads[0][0] <= oldest_ns:
+            each = heappop(self._rereads)[2]
+            if (read_ns := self._quiet.get(each)) is not None:
+                if read_ns <= oldest_ns and each.topic in self._checked:
+                    read_ns = self._quiet[each] = max(read_ns, _confirmed_ns(each, logs))
+                if read_ns > oldest_ns - END_KEPT_NS * (each.key in being_read):
+                    postponed.append((read_ns, each.turn, each))
+                    continue
+                self._checked.add(each.topic)
+                self.mark_due(each)
+            each.is_scheduled = False
+        for entry in postponed:
+            heappush(self._rereads, entry)
+        return sorted(self._due, key=attrgetter("turn"))
+
+    def all_due(self) -> list[Subscription]:
+        """Make all partitions due, and return them in their order."""
+        self._due |= dict.fromkeys(self._quiet)
+        self._quiet.clear()
         return sorted(self._due, key=attrgetter("turn"))
 
     def respond(self, answers: dict[Subscription, Message]) -> list[tuple[NameOrId, Message]]:
@@ -185,6 +228,7 @@ class FetchSession:
         if self.id:
             return [(each.topic, new) for each, new in answers.items() if self._note(each, new)]
         for each, answer in answers.items():
+            each.told = tuple(map(answer.get, _BOUNDS))
             each.idle_answer = None if each in self._due else Repeated(answer)
         return [
             (each.topic, each.idle_answer or answers[each])
@@ -200,11 +244,20 @@ class FetchSession:
         return "error_code" in answer or subscription.told != before
 
 
+def _confirmed_ns(subscription: Subscription, logs: Logs) -> int:
+    """Return when any fetch last found a log as its consumer knows it, or else 0."""
+    if (found := logs.last_read(subscription.key)) is None:
+        return 0
+    bounds, read_ns = found
+    return read_ns if (bounds.end, bounds.stable, bounds.start) == subscription.told else 0
+
+
 class FetchSessions:
     """The sessions of one node, by connection.
 
     Attributes:
         partitions: The total number of partitions in all sessions.
+        being_read: The keys of the logs that fetches are reading now.
     """
 
     def __init__(self, draw: Callable[[int], bytes], watches: Watches) -> None:
@@ -212,6 +265,7 @@ class FetchSessions:
         self._watches = watches
         self._sessions: dict[object, FetchSession] = {}
         self.partitions = 0
+        self.being_read: set[bytes] = set()
 
     def advance(
         self, client: object, request: Message, *, uses_topic_ids: bool

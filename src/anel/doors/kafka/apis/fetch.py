@@ -129,7 +129,10 @@ class _Fetch:
     async def _find_due(self) -> list[Subscription]:
         """Return the partitions to read, after looking up the logs of the new ones."""
         call, session = self._call, self._session
-        due = session.due(includes_quiet=not self.may_wait)
+        if self.may_wait:
+            due = session.due(self._broker.logs, self._broker.fetch_sessions.being_read)
+        else:
+            due = session.all_due()
         if new := [each for each in due if each not in self.partitions]:
             asked = _by_topic([(each.topic, each.wanted) for each in new])
             topics = await named_topics(call, {"topics": asked}, Permission.SELECT)
@@ -142,11 +145,17 @@ class _Fetch:
     async def attempt(self) -> bool:
         """Read what is new; return whether the response should be sent now."""
         due = await self._find_due()
-        self._session.mark_read(due)
+        self._session.mark_read(due, self._broker.logs)
         partitions = [self.partitions[each] for each in due]
         readable = [each for each in partitions if each.error is None]
-        for at in range(0, len(readable), KAFKA_PARTITIONS_AT_ONCE):
-            await self._read(readable[at : at + KAFKA_PARTITIONS_AT_ONCE])
+        keys = [each.key for each in readable]
+        being_read = self._broker.fetch_sessions.being_read
+        being_read.update(keys)
+        try:
+            for at in range(0, len(readable), KAFKA_PARTITIONS_AT_ONCE):
+                await self._read(readable[at : at + KAFKA_PARTITIONS_AT_ONCE])
+        finally:
+            being_read.difference_update(keys)
         return self.size_bytes >= self._min_bytes or any(
             each.error or each.is_full for each in partitions
         )

@@ -22,7 +22,7 @@ LOGS = "logs"
 TABLE_MARK = (
     b"\0table\0\0"  # The first half of the id of a table's topic; other ids are random.
 )
-_END_KEPT_NS = 500_000_000  # The longest that a lost notification hides an append.
+END_KEPT_NS = 500_000_000  # The longest that a lost notification hides an append.
 
 
 class TableLogs(Protocol):
@@ -113,12 +113,12 @@ class Logs:
         The cache entry is dropped when a change to the log is announced.
 
         Args:
-            age_ns_max: Accept cached bounds up to this age, if that exceeds `_END_KEPT_NS`.
+            age_ns_max: Accept cached bounds up to this age, if that exceeds `END_KEPT_NS`.
         """
         known = self._ends.get(key)
         if isinstance(known, tuple):
             reply, at_ns = known
-            is_recent = self._ring.backend.now_ns() - at_ns < max(_END_KEPT_NS, age_ns_max)
+            is_recent = self._ring.backend.now_ns() - at_ns < max(END_KEPT_NS, age_ns_max)
             if (
                 is_recent
                 and reply.visible_end(is_committed=command.is_committed) == command.offset
@@ -127,6 +127,11 @@ class Logs:
                     0, None, reply.start, reply.end, reply.stable, offset=command.offset
                 )
         return None
+
+    def last_read(self, key: bytes) -> tuple[Reply, int] | None:
+        """Return a log's cached bounds and when they were asked for, however long ago."""
+        known = self._ends.get(key)
+        return known if isinstance(known, tuple) else None
 
     async def read(self, key: bytes, command: Read) -> Reply:
         """Read batches, past any gap that compaction has left."""
