@@ -235,7 +235,7 @@ class Fitting:
         services = self._services
         placed = {each.keyspace: each.replication for each in change.placed}
         found: dict[Replication, float] = {}
-        for keyspace in filter(may_hold_rows, services.schema().keyspaces()):
+        for keyspace in filter(may_hold_rows, services.tables.keyspaces()):
             now = services.place(keyspace)
             assert isinstance(now, Replication)
             target = placed.get(keyspace.name, target_of(now))

@@ -85,6 +85,11 @@ class Tables:
         by_id = self._present()
         return [by_id[table.id] for each in self._defined.values() for table in each.tables]
 
+    def keyspaces(self) -> list[Keyspace]:
+        """List the keyspaces as the schema defines them, without building them anew."""
+        self._present()
+        return list(self._defined.values())
+
     def get(self, table: bytes) -> RepairTable | None:
         """Find a table by id."""
         return self._present().get(table)

@@ -14,7 +14,7 @@ from anel.data.mutation import (
     range_deletion_suffix,
 )
 from anel.data.replication import simple
-from anel.data.schema.schema_state import KeyspaceDefinition, Stamp, TableDefinition
+from anel.data.schema.schema_state import Column, KeyspaceDefinition, Stamp, TableDefinition
 from anel.data.timestamp import HybridClock
 from anel.env import NodeId
 from anel.internode.messages import REPLY, MessageType, pack_control
@@ -26,6 +26,7 @@ from anel.repair.leaves import ComparisonStatus, Leaves, shared_spans, verdict_o
 from anel.repair.purge_bounds import PurgeBounds
 from anel.simulation.world import Weather
 from tests.kit.nodes import node_id
+from tests.kit.ring import WholeRing
 from tests.unit.repair.ring import RepairRing
 from tests.unit.repair.rows import REDIS_TABLE, prefix, put, records
 
@@ -591,3 +592,28 @@ def test_a_table_at_rest_is_compared_in_shares_unless_it_changes_or_is_swept(mon
     two.write(put(b"unannounced", b"v", 2))  # This peer starts no comparison.
     ring.run((anti_entropy.CALM_SHARES + 3) * anti_entropy.ROUND_MS, ring.equal)
     assert ring.equal()
+
+
+def test_a_sweep_hurries_only_while_it_advances() -> None:
+    ring = WholeRing(3)
+    node = ring.node(0)
+
+    def create(schema, stamp):
+        schema = schema.create_keyspace("many", KeyspaceDefinition(simple(3)), stamp)
+        for number in range(40):
+            definition = TableDefinition((Column("k", "blob", "partition"),))
+            schema = schema.create_table("many", f"t{number}", definition, stamp)
+        return schema
+
+    ring.outcome(lambda done: node.schema.change("create tables", create, done))
+    ring.world.run(10 * SECOND)
+    repair = node.anti_entropy
+    repair.begin_sweep()
+    ring.world.run(2 * SECOND)
+    assert repair.unswept(lambda _: True) == []
+    ring.ring.crash(2)
+    repair.begin_sweep()
+    ring.world.run(10 * SECOND)
+    before = repair.runs
+    ring.world.run(SECOND)
+    assert repair.runs - before <= SECOND // anti_entropy.PAUSE_MS_MIN

@@ -11,7 +11,7 @@ from anel.cli.admin import status
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived.index_builder import StoredIndex
-from anel.doors.kit.changes import enabling
+from anel.doors.kit.changes import dropped, enabling
 from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.sweeper import Sweeper
@@ -153,7 +153,9 @@ def in_streams(ring, patch):
 
 def in_dropped_streams(ring, patch):
     [job] = (job for job in ring.node(1).jobs if isinstance(job, DroppedStreams))
-    job._streams, job._erase = dict.fromkeys("abc", (bytes(16), None)), fail
+    patch.setattr(dropped, "changed_tables", lambda *_: ([SimpleNamespace(id=b"")] * 3, []))
+    patch.setattr(dropped, "streams_of", lambda table: [table])
+    job._erase = fail
     job._on_schema_change()
 
 

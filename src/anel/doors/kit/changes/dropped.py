@@ -3,9 +3,12 @@
 The live node with the lowest id does this. If it fails, the records expire within a day.
 """
 
+from collections import Counter
+from collections.abc import Iterable
 from functools import partial
 
-from anel.data.schema.schema import AWS
+from anel.data.schema.comparing import changed_tables
+from anel.data.schema.schema import AWS, Table
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.changes.outbox import Stream
 from anel.doors.kit.changes.shards import STREAMS, Erase, shard_program
@@ -22,26 +25,25 @@ class DroppedStreams(Job):
     def __init__(self, backend: Backend) -> None:
         super().__init__("erase dropped streams", backend)
         self._backend = backend
-        self._streams = self._present()
+        self._keyspaces = list(backend.schema.keyspaces())
+        # By its id, how many tables have each stream.
+        self._streams = _count(table for each in self._keyspaces for table in each.tables)
 
     def start(self) -> None:
         self._backend.schema.listeners.append(self._on_schema_change)
 
-    def _present(self) -> dict[str, tuple[bytes, Stream]]:
-        """Return each stream with its table's id, by the stream's id."""
-        return {
-            stream.id: (table.id, stream)
-            for keyspace in self._backend.schema.keyspaces()
-            for table in keyspace.tables
-            for stream in streams_of(table)
-        }
-
     def _on_schema_change(self) -> None:
         backend = self._backend
-        before, self._streams = self._streams, self._present()
-        for table_id, stream in before.values():
-            if backend.table_by_id(table_id) is None:
-                self.spawn(partial(self._erase, stream))
+        before, self._keyspaces = self._keyspaces, list(backend.schema.keyspaces())
+        removed, added = changed_tables(before, self._keyspaces)
+        self._streams.update(_count(added))
+        for table in removed:
+            for stream in streams_of(table):
+                self._streams[stream.id] -= 1
+                if not self._streams[stream.id]:
+                    del self._streams[stream.id]
+                if backend.table_by_id(table.id) is None:
+                    self.spawn(partial(self._erase, stream))
 
     async def _erase(self, stream: Stream) -> None:
         backend = self._backend
@@ -52,3 +54,7 @@ class DroppedStreams(Job):
                     await Ring(backend).run(
                         table, shard_program(table, stream.shard(index), Erase())
                     )
+
+
+def _count(tables: Iterable[Table]) -> Counter[str]:
+    return Counter(stream.id for table in tables for stream in streams_of(table))
