@@ -7,7 +7,13 @@ services:
       context: ..
       dockerfile: deploy/Containerfile
     restart: unless-stopped
+    stop_grace_period: 120s # Writing out memory can take longer than the default of 10 seconds.
+    logging: # By default, Docker's log grows without bound.
+      driver: json-file
+      options: {max-size: 10m, max-file: "3"}
     environment:
+      # The name of this service: Kafka's clients find it again when the container gets another address.
+      ANEL_ADVERTISE_KAFKA: anel:9092
       ANEL_PASSWORD: ${ANEL_PASSWORD:?set it in .env}
       ANEL_ACCESS_KEY_ID: ${ANEL_ACCESS_KEY_ID:?set it in .env}
       ANEL_SECRET_ACCESS_KEY: ${ANEL_SECRET_ACCESS_KEY:?set it in .env}
@@ -32,10 +38,10 @@ services:
       - 127.0.0.1:8500:8500 # The console
     volumes:
       - anel:/var/lib/anel
-    healthcheck:
-      test: [CMD, anel, ready]
-      interval: 15s
-      start_period: 60s
+    healthcheck: # Every 2 seconds until the node is ready, and then every 15.
+      test: if [ -e /dev/shm/anel-ready ]; then sleep 13; fi; anel ready && (touch /dev/shm/anel-ready || true)
+      interval: 2s
+      start_period: 100s
 
 volumes:
   anel:

@@ -1,11 +1,12 @@
 """Unchanged clients of every protocol, which use what deploy/compose.yaml declares.
 
 As a program it takes the credentials from the node's own variables:
-python -m tests.clients.kit.compose_clients HOST write|read|be_refused ...
+python -m tests.clients.kit.compose_clients HOST write|read|be_refused|stream ...
 """
 
 import os
 import sys
+import time
 from base64 import b64encode
 from contextlib import closing
 from typing import NamedTuple
@@ -127,6 +128,19 @@ class Clients(NamedTuple):
             consumer.subscribe(["events"])
             assert consumer.poll(PATIENCE_S).value() == VALUE.encode()
         assert self.status()
+
+    def stream(self):
+        """Produce and consume for five minutes, with clients that never bootstrap again."""
+        settings = self.kafka() | {"metadata.recovery.strategy": "none"}
+        group = {"group.id": "stream", "auto.offset.reset": "earliest"}
+        producer = Producer(settings)
+        with closing(Consumer(settings | group)) as consumer:
+            consumer.subscribe(["events"])
+            for _ in range(600):
+                producer.produce("events", VALUE)
+                time.sleep(0.5)
+                if any(not message.error() for message in consumer.consume(100, 0)):
+                    print("received", flush=True)
 
     def told(self):
         """Return the address to which each of three protocols sends this client."""

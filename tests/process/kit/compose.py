@@ -30,6 +30,7 @@ def environment(variables):
     return {
         name: re.sub(r"\$\{(\w+):([-?])(.*?)\}", value, text)
         for name, text in service["environment"].items()
+        if name != "ANEL_ADVERTISE_KAFKA"  # Only containers can resolve the service's name.
     }
 
 
