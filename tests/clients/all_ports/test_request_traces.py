@@ -105,7 +105,9 @@ def test_a_read_shows_how_it_was_confirmed_and_no_step_of_the_writes_beside_it(r
         with redis_at(node) as client, client.pipeline(transaction=False) as pipeline:
 
             def act():
-                pipeline.set("{a}1", next(values)).get("{a}read").set("{a}2", 1).execute()
+                # Without the pings, the read would share the writes' program.
+                pipeline.set("{a}1", next(values)).ping().get("{a}read").ping()
+                pipeline.set("{a}2", 1).execute()
 
             return {
                 step["label"].partition(" (e")[0] for step in steps_of(http, act, "{a}read")
@@ -119,6 +121,15 @@ def test_a_read_shows_how_it_was_confirmed_and_no_step_of_the_writes_beside_it(r
         return seen >= {"Heartbeat (ReadIndex)", "Ask for the read index", "Read index"}
 
     wait_until(has_seen_a_leader_and_a_follower, within_ms=60_000)
+
+
+def test_each_command_of_a_pipeline_shows_the_steps_of_their_program(ring) -> None:
+    with redis_at(ring.nodes[0]) as client, client.pipeline(transaction=False) as pipeline:
+
+        def act():
+            pipeline.incr("first").incr("second").execute()
+
+        steps_of(HttpClient(ring.nodes[0]), act, "second", "AppendEntries")
 
 
 def test_a_dynamodb_call_is_traced_through_its_flow(ring) -> None:
