@@ -26,6 +26,7 @@ from bench.conditional import conditional
 from bench.counted import counted, counted_line
 from bench.distance import distance, distance_line
 from bench.dynamodb import dynamodb, dynamodb_sizes
+from bench.five_nodes import five_nodes, five_nodes_line
 from bench.functions import functions
 from bench.indexes import indexes, views
 from bench.kafka import kafka, kafka_starts
@@ -188,6 +189,7 @@ PARTS = {
     "peers": Part(peers, peers_line),
     "distance": Part(distance, distance_line),
     "applications": Part(applications, applications_line),
+    "five-nodes": Part(five_nodes, five_nodes_line),
     "counted": Part(counted, counted_line),
     "scaling": Part(scaling, scaling_line),
     "redis": Part(parts.by_redis, load_line),

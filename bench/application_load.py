@@ -1,7 +1,8 @@
 """Runs the Python loads of `bench.applications`.
 
-    echo 100 | python -m bench.application_load 'an RQ job' PORT WORKERS
+    echo 100 | python -m bench.application_load 'an RQ job' PORT[,PORT...] WORKERS
 
+A queue's workers and senders are dealt out over the ports; other loads use the first.
 It runs as many as each line of its input says, and then prints that line. Every result is checked.
 """
 
@@ -17,7 +18,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from hashlib import sha1
 from importlib import import_module
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from bench.collection_load import command
 from bench.load import REPLY_WAIT_S
@@ -41,18 +42,22 @@ def _add_one(number: int) -> int:
     return number + 1
 
 
-@contextmanager
-def celery(port: int, workers: int) -> Iterator[Run]:
+def _celery_task(port: int) -> Any:
     url = f"redis://127.0.0.1:{port}"
     app = import_module("celery").Celery(broker=url, backend=url)
     app.conf.task_default_queue = NAME
-    add_one = app.task(name="add_one")(_add_one)
+    return app.task(name="add_one")(_add_one)
+
+
+@contextmanager
+def celery(ports: list[int], workers: int) -> Iterator[Run]:
+    tasks = list(map(_celery_task, ports))
     start_worker = import_module("celery.contrib.testing.worker").start_worker
 
     def run(count: int) -> None:
         for first in range(0, count, AT_ONCE):
             numbers = range(first, min(first + AT_ONCE, count))
-            results = [add_one.delay(number) for number in numbers]
+            results = [tasks[number % len(tasks)].delay(number) for number in numbers]
             if [each.get(timeout=_WAIT_S) - 1 for each in results] != list(numbers):
                 raise RuntimeError("a result is wrong")
 
@@ -61,7 +66,7 @@ def celery(port: int, workers: int) -> Iterator[Run]:
     forks = multiprocessing.get_context("fork")
     ready = forks.Barrier(workers + 1, timeout=_WAIT_S)
 
-    def work() -> None:
+    def work(app: Any) -> None:
         # With a pool of threads a worker acknowledges only every two seconds.
         with start_worker(app, pool="solo", perform_ping_check=False, loglevel="ERROR"):
             ready.wait()
@@ -70,22 +75,27 @@ def celery(port: int, workers: int) -> Iterator[Run]:
             parent.join()  # So that no worker outlives a load that is killed.
 
     with ExitStack() as stack:
-        for _ in range(workers):
-            (process := forks.Process(target=work)).start()
+        for number in range(workers):
+            app = tasks[number % len(tasks)].app
+            (process := forks.Process(target=work, args=(app,))).start()
             stack.callback(process.kill)
         ready.wait()
         yield run
 
 
 @contextmanager
-def rq(port: int, workers: int) -> Iterator[Run]:
+def rq(ports: list[int], workers: int) -> Iterator[Run]:
     library, timeouts = import_module("rq"), import_module("rq.timeouts")
-    connection = import_module("redis").Redis("127.0.0.1", port, socket_timeout=_WAIT_S)
-    queue = library.Queue(NAME, connection=connection)
+    connect = partial(import_module("redis").Redis, "127.0.0.1", socket_timeout=_WAIT_S)
+    queues = [library.Queue(NAME, connection=connect(port)) for port in ports]
     logging.getLogger("rq").setLevel(logging.ERROR)
 
-    def work(_: int) -> bool:
-        worker = library.SimpleWorker([queue], connection=connection)
+    def send(number: int) -> bool:
+        return bool(queues[number % len(queues)].enqueue("operator.neg", number))
+
+    def work(number: int) -> bool:
+        queue = queues[number % len(queues)]
+        worker = library.SimpleWorker([queue], connection=queue.connection)
         worker.death_penalty_class = timeouts.TimerDeathPenalty  # Threads get no signals.
         worker._install_signal_handlers = lambda: None
         worker.subscribe = lambda: None  # Its listener may take a minute to stop.
@@ -93,20 +103,20 @@ def rq(port: int, workers: int) -> Iterator[Run]:
         return True
 
     def run(count: int) -> None:
-        finished = queue.finished_job_registry.count + count
-        _in_threads(lambda number: bool(queue.enqueue("operator.neg", number)), count, AT_ONCE)
+        finished = queues[0].finished_job_registry.count + count
+        _in_threads(send, count, AT_ONCE)
         _in_threads(work, workers, workers)
-        if queue.finished_job_registry.count != finished:
+        if queues[0].finished_job_registry.count != finished:
             raise RuntimeError("not all jobs have finished")
 
     yield run
 
 
 @contextmanager
-def rate_limiter(port: int, clients: int) -> Iterator[Run]:
+def rate_limiter(ports: list[int], clients: int) -> Iterator[Run]:
     """Hit the moving window of the library `limits`, which is a script, for 100 users."""
     limits = import_module("limits")
-    storage = limits.storage.storage_from_string(f"redis://127.0.0.1:{port}")
+    storage = limits.storage.storage_from_string(f"redis://127.0.0.1:{ports[0]}")
     limiter = limits.strategies.MovingWindowRateLimiter(storage)
     limit = limits.parse("1000/minute")
     yield partial(
@@ -116,12 +126,12 @@ def rate_limiter(port: int, clients: int) -> Iterator[Run]:
 
 @contextmanager
 def raw(
-    request: Callable[[int], bytes], reply_head: bytes, port: int, clients: int
+    request: Callable[[int], bytes], reply_head: bytes, ports: list[int], clients: int
 ) -> Iterator[Run]:
     """Keep one request in flight on each connection."""
     with ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
-        connect = partial(socket.create_connection, ("127.0.0.1", port), REPLY_WAIT_S)
+        connect = partial(socket.create_connection, ("127.0.0.1", ports[0]), REPLY_WAIT_S)
         links = [stack.enter_context(connect()) for _ in range(clients)]
         links[0].sendall(command(b"SCRIPT", b"LOAD", ONE_LINE))
         links[0].recv(256)
@@ -144,7 +154,7 @@ def raw(
 
 
 _DIGEST = sha1(ONE_LINE, usedforsecurity=False).hexdigest().encode()
-LOADS: dict[str, Callable[[int, int], AbstractContextManager[Run]]] = {
+LOADS: dict[str, Callable[[list[int], int], AbstractContextManager[Run]]] = {
     "a Celery task": celery,
     "an RQ job": rq,
     "a rate limiter's request": rate_limiter,
@@ -156,8 +166,8 @@ LOADS: dict[str, Callable[[int, int], AbstractContextManager[Run]]] = {
 
 
 def main() -> None:
-    what, port, workers = sys.argv[1:]
-    with LOADS[what](int(port), int(workers)) as run:
+    what, ports, workers = sys.argv[1:]
+    with LOADS[what](list(map(int, ports.split(","))), int(workers)) as run:
         for count in sys.stdin:
             run(int(count))
             os.write(1, count.encode())  # Celery redirects sys.stdout.

@@ -35,8 +35,8 @@ LOADS = {  # By name and number of workers or clients: how many are run in one t
     ("GET", 16): 2_000,
 }
 _WARM_UP = 16
-_APPLY_S = 0.06  # Followers apply a turn's last entries with the next heartbeat.
-_SETTLE_S = 5  # A new ring may still move its leader.
+APPLY_S = 0.06  # Followers apply a turn's last entries with the next heartbeat.
+SETTLE_S = 5  # A new ring may still move its leader.
 _LOAD_S_MAX = 600
 _CLIENTS = ROOT / "tests" / "clients"
 
@@ -44,7 +44,7 @@ _CLIENTS = ROOT / "tests" / "clients"
 def applications(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield the server CPU of each load, as the mean of its turns."""
     libraries = folder / "libraries"
-    loads = _install(libraries)
+    loads = install(libraries)
     with ExitStack() as stack:
         servers = {
             "one_cpu_us": stack.enter_context(ring(folder, 1, replication=1)),
@@ -52,7 +52,7 @@ def applications(folder: Path, options: argparse.Namespace) -> Iterator[dict[str
         }
         if (peer := stack.enter_context(redis_server(folder, fsync="always"))) is not None:
             servers["synced_cpu_us"] = peer
-        time.sleep(_SETTLE_S)
+        time.sleep(SETTLE_S)
         turns = max(1, round(options.seconds * options.rounds))
         for what, workers in loads:
             costs = _in_turns(servers, what, workers, turns, libraries)
@@ -66,19 +66,21 @@ def _in_turns(
     used_s, count = dict.fromkeys(servers, 0.0), LOADS[what, workers]
     with ExitStack() as stack:
         runs = {
-            name: stack.enter_context(_load(each, what, workers, libraries))
+            name: stack.enter_context(
+                running_load([_leaders_port(each)], what, workers, libraries)
+            )
             for name, each in servers.items()
         }
         for turn in range(turns):
             for name in sorted(servers, reverse=turn % 2 == 1):
                 before_s = cpu_s(with_children(servers[name].pids))
                 runs[name](count)
-                time.sleep(_APPLY_S)
+                time.sleep(APPLY_S)
                 used_s[name] += cpu_s(with_children(servers[name].pids)) - before_s
     return {name: each / (turns * count) * 1e6 for name, each in used_s.items()}
 
 
-def _install(folder: Path) -> list[tuple[str, int]]:
+def install(folder: Path) -> list[tuple[str, int]]:
     """Install the libraries, and return the loads that can run."""
     pins = _CLIENTS / "libraries" / "requirements.txt"
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
@@ -95,14 +97,14 @@ def _install(folder: Path) -> list[tuple[str, int]]:
 
 
 @contextmanager
-def _load(
-    server: Server, what: str, workers: int, libraries: Path
+def running_load(
+    ports: list[int], what: str, workers: int, libraries: Path
 ) -> Iterator[Callable[[int], None]]:
     """Start a load and warm it up; yield a function that runs so many jobs."""
     command = [sys.executable, "-m", "bench.application_load", what]
     if what == BULLMQ:
         command = ["node", str(libraries / "bullmq.mjs")]
-    command += [str(_leaders_port(server)), str(workers)]
+    command += [",".join(map(str, ports)), str(workers)]
     with subprocess.Popen(
         ["timeout", "--foreground", str(_LOAD_S_MAX), *command],
         cwd=ROOT,
@@ -116,7 +118,7 @@ def _load(
             assert load.stdout is not None
             print(count, file=load.stdin, flush=True)
             if not load.stdout.readline():
-                raise RuntimeError(f"the load of {what} has failed on {server.name}")
+                raise RuntimeError(f"the load of {what} has failed on ports {ports}")
 
         run(_WARM_UP)
         yield run

@@ -398,6 +398,24 @@ def applications_table(results: list[dict[str, Any]]) -> str:
     return table(["CPU us", "workers or clients", *APPLICATION_SERVERS.values()], rows)
 
 
+def five_nodes_table(results: list[dict[str, Any]]) -> str:
+    def count(result: dict[str, Any], name: str) -> str:
+        return f"**{result[name]:.2f}**" if name in result["doubled"] else f"{result[name]:.2f}"
+
+    rows = [
+        [
+            it["what"],
+            it["ring"],
+            count(it, "entries"),
+            count(it, "messages"),
+            thousands(it["cpu_us"]),
+        ]
+        for it in results
+    ]
+    head = ["RF 3, 15 workers or clients", "nodes", "log entries", "messages", "CPU us"]
+    return f"{table(head, rows)}\n\nA bold count is more than twice that of three nodes."
+
+
 def queues_table(results: list[dict[str, Any]]) -> str:
     """Write how many jobs each second of the servers' CPU serves, to two digits."""
     rows = [
@@ -581,6 +599,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "vectors": ("Vector search", index_table),
     "collections": ("Lists, hashes, sorted sets and streams", collection_table),
     "applications": ("Applications", applications_table),
+    "five-nodes": ("Three nodes and five", five_nodes_table),
     "pipelines": ("Pipelines in MULTI on several hash tags", pipelines_table),
     "pops": ("Pushes and pops while a node is dead", pops_table),
     "sizes": ("From a thousand keys on", flat_table),
