@@ -48,6 +48,7 @@ BOUNDED = {
     "syncing_keys": "the writes of the sync that is running, such as the last of a purge",
     "sums": "by SPANS_KEPT_MAX",
     "tombstones": "the store's cache of them, by CACHE_BYTES_MAX",
+    "gaps": "the store's ranges of deleted rows, by GAPS_BYTES_MAX",
     "sampled": "the hot keys of the last hour",
     "counts": "the hot keys of this minute",
     "losses": "by PROBES_KEPT for each peer",
