@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from tests.process.kit.waiting import wait_until
 from tests.promises.life.events import (
     come_back,
     heal,
@@ -26,6 +27,7 @@ LIVES = {
         [kill, *UPGRADES, restart, kill, join, leave, refill],
     ),
     "four": (Start(3), [join, heal, come_back]),
+    "five": (Start(5), [restart, leave, join, heal, come_back]),
 }
 
 
@@ -38,4 +40,5 @@ def test_a_backup_after_each_event_ends_with_as_many_as_were_asked_for(stage, tm
             event(life)
             back_up(life, "--keep", 2)
         assert life.kept() == list(life.memory.backups)[-2:]
+        wait_until(lambda: not life.status()["backup"]["held"])
         assert life.check() == life.memory.expected
