@@ -213,7 +213,7 @@ class HealingRules:
         node = self._informed
         redis = node.schema.keyspace(REDIS)
         assert redis is not None
-        placement = node.schema.placement_of(redis)
+        placement = node.schema.placement_of(redis).by_token()  # One group ignores the shares.
         for member in back:
             site = member.location.datacenter
             peers = [each for each in holders if each.location.datacenter == site]
