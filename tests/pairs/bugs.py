@@ -1,4 +1,4 @@
-"""Planted bugs that no client meets alone. Each takes a `pytest.MonkeyPatch`."""
+"""Planted bugs that break the atomicity of requests. Each takes a `pytest.MonkeyPatch`."""
 
 from msgspec.structs import replace
 
@@ -36,13 +36,11 @@ def copies_trust_their_source(patch):
 
 
 def messages_are_hidden_in_a_second_step(patch):
-    receive, hide = OPERATIONS["ReceiveMessage"], OPERATIONS["ChangeMessageVisibility"]
+    receive = OPERATIONS["ReceiveMessage"]
 
     async def run(context, request):
         reply = await receive.run(context, request | {"VisibilityTimeout": 0})
-        if "VisibilityTimeout" not in request:
-            for message in reply.get("Messages", ()):
-                await hide.run(context, request | message | {"VisibilityTimeout": 30})
+        await receive.run(context, request)
         return reply
 
     patch.setitem(OPERATIONS, "ReceiveMessage", receive._replace(run=run))

@@ -89,7 +89,9 @@ def serial(stage):
 
 
 def conditional(stage):
-    return _partition("", "IF s != -1", SERIAL, stage)
+    scene = _partition("", "IF s != -1", SERIAL, stage)
+    del scene.reads["two partitions"]  # SERIAL refuses that.
+    return scene
 
 
 def plain(stage):

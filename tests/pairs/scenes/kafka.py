@@ -97,7 +97,8 @@ def topics(stage):
         ask("OffsetFetch", groups=[{"group_id": "g", "topics": None}]),
         *(_fetch(0), _fetch(2), _produce(b"e"), _produce(b"e", 1)),
     ]
-    return Scene({"fetch": _fetch(0)}, writes, probes, settle_ms=100)
+    refused = r"(?<=base_offset=-1 log_start_offset=)-?\d+"  # It depends on who has refused.
+    return Scene({"fetch": _fetch(0)}, writes, probes, refused, settle_ms=100)
 
 
 def transactions(stage):

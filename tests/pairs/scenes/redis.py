@@ -4,7 +4,7 @@ import shlex
 from io import BytesIO
 from zlib import crc32
 
-from tests.pairs.scene import Door, Request, Scene
+from tests.pairs.scene import Allowed, Door, Request, Scene
 
 DOOR = Door("resp", errors=r"(^|[ \[])-[A-Z]")
 
@@ -83,7 +83,7 @@ def counters(stage):
 
 
 def scripts(stage):
-    return _scene(
+    scene = _scene(
         stage,
         setup="MSET a 1 b 10; EVAL {double} 1 a",
         reads="""
@@ -100,6 +100,9 @@ def scripts(stage):
         """,
         probes="MGET a b",
     )
+    reason = "a script on several hash tags may be refused beside a slow one"
+    scene.allowed = [Allowed(reason, "^EVAL {double}.* / EVAL {move}", "^-ERR X3", state=True)]
+    return scene
 
 
 def lists(stage):

@@ -20,6 +20,19 @@ def sns(action, **members):
 _SQS_MASK = rf'{TIMES}|{UUID}|"(ReceiptHandle|MD5\w+|SequenceNumber|TaskHandle)":"[^"]*"'
 
 
+def messages(stage):
+    work = partial(sqs, QueueUrl="http://localhost/0/work")
+    sends = (work("SendMessage", MessageBody=f"m{n}") for n in range(3))
+    reply = stage.prepare(sqs("CreateQueue", QueueName="work"), *sends, work("ReceiveMessage"))
+    taken = partial(work, ReceiptHandle=json.loads(reply[4:])["Messages"][0]["ReceiptHandle"])
+    writes = {
+        "receive": work("ReceiveMessage", MaxNumberOfMessages=10),
+        "release": taken("ChangeMessageVisibility", VisibilityTimeout=0),
+        "delete": taken("DeleteMessage"),
+    }
+    return Scene({}, writes, [writes["receive"]], _SQS_MASK)
+
+
 def _queues(end, stage):
     fifo = {"FifoQueue": "true", "ContentBasedDeduplication": "true"} if end else {}
     group = {"MessageGroupId": "g"} if end else {}
