@@ -300,7 +300,7 @@ def test_plain_sets_of_a_pipeline_share_one_write_and_are_shown_only_after_its_f
         written = one.send(b"SET a 0", b"SET a 1", b"GET a", b"SET b 1")
         read = one.send(b"GET b")
         one.world.run(1)
-        assert (written, read) == (b"", b"")
+        assert not written + read
         one.lose_power(seed)
         outcomes.add(b" ".join(one.run(b"GET a", b"GET b")))
     assert outcomes == {b"$-1 $-1", b"$1 1 $1 1"}
