@@ -147,7 +147,7 @@ class QueryExchange:
     def failure(self, error: AwsError) -> Response:
         details = {
             "Type": "Sender" if error.status < 500 else "Receiver",
-            "Code": error.query_code or error.code,
+            "Code": (self.api == sqs.API and error.query_code) or error.code,
             "Message": printable(error.message),  # XML has no control characters.
         }
         document = {"Error": details, "RequestId": self._request_id}
