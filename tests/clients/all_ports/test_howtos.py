@@ -84,7 +84,7 @@ NOT_RUN = [
         "anel ring --token-layout",
         "it would convert the shared ring",
     ),
-    ("grow-a-ring", "anel ring --redis-groups", "tests/promises/test_one_group.py runs it"),
+    ("grow-a-ring", "anel ring --redis-groups", "test_moving_groups.py runs it"),
     ("grow-a-ring", "anel leave 1 2", "the story needs these nodes for its later steps"),
     ("add-a-door", "make check", "CI runs it"),
     ("add-a-door", "async def count", "it is a fragment of a door"),
