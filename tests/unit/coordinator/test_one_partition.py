@@ -98,10 +98,13 @@ def test_five_thousand_rows_are_one_moment_although_a_batch_follows_every_read(
     assert select("AND v > 0 LIMIT 2 ALLOW FILTERING") == 2
 
 
-def read_both_followers_after_a_repair_of_one_row(option):
+def read_both_followers_after_a_repair_of_one_row(option, *, after_an_ordinary_write=False):
     """A batch commits while a read is past its barrier, and the leader's page is late."""
     ring = Partition(option)
     leader = ring.leader()
+    if after_an_ordinary_write:  # It is ahead of the log, so the batch meets the second read.
+        ring.ask(update(0, (1, 2)), level=ConsistencyLevel.ALL)
+    read_page = Replica.read_page
     follower, before = (leader + 1) % 3, ring.records(leader)
     with pytest.MonkeyPatch.context() as patch:
         held = hold_pages(patch)
@@ -109,6 +112,10 @@ def read_both_followers_after_a_repair_of_one_row(option):
             "SELECT s, v FROM k.t WHERE p = 0 AND c > 1", follower, level=SERIAL
         )
         ring.wait(lambda: len(held) == 3)
+        if after_an_ordinary_write:
+            while held:
+                read_page(*held.pop())
+            ring.wait(lambda: len(held) == 3)
     ring.begin("UPDATE k.t SET s = 1, v = 1 WHERE p = 0 AND c = 2 IF s = 0", leader)
     ring.wait(lambda: ring.records(leader) != before)
     ring.give(follower, *ring.records(leader)[-1])
@@ -124,6 +131,12 @@ def test_a_row_that_a_repair_brings_ahead_of_the_log_tears_no_strong_read(option
     assert read_both_followers_after_a_repair_of_one_row(option) == {1}
     monkeypatch.setattr(LinearizablePage, "_is_ahead_of_the_log", lambda _: False)
     assert read_both_followers_after_a_repair_of_one_row(option) == {0, 1}
+
+
+def test_an_earlier_ordinary_write_does_not_excuse_a_part_of_a_conditional_batch():
+    assert read_both_followers_after_a_repair_of_one_row("", after_an_ordinary_write=True) == {
+        1
+    }
 
 
 def test_a_strong_read_leaves_a_lagging_replica_of_a_serial_table_to_the_log(monkeypatch):

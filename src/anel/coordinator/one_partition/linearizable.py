@@ -96,11 +96,11 @@ class LinearizablePage(PageOperation):
         applied = [each.applied for each in self._stamps.values()]
         if max(each.newest for each in self._stamps.values()) <= max(*applied, self._settled):
             return False
-        if min(applied) and max(applied) < self._settled:
-            # The barrier has not reached that timestamp, so it is none of the log's: it stems from
-            # an ordinary write, or from a row that was restored with a time in the future.
-            return False
-        return self._table.is_serial or self._tries < _PLAIN_TRIES_MAX
+        if not self._table.is_serial:
+            return self._tries < _PLAIN_TRIES_MAX
+        # A timestamp that the barrier has not reached is none of the log's. It stems from a row
+        # that was restored with a time in the future, and each write keeps that row ahead.
+        return not (min(applied) and max(applied) < self._settled)
 
     def _reconcile(self, merged: Merged) -> None:
         if not any(each.has_skipped for each in self._stamps.values()):
