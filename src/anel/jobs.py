@@ -68,7 +68,7 @@ class JobRecord:
         when_failed: Gets each failure; see `Jobs`.
         survives_bugs: Whether any exception fails only its run. That is for a job that interprets
             the doors' data, on which all nodes would fail alike, and that changes data only as a
-            client does (decision 0166).
+            client does (decision 0163).
     """
 
     survives_bugs = False

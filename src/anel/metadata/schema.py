@@ -271,8 +271,7 @@ class SchemaBook(SchemaChanges):
                     Schema(delta.states, stamp.at),
                 )
             body = encode(delta)
-            # A restore has checked its result beforehand; a frame has room for this much.
-            self._check_size(changed, len(body), SCHEMA_BYTES_MAX * (2 if is_restore else 1))
+            self._check_size(changed, len(body))
             has_entry = True
             return what, body
 
@@ -318,18 +317,18 @@ class SchemaBook(SchemaChanges):
             and len(schema.dropped_tables()) >= DROPPED_TABLES_REMEMBERED
         )
 
-    def _check_size(self, schema: Schema, delta_bytes: int, bytes_max: int) -> None:
+    def _check_size(self, schema: Schema, delta_bytes: int) -> None:
         """Refuse a change that grows the schema beyond its limit.
 
         Encoding is expensive, so the size is measured only once it may exceed half of the limit.
         """
-        if len(self._encoded) + delta_bytes < bytes_max // 2:
+        if len(self._encoded) + delta_bytes < SCHEMA_BYTES_MAX // 2:
             return
         size = len(encode(schema))
-        if bytes_max < size > len(self._encoded):
+        if SCHEMA_BYTES_MAX < size > len(self._encoded):
             raise InvalidRequest(
                 f"the schema would have {size} bytes, including dropped names, and at "
-                f"most {bytes_max} are allowed: drop unused tables"
+                f"most {SCHEMA_BYTES_MAX} are allowed: drop unused tables"
             )
 
     def spread(self, done: Done) -> None:

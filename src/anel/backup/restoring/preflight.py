@@ -244,16 +244,12 @@ class Preflight:
         refuse_conflict(present, self.schema)
         stamp = Stamp(self._link.now_ms() * 1000, b"")
         size_bytes = len(encode(with_missing(present, self.schema, lambda it: it, stamp)))
-        advice = "drop unused tables, or choose fewer with --keyspace"
-        if self._link.runs_0_10:
-            own_bytes = max(SCHEMA_BYTES_MAX, len(encode(self.schema)))
-            bytes_max = max(own_bytes + RESTORE_SPARE_BYTES, len(encode(present)))
-        else:  # The claims must then fit below the limit too.
-            bytes_max, advice = SCHEMA_BYTES_MAX - RESTORE_SPARE_BYTES, "upgrade all nodes"
+        bytes_max = SCHEMA_BYTES_MAX - RESTORE_SPARE_BYTES  # The claims must fit too.
         if size_bytes > bytes_max:
             raise CommandFailed(
                 f"nothing was restored, because the schema would have {bytes_text(size_bytes)}, "
-                f"and at most {bytes_text(bytes_max)} are allowed: {advice}"
+                f"and at most {bytes_text(bytes_max)} are allowed: drop unused tables, or choose "
+                "fewer with --keyspace"
             )
 
     def _refuse_obstacles(self, *, runs_0_7: bool) -> None:

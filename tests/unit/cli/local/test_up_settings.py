@@ -49,7 +49,16 @@ def test_the_output_of_anel_config_is_accepted_and_every_setting_in_it_arrives(
 ):
     nodes_with(default_text())
     written = read_settings(tmp_path / "data/node0/anel.toml")
-    at_default = {"advertise", "capacity", "datacenter", "faults", "place", "processes", "rack"}
+    at_default = {
+        "advertise",
+        "capacity",
+        "datacenter",
+        "faults",
+        "place",
+        "processes",
+        "rack",
+        "redis_groups",
+    }
     assert {path.partition(".")[0] for path in setting_paths()} - at_default <= written.keys()
 
 

@@ -2,7 +2,7 @@
 
 The sweep of a hash also causes the event `hexpired`, and invalidates the key in clients' caches.
 
-Source: decision 0167.
+Source: decision 0164.
 """
 
 from functools import partial
