@@ -71,7 +71,7 @@ class View(NamedTuple):
 
     Attributes:
         browse: Returns a page (`doors.kit.views`).
-        actions: The flows of the pages' actions, by name (`doors.kit.actions`).
+        actions: The flows of the pages' actions, by name (`doors.kit.console.actions`).
     """
 
     label: str

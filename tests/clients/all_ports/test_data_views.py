@@ -18,7 +18,7 @@ from anel.config import Console
 from anel.data import row
 from anel.data.mutation import ROW, one_row, prefix_of
 from anel.data.token import murmur3_token
-from anel.doors.kit import table_sizes
+from anel.doors.kit.console import table_sizes
 from anel.limits import VIEW_ROWS
 from anel.testing import cluster
 from anel.testing.cql import cql_session

@@ -17,8 +17,8 @@ from anel.doors.cql.grammar import syntax
 from anel.doors.cql.grammar.cursor import RESERVED
 from anel.doors.cql.protocol.wire import I32
 from anel.doors.cql.request import Connection, Request
+from anel.doors.kit.console.table_sizes import sizes_of
 from anel.doors.kit.ring import call
-from anel.doors.kit.table_sizes import sizes_of
 from anel.doors.kit.views import Browse, Query, Row, Sheet, Statement, bytes_in, page_of, row_of
 from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, Unavailable

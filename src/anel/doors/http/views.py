@@ -62,8 +62,8 @@ async def browse_buckets(door: StatusDoor, request: Browse) -> Sheet:
         place = Place(*map(bytes.decode, shape.partition_values(prefix[PREFIX_HEAD_SIZE:])))
         return place if "/".join(place).startswith(request.filter) else None
 
-    bucket, _, name = request.filter.encode().partition(b"/")
-    places, cursor = await _search(request, table, shape.partition_key([bucket, name]), take)
+    bucket, _, key = request.filter.encode().partition(b"/")
+    places, cursor = await _search(request, table, shape.partition_key([bucket, key]), take)
     rows = []
     for place in sorted(places):
         found = await door.backend.buckets.read(place)

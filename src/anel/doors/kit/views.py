@@ -2,7 +2,7 @@
 
 A door names its functions in its registration (`anel.registry.View`, `QueryLanguage`). Each is a
 flow that takes the door's shared state and a `Browse` or a `Query`, checks the caller's rights,
-reads one page, and returns a `Sheet`. A sheet may offer actions (`anel.doors.kit.actions`).
+reads one page, and returns a `Sheet`. A sheet may offer actions (`anel.doors.kit.console.actions`).
 """
 
 import json
@@ -16,8 +16,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from anel.doors.kit.actions import Action
 from anel.doors.kit.backend import Table
+from anel.doors.kit.console.actions import Action
 from anel.doors.kit.http import Response
 from anel.doors.kit.ring import Ring
 from anel.errors import InvalidRequest, NotAuthorised, UnknownTable

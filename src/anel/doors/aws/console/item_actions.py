@@ -1,4 +1,4 @@
-"""Creates, edits and deletes DynamoDB's items from the console (`doors.kit.actions`).
+"""Creates, edits and deletes DynamoDB's items from the console (`doors.kit.console.actions`).
 
 Items are written in DynamoDB's own JSON, since plain JSON has neither sets nor binary values.
 Conditions and updates use `Expected` and `AttributeUpdates`, since an expression has only 4 KB.
@@ -13,7 +13,7 @@ from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.json_body import decode_request
 from anel.doors.aws.shapes import Json
-from anel.doors.kit.actions import Action, Done, Field, Submission, changed
+from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed
 from anel.doors.kit.ring import Ring
 from anel.doors.kit.views import link_to, name_text
 from anel.errors import AlreadyExists, AnelError, InvalidRequest

@@ -1,11 +1,11 @@
-"""Acts on SQS's queues and SNS's topics from the console (`doors.kit.actions`)."""
+"""Acts on SQS's queues and SNS's topics from the console (`doors.kit.console.actions`)."""
 
 import msgspec
 
 from anel.doors.aws.console.calls import call_service, caller_of
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.shapes import Json
-from anel.doors.kit.actions import Action, Done, Field, Submission, pairs_field
+from anel.doors.kit.console.actions import Action, Done, Field, Submission, pairs_field
 
 _SQS, _SNS = "AmazonSQS", "2010-03-31"
 _FIFO = ".fifo"

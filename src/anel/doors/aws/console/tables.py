@@ -14,8 +14,8 @@ from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Value, item_size
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.shapes import Json
+from anel.doors.kit.console.table_sizes import sizes_of
 from anel.doors.kit.ring import Ring
-from anel.doors.kit.table_sizes import sizes_of
 from anel.doors.kit.views import (
     Browse,
     Query,

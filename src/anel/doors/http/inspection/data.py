@@ -7,7 +7,7 @@ from typing import Annotated, Any, TypeVar
 import msgspec
 
 from anel.doors.http.backend import InspectedHost
-from anel.doors.kit.actions import Done, Submission
+from anel.doors.kit.console.actions import Done, Submission
 from anel.doors.kit.http import Request, Response
 from anel.doors.kit.ring import Ring, call
 from anel.doors.kit.views import (

@@ -1,4 +1,4 @@
-"""Creates topics, produces records and resets offsets from the console (`doors.kit.actions`)."""
+"""Creates topics, produces records and resets offsets from the console (`doors.kit.console.actions`)."""
 
 import struct
 from collections.abc import Sequence
@@ -13,7 +13,7 @@ from anel.doors.kafka.codec import Api, MalformedError, Message
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.groups.apis import OFFSET_COMMIT
 from anel.doors.kafka.logs import batches, records
-from anel.doors.kit.actions import Action, Done, Field, Submission, pairs_field
+from anel.doors.kit.console.actions import Action, Done, Field, Submission, pairs_field
 from anel.doors.kit.views import cell, name_bytes
 from anel.errors import AnelError, InvalidRequest, NotAuthorised, RequestFailed
 

@@ -1,4 +1,4 @@
-"""Creates, edits and deletes keys and their elements from the console (`doors.kit.actions`).
+"""Creates, edits and deletes keys and their elements from the console (`doors.kit.console.actions`).
 
 A change that depends on what was shown is an optimistic transaction, as any client would write
 it: WATCH, read and compare, MULTI, EXEC.
@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from anel.doors.kit.actions import Action, Done, Field, Submission, changed, pairs_field
+from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed, pairs_field
 from anel.doors.kit.views import bytes_text, digest_of, name_bytes
 from anel.doors.resp.client import Client, RespDoor
 from anel.doors.resp.console.elements import TYPES, label_of, path_to, read_element

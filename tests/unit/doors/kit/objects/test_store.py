@@ -16,7 +16,6 @@ from anel.doors.kit.objects.records import (
     Object,
     Rule,
 )
-from anel.doors.kit.objects.store import ObjectStore
 from anel.files.rows import PART_BYTES
 from anel.flow import gather
 from tests.unit.doors.kit.objects.site import Site, refused
@@ -237,10 +236,13 @@ def test_only_a_committed_change_leaves_an_event(site, monkeypatch):
     async def keep(*_):
         pass
 
-    monkeypatch.setattr(ObjectStore, "postpone_event", keep)
+    monkeypatch.setattr("anel.doors.aws.s3_upkeep.deliver", keep)
     name = site.bucket("events")
     wanted = Notification(
-        "id", "arn", ("ObjectCreated:*", "ObjectRemoved:Delete"), suffix=".jpg"
+        "id",
+        "arn:aws:sqs:us-east-1:0:absent",
+        ("ObjectCreated:*", "ObjectRemoved:Delete"),
+        suffix=".jpg",
     )
     site.run(site.store.configure(name, "notification", b"text", notifications=[wanted]))
     site.put(name, "a.jpg")

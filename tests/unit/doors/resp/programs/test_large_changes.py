@@ -90,6 +90,11 @@ def test_the_last_large_entry_stays_in_the_log_for_retries(monkeypatch):
             logs.setdefault(of, []).append(of.last)
 
     monkeypatch.setattr(log.GroupLog, "append", note)
-    ring.ask(0, f"RPUSH l {NUMBERS}", "COPY l to", "SET to 1")
+    for command in (
+        f"RPUSH l {NUMBERS}",
+        "COPY l to",
+        "SET to 1",
+    ):  # A pipeline shares entries.
+        ring.ask(0, command)
     assert len(logs) == 3
     assert all(first <= of.compacted < second for of, (first, second) in logs.items())

@@ -1,4 +1,4 @@
-"""The console's requests to S3: downloads, uploads and actions (`doors.kit.actions`)."""
+"""The console's requests to S3: downloads, uploads and actions (`doors.kit.console.actions`)."""
 
 import re
 from contextlib import suppress
@@ -13,7 +13,7 @@ from anel.doors.aws.s3.body import Payload, Reader
 from anel.doors.aws.s3.errors import in_own_terms
 from anel.doors.aws.s3.exchange import API
 from anel.doors.aws.shapes import Json
-from anel.doors.kit.actions import Action, Done, Field, Submission, changed
+from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed
 from anel.doors.kit.http import Request, Response
 from anel.doors.kit.objects.records import NULL, Object
 from anel.doors.kit.views import as_file, cell
