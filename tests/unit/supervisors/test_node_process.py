@@ -26,7 +26,7 @@ def test_what_would_give_all_nodes_one_address_is_left_out() -> None:
 
 def test_every_setting_that_anel_up_does_not_choose_reaches_the_nodes() -> None:
     node = defaultdict(int, datacenter="a", rack="b", capacity=1)
-    ring = defaultdict(int, nodes=[], faults=True)
+    ring = defaultdict(int, nodes=[], faults=True, redis_groups="one")
     chosen = {*tomllib.loads(node_text(ring, node)), "advertise", "processes"}
     chosen |= {"place", "log_to"}  # Its nodes have no place, and log to their folders.
     chosen -= {"routing", "aws"}  # For these it only gives other defaults.

@@ -19,7 +19,7 @@ def test_every_option_is_read_in_both_forms() -> None:
     numbers = ["--nodes", "5", "--replication=2", "--port-offset", "0"]
     numbers += ["--datacenters", "2", "--racks=3", "--bits", "5"]
     texts = ["--data=here", "--durability", "none", "--node-ids=1,4,9,11,14", "--capacity=1,2"]
-    texts += ["--redis-groups", "one"]
+    texts += ["--redis-groups", "one", "--console-writes"]
     texts += ["--routing", "chord", "--agreement", "groups", "--group-layout", "per-primary"]
     texts += [
         "--redis-database-0=single",
@@ -47,6 +47,7 @@ def test_every_option_is_read_in_both_forms() -> None:
         "group_layout": "per-primary",
         "redis_database_0": "single",
         "redis_groups": "one",
+        "console_writes": True,
         "datacenters": 2,
         "racks": 3,
         "replication": 2,

@@ -34,7 +34,7 @@ UNKNOWN = "unknown"  # In place of a size that could not be measured.
 
 _EPOCH = datetime.fromtimestamp(0, UTC)
 _LINK_CHARS_MAX = 4_000
-_ESCAPE = re.compile(rb"(?:\\x[0-9a-fA-F]{2})++")
+_ESCAPE = re.compile(rb"(?>\\x[0-9a-fA-F]{2})++")
 # What a text box would hide or alter: controls, changes of direction, and bytes that are not UTF-8.
 _UNEDITABLE = {
     code: "".join(f"\\x{byte:02x}" for byte in chr(code).encode(errors="surrogateescape"))
