@@ -417,3 +417,11 @@ def test_a_member_survives_an_edit_that_is_refused(patient_nodes):
         wait_until(lambda: post(http, "redis", "APPEND more x")[0] != 200)
         assert "OOM" in offered(http, "edit", "redis", "db0", "k", "b")(value="c" * 500_000)[1]
         assert cells(query(http, "redis", "SCARD k")) == [["2"]]
+
+
+def test_a_member_is_not_edited_into_another_one(http, cache):
+    cache.sadd("k", "a", "b")
+    values = {"database": "0", "key": "k", "type": "set", "value": "b"}
+    _, message = act(http, "redis", "edit", values | actions.element_target(b"a", b"a"))
+    assert "exists already" in message
+    assert cache.smembers("k") == {b"a", b"b"}

@@ -152,6 +152,8 @@ async def _edit(client: Client, form: Submission, key: bytes) -> Done:
                 return [[b"LSET", key, name, value]]
             case "zset":
                 return [[b"ZADD", key, b"XX", value, name]]
+            case _ if value != name and await execute(client, b"SISMEMBER", key, value) == b"1":
+                raise AlreadyExists("this member exists already; nothing was done")
             case _:  # In the other order, a set of one member would vanish with its expiry.
                 return [[b"SADD", key, value], [b"SREM", key, name]] if value != name else []
 

@@ -121,6 +121,16 @@ def test_an_unknown_outcome_is_not_repeated_and_stops_no_later_command(slow):
     assert [each[:4] for each in slow.take().splitlines()] == [b"-UNK", b"-UNK", b":1", b"$-1"]
 
 
+def test_a_read_is_not_repeated_after_a_later_write_of_unknown_outcome(slow):
+    slow.send(b"READONLY")
+    slow.send(b"LRANGE q 0 -1", b"DEL q")
+    slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
+    slow.node.answer()
+    slow.node.failure = None
+    slow.node.settle()
+    assert [each[:4] for each in slow.take().splitlines()] == [b"-UNK", b"-UNK"]
+
+
 @pytest.mark.parametrize(("level", "first"), [("ONE", "PING"), ("QUORUM", "READONLY")])
 def test_weak_reads_beside_writes_need_no_majority(level, first):
     ring = Doors(ring=ONE_GROUP, consistency=level)

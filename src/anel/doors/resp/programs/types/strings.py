@@ -6,6 +6,7 @@ IFNE: compared byte by byte, IFEQ never makes a key, IFNE does.
 
 from collections.abc import Iterable
 
+from anel.doors.resp.element_rows import own_expiry_of
 from anel.doors.resp.layout import Head, KeyType
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.options import GetExOptions, SetOptions, Time
@@ -106,7 +107,7 @@ def set_(view: KeyView, words: list[bytes]) -> bytes:
     is_met = _is_met(options, head)
     if is_met:
         if options.keeps_time and head is not None:
-            ends_ms = head.expire_at_ms
+            ends_ms = own_expiry_of(head)
         view.put(key, value, ends_ms)
     if options.wants_old:
         return value_or_null(view, head)

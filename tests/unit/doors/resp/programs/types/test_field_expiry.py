@@ -32,6 +32,10 @@ def client():
     return made
 
 
+def test_a_string_does_not_inherit_the_expiry_of_the_fields_that_it_replaces(client):
+    assert client.ask("HSETEX k EX 5 FIELDS 1 f v", "SET k new KEEPTTL", "TTL k") == "-1"
+
+
 @pytest.mark.parametrize("seed", range(4))
 def test_random_commands_agree_with_a_dictionary(seed, monkeypatch):
     monkeypatch.setattr(rank_index, "BUCKET", 2)
