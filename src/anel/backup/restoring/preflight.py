@@ -5,7 +5,7 @@
 Source: CORRECTNESS 28; decision 0111.
 """
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import cached_property, partial
@@ -121,6 +121,7 @@ class Preflight:
     def count_rows(self) -> dict[str, int]:
         """Read all that the plan covers, and count its rows by table."""
         counts = dict.fromkeys(map(name_of, self.tables), 0)
+        deque(self._backup.waiting(), maxlen=0)  # Hints and logged batches may be damaged too.
         if self._plan.only is None:
             return {name_of(table): self.count(table) for table in self.tables}
         writer = Writer(self._link, self.reader, lambda _: None)

@@ -100,6 +100,7 @@ def plan_deletion(repository: Repository, names: Collection[str], ring: str | No
             )
         names = [each.name for each in found[0]]
     pins = _pins_in(repository, backups)
+    _share_pins(repository, pins, _unpinned_among(pins, names))
     _pin_contents(repository, pins, names)
     return Plan(sorted(set(names)), pins)
 
@@ -134,7 +135,8 @@ def unpin(repository: Repository, name: str, *, ends_all: bool) -> tuple[list[st
     """
     name, pins = repository.entry(name).name, _pins_in(repository)
     backups, history = pins.backups, _ended_with(name, pins.backups)
-    was_pinned = {it for each in pinned(repository, backups) for it in each.names}
+    before = pinned(repository, backups)
+    was_pinned = {it for each in before for it in each.names}
     (own,) = (each for each in backups if each.name == name)
     number = max(each.number for each in backups)
     marks = {Unpinned(each, HeldFor.HISTORY, number) for each in history}
@@ -143,6 +145,9 @@ def unpin(repository: Repository, name: str, *, ends_all: bool) -> tuple[list[st
         heirs = {each.name for each in older} - was_pinned  # The pin would pass on to them.
         reasons = HeldFor.PARTS, HeldFor.NODES, HeldFor.CHECKS
         marks |= {Unpinned(each, it, number) for each in (name, *heirs) for it in reasons}
+        if not any(it.reason is HeldFor.PARTS and name in it.names for it in before):
+            # One of them may have a part's last copy, which the operator has not given up.
+            marks -= {Unpinned(each, HeldFor.PARTS, number) for each in heirs}
     present = {each.name for each in backups}
     marks.update(it for it in repository.note(_UNPINNED, list[Unpinned]) if it.name in present)
     repository.write_note(_UNPINNED, sorted(marks))
@@ -175,6 +180,15 @@ def _replaceable(
     doomed = _unpinned_among(pins, old)
     shrinking = [own for own in by_ring(pins.backups) if any(it in doomed for it in own)]
     newest = [it.name for own in shrinking for it in newest_of(own) if it.name != spared]
+    _share_pins(repository, pins, doomed, newest)
+    _pin_contents(repository, pins, old)
+    return sorted(each.name for each in _unpinned_among(pins, old))
+
+
+def _share_pins(
+    repository: Repository, pins: Pins, doomed: Sequence[Heading], newest: Sequence[str] = ()
+) -> None:
+    """Pin the backups before a pinned one that lacks a chunk; raise if one of `newest` does."""
     replaced = {
         each.name: earlier
         for own in histories(pins.backups)
@@ -190,8 +204,6 @@ def _replaceable(
             )
         for reason in pins.reasons_of(name):
             pins.add(reason, replaced[name])
-    _pin_contents(repository, pins, old)
-    return sorted(each.name for each in _unpinned_among(pins, old))
 
 
 def _pin_contents(repository: Repository, pins: Pins, old: Collection[str]) -> None:
