@@ -23,7 +23,8 @@ def traced(tmp_path: Path, durability: str) -> Acks:
 
     def command() -> tuple[bytes, bytes, bytes]:
         values.append(f"<value {len(values)}>")
-        return b"SET", b"k%d" % (len(values) % 7), values[-1].encode()
+        # A pipeline is one atomic batch, which holds only the last value of a repeated key.
+        return b"SET", b"k%d" % (len(values) % PIPELINE_LENGTH), values[-1].encode()
 
     with started(tmp_path / "data", 1, "--durability", durability) as up:
         door = up.port(0)
