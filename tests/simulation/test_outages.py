@@ -148,6 +148,8 @@ def test_the_majority_of_a_misplaced_group_is_neither_passed_nor_taken_out_nor_f
     assert "Raft group that holds some rows has no majority" in story.obstacle(3)
     assert story.node(0).healing.obstacle == story.obstacle(3)
     assert "no Raft group serves" in story.verdict().effect
+    # Together, since the ring may rightly forget one of them once the other has freed the group.
+    story._bring_back(story.machines[3:])
     assert story.ends_well()
 
 
