@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from anel.limits import CQL_BYTES_UNDER_WAY_MAX, MIB
+from anel.limits import CQL_BYTES_UNDER_WAY_MAX, RESP_IN_FLIGHT_MAX
 from anel.runtime.net import listener
 from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection
 from anel.simulation.checkers.history import History
@@ -135,7 +135,7 @@ def slow_reader(ring: StreamRing, door: str) -> tuple[StreamClient, int]:
 @pytest.mark.parametrize(
     ("door", "bytes_max"),
     [
-        ("resp", OUTPUT_BYTES_HIGH + 1 * MIB),
+        ("resp", OUTPUT_BYTES_HIGH + RESP_IN_FLIGHT_MAX * len(VALUE)),  # They end together.
         ("cql", OUTPUT_BYTES_HIGH + 2 * CQL_BYTES_UNDER_WAY_MAX),
     ],
 )
