@@ -24,6 +24,7 @@ APPLICATION_SERVERS = {
     "synced_cpu_us": "redis-server that syncs",
 }
 QUEUES = {"a Celery task": "Celery", "an RQ job": "RQ", "a BullMQ job": "BullMQ"}
+HEADLINE_WORKERS = 16  # The most that are measured; the page on task queues also shows one.
 ONE_NODE = "`anel up --nodes 1` to its first PONG"
 FIVE_NODES = "`anel up --nodes 5` to the first QUORUM write"
 PEER = "redis-server to its first PONG"
@@ -163,6 +164,20 @@ def headline_table(results: list[dict[str, Any]]) -> str:
         if each["copies"] == 3
     ]
     return table(head, rows)
+
+
+def headline_queues_table(results: list[dict[str, Any]]) -> str:
+    """Write the jobs that a core serves, in a column for each library."""
+    queues = [
+        it for it in results if it["what"] in QUEUES and it["workers"] == HEADLINE_WORKERS
+    ]
+    servers = {"cpu_us": "Anel, three nodes", "synced_cpu_us": "redis-server that syncs"}
+    rows = [
+        [name, *(thousands(_jobs_per_cpu_s(it[key])) if key in it else "-" for it in queues)]
+        for key, name in servers.items()
+    ]
+    title = f"Jobs a second for each core, {HEADLINE_WORKERS} workers"
+    return table([title, *(QUEUES[it["what"]] for it in queues)], rows)
 
 
 def load_table(
@@ -419,13 +434,17 @@ def five_nodes_table(results: list[dict[str, Any]]) -> str:
 def queues_table(results: list[dict[str, Any]]) -> str:
     """Write how many jobs each second of the servers' CPU serves, to two digits."""
     rows = [
-        [QUEUES[each["what"]], *_by_server(each, lambda cpu_us: float(f"{1e6 / cpu_us:.2g}"))]
+        [QUEUES[each["what"]], *_by_server(each, _jobs_per_cpu_s)]
         for each in results
         if each["what"] in QUEUES
     ]
     return table(
         ["Jobs a second for each core", "workers", *APPLICATION_SERVERS.values()], rows
     )
+
+
+def _jobs_per_cpu_s(cpu_us: float) -> float:
+    return float(f"{1e6 / cpu_us:.2g}")
 
 
 def _by_server(result: dict[str, Any], figure: Callable[[float], float]) -> list[str]:
@@ -649,9 +668,14 @@ def write_page(run: dict[str, Any]) -> None:
     if "peers" in run:
         turns = len(run["peers"][0]["turns"]["cpu_us"])
         caption = f"Medians of {turns} turns, and their range. {made(run['made']['peers'])}"
-        for page, write in ((SUMMARY_PAGE, summary_table), (HEADLINE_PAGE, headline_table)):
-            summary = f"{write(run['peers'])}\n\n{caption}"
-            _replace_part(page, SUMMARY_BEGIN, summary, SUMMARY_END)
+        summary = f"{summary_table(run['peers'])}\n\n{caption}"
+        _replace_part(SUMMARY_PAGE, SUMMARY_BEGIN, summary, SUMMARY_END)
+        headline = [headline_table(run["peers"]), caption]
+        if "applications" in run:
+            headline.append(headline_queues_table(run["applications"]))
+            if (setting := made(run["made"]["applications"])) not in caption:
+                headline.append(setting)
+        _replace_part(HEADLINE_PAGE, SUMMARY_BEGIN, "\n\n".join(headline), SUMMARY_END)
     if "applications" in run:
         summary = f"{queues_table(run['applications'])}\n\n{made(run['made']['applications'])}"
         _replace_part(QUEUES_PAGE, SUMMARY_BEGIN, summary, SUMMARY_END)

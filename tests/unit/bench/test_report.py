@@ -232,3 +232,32 @@ def test_the_page_on_task_queues_gets_the_jobs_that_a_core_serves(run, page, mon
     report.write_page(kept(run))
     assert "| an RQ job | 16 | 3,000 | 12,345 | - |" in page.read_text()
     assert "| RQ | 16 | 330 | 81 | - |\n\nMeasured on commit c0ffee" in queues.read_text()
+
+
+def test_the_readme_gets_the_jobs_too_and_names_their_commit_if_it_is_another(
+    run, page, monkeypatch
+):
+    for name in ("SUMMARY_PAGE", "HEADLINE_PAGE", "QUEUES_PAGE"):
+        monkeypatch.setattr(report, name, page.with_name(name))
+        page.with_name(name).write_text(report.SUMMARY_BEGIN + report.SUMMARY_END)
+
+    def headline(measured):
+        report.keep(measured)
+        report.write_page(report.latest(["peers", *report.TABLES]))
+        return report.HEADLINE_PAGE.read_text("utf-8")
+
+    alone = {"peer": None, "in_memory": None}
+    run["peers"] = [load(3, "group", "SET", 0) | turns((9_000, 400)) | alone]
+    run["applications"] = [
+        {"what": "an RQ job", "workers": 1, "cpu_us": 50_000},
+        {"what": "an RQ job", "workers": 16, "cpu_us": 12_345, "synced_cpu_us": 800},
+        {"what": "a Celery task", "workers": 16, "cpu_us": 5_000},
+        {"what": "INCR", "workers": 16, "cpu_us": 200},
+    ]
+    text = headline(run)
+    assert "16 workers | RQ | Celery |" in text
+    assert "| Anel, three nodes | 81 | 200 |\n| redis-server that syncs | 1,200 | - |" in text
+    assert text.count("Measured on") == 1
+    later = run["setting"] | {"commit": "deed"}
+    text = headline({"setting": later, "applications": run["applications"]})
+    assert text.index("c0ffee") < text.index("| RQ |") < text.index("deed")
