@@ -64,7 +64,8 @@ def main(arguments: list[str] | None = None) -> None:
                 flush=True,
             )
             windows = str(Path(__file__).with_name("windows.py"))
-            subprocess.run([quix, windows, servers, str(len(book.state))], check=True)
+            command = [quix, windows, servers, str(len(book.state))]
+            subprocess.run(command, check=True, process_group=0)  # After Ctrl-C, `run` ends it.
 
 
 if __name__ == "__main__":

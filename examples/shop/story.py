@@ -4,8 +4,11 @@ import asyncio
 import os
 import sys
 import tempfile
+import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import httpx
@@ -50,14 +53,25 @@ def story(services: Services, acknowledged: Path) -> None:
     await_orders()
 
 
-async def with_customers(services: Services, folder: Path) -> None:
-    buying = asyncio.create_task(load(services.url("shop"), folder))
-    try:
-        await asyncio.to_thread(story, services, folder / "acknowledged")
-    finally:
+@contextmanager
+def customers(url: str, folder: Path) -> Iterator[None]:
+    """Let the customers buy in a thread, so that Ctrl-C reaches the story."""
+    leave = threading.Event()
+
+    async def buy() -> None:
+        buying = asyncio.create_task(load(url, folder))
+        await asyncio.to_thread(leave.wait)
         buying.cancel()
         with suppress(asyncio.CancelledError):
             await buying
+
+    with ThreadPoolExecutor(1) as thread:
+        bought = thread.submit(asyncio.run, buy())
+        try:
+            yield
+        finally:
+            leave.set()
+    bought.result()
 
 
 def main() -> None:
@@ -66,11 +80,15 @@ def main() -> None:
         os.environ["PLAN"] = str(folder / "shop.toml")
         (folder / "shop.toml").write_text(f'orders = "{MONOLITH}"\n')
         with running("moving.toml") as services:
-            asyncio.run(with_customers(services, folder))
+            with customers(services.url("shop"), folder):
+                story(services, folder / "acknowledged")
             if wrong := check(services.url("shop"), folder):
                 sys.exit(f"The example has failed: {'; '.join(wrong)}")
     say("No order was lost, and none is there twice. For all five services: make shop-up")
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -21,8 +21,9 @@ PEER = str(Path(__file__).with_name("peer.py"))
 
 
 def start(stack: ExitStack, *command: str) -> "subprocess.Popen[bytes]":
+    """Start a process that the stack ends, and that Ctrl-C therefore need not reach."""
     process = subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, process_group=0
     )
     stack.enter_context(process)
     stack.callback(process.terminate)

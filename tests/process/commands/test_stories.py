@@ -1,5 +1,7 @@
 """The examples that tell the chapter's stories play to their ends, where they have checked all."""
 
+import os
+import signal
 import subprocess
 import sys
 
@@ -31,6 +33,22 @@ def test_a_story_ends_well_and_leaves_no_file(module, nodes, ending, tmp_path):
         timeout=3 * HANG_SECONDS,
     )
     assert ending in ended.stdout, ended.stdout + ended.stderr
+    assert not list(tmp_path.iterdir())
+
+
+def test_ctrl_c_ends_a_story_quietly_and_leaves_no_file(tmp_path):
+    with subprocess.Popen(
+        [sys.executable, "-m", "examples.chapter.dht", "--port-offset", own_offset(5)],
+        env=environment() | PATIENT_NODES | {"TMPDIR": str(tmp_path)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    ) as story:
+        assert any(line.strip() == "stored" for line in story.stdout)
+        os.killpg(story.pid, signal.SIGINT)
+        _, complaint = story.communicate(timeout=HANG_SECONDS)
+    assert (story.returncode, complaint) == (-signal.SIGINT, "")
     assert not list(tmp_path.iterdir())
 
 
