@@ -45,7 +45,7 @@ def mend(backup: Copies, taken_ms: int) -> list[Loss]:
 
 class _Judge:
     def __init__(self, backup: Copies, taken_ms: int) -> None:
-        self._backup, self._taken_ms = backup, taken_ms
+        self._backup = backup
         self._tables = {table.id: table for table in backup.tables()}
         self._damages = [(copy.node, copy.damage or _UNSALVAGED) for copy in backup.copies]
         self._doubts = Doubts()

@@ -7,13 +7,12 @@
     u           -> Totals                   so that a start need not read the list
 """
 
-from collections.abc import Iterable
 from struct import Struct
 
 import msgspec
 
 from anel.data.mutation import TABLE_SIZE
-from anel.storage.parts.stubs import PartFile, file_of
+from anel.storage.parts.stubs import PartFile
 
 # On disk since format 3: never renumber.
 TOTALS_STATE, FILE_STATE, LOST_STATE = b"u", b"v", b"w"
@@ -62,12 +61,3 @@ def read_entry(name: bytes, value: bytes) -> tuple[PartFile, bytes]:
     """Return a listed file and the key of its record."""
     file = PartFile(int.from_bytes(name[1:], "big"), *_ENTRY.unpack_from(value))
     return file, value[_ENTRY.size :]
-
-
-def states_for(stubs: Iterable[tuple[bytes, bytes]]) -> Iterable[tuple[bytes, bytes]]:
-    """Yield the list and the totals for a new store with these keys and stubs."""
-    totals = Totals()
-    for key, stub in stubs:
-        yield totals.add(file_of(stub), key)
-    if totals.count:
-        yield totals.state()
