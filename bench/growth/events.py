@@ -276,6 +276,7 @@ class Event(NamedTuple):
         may_be_linear: It is small, but happens once after a start, and may read all keys if that is cheap.
         sends_logs: It sends the stores' commit logs, whose size varies whatever is stored.
         checks_target: It reads up to 64 MiB of a target again, and the references to all parts.
+        compacts: It rewrites the SST files at the bounds of a range, whose size is limited.
     """
 
     steps: Callable[[Life], Iterator[None]]
@@ -283,6 +284,7 @@ class Event(NamedTuple):
     may_be_linear: bool = False
     sends_logs: bool = False
     checks_target: bool = False
+    compacts: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
@@ -291,7 +293,7 @@ EVENTS = {  # In the order in which they are played.
     "restore-one": Event(Life.restore_one),
     "purge-after-crash": Event(Life.purge_after_crash, is_small=False),
     "deletion": Event(Life.deletion),
-    "emptying": Event(Life.emptying),
+    "emptying": Event(Life.emptying, compacts=True),
     "hurried-sweep": Event(Life.hurried_sweep, is_small=False),
     "sweep": Event(Life.sweep),
     "scrape": Event(Life.scrape),

@@ -10,6 +10,8 @@ CHEAP_S, STALL_MS_MAX = 3, 50
 NOISE = Cost(cpu=0.1, read=2, written=2, sent=0.25)
 CACHED_MIB = 8  # Of what a linear event reads, one node's cache may hide so much.
 LOGS_MIB = 3  # A write buffer of each node, as the hooks shrink them.
+# A compaction reads its input, and each file that it writes is read twice for its parity.
+READS_PER_COMPACTED_BYTE = 3
 CHECKED = Cost(cpu=0.5, read=64, written=8, sent=0)  # What a backup may spend on its target.
 
 
@@ -23,6 +25,8 @@ def grown(event: Event, small: Result, large: Result, count: int) -> list[str]:
     floors = NOISE if event.is_small else NOISE._replace(read=CACHED_MIB)
     if event.sends_logs:
         floors = floors._replace(sent=LOGS_MIB)
+    if event.compacts:
+        floors = floors._replace(read=READS_PER_COMPACTED_BYTE * NOISE.written)
     if event.checks_target:
         floors = Cost(*map(max, floors, CHECKED))
     counters = zip(Cost._fields, small.cost, large.cost, floors, strict=True)
