@@ -19,9 +19,11 @@ import msgspec
 
 import anel
 import anel.client
+import anel.services
 import anel.testing
 from anel import errors
 from anel.cli.commands import cli
+from anel.client.bucket import Bucket, Found
 from anel.config import NodeConfig, setting_paths, variable_of
 from anel.doors.http import backend, endpoints
 from anel.doors.http.metrics import METRICS
@@ -125,6 +127,10 @@ def _python() -> Iterator[str]:
     yield "python anel.__version__"
     for name in anel.client.__all__:
         yield from _members(f"python anel.client.{name}", getattr(anel.client, name))
+    yield from _members("python Bucket", Bucket("name", Mock()))
+    yield from (f"python Found.{name}" for name in Found._fields)
+    yield from _callable("python anel.services.register", anel.services.register)
+    yield from _callable("python Registration.close", anel.services.Registration.close)
     yield from _callable("python anel.testing.cluster", anel.testing.cluster)
     yield from _callable("python anel.testing.cql.cql_session", cql_session)
     with anel.testing.cluster(1, store="memory") as ring:

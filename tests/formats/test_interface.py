@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.formats.make_interface import broken, interface
+from tests.formats.make_json_fields import UNPLAYED, commands, missing, paths_in
 
 RECORDS = sorted(Path(__file__).parent.glob("interface-*.txt"))
 
@@ -54,3 +55,26 @@ def test_a_missing_name_is_noticed(name: str, present: list[str]) -> None:
 )
 def test_a_call_that_would_fail_is_noticed(old: str, new: str, works: bool) -> None:
     assert (broken([old], [new]) == []) is works
+
+
+def test_the_json_of_every_command_is_recorded_or_has_a_reason_not_to_be(present):
+    with_json = {
+        line.removeprefix("command anel ").removesuffix(" --json")
+        for line in present
+        if line.endswith(" --json")
+    }
+    assert with_json == {name.partition(" --")[0] for name, _ in commands()} | UNPLAYED.keys()
+
+
+@pytest.mark.parametrize(
+    ("answer", "gone"),
+    [
+        ({"nodes": [{"id": 1, "new": 2}]}, []),
+        ({"nodes": []}, []),
+        ({"nodes": [{"name": 1}]}, [".nodes[].id"]),
+        ({"nodes": {"id": 1}}, [".nodes[].id"]),
+        ({"node": []}, [".nodes", ".nodes[].id"]),
+    ],
+)
+def test_a_missing_json_field_is_noticed(answer, gone):
+    assert missing([".nodes", ".nodes[].id"], list(paths_in(answer))) == gone
