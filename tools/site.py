@@ -31,6 +31,7 @@ INDEXES = {
 OUTSIDE_DOCS = {
     "CHANGELOG.md": "changelogs/README.md",
     "CONTRIBUTING.md": "design/contributing.md",
+    "SECURITY.md": "security-policy.md",
     "bench/README.md": "benchmarks.md",
     "examples/README.md": "examples.md",
 }

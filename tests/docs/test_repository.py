@@ -48,6 +48,11 @@ def test_every_dependency_of_the_package_is_pinned() -> None:
     ).keys()
 
 
+def test_users_get_the_version_of_rocksdict_that_is_tested() -> None:
+    tested = pinned("runtime.txt")["rocksdict"]
+    assert f"rocksdict=={tested}" in PROJECT["project"]["dependencies"]
+
+
 def test_every_dependency_of_an_extra_is_pinned() -> None:
     for extra, needs in PROJECT["project"]["optional-dependencies"].items():
         assert {name(need) for need in needs} <= pinned(f"{extra}.txt").keys()
