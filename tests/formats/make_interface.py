@@ -186,8 +186,9 @@ def _takes(new: inspect.Signature | None, old: inspect.Signature | None) -> bool
     if new is None or old is None:
         return new is old
     everything = list(old.parameters.values())
+    has_rest = any(one.kind is one.VAR_POSITIONAL for one in everything)
     for given in (everything, [one for one in everything if one.default is one.empty]):
-        for by_name in (_BY_NAME_ONLY, _BY_NAME):
+        for by_name in (_BY_NAME_ONLY,) if has_rest else (_BY_NAME_ONLY, _BY_NAME):
             words = {one.name: one.name for one in given if one.kind in by_name}
             values = [one.name for one in given if one.name not in words]
             try:

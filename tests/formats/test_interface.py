@@ -49,6 +49,7 @@ def test_a_missing_name_is_noticed(name: str, present: list[str]) -> None:
         ("f(a)", "f(a, *, b)", False),
         ("f(a)", "f(key)", False),
         ("f(*a)", "f(*a, b=...)", True),
+        ("f(a, *b)", "f(a, *b)", True),
         ("f(**a)", "f()", False),
         ("f", "f()", False),
     ],
