@@ -144,7 +144,8 @@ def summary_table(results: list[dict[str, Any]]) -> str:
         ]
         for each in sorted(results, key=lambda each: -each["copies"])
     ]
-    return table(["100,000 keys", "ops/s", "p50 ms", "CPU us/op", "the peer's", "to it"], rows)
+    head = ["100,000 keys", "ops/s", "p50 ms", "CPU us/op", "Peer's CPU us/op", "Ratio"]
+    return table(head, rows)
 
 
 def headline_table(results: list[dict[str, Any]]) -> str:
@@ -186,7 +187,7 @@ def load_table(
     words: dict[str, str] | None = None,
 ) -> str:
     """Write what an operation cost, each ring beside its peer in the same minutes."""
-    head = ["operation", "ops/s", "p99 ms", "CPU us/op", f"to {peer_name}"]
+    head = ["operation", "ops/s", "p99 ms", "CPU us/op", f"ratio to {peer_name}"]
     rows = []
     for load in loads:
         word = (words or {}).get(load["operation"], load["operation"])
@@ -230,7 +231,7 @@ def conditional_table(results: list[dict[str, Any]]) -> str:
         ]
         for each in results
     ]
-    head = ["RF 3, group", "ops/s", "p50 ms", "CPU us/op", "to QUORUM write + read"]
+    head = ["RF 3, group", "ops/s", "p50 ms", "CPU us/op", "ratio to QUORUM write + read"]
     head.append("p50 ms, one client alone")
     return table(head, rows)
 
@@ -247,7 +248,7 @@ def agreed_table(results: list[dict[str, Any]]) -> str:
         ]
         for each in results
     ]
-    return table(["RF 3, group", "ops/s", "p50 ms", "CPU us/op", "to rounds"], rows)
+    return table(["RF 3, group", "ops/s", "p50 ms", "CPU us/op", "ratio to rounds"], rows)
 
 
 def index_table(results: list[dict[str, Any]]) -> str:
@@ -268,8 +269,8 @@ def index_table(results: list[dict[str, Any]]) -> str:
         "rows",
         "p50 ms",
         "CPU us/op",
-        "Cassandra",
-        "per CPU s, to it",
+        "Cassandra's CPU us/op",
+        "Ratio",
     ]
     return table(head, rows)
 
@@ -291,13 +292,27 @@ def _cost_rows(results: list[dict[str, Any]], size: str) -> list[list[str]]:
 
 def dynamodb_table(results: list[dict[str, Any]]) -> str:
     """Write what DynamoDB's operations cost."""
-    head = ["32 connections, group", "items", "ops/s", "p50 ms", "CPU us/op", "to dynalite"]
+    head = [
+        "32 connections, group",
+        "items",
+        "ops/s",
+        "p50 ms",
+        "CPU us/op",
+        "ratio to dynalite",
+    ]
     return table(head, _cost_rows(results, "items"))
 
 
 def kafka_table(results: list[dict[str, Any]]) -> str:
     """Write what appending and fetching Kafka's batches costs."""
-    head = ["one partition, group", "bytes", "batches/s", "p50 ms", "CPU us/batch", "to Kafka"]
+    head = [
+        "one partition, group",
+        "bytes",
+        "batches/s",
+        "p50 ms",
+        "CPU us/batch",
+        "ratio to Kafka",
+    ]
     return table(head, _cost_rows(results, "batch_bytes"))
 
 
@@ -329,7 +344,7 @@ def sqs_table(results: list[dict[str, Any]]) -> str:
         for each in results
     ]
     head = ["32 connections, group", "waiting", "ops/s", "p50 ms", "CPU us/op"]
-    return table([*head, *(f"to {name}" for name in SQS_PEERS)], rows)
+    return table([*head, *(f"ratio to {name}" for name in SQS_PEERS)], rows)
 
 
 def s3_table(results: list[dict[str, Any]]) -> str:
@@ -341,7 +356,7 @@ def s3_table(results: list[dict[str, Any]]) -> str:
         ]
         for each in results
     ]
-    return table(["group", "CPU us", *(f"to {name}" for name in S3_PEERS)], rows)
+    return table(["group", "CPU us", *(f"ratio to {name}" for name in S3_PEERS)], rows)
 
 
 def idle_table(results: list[dict[str, Any]]) -> str:
@@ -511,7 +526,7 @@ def flood_name(row: dict[str, Any]) -> str:
 
 def flood_table(floods: list[dict[str, Any]]) -> str:
     """Write what the ring acknowledged under each flood, and what quiet clients met."""
-    head = ["connections x depth", "writes a CPU s", "to saturation", "cores", "refused"]
+    head = ["connections x depth", "writes a CPU s", "ratio to saturation", "cores", "refused"]
     head += ["in doubt", "elections"]
     forms = "{per_cpu_s:,.0f} {share:.0%} {cores:.1f} {refused:.0%} {in_doubt:.1%} {elections}"
     forms += " {peak_mib:.0f} {quiet_served:.0%} {quiet_p99_ms:.0f}"
