@@ -58,7 +58,7 @@ NOT_RUN = [
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
     (".*", "pip install ", "the tests install the pinned versions instead"),
-    (".*", r"\s*(struck|problem|warning|Ring anel|table) ", "it is output"),
+    (".*", r"\s*(struck|problem|warning|Ring anel\S*|table) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
     (
@@ -85,6 +85,7 @@ NOT_RUN = [
         "it would convert the shared ring",
     ),
     ("grow-a-ring", "anel ring --redis-groups", "test_moving_groups.py runs it"),
+    ("grow-a-ring", "anel init --add", "it needs another machine"),
     ("grow-a-ring", "anel leave 1 2", "the story needs these nodes for its later steps"),
     ("add-a-door", "make check", "CI runs it"),
     ("add-a-door", "async def count", "it is a fragment of a door"),
@@ -360,7 +361,7 @@ def grow_a_ring(reader: Reader) -> None:
     reader.run("anel ring --suspend-healing")
     wait_for(reader, "suspended")
     reader.run("anel ring --resume-healing")
-    reader.run("anel add --nodes 2 --dry-run", contact)
+    reader.run("anel add --nodes 2 --dry-run --contact", contact)
     reader.run_all("anel add")  # Nodes 3, 4 and 5.
     reader.run("anel leave 1")
     reader.run("anel leave ID", contact | {"ID": node_id(reader, 3)})
@@ -506,13 +507,20 @@ def undo_a_deletion(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.shell("redis-cli MSET cart:1 lamp cart:2 book")
     target = {"/mnt/backups": str(reader.folder / "target")}
+    endpoint = f"http://{reader.ring.ring()['nodes'][0]['aws']}"
+    s3 = reader.stack.enter_context(closing(aws.connect(endpoint, "s3")))
+    s3.create_bucket(Bucket="files")
+    s3.put_object(Bucket="files", Key="report.pdf", Body=b"figures")
     name = reader.shell(f"anel backup --target {target['/mnt/backups']}").split()[0]
     reader.shell("redis-cli DEL cart:1 cart:2")
+    s3.delete_object(Bucket="files", Key="report.pdf")
     assert name in reader.run("anel backup list", target)
     assert "cart:1" in reader.run("anel restore", target | {"NAME": name})
     report = reader.run("anel restore", target | {"NAME": name})
     assert report[report.index("  table") :] in PAGES["undo-a-deletion"]
     assert reader.shell("redis-cli GET cart:1") == "lamp\n"
+    reader.run("anel restore", target | {"NAME": name})
+    assert s3.get_object(Bucket="files", Key="report.pdf")["Body"].read() == b"figures"
 
 
 @story
