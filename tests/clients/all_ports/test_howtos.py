@@ -347,6 +347,7 @@ def come_from_localstack(reader: Reader) -> None:
 def come_from_redis(reader: Reader) -> None:
     reader.shell(f"printf 'RPUSH moved lamp\\r\\n' | {reader.take('redis-cli --pipe')}")
     assert reader.shell("redis-cli LRANGE moved 0 -1") == "lamp\n"
+    assert reader.run_all() == "OK\ngood day\n"
 
 
 @story
