@@ -52,6 +52,13 @@ def test_a_fixture_stores_and_reports_them(clients):
     assert sns.get_topic_attributes(TopicArn=topic)["Attributes"]["KmsMasterKeyId"] == "k"
 
 
+def test_an_accepted_setting_is_logged_without_repeats(anel_aws, clients):
+    for _ in range(2):
+        aws.create_table(clients[0], **ENCRYPTED)
+    lines = anel_aws.ring.nodes[0].log_lines()
+    assert sum("NOT ENFORCE this setting: Encryption" in line for line in lines) == 1
+
+
 def test_by_default_a_node_refuses_them_and_names_its_setting(default_settings, clients):
     db, sqs, sns = clients
     table, setting = aws.create_table(db), "aws.accept_unenforced_settings"
