@@ -22,6 +22,7 @@ from anel.data.mutation import (
     Deletion,
     encode,
     encode_deletion,
+    one_row,
     prefix_of,
 )
 from anel.data.replication import simple
@@ -37,9 +38,13 @@ from anel.doors.kit.changes.restored import SHARD
 from anel.doors.kit.objects.restored import BUCKETS, KEYS
 from anel.doors.resp.restored import SomeKeys
 from anel.errors import InvalidRequest, Unavailable
+from anel.limits import ROW_BYTES_MAX
+from anel.repair.hint_store import FORMAT, PREFIX
 from anel.storage.summary import after
 from anel.testing import cluster
-from tests.unit.backup.test_backup_set import KEY, PLAIN, SERIAL, STAMP, Kept, made, put
+from tests.kit.nodes import node_id
+from tests.process.kit.waiting import wait_until
+from tests.unit.backup.test_backup_set import KEY, PLAIN, SERIAL, STAMP, Kept, made, prefix, put
 
 ROWS = 1_200
 
@@ -177,6 +182,48 @@ def test_replace_and_its_check_refuse_a_schema_before_they_change_it(
         with pytest.raises((CommandFailed, InvalidRequest), match=reason):
             restore(ring, options(backup, replace=True, partial=True), as_json=True)
         assert link.schema() == before
+
+
+def test_replace_empties_no_table_whose_rows_lack_a_majority(backup, capsys):
+    with (
+        cluster(3, store="memory") as local,
+        closing(RestoreLink((ring := Ring(local)).addresses)) as link,
+    ):
+        link.begin(Schema().create_keyspace("shop", KeyspaceDefinition(simple(1)), STAMP))
+        assert check(ring, backup, capsys, replace=True) == (0, "")
+        local.nodes[2].stop()
+        wait_until(lambda: "dead" in [it["state"] for it in ring.get("/status")["nodes"]])
+        assert check(ring, backup, capsys, replace=True)[0] == 1
+        assert check(ring, backup, capsys, replace=True, partial=True) == (0, "")
+        with pytest.raises(CommandFailed, match="some rows of shop lack a majority"):
+            restore(ring, options(backup, replace=True), as_json=True)
+        assert not link.schema().keyspace("shop").tables
+
+
+def half_a_row(column):
+    cell = row.cell(column, bytes(ROW_BYTES_MAX // 2), 1)
+    return one_row(1, prefix(PLAIN, b"wide"), ROW, row.encode([cell]))
+
+
+def test_the_hint_of_a_write_that_was_too_large_for_its_row_is_dropped(ring, tmp_path):
+    hint = PREFIX + node_id(2) + bytes(17), bytes((FORMAT,)) + half_a_row(b"b")
+    made(tmp_path, *[Kept([half_a_row(b"a")], [hint])] * 2).close()
+    assert restore(ring, options(tmp_path / "backup", strict=True), as_json=True) == 0
+    assert ring.rows() == [1, 0]
+
+
+def test_copies_that_together_exceed_a_row_stop_a_restore_unless_it_is_partial(
+    ring, tmp_path, capsys
+):
+    other, backup = put(PLAIN, b"other", b"v", 1), tmp_path / "backup"
+    made(tmp_path, Kept([half_a_row(b"a"), other]), Kept([half_a_row(b"b")])).close()
+    assert check(ring, backup, capsys, replace=True)[0] == 1
+    with pytest.raises(CommandFailed, match=r"nothing was restored, because in shop\.plain"):
+        restore(ring, options(backup, replace=True), as_json=True)
+    with pytest.raises(CommandFailed, match=r"stopped at row \(0x77696465\)"):
+        restore(ring, options(backup), as_json=True)
+    assert restore(ring, options(backup, partial=True, strict=True), as_json=True) == 3
+    assert (ring.rows(), ring.restores()) == ([1, 0], [])
 
 
 def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(

@@ -22,6 +22,10 @@ DELETED = Reason("deleted in the ring", "add --undelete, with --table or --keysp
 OTHER_ROW = Reason(
     "the ring has other values", "restore the table under another name with --table and --as"
 )
+TOO_LARGE = Reason(
+    "the copies of a row differ, and together exceed its greatest size",
+    "choose another backup",
+)
 NONCURRENT = Reason(
     "the bucket has this version, but a delete marker or a later version is current",
     "delete that one by its version id, or restore into another bucket with --bucket and --as",

@@ -14,6 +14,7 @@ from anel.data.row import Entry, Kind
 from anel.data.schema.keyspace import Table
 from anel.doors.kit.backups.objects import Source
 from anel.doors.kit.backups.rows import is_dropped, merged, name_of, partition_of
+from anel.limits import ROW_BYTES_MAX
 from anel.storage.store import Record
 
 _TIMESTAMP_MAX = row.BIAS - 1
@@ -21,17 +22,19 @@ _PAST = b"\xff" * 8
 
 
 def hinted(backup: Source, tables: Container[str]) -> dict[str, list[Record]]:
-    """Return the sorted writes that only hints and logged batches hold, for some tables.
+    """Return the sorted records that hints and logged batches change, for some tables.
 
-    These are few, since some replica has nearly every write for which another one has a hint.
+    These are few, since some replica has nearly every write for which another one has a hint. A
+    write that would make its row too large is dropped, as its replica would do.
     """
-    found: dict[str, list[Record]] = {}
+    found: dict[str, dict[bytes, bytes]] = {}
     for table, records in backup.waiting():
         for key, raw in records if name_of(table) in tables else ():
-            stored = _stored(backup, table, key)
-            if not stored or merge_record(key[len(partition_of(key)) :], stored, raw) != stored:
-                found.setdefault(name_of(table), []).append((key, raw))
-    return {name: sorted(records) for name, records in found.items()}
+            old = found.get(name_of(table), {}).get(key) or _stored(backup, table, key)
+            new = merge_record(key[len(partition_of(key)) :], old, raw) if old else raw
+            if new != old and len(new) <= ROW_BYTES_MAX:
+                found.setdefault(name_of(table), {})[key] = new
+    return {name: sorted(records.items()) for name, records in found.items()}
 
 
 def overlaid(*runs: Iterable[Record]) -> Iterator[Record]:

@@ -16,8 +16,9 @@ from msgspec.structs import replace
 
 from anel.backup.reading.selection import Keyspaces
 from anel.backup.restoring.journal import Journal
-from anel.backup.restoring.left_out import listed
+from anel.backup.restoring.left_out import TOO_LARGE, listed
 from anel.backup.restoring.link import Link
+from anel.backup.restoring.plain_rows import uncovered
 from anel.backup.restoring.plan import Plan
 from anel.backup.restoring.redis_keys import refuse_collections, refuse_expiring_fields
 from anel.backup.restoring.writer import Writer
@@ -40,7 +41,7 @@ from anel.doors.kit.backups.objects import (
 from anel.doors.kit.backups.references import part_tables
 from anel.doors.kit.backups.rows import is_restored, living, name_of, size_of
 from anel.errors import CommandFailed, InvalidRequest
-from anel.limits import RESTORE_GETS_MAX, RESTORE_SPARE_BYTES, SCHEMA_BYTES_MAX
+from anel.limits import RESTORE_GETS_MAX, RESTORE_SPARE_BYTES, ROW_BYTES_MAX, SCHEMA_BYTES_MAX
 from anel.printable import bytes_text
 from anel.registry import DOORS
 
@@ -74,6 +75,7 @@ class Preflight:
         self.positions = {each.table for each in position_tables()}
         self.declared = {name for kind in kinds() for name in kind.tables} | self.positions
         self._counts: dict[str, int] = {}
+        self._oversized: dict[str, Table] = {}  # Where `count` has met a row that is too large.
         self._reported_ms = link.now_ms()
 
     @property
@@ -108,7 +110,9 @@ class Preflight:
         """Count a table's records, by reading them the first time."""
         if (name := name_of(table)) not in self._counts:
             count = 0
-            for count, _ in enumerate(self._backup.records(table), 1):
+            for count, (_, raw) in enumerate(self._backup.records(table), 1):
+                if len(raw) > ROW_BYTES_MAX and not table.is_serial:
+                    self._oversized[name] = table
                 if (
                     not count % _REPORT_ROWS
                     and self._link.now_ms() > self._reported_ms + _REPORT_MS
@@ -207,6 +211,8 @@ class Preflight:
             yield self._refuse_merge
         if plan.replace and not plan.partial:
             yield self._refuse_to_separate_positions
+        if not plan.partial:
+            yield self._refuse_oversized_rows
         yield self._refuse_collisions
         yield partial(self._refuse_obstacles, runs_0_7=bool(ring.get("runs_0_7")))
         if self.keys and not ring.get("uses_groups", True):
@@ -234,6 +240,15 @@ class Preflight:
                 "each advice, or add --partial to restore only the other data. If a declaration "
                 "has created these, start an empty ring with ANEL_DECLARE_ENABLED=false instead",
             )
+
+    def _refuse_oversized_rows(self) -> None:
+        for name, table in self._oversized.items():
+            rows = uncovered(self._backup.records(table))  # A deletion may cover the excess.
+            if any(len(raw) > ROW_BYTES_MAX for _, raw in rows):
+                raise CommandFailed(
+                    f"nothing was restored, because in {name} {TOO_LARGE.why}; add --partial to "
+                    "restore the other rows"
+                )
 
     def _refuse_rows(self) -> None:
         own = self.earlier.lives if self.earlier else ()

@@ -9,7 +9,7 @@ from typing import Any
 
 from anel.backup.reading.selection import named_key
 from anel.backup.restoring import plain_rows
-from anel.backup.restoring.left_out import OTHER_ROW, Reason, other_state
+from anel.backup.restoring.left_out import OTHER_ROW, TOO_LARGE, Reason, other_state
 from anel.backup.restoring.writer import OUTCOMES, Writer
 from anel.data import row
 from anel.data.dynamodb_rows import is_dynamodb_table, read_item
@@ -29,7 +29,8 @@ from anel.doors.kit.backups.rows import (
     size_of,
 )
 from anel.doors.kit.changes.tables import own_name
-from anel.limits import RANGE_RECORDS_MAX, RESTORE_TRIES_MAX
+from anel.errors import CommandFailed
+from anel.limits import RANGE_RECORDS_MAX, RESTORE_TRIES_MAX, ROW_BYTES_MAX
 from anel.programs.restore import content
 from anel.programs.restore_keys import is_same
 from anel.storage.store import Record
@@ -108,9 +109,10 @@ class PlainCopy(TableCopy):
     """Copies a plain table. A write may lose to what the ring has, so its rows are read back.
 
     Args:
-        hinted: The sorted writes that only the backup's hints and logged batches hold.
+        hinted: The sorted records that the backup's hints and logged batches change.
         may_hold_rows: Whether the ring's rows must be read first, to tell what it had already.
         undeletes: Write only what the ring has no value for, but above its deletions.
+        is_partial: Leave out the rows that are too large.
     """
 
     def __init__(
@@ -123,9 +125,11 @@ class PlainCopy(TableCopy):
         hinted: Sequence[Record],
         may_hold_rows: bool,
         undeletes: bool,
+        is_partial: bool,
     ) -> None:
         super().__init__(writer, table, life, on_written)
         self._hinted, self._may_hold_rows, self._undeletes = hinted, may_hold_rows, undeletes
+        self._is_partial = is_partial
 
     def _records(self, start: bytes) -> Iterable[Record]:
         stored = super()._records(start)
@@ -138,7 +142,8 @@ class PlainCopy(TableCopy):
 
     def _copy(self, records: Iterable[Record], start: bytes) -> None:
         rest = (each for each in plain_rows.uncovered(records) if each[0] > start)
-        for batch in batches(map(plain_rows.without_pruning, rest), self._link.batch_bytes):
+        rows = filter(self._fits, map(plain_rows.without_pruning, rest))
+        for batch in batches(rows, self._link.batch_bytes):
             now_ms = self._link.now_ms()
             live = dict(each for each in batch if plain_rows.is_live(self._table, each, now_ms))
             if self._life:  # The table has nothing that could hide them.
@@ -146,6 +151,18 @@ class PlainCopy(TableCopy):
                 self._note(Counter(written=len(live)), batch)
             else:
                 self._note(self._merge(batch, live), batch)
+
+    def _fits(self, record: Record) -> bool:
+        if len(record[1]) <= ROW_BYTES_MAX:
+            return True
+        name = self._row_name(record[0])
+        if not self._is_partial:
+            raise CommandFailed(
+                f"the restore has stopped at {name}, because {TOO_LARGE.why}; add --partial to go "
+                "on without it"
+            )
+        self._writer.left_out.add(TOO_LARGE, [name])
+        return False
 
     def _merge(self, batch: list[Record], live: dict[bytes, bytes]) -> Counter[str]:
         before = self._read(live) if self._may_hold_rows else dict.fromkeys(live, b"")

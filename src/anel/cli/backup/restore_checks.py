@@ -45,6 +45,8 @@ def ring_checks(
     source = preflight.reader.backup
     if plan.replace and any(table.keyspace in OWNERS for table in preflight.tables):
         yield partial(_require_all_nodes, status)
+    elif plan.replace and not plan.partial:
+        yield partial(_require_quorums, status, preflight)
     if not (plan.partial or plan.only):
         yield partial(_require_room, status, backup, source, plan, preflight)
     is_single = preflight.ring["is_database_0_single"]
@@ -85,6 +87,24 @@ def _require_all_nodes(status: dict[str, Any]) -> None:
             f"nothing was restored, because --replace needs all nodes, and these are down: "
             f"{', '.join(dead)}; start them, or remove them with `anel remove`"
         )
+
+
+def _require_quorums(status: dict[str, Any], preflight: Preflight) -> None:
+    """A claim empties its table without the replicas, but the rows are then written at QUORUM."""
+    present = {each["name"]: each for each in status["keyspaces"]}
+    members = [each for each in status["nodes"] if not each.get("is_out")]
+    dead_count = sum(each["state"] == "dead" for each in members)
+    for keyspace in (each for each in preflight.schema.keyspaces() if each.tables):
+        if keyspace.name in present:
+            has_quorums = present[keyspace.name]["levels"].get("QUORUM", 0) >= 1
+        else:
+            has_quorums = 2 * dead_count < min(keyspace.replication_factor, len(members))
+        if not has_quorums:
+            raise CommandFailed(
+                f"nothing was restored, because some rows of {keyspace.name} lack a majority of "
+                "their replicas, and --replace would stop after deleting the ring's rows; see "
+                "`anel status`, or add --partial to try anyway"
+            )
 
 
 def _require_room(
