@@ -17,12 +17,14 @@ from anel.limits import MIB
 from anel.testing import cluster
 from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY, add
-from tests.process.faults.test_damaged_parts import upload
-from tests.process.faults.test_mending import back_up, lose
+from tests.process.faults.test_damaged_parts import BUCKET as PHOTOS
+from tests.process.faults.test_damaged_parts import body, download, upload
+from tests.process.faults.test_mending import back_up, lose, run
 from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS
-from tests.promises.old_release import RELEASE_0_4, RELEASE_0_9, sources
+from tests.promises.old_release import RELEASE_0_4, RELEASE_0_8, RELEASE_0_9, sources
 from tests.promises.ring import Ring
+from tests.promises.samples.aws import client
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +35,7 @@ def old_anel(tmp_path_factory):
 def command_in(release):
     old = {"PYTHONPATH": str(release)}
 
-    def run(*words):
+    def command(*words):
         return subprocess.run(
             [sys.executable, "-c", REAL, *map(str, words)],
             env=environment() | VARIABLES | old,
@@ -43,7 +45,7 @@ def command_in(release):
             timeout=HANG_SECONDS,
         )
 
-    return run
+    return command
 
 
 @pytest.fixture(scope="module")
@@ -163,3 +165,48 @@ def test_a_prune_of_0_9_keeps_the_backup_from_before_a_lost_part(tmp_path, s3, k
         assert old("prune")["removed"] == []
         assert old("--data", ring.data, "--target")["removed"] == [lacking["name"]]
         assert good["name"] in back_up(ring, *target)["before_losses"]
+
+
+@pytest.mark.parametrize(
+    ("commit", "kind"),
+    [(RELEASE_0_4, "folder"), (RELEASE_0_8, "encrypted-s3"), (RELEASE_0_9, "folder")],
+)
+def test_an_old_target_restores_and_takes_new_backups(tmp_path, s3, key, commit, kind):
+    target = [tmp_path / "t"]
+    if kind != "folder":
+        target = [f"s3://{BUCKET}/old", "--endpoint-url", s3, "--key-file", key]
+    release = sources(tmp_path / "old", commit)
+    with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
+        with ring.clients() as clients:
+            upload(clients, ["photo"])
+        done = command_in(release)("backup", "--data", ring.data, "--json", "--target", *target)
+        assert done.returncode == 0, done.stderr
+        first = json.loads(done.stdout)["name"]
+    with Ring(ring.data, 1, has_roles=False) as ring, ring.clients() as clients:
+        client(clients, "s3").delete_object(**PHOTOS, Key="photo")
+        second = run("backup", "--data", ring.data, "--target", *target)["name"]
+        ring.anel("restore", *target, "--backup", first, "--replace")
+        assert download(client(clients, "s3"), "photo") == body("photo")
+        third = back_up(ring, *target)
+        assert (third["removed"], third["held"]) == ([first, second], [])
+        run("backup", "verify", *target)
+
+
+def test_both_releases_keep_a_parents_backup_for_its_twin(tmp_path, s3, key):
+    old_anel = command_in(sources(tmp_path / "old", RELEASE_0_9))
+    target = [f"s3://{BUCKET}/twins", "--endpoint-url", s3, "--key-file", key]
+    with Ring(tmp_path / "data", 1, has_roles=False) as ring:
+        with ring.clients() as clients:
+            upload(clients, ["lost"])
+        good = back_up(ring, *target)["name"]
+        lose(ring, "lost")
+        ring.anel("branch", tmp_path / "twin")
+        with Ring(tmp_path / "twin", 1, has_roles=False) as twin:
+            back_up(twin, *target)
+            with ring.clients() as clients:
+                client(clients, "s3").delete_object(**PHOTOS, Key="lost")
+            assert back_up(ring, *target)["before_losses"] == [good]
+            done = old_anel("backup", "prune", *target, "--keep", 1, "--json")
+            assert json.loads(done.stdout)["removed"] == []
+            assert "lack some of the parts" in run("backup", "delete", *target, good, code=1)
+            assert back_up(twin, *target, "--mend")["mended"] == ["s3://photos/lost"]
