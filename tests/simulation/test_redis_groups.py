@@ -118,6 +118,19 @@ def test_another_number_of_copies_keeps_the_one_group():
     assert schema.keyspace(REDIS).replication.options() == simple(4).options()
 
 
+def test_pipelined_reads_share_a_program_at_a_node_without_the_only_copy():
+    ring = Ring(3)
+    ring.move(True)
+    schema = ring.node(0).schema
+    assert ring.request(lambda done: schema.alter_keyspace(REDIS, 1, done=done)) is None
+    ring.settle()
+    outside = next(it for it in ring.all if it not in ring.holders())
+    begun = ring.node(outside).coordinator.services.permits.begun
+    before = begun["reads"]
+    replies = ring.pipe(outside, *(f"STRLEN {key}" for key in KEYS)).replies()
+    assert (replies, begun["reads"] - before) == ([str(len(VALUE))] * len(KEYS), 1)
+
+
 def test_a_ring_that_is_founded_with_one_group_grows_in_it(monkeypatch):
     world = World(3)
     ring = SimulatedRing(world, 1, group_layout="per-set")
