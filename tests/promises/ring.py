@@ -16,7 +16,7 @@ from typing import Any, Self
 from anel.registry import DOORS, INTERNODE_PORT
 from tests.process.kit.live_ring import OFFSETS, PATIENT_NODES, own_offset
 from tests.process.kit.up_process import REAL, WITH_US, UpProcess, environment, is_running
-from tests.process.kit.waiting import HANG_SECONDS, wait_until
+from tests.process.kit.waiting import HANG_SECONDS, PATIENCE_MS, wait_until
 from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.promises.sample import SECRET, Sample
 
@@ -41,6 +41,7 @@ class Ring:
 
     Attributes:
         members: The numbers of its nodes, without those that are out; whoever changes the ring keeps them up to date.
+        patience_ms: How long its rows may take to move.
     """
 
     def __init__(
@@ -55,6 +56,7 @@ class Ring:
     ) -> None:
         self.data = data
         self.members = list(range(nodes))
+        self.patience_ms = PATIENCE_MS
         self._options = ("--nodes", str(nodes), *options)
         self._release = {} if sources is None else {"PYTHONPATH": str(sources)}
         self._variables = PATIENT_NODES | (self._release or LONG_SESSIONS) | variables
@@ -149,7 +151,7 @@ class Ring:
             return are_up and not (status["change"] or status["behind"])
 
         try:
-            wait_until(lambda: all(map(is_at_rest, self.members)))
+            wait_until(lambda: all(map(is_at_rest, self.members)), within_ms=self.patience_ms)
         except AssertionError as error:
             raise AssertionError([self.status(node) for node in self.members]) from error
 

@@ -94,6 +94,7 @@ def test_no_job_or_key_is_lost(tmp_path, tmp_path_factory, monkeypatch):
         life.sources = ROOT / "src"  # Of the commands, and of each node once it is upgraded.
         life.start()
         ring = life.ring
+        ring.patience_ms += SIZE_BYTES // KIB  # A busy machine moves at least a MiB a second.
         queue = life.enter_context(
             TaskQueue(ring.up, tmp_path, [f"{bullmq} work"], f"{bullmq} send")
         )

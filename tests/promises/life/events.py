@@ -78,7 +78,10 @@ def come_back(life):
     ring = life.ring
     (node,) = set(life.nodes) - set(ring.members)
     ring.get_back(node)
-    wait_until(lambda: not any(ring.metric(node, name) for name in _RETURN_METRICS))
+    wait_until(
+        lambda: not any(ring.metric(node, name) for name in _RETURN_METRICS),
+        within_ms=ring.patience_ms,
+    )
 
 
 def purge(life):
