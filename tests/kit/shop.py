@@ -1,4 +1,4 @@
-"""A ring that agrees by groups, asked in CQL."""
+"""A ring that is asked in CQL, and by default agrees by groups."""
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import Outcome, Rows
@@ -14,11 +14,14 @@ from anel.simulation.world import World
 class Shop:
     """The ring, and a client."""
 
-    def __init__(self, nodes: int = 3) -> None:
+    def __init__(self, nodes: int = 3, *, uses_rounds: bool = False) -> None:
         self.world = World(7)
-        self.ring = SimulatedRing(self.world, nodes, replication=min(nodes, 3))
+        agreement = "rounds" if uses_rounds else "groups"
+        self.ring = SimulatedRing(
+            self.world, nodes, replication=min(nodes, 3), agreement=agreement
+        )
         self.ring.start_all()
-        assert self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
+        assert uses_rounds or self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
         self._clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)
 
     def ask(

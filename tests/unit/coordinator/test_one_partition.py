@@ -13,6 +13,7 @@ from anel.data.mutation import prefix_of_key, suffix_in
 from anel.doors.cql.statements.select import partition_reads
 from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
+from anel.programs import partition_rows
 from anel.simulation.workloads.cql_clients import decode_rows, number
 from anel.storage import gaps
 from anel.storage.summary import after
@@ -204,3 +205,14 @@ def test_joined_ranges_give_the_rows_of_separate_reads_beyond_every_bound(
         with monkeypatch.context() as patch:
             close_gate(patch)
             assert joined == ring.numbers_in(text, level=ConsistencyLevel.ALL), text
+
+
+def test_two_rows_that_are_too_large_for_one_paxos_round_are_read_as_a_page(monkeypatch):
+    monkeypatch.setattr(partition_rows, "PROGRAM_ROWS_BYTES_MAX", 1_500)
+    ring = Shop(uses_rounds=True)
+    copies = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
+    ring.ask(f"CREATE KEYSPACE k WITH replication = {copies}")
+    ring.ask(f"CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c)) {SERIAL_TABLE}")
+    for c in (1, 2):
+        ring.ask(f"INSERT INTO k.t (p, c, v) VALUES (0, {c}, '{'x' * 1_000}')")
+    assert ring.numbers_in("SELECT c FROM k.t WHERE p = 0 AND c IN (1, 2)", 1) == [1, 2]

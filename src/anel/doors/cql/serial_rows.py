@@ -22,7 +22,7 @@ from anel.doors.cql.backend import RowSource
 from anel.doors.cql.conditional.payload import READ, decode_answer
 from anel.doors.kit.backend import Page, PageQuery
 from anel.doors.kit.backend import Table as DoorTable
-from anel.errors import AnelError
+from anel.errors import AnelError, InvalidRequest
 from anel.programs.port import ProgramRunnerPort
 from anel.programs.program import Language, Program
 
@@ -119,15 +119,14 @@ class SerialRows:
         suffixes = [key[len(prefix) :] for key, _ in query.ranges]
 
         def take(answer: bytes | AnelError) -> None:
-            if isinstance(answer, AnelError):
+            if isinstance(answer, InvalidRequest):  # They are too large for one Paxos round.
+                self._source.read_page(query, done)
+            elif isinstance(answer, AnelError):
                 done(answer)
-                return
-            found = dict(decode_answer(answer).rows)
-            done(
-                Page(
-                    [(prefix + each, found[each]) for each in suffixes if found.get(each)], None
-                )
-            )
+            else:
+                found = dict(decode_answer(answer).rows)
+                rows = [(prefix + each, found[each]) for each in suffixes if found.get(each)]
+                done(Page(rows, None))
 
         program = Program(Language.CQL, prefix, tuple(sorted(suffixes)), READ, writes=False)
         self._port.run(query.table, program, rounds, query.level, guarded(take, done))
