@@ -27,12 +27,16 @@ CREATE MATERIALIZED VIEW k.w AS SELECT * FROM k.s WHERE p IS NOT NULL AND v IS N
 INSERT INTO k.s (p, v) VALUES (1, 'ODD!')
 INSERT INTO k.s (p, v) VALUES (2, 'sound')
 CREATE TABLE k.told (p int PRIMARY KEY, v text) WITH serial = true AND change_topic = true
+CREATE TABLE k.named (p int PRIMARY KEY, "ODD!" text)
+CREATE INDEX by_name ON k.named ("ODD!")
+CREATE TABLE k.late (p int PRIMARY KEY, "ODD!" text) WITH serial = true
 """
 BY_VIEW = "SELECT * FROM k.w WHERE v = 'sound'"
 QUERIES = (
     BY_VIEW,
     "SELECT * FROM k.plain WHERE v = 'sound'",
     "SELECT * FROM k.plain ORDER BY e ANN OF [1, 1] LIMIT 1",
+    """SELECT * FROM k.named WHERE "ODD!" = 'sound'""",
 )
 NAMED = (
     "index k.by_v refuses",
@@ -42,6 +46,11 @@ NAMED = (
     "keeps failing to expire DynamoDB's items",
     "keeps failing to evict Redis's keys",
     "the size of database 1 is not exact",
+    "index k.by_name has failed",
+    "keeps failing to enable streams",
+    "keeps failing to erase dropped streams",
+    "keeps failing to look for missing parts",
+    "keeps failing to sweep objects",
 )
 
 
@@ -71,6 +80,9 @@ def fill(up, cql, db, redis):
     limit = ("database", "1", "1MiB", "--policy", "allkeys-lru", "--data", str(up.data))
     assert anel("limit", *limit).returncode == 0
     redis.set("ODD!", "", ex=100_000)
+    cql.run("ALTER TABLE k.late WITH change_topic = true")  # It fails, so a job takes over.
+    with closing(aws.connect(f"http://127.0.0.1:{up.port(1, 'aws')}", "s3")) as s3:
+        s3.create_bucket(Bucket="photos")
 
 
 def check_contained(up, cql, db, redis):
@@ -79,6 +91,12 @@ def check_contained(up, cql, db, redis):
         redis.set(str(key), bytes(50_000))
     assert redis.get("ODD!") == b""
     put_expired(db, "sound")
+    run(
+        cql,
+        "CREATE TABLE k.gone (p int PRIMARY KEY) WITH serial = true AND change_topic = true",
+    )
+    run(cql, "DROP TABLE k.gone")
+    assert anel("reclaim", "--data", str(up.data)).returncode == 0  # It starts a sweep.
     wait_until(lambda: db.scan(TableName="items")["Count"] == 1)
     wait_until(lambda: all(map(warnings(up).__contains__, NAMED)), showing=lambda: warnings(up))
     for text in QUERIES:
@@ -92,8 +110,9 @@ def check_contained(up, cql, db, redis):
 
 
 def follow_the_advice(up, cql, db, redis):
-    for text in ("DROP INDEX k.by_v", "DROP INDEX k.near", "DELETE FROM k.s WHERE p = 1"):
-        run(cql, text)
+    for index in ("by_v", "near", "by_name"):
+        run(cql, f"DROP INDEX k.{index}")
+    run(cql, "DELETE FROM k.s WHERE p = 1")
     db.update_table(
         TableName="items", GlobalSecondaryIndexUpdates=[{"Delete": {"IndexName": "by_g"}}]
     )
