@@ -36,6 +36,8 @@ KEEPS_DATA = tuple(
         "backup/",
         "cli/admin/certs.py",
         "cli/backup/",
+        "cli/local/up.py",
+        "cli/machine/",
         "cli/setup/",
         "runtime/",
         "security/",

@@ -11,6 +11,7 @@ from anel.cli.local.foreground import serve
 from anel.cli.local.telling import teller, write
 from anel.printable import printable
 from anel.supervisors.up_options import SETTINGS_FILE, UpOptions
+from anel.system.paths import exists
 
 
 def run_or_tell(options: UpOptions, started_at: float) -> int:
@@ -36,7 +37,7 @@ def run(options: UpOptions, started_at: float) -> int:
         AnelError: The ring cannot start; the message says why and what to do.
     """
     file = options.config or os.path.join(options.data, SETTINGS_FILE)
-    if options.config or os.path.exists(file):
+    if options.config or _is_present(file):
         from pathlib import Path
 
         from anel.cli.local.up_settings import fill_in
@@ -55,6 +56,13 @@ def run(options: UpOptions, started_at: float) -> int:
 
         return run_detached(options, started_at)
     return serve(options, started_at, show=lambda text, _: write(text), say=teller(options))
+
+
+def _is_present(file: str) -> bool:
+    try:
+        return exists(file)
+    except PermissionError:  # The check of the data folder explains this better.
+        return False
 
 
 def _can_import(options: UpOptions) -> bool:

@@ -17,6 +17,7 @@ from anel.runtime.identity import check_data_folder, have_all_left
 from anel.runtime.log_file import start_log, tell
 from anel.runtime.net.sockets import bind
 from anel.storage.folder import write_durably
+from anel.system.paths import exists
 
 _PROCESSES = variable_of("processes")
 _HOST_NAME_CHARS_MAX = 40
@@ -115,7 +116,7 @@ def _kept_name(data: Path) -> str:
     The host name alone is not enough: clones share one, and a new container gets another.
     """
     file = data / "machine-name"
-    if not file.exists():
+    if not exists(file):
         host = socket.gethostname().partition(".")[0][:_HOST_NAME_CHARS_MAX]
         write_durably(file, f"{host}-{os.urandom(3).hex()}\n")
     return file.read_text().strip()

@@ -1,5 +1,8 @@
 """Under test: anel.cli.local.up_settings: a user's file reaches the nodes of `anel up`."""
 
+import errno
+import os
+
 import pytest
 
 from anel.cli.local import up
@@ -107,3 +110,15 @@ def test_the_file_in_the_data_folder_is_the_default(tmp_path, capsys):
     ):
         assert up.run_or_tell(up_options.read(["--data", str(tmp_path), *arguments]), 0.0) == 1
         assert complaint in capsys.readouterr().err
+
+
+def test_a_failed_stat_starts_no_ring_without_its_settings(tmp_path, monkeypatch):
+    def fail(*_, **__):
+        raise OSError(errno.EIO, "planted")
+
+    options = up_options.read(["--data", str(tmp_path)])
+    monkeypatch.setattr(up, "serve", lambda *_, **__: 0)
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "stat", fail)
+        with pytest.raises(OSError, match="planted"):
+            up.run(options, 0)
