@@ -191,6 +191,14 @@ def test_elements_of_each_type_are_added_edited_and_deleted(page, console, cache
     assert cache.keys() == []
 
 
+def test_the_page_of_a_deleted_element_does_not_show_its_successor(console, cache):
+    cache.rpush("jobs", "same", "same")
+    console.open("redis", "db0", "jobs", "0")
+    console.do("Delete element")
+    assert console.main.get_by_role("heading").text_content() == "jobs"
+    assert cache.llen("jobs") == 1
+
+
 def test_dialogs_work_by_keyboard_and_enter_alone_deletes_nothing(page, console, cache):
     cache.set("k", "old")
     console.open("redis", "db0", "k")
@@ -411,6 +419,8 @@ def test_a_topic_is_created_written_followed_searched_and_rewound(page, console,
     console.press("Follow")
     console.fill("Produce", Key=ODD_TYPED, Value="first", Headers="trace=needle", Partition="1")
     audit(page)
+    page.set_viewport_size({"width": 1280, "height": 500})
+    expect(console.dialog.get_by_role("button", name="Produce")).to_be_in_viewport()
     console.confirm()
     producer = Producer(servers)
     producer.produce("clicks", "second", partition=1)

@@ -3,6 +3,7 @@
 import json
 from contextlib import closing
 from itertools import product
+from urllib.parse import parse_qs
 
 import pytest
 import redis
@@ -234,16 +235,27 @@ def test_an_error_inside_the_transaction_is_reported(http, cache):
 
 
 def test_a_request_that_arrives_twice_runs_once(http, cache):
+    cache.rpush("k", "first")
     values = {"database": "0", "key": "k", "type": "list", "value": "v"}
     assert [act(http, "redis", "add", values, id="one")[0] for _ in range(2)] == [200, 500]
-    assert cache.llen("k") == 1
+    assert cache.llen("k") == 2
+
+
+def test_a_new_element_does_not_bring_back_a_key_that_is_gone(http, cache):
+    cache.hset("session", "user", "ana")
+    add = offered(http, "add", "redis", "db0", "session")
+    cache.pexpireat("session", 1)
+    assert "has changed" in add(field="cart", value="1")[1]
+    assert not cache.exists("session")
 
 
 @pytest.mark.parametrize(
     ("view", "action"),
     [("redis", "add"), ("sqs", "send"), ("s3", "delete"), ("topics", "produce")],
 )
-def test_an_unknown_outcome_is_not_reported_as_a_refusal(node, http, monkeypatch, view, action):
+def test_an_unknown_outcome_is_not_reported_as_a_refusal(
+    node, http, cache, monkeypatch, view, action
+):
     act(http, view, "create", VALUES[view])
     runner = node.server.node.programs
     run = runner.run
@@ -354,6 +366,26 @@ def test_a_key_is_found_at_once_and_a_pattern_in_steps(
             (True, True)
         ] * (len(steps) - 1) + [(False, False)]
         assert len(steps) > 1
+
+
+def test_a_backslash_in_a_pattern_stands_for_itself(http, cache):
+    cache.mset({r"App\Models\User:1": 1, "AppModelsUser:1": 1})
+    for text in (r"App\Models", r"App\Models\*", r"*\User:?", r"App\x5cModels*"):
+        found = cells(browse(http, "redis", "db0", filter=text))
+        assert [each[0] for each in found] == [r"App\x5cModels\x5cUser:1"], text
+
+
+def test_an_old_version_is_downloaded_and_a_cut_object_states_no_false_size(node, http):
+    with closing(aws.connect(node.url("aws"), "s3")) as s3:
+        s3.create_bucket(Bucket="aged")
+        s3.put_object(Bucket="aged", Key="a", Body=b"old")
+        set_versioning(s3, "aged")
+        s3.put_object(Bucket="aged", Key="a", Body=b"x" * 300_000)
+    old = http.get("/data", path=["s3", "aged", "a", "history", "null"])
+    route, _, fields = old["download"].partition("?")
+    assert http.send("GET", route, **parse_qs(fields)) == (200, b"old")
+    (cut,) = http.get("/data", path=["s3", "aged", "a"])["documents"]
+    assert cut["text"].endswith("x…")  # Only the beginning was read, so its size says nothing.
 
 
 def test_a_topic_is_searched_to_its_end_and_followed_from_there(node, http):

@@ -249,7 +249,8 @@ def document(title: str, value: bytes) -> Document:
             compact = msgspec.json.format(value, indent=-1).decode()  # Numbers keep all digits.
             return Document(title, _json_printable(compact), is_json=True, original=original)
     note = f"Only the first {size_text(VIEW_DOCUMENT_BYTES_MAX)} are shown." if is_cut else ""
-    return Document(title, cell(value, VIEW_DOCUMENT_BYTES_MAX), note=note, original=original)
+    text = cell(value[:VIEW_DOCUMENT_BYTES_MAX], VIEW_DOCUMENT_BYTES_MAX) + "…" * is_cut
+    return Document(title, text, note=note, original=original)
 
 
 def _json_printable(text: str) -> str:

@@ -25,7 +25,7 @@ _HINT = 'In DynamoDB\'s JSON: {"S": "text"}, {"N": "1.5"}, {"BOOL": true}, {"L":
 def of_table(table: ItemTable) -> list[Action]:
     target = {"table": table.name}
     blank = {each.name: {each.type: ""} for each in table.key.attributes}
-    warning = f"These items of {table.name} will be deleted:"
+    warning = f"These items of “{table.name}” will be deleted:"
     return [
         Action("create", "Create item", target, [_item_field(blank)]),
         Action("delete", "Delete items", target, warning=warning, is_for_rows=True),
@@ -34,7 +34,7 @@ def of_table(table: ItemTable) -> list[Action]:
 
 def of_item(table: ItemTable, item: Json) -> list[Action]:
     target = {"table": table.name} | item_target(table, item)
-    warning = f"The item {item_name(table, item)} of {table.name} will be deleted."
+    warning = f"The item “{item_name(table, item)}” of “{table.name}” will be deleted."
     return [
         Action("edit", "Edit", target | {"shown": _json(item)}, [_item_field(item)]),
         Action("delete", "Delete item", target, warning=warning),

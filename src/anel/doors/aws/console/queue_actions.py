@@ -42,7 +42,7 @@ def of_queue(name: str, *, has_dead_letters: bool) -> list[Action]:
     target = {"name": name}
     hint = "If it is empty, each waiting message returns to the queue that it came from."
     destination = Field("destination", "Destination queue", hint=hint, is_optional=True)
-    warning = f"All messages of {name} will be deleted, also those in flight."
+    warning = f"All messages of “{name}” will be deleted, including those in flight."
     return [
         Action("send", "Send message", target, _message_fields(name)),
         *[Action("redrive", "Redrive", target, [destination])] * has_dead_letters,

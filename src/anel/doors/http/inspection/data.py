@@ -93,9 +93,8 @@ class Data:
         crumbs += (Crumb(view.label, [name]), *below)
         sheet.title, sheet.path, sheet.crumbs = crumbs[-1].label, path, crumbs
         sheet.allows_writes = self._host.config.console.allow_writes
-        if (
-            sheet.cursor and not sheet.rows
-        ):  # Only the last page can tell that there is nothing.
+        # Only the last page can tell that there is nothing.
+        if sheet.cursor and not sheet.rows:
             sheet.searched = sheet.searched or 0.0
         sheet.is_partial |= bool(sheet.cursor) and sheet.searched is not None
         return _response(sheet, download)

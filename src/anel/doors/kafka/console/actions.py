@@ -54,7 +54,7 @@ def of_group(group_id: str, topics: Sequence[str], *, has_members: bool) -> list
         Field("time", "Time in UTC", "time", when=("position", _POSITIONS[-1])),
     ]
     warning = (
-        f"The offsets of {cell(group_id)} in all partitions of the topic will be overwritten, "
+        f"The offsets of “{cell(group_id)}” in all partitions of the topic will be overwritten, "
         "so that its consumers repeat or skip records."
     )
     return [
@@ -120,9 +120,8 @@ async def _reset(broker: Broker, form: Submission) -> Done:
         return {each["index"]: each["offset"] for each in found if "offset" in each}
 
     offsets = await offsets_at(EARLIEST if position == _POSITIONS[0] else LATEST)
-    if (
-        position == _POSITIONS[-1]
-    ):  # A partition with no record after that time stays at its end.
+    if position == _POSITIONS[-1]:
+        # A partition with no record after that time stays at its end.
         offsets |= await offsets_at(_time_ms(form.text("time")))
     commits = [
         {"partition_index": index, "committed_offset": offset}

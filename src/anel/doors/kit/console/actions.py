@@ -43,6 +43,7 @@ class Action(msgspec.Struct):
         warning: What a destructive action will delete or overwrite.
         obstacle: Why the action is not possible now.
         is_for_rows: It is submitted once for each selected row, with that row's target too.
+        leaves_page: Afterwards the page's path names something else, so the page above is shown.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Action(msgspec.Struct):
     warning: str = ""
     obstacle: str = ""
     is_for_rows: bool = False
+    leaves_page: bool = False
 
 
 class Done(msgspec.Struct):

@@ -51,7 +51,7 @@ def of_key(client: Client, key: bytes, kind: str) -> list[Action]:
     target, unit = _target(client, key, kind), TYPES[kind].unit
     hint = "Leave it empty to keep the key for ever."
     seconds = Field("seconds", "Seconds from now", "number", hint=hint, is_optional=True)
-    warning = f"These {unit}s of {label_of(key)} will be deleted:"
+    warning = f"These {unit}s of “{label_of(key)}” will be deleted:"
     on_elements = [
         Action("add", f"Add {unit}", target, _CONTENT),
         Action("remove", f"Delete {unit}s", target, warning=warning, is_for_rows=True),
@@ -63,7 +63,7 @@ def of_key(client: Client, key: bytes, kind: str) -> list[Action]:
             "delete",
             "Delete key",
             target,
-            warning=f"The {kind} {label_of(key)} will be deleted.",
+            warning=f"The {kind} “{label_of(key)}” will be deleted.",
         ),
     ]
 
@@ -81,8 +81,8 @@ def of_element(
         edit.fields = [
             Field("value", label, "line" if kind == "zset" else "bytes", bytes_text(value))
         ]
-    warning = f"The {unit} {label_of(name)} of {label_of(key)} will be deleted."
-    remove = Action("remove", f"Delete {unit}", target, warning=warning)
+    warning = f"The {unit} “{label_of(name)}” of “{label_of(key)}” will be deleted."
+    remove = Action("remove", f"Delete {unit}", target, warning=warning, leaves_page=True)
     return {"string": [edit], "stream": [remove]}.get(kind, [edit, remove])
 
 
@@ -105,6 +105,8 @@ async def _create(client: Client, form: Submission, key: bytes) -> Done:
 
 
 async def _add(client: Client, form: Submission, key: bytes) -> Done:
+    if await execute(client, b"TYPE", key) != _type(form).encode():
+        raise changed("the key")  # An expired key would return, and never expire.
     reply, unit = await execute(client, *_addition(form, key)), TYPES[_type(form)].unit
     if reply in (b"0", None):
         raise AlreadyExists(f"this {unit} exists already; nothing was done")

@@ -149,11 +149,11 @@ async def _keys(client: Client, request: Browse, folder: bytes) -> Sheet:
 
 
 def _scan_options(text: str, folder: bytes) -> list[bytes]:
-    r"""Translate a filter. It is a pattern if it has * or ?, and `\xNN` is always literal."""
+    r"""Translate a filter. It is a pattern if it has * or ?; `\xNN` and `\` are always literal."""
     wanted = _TYPE_FILTER.search(text)
     text = text[: wanted.start()] if wanted else text
     if "*" in text or "?" in text:
-        pattern = name_bytes(re.sub(r"\\x[0-9a-fA-F]{2}", r"\\x5c\g<0>", text))
+        pattern = name_bytes(text.replace("\\", "\\x5c\\"))
     else:
         pattern = _literal(name_bytes(text)) + b"*"
     return [

@@ -70,26 +70,24 @@ def of_folder(bucket_name: str, *, is_empty_bucket: bool) -> list[Action]:
                 "drop",
                 "Delete bucket",
                 target,
-                warning=f"The bucket {bucket_name} will be deleted.",
+                warning=f"The bucket “{bucket_name}” will be deleted.",
             )
         ]
-    warning = (
-        f"These objects of {bucket_name} will be deleted, and folders with all that they hold:"
-    )
+    warning = f"These objects of “{bucket_name}” will be deleted, and folders with all that they hold:"
     return [Action("delete", "Delete objects", target, warning=warning, is_for_rows=True)]
 
 
 def of_object(bucket_name: str, stored: Object) -> list[Action]:
     target = {"bucket": bucket_name, "key": stored.key, "etag": stored.etag}
     fate = " for good." if stored.version_id in ("", NULL) else ". Its history remains."
-    warning = f"The object {cell(stored.key)} of {bucket_name} will be deleted{fate}"
+    warning = f"The object “{cell(stored.key)}” of “{bucket_name}” will be deleted{fate}"
     return [Action("delete", "Delete object", target, warning=warning)]
 
 
 def of_version(bucket_name: str, stored: Object) -> list[Action]:
     target = {"bucket": bucket_name, "key": stored.key, "version": stored.version_id or NULL}
     warning = (
-        f"A copy of this version, without its ACL, will replace the current {cell(stored.key)}. "
+        f"A copy of this version, without its ACL, will replace the current “{cell(stored.key)}”. "
         "That one stays in the history, unless versioning is suspended."
     )
     return [Action("restore", "Restore version", target, warning=warning)]

@@ -294,8 +294,8 @@ async def _object(
     store: ObjectStore, path: Sequence[str], stored: Object, *, is_named: bool = False
 ) -> Sheet:
     """Show the current version, or with `is_named` the one whose id ends the path."""
-    facts = [("Size", f"{stored.size:,} bytes"), ("Modified", time_text(stored.modified_ms))]
-    facts.append(("ETag", stored.etag))
+    size = f"{stored.size:,} byte{'s' * (stored.size != 1)}"
+    facts = [("Size", size), ("Modified", time_text(stored.modified_ms)), ("ETag", stored.etag)]
     links = [Crumb("Its torrent", [*path, _TORRENT])] if stored.size else []
     if stored.version_id:
         facts.append(("Version", stored.version_id))

@@ -51,8 +51,7 @@ function ask({ path: [view], crumbs }, action, rows, onEnd) {
     action.warning && h("p", { id: "warning" }, action.warning),
     rows.length > 0 && h("ul.lines.bounded", { tabindex: 0, "aria-label": "Selected rows" }, names),
     inputs.map(({ box }) => box),
-    status,
-    h("div.buttons", cancel, confirm),
+    h("div.ending", status, h("div.buttons", cancel, confirm)),
   );
   const dialog = h("dialog", { "aria-label": action.label, "aria-describedby": action.warning ? "warning" : null }, form);
   const address = location.hash;

@@ -23,9 +23,9 @@ export function open(page) {
   let uploads = null;
   let downloadError = "";
 
-  async function afterAction({ message, path: next }) {
+  async function afterAction(action, { message, path: next }) {
     const address = location.hash;
-    next ??= await page.waitFor(nearestExisting(path));
+    next ??= await page.waitFor(nearestExisting(action.leaves_page ? path.slice(0, -1) : path));
     if (location.hash !== address) return;
     handedOver = { message, isFollowing: listing.isFollowing };
     page.go(`${next}` === `${path}` ? {} : { path: next, filter: null, cursor: null });
@@ -48,7 +48,7 @@ export function open(page) {
   function buttons(sheet, isForRows) {
     const rows = sheet.rows.filter((row) => selected.has(row));
     const actions = sheet.actions.filter((action) => action.is_for_rows === isForRows);
-    return actions.map((action) => actionButton(sheet, action, rows, afterAction));
+    return actions.map((action) => actionButton(sheet, action, rows, (outcome) => afterAction(action, outcome)));
   }
 
   function toolbar(sheet) {
