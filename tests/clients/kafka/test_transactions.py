@@ -74,6 +74,13 @@ def test_offsets_of_an_open_transaction_are_not_listed_as_committed(wire, topic,
     assert [wire.list_offset(topic, at)["offset"] for at in (1_000, -1)] == [0, 1]
 
 
+def test_the_greatest_timestamp_is_not_listed_while_it_is_uncommitted(wire, topic, producer):
+    wire.append(topic, b"earlier", time_ms=500)
+    producer.write(topic, b"a")
+    assert wire.list_offset(topic, -3)["offset"] == 1
+    assert wire.list_offset(topic, -3, **COMMITTED)["offset"] == -1
+
+
 @pytest.mark.parametrize("timeout_ms", [0, 900_001])
 def test_a_timeout_out_of_range_is_refused(wire, timeout_ms):
     request = {"transactional_id": "id", "transaction_timeout_ms": timeout_ms}

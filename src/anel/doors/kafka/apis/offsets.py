@@ -161,18 +161,19 @@ async def _times_in(logs: Logs, batch: bytes) -> list[tuple[int, int]]:
 async def _greatest(logs: Logs, key: bytes, ever_ms: int, is_committed: bool) -> Message:
     """Find the first record with the greatest timestamp among those still in the log.
 
-    `ever_ms` is the greatest timestamp ever appended; its record may have been removed.
+    `ever_ms` is the greatest timestamp ever appended; its record may have been removed. As in Kafka,
+    a reader of committed records gets none if that record is beyond the last stable offset.
     """
     if ever_ms < 0:
         return {}
     if found := await _first_at(logs, key, ever_ms, is_committed):
         return found
     # The log may start inside its first batch, whose header then tells of a deleted record.
-    reply = (await logs.run(key, Search(0, 0, is_committed, False))).checked()
+    reply = (await logs.run(key, Search(0, 0, is_committed=False, uses_marks=False))).checked()
     times = await _times_in(logs, reply.records)
     greatest_ms = max((ms for offset, ms in times if offset >= reply.start), default=-1)
-    while reply.offset < reply.visible_end(is_committed=is_committed):
-        rest = Search(_NEVER_MS, reply.offset, is_committed, False)
+    while reply.offset < reply.visible_end(is_committed=False):
+        rest = Search(_NEVER_MS, reply.offset, is_committed=False, uses_marks=False)
         reply = (await logs.run(key, rest)).checked()
         greatest_ms = max(greatest_ms, reply.time_ms)
     return {} if greatest_ms < 0 else await _first_at(logs, key, greatest_ms, is_committed)
