@@ -140,7 +140,10 @@ def _target(stage, *, is_bucket):
 
 
 def _backups(stage):
-    return sorted(each.stem for each in stage.work.glob("target/backups/*.json"))
+    """Return their names, oldest first. Names do not tell the order within one second."""
+    files = stage.work.glob("target/backups/*.json")
+    numbers = {each.stem: json.loads(each.read_bytes())["backup"]["number"] for each in files}
+    return sorted(numbers, key=numbers.get)
 
 
 def _beside_a_node(stage, words, result):
