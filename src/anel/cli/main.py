@@ -28,7 +28,9 @@ def main() -> None:
 
 def is_system_error(error: Exception) -> bool:
     """Return whether the operating system has refused a call of Python or of RocksDB."""
-    return isinstance(error, OSError) or (type(error) is Exception and "IO error" in str(error))
+    from anel.storage.integrity.failures import is_failed_call
+
+    return isinstance(error, OSError) or (type(error) is Exception and is_failed_call(error))
 
 
 def _run() -> None:
