@@ -250,6 +250,24 @@ def test_a_search_can_be_stopped_and_finds_nothing_only_at_its_end(
     expect(console.main.locator("tbody tr")).to_have_count(30)
 
 
+def test_a_search_says_that_it_takes_a_literal_looking_text_for_a_pattern(console, cache):
+    cache.set("page?ids[0]=1", "")
+    for text in ("page?ids", "*ids[0]*"):
+        console.open("redis", "db0", filter=text)
+        expect(console.main).to_contain_text("Nothing found. This is a pattern")
+    console.open("redis", "db0", filter=r"page\x3fids\x5b0]*")
+    expect(console.main.locator("tbody tr")).to_have_count(1)
+
+
+def test_the_shares_mark_the_nodes_that_hold_redis_in_one_group(page):
+    with patient_rings(), cluster(4, store="memory", redis_groups="one") as ring:
+        page.add_init_script(NOTE_ADDRESS)
+        for name in ("ring", "overview"):
+            go_to(page, f"{ring.nodes[0].url('http')}/#/{name}")
+            expect(page.get_by_role("cell").filter(has_text="+ Redis")).to_have_count(3)
+            audit(page, with_axe=False)
+
+
 def test_an_export_says_what_is_cut(console, cache):
     cache.rpush("long", "short", "x" * 8000)
     console.open("redis", "db0", "long")

@@ -301,6 +301,57 @@ def test_a_replaced_object_is_not_deleted_nor_a_bucket_created_twice(node, http)
         assert s3.get_object(Bucket="kept", Key="a")["Body"].read() == b"newer"
 
 
+@pytest.mark.parametrize(
+    ("state", "said", "sizes_left"),
+    [
+        ("", "cannot be undone", []),
+        ("Enabled", "All versions stay", [2, 1]),
+        ("Suspended", "“null”, even an older one, is lost", [2]),
+    ],
+)
+def test_a_warning_says_which_versions_are_lost(node, http, state, said, sizes_left):
+    bucket = f"warned{state.lower()}"
+    pages = [("s3", bucket), ("s3", bucket, "a"), ("s3", bucket, "a", "history", "null")]
+    with closing(aws.connect(node.url("aws"), "s3")) as s3:
+        s3.create_bucket(Bucket=bucket)
+        s3.put_object(Bucket=bucket, Key="a", Body=b"1")
+        if state:
+            set_versioning(s3, bucket)
+            s3.put_object(Bucket=bucket, Key="a", Body=b"22")
+            set_versioning(s3, bucket, state)
+        for path in pages:
+            assert said in http.get("/data", path=path)["actions"][0]["warning"]
+        assert offered(http, "delete", *pages[1])()[0] == 200
+        left = s3.list_object_versions(Bucket=bucket).get("Versions", [])
+        assert [each["Size"] for each in left] == sizes_left
+
+
+def test_an_item_in_plain_json_is_refused_with_the_attribute_and_the_format(node, http):
+    table = aws.create_table(aws.connect(node.url("aws")), "plain")
+    create = offered(http, "create", "dynamodb", table)
+    assert create(item=ITEM)[0] == 200
+    for submit, item, name in (
+        (create, '{"p": "b"}', "p"),
+        (create, '{"p": {"S": "b"}, "tags": {"L": ["x"]}}', "tags"),
+        (offered(http, "edit", "dynamodb", table, "a"), '{"p": {"S": "a"}, "n": 5}', "n"),
+    ):
+        status, message = submit(item=item)
+        assert (status, f"“{name}”" in message, '{"N": "1.5"}' in message) == (400, True, True)
+
+
+def test_attributes_beyond_the_hundredth_share_a_column(node, http):
+    dynamodb = aws.connect(node.url("aws"))
+    table = aws.create_table(dynamodb, "wide")
+    for key, count in (("a", 99), ("b", 101), ("c", 1_000)):
+        item = {f"n{number:03}": {"N": "1"} for number in range(count)}
+        dynamodb.put_item(TableName=table, Item=item | {"p": {"S": key}})
+    sheet = http.get("/data", path=["dynamodb", table])
+    fits, spills, is_cut = sorted(sheet["rows"], key=lambda row: row["cells"][0])
+    assert sheet["columns"][99:] == ["n098", "(901 more)"]
+    assert (fits["cells"][100], spills["cells"][100]) == (None, "{'n099': 1, 'n100': 1}")
+    assert is_cut["originals"]["100"]["is_cut"]
+
+
 def test_a_fifo_topic_publishes_to_a_fifo_queue(node, http):
     for view in ("sqs", "sns"):
         assert offered(http, "create", view)(name="ordered.fifo")[0] == 200
@@ -403,6 +454,14 @@ def test_a_topic_is_searched_to_its_end_and_followed_from_there(node, http):
         wire.append(topic, b"late", index=2, time_ms=1)
         second = http.get("/data", path=["topics", topic], after=first["follow"])
         assert ([each[-1] for each in cells([second])], second["note"]) == (["late"], "")
+
+
+def test_a_topic_is_searched_for_an_escape_as_typed_and_as_a_byte(node, http):
+    with Wire(node.address("kafka")) as wire:
+        topic = wire.create()
+        wire.append(topic, rb"C:\bin\xff", b"bin\xff", b"bin")
+    found = cells(browse(http, "topics", topic, filter=r"bin\xff"))
+    assert [each[0] for each in found] == ["0", "1"]
 
 
 def test_a_file_and_a_map_are_found_at_once_by_their_names(http, monkeypatch):

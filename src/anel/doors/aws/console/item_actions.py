@@ -10,16 +10,17 @@ from anel.doors.aws.console.calls import call_service, caller_of, converted
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.dynamodb.table import ItemTable
+from anel.doors.aws.dynamodb.values import parse_value
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.json_body import decode_request
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed
 from anel.doors.kit.ring import Ring
-from anel.doors.kit.views import link_to, name_text
+from anel.doors.kit.views import cell, link_to, name_text
 from anel.errors import AlreadyExists, AnelError, InvalidRequest
 
 API = "DynamoDB_20120810"
-_HINT = 'In DynamoDB\'s JSON: {"S": "text"}, {"N": "1.5"}, {"BOOL": true}, {"L": []}, {"M": {}} and so on.'
+_FORMAT = 'DynamoDB\'s JSON, where each value names its type: {"S": "text"}, {"N": "1.5"}, {"BOOL": true}, {"L": []}, {"M": {}} and so on.'
 
 
 def of_table(table: ItemTable) -> list[Action]:
@@ -53,7 +54,7 @@ def item_name(table: ItemTable, item: Json) -> str:
 
 def _item_field(item: Json) -> Field:
     lines = ",\n".join(f"  {_json(name)}: {_json(value)}" for name, value in item.items())
-    return Field("item", "Item", "text", f"{{\n{lines}\n}}", _HINT)
+    return Field("item", "Item", "text", f"{{\n{lines}\n}}", f"In {_FORMAT}")
 
 
 def _json(value: object) -> str:
@@ -105,9 +106,17 @@ async def _delete(door: AwsDoor, form: Submission) -> Done:
 
 def _object(form: Submission, name: str) -> Json:
     try:
-        return decode_request(form.text(name).encode(), "UpdateItem")
+        item = decode_request(form.text(name).encode(), "UpdateItem")
     except AwsError as error:
         raise converted(error) from None
+    for attribute, value in item.items():
+        try:
+            parse_value(value)
+        except AwsError as error:  # DynamoDB's own message does not name the attribute.
+            raise InvalidRequest(
+                f"invalid attribute “{cell(attribute, 40)}” ({error.message}); use {_FORMAT}"
+            ) from None
+    return item
 
 
 async def _call(

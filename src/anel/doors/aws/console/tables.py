@@ -62,18 +62,18 @@ async def run_query(
     present = {name: None for item in items for name in item}
     names = [name for name in keys if name in present or not items]
     names += sorted(name for name in present if name not in keys)
-    note = ""
-    if len(names) > VIEW_COLUMNS_MAX:
-        note = f"Only {VIEW_COLUMNS_MAX} of {len(names):,} attributes are shown; select others by name."
-        del names[VIEW_COLUMNS_MAX:]
+    names, others = names[:VIEW_COLUMNS_MAX], set(names[VIEW_COLUMNS_MAX:])
+    last_column = [f"({len(others):,} more)"] * bool(others)
     found = []
     for item in items:
-        row = row_of([_text(item[name]) if name in item else None for name in names])
+        texts = [_text(item[name]) if name in item else None for name in names]
+        rest = {name: value for name, value in item.items() if name in others}
+        row = row_of(texts + [_literal({"M": rest}) if rest else None] * bool(others))
         if table and has_links:
             row.path = link_to(table.name, item_actions.item_name(table, item))
             row.target = item_actions.item_target(table, item)
         found.append(row)
-    return Sheet(list(map(cell, names)), found, cursor=response.get("NextToken", ""), note=note)
+    return Sheet([*map(cell, names), *last_column], found, cursor=response.get("NextToken", ""))
 
 
 def _text(value: Value) -> str:

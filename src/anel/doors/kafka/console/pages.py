@@ -238,10 +238,8 @@ async def _search(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     reached it. Without that end, a fast producer would keep the search there for ever.
     """
     number, offset, end = map(number_in, [*request.cursor.split("."), "", ""][:3])
-    text, logs = (
-        name_bytes(request.filter),
-        await _bounds(broker, topic, range(topic.partitions)),
-    )
+    texts = dict.fromkeys((request.filter.encode(), name_bytes(request.filter)))
+    logs = await _bounds(broker, topic, range(topic.partitions))
     rows: list[Row] = []
     reads = 0
     while number < len(logs) and reads < VIEW_READS_MAX and len(rows) < VIEW_ROWS:
@@ -253,7 +251,11 @@ async def _search(broker: Broker, request: Browse, topic: Topic) -> Sheet:
         some, following = await read_from(
             broker.logs, topic.log_key(number), offset, READ_BYTES
         )
-        found = [each for each in some if each.offset >= offset and _contains(each, text)]
+        found = [
+            each
+            for each in some
+            if each.offset >= offset and any(_contains(each, text) for text in texts)
+        ]
         room, reads = VIEW_ROWS - len(rows), reads + 1
         rows += (_row_of(topic, number, each) for each in found[:room])
         offset = found[room].offset if found[room:] else following

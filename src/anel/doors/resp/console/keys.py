@@ -53,6 +53,7 @@ from anel.printable import duration_text
 _GLOB = re.compile(rb"[][*?\\]")
 _TYPE_FILTER = re.compile(r"(?:^|\s)type:(string|list|set|zset|hash|stream)\Z")
 _FILTER = "Key, prefix or pattern, and optionally type:hash"
+_PATTERN_NOTE = r"This is a pattern for whole keys. For a literal ? or [, write \x3f or \x5b."
 _SEARCHED_KEYS = 1_000  # By one SCAN, while few of them match.
 _SELECTABLE_BYTES_MAX = 64 * KIB  # Of a row's name, which the page must carry whole.
 
@@ -136,12 +137,15 @@ async def _keys(client: Client, request: Browse, folder: bytes) -> Sheet:
         else:
             rows += await _key_rows(client, request, keys[0])
     cursor_bits = CURSOR_BITS if client.database.tag is None else 8 * KEY_HASH_SIZE
+    note = "There are no keys yet." if is_whole and not (rows or typed or folder) else ""
+    # Keys often hold these two characters, as in a URL, so they may be meant literally.
+    may_mislead = "?" in request.filter or ("[" in request.filter and "*" in request.filter)
     return Sheet(
         ["Key", "Type", "Size", "Expires"],
         rows,
         filter=_FILTER,
         cursor=str(cursor or ""),
-        note="There are no keys yet." if is_whole and not (rows or typed or folder) else "",
+        note=_PATTERN_NOTE if may_mislead else note,
         query=_statement(client, b"SCAN", b"0", *options, b"COUNT", b"%d" % VIEW_ROWS),
         searched=(cursor / (1 << cursor_bits) or 1) if typed or folder else None,
         actions=actions.of_keys(client, folder),

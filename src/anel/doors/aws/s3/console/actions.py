@@ -15,7 +15,7 @@ from anel.doors.aws.s3.exchange import API
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed
 from anel.doors.kit.http import Request, Response
-from anel.doors.kit.objects.records import NULL, Object
+from anel.doors.kit.objects.records import ENABLED, NULL, SUSPENDED, Bucket, Object
 from anel.doors.kit.views import as_file, cell
 from anel.errors import (
     AlreadyExists,
@@ -35,6 +35,11 @@ _REQUEST_HEADERS = (
     *("if-match", "if-none-match", "if-range", "range"),
 )
 _RESPONSE_HEADERS = ("Accept-Ranges", "Content-Range", "ETag", "Last-Modified")
+_LOSSES = {  # What a deletion or an overwrite destroys, by the state of the bucket's versioning.
+    "": "The bucket has no versioning, so this cannot be undone.",
+    ENABLED: "All versions stay in the history.",
+    SUSPENDED: "Versioning is suspended, so any version “null”, even an older one, is lost for good.",
+}
 
 
 async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
@@ -62,33 +67,38 @@ async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
     return as_file(response._replace(headers=kept), key.rstrip("/").rpartition("/")[2])
 
 
-def of_folder(bucket_name: str, *, is_empty_bucket: bool) -> list[Action]:
-    target = {"bucket": bucket_name}
+def of_folder(bucket: Bucket, *, is_empty_bucket: bool) -> list[Action]:
+    target = {"bucket": bucket.name}
     if is_empty_bucket:
         return [
             Action(
                 "drop",
                 "Delete bucket",
                 target,
-                warning=f"The bucket “{bucket_name}” will be deleted.",
+                warning=f"The bucket “{bucket.name}” will be deleted, with any unfinished uploads.",
             )
         ]
-    warning = f"These objects of “{bucket_name}” will be deleted, and folders with all that they hold:"
+    warning = (
+        f"{_LOSSES[bucket.versioning]} "
+        f"These objects of “{bucket.name}” will be deleted, and folders with all that they hold:"
+    )
     return [Action("delete", "Delete objects", target, warning=warning, is_for_rows=True)]
 
 
-def of_object(bucket_name: str, stored: Object) -> list[Action]:
-    target = {"bucket": bucket_name, "key": stored.key, "etag": stored.etag}
-    fate = " for good." if stored.version_id in ("", NULL) else ". Its history remains."
-    warning = f"The object “{cell(stored.key)}” of “{bucket_name}” will be deleted{fate}"
+def of_object(bucket: Bucket, stored: Object) -> list[Action]:
+    target = {"bucket": bucket.name, "key": stored.key, "etag": stored.etag}
+    warning = (
+        f"The object “{cell(stored.key)}” of “{bucket.name}” will be deleted. "
+        + _LOSSES[bucket.versioning]
+    )
     return [Action("delete", "Delete object", target, warning=warning)]
 
 
-def of_version(bucket_name: str, stored: Object) -> list[Action]:
-    target = {"bucket": bucket_name, "key": stored.key, "version": stored.version_id or NULL}
+def of_version(bucket: Bucket, stored: Object) -> list[Action]:
+    target = {"bucket": bucket.name, "key": stored.key, "version": stored.version_id or NULL}
     warning = (
         f"A copy of this version, without its ACL, will replace the current “{cell(stored.key)}”. "
-        "That one stays in the history, unless versioning is suspended."
+        + _LOSSES[bucket.versioning]
     )
     return [Action("restore", "Restore version", target, warning=warning)]
 

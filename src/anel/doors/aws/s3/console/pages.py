@@ -235,7 +235,7 @@ async def _folder(
         links=[Crumb(_OF_FOLDERS[each], [*request.path, _ITSELF, each]) for each in pages],
         upload=_url(bucket=bucket.name, key=folder) if may_write else "",
         actions=actions.of_folder(
-            bucket.name, is_empty_bucket=not (rows or folders or request.filter or after)
+            bucket, is_empty_bucket=not (rows or folders or request.filter or after)
         ),
     )
 
@@ -310,6 +310,7 @@ async def _object(
         for name, value in sorted(pairs.items())
     ]
     head = await store.read(stored, 0, min(stored.size, VIEW_DOCUMENT_BYTES_MAX + 1)).read_all()
+    bucket = await store.get_bucket(path[0])
     url = _url(bucket=path[0], key=stored.key, version=stored.version_id)
     sheet = Sheet(
         ["Kind", "Name", "Value"],
@@ -318,7 +319,7 @@ async def _object(
         note="" if rows else "The object has no headers or tags.",
         links=[] if is_named else links,
         download=url,
-        actions=(actions.of_version if is_named else actions.of_object)(path[0], stored),
+        actions=(actions.of_version if is_named else actions.of_object)(bucket, stored),
     )
     if _PICTURE.match(head) and stored.size <= _PICTURE_BYTES_MAX:
         sheet.image = f"{url}&etag={stored.etag}"  # A browser keeps the picture of a URL.

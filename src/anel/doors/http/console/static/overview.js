@@ -5,7 +5,7 @@ import { backlogView } from "./backlog.js";
 import { chart, legendEntry } from "./chart.js";
 import { cluster, isAlone, machineOf, nodeById, ownNode } from "./cluster.js";
 import { h } from "./dom.js";
-import { bytes, capitalized, clock, duration, listed, milliseconds, number, percent, plural } from "./format.js";
+import { bytes, capitalized, clock, duration, listed, milliseconds, number, plural } from "./format.js";
 import { limitsView } from "./limits.js";
 import { band, describeRing, links, nodeDiscs, ringPicture } from "./ring-picture.js";
 import {
@@ -17,6 +17,7 @@ import {
   heading,
   levelsCard,
   nodeLabel,
+  nodeShare,
   replicationCard,
   stateBadge,
   table,
@@ -213,7 +214,7 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     { title: "State", cell: stateBadge },
     { title: "Host", class: "wraps", cell: host },
     { title: "Client ports", class: "wraps address", cell: (node) => ports(node).join(", ") },
-    { title: "Share", needsPeers: true, class: "number", cell: (node) => percent(node.share) },
+    { title: "Share", needsPeers: true, class: "number", cell: nodeShare },
     { title: "Rows", class: "number", cell: (node) => number(node.rows) },
     { title: "Disk", class: "number", cell: (node) => bytes(node.disk_bytes) },
     { title: "Free", class: "number", cell: (node) => bytes(node.free_bytes) },

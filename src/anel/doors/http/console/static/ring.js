@@ -2,10 +2,10 @@
 
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { percent, plural } from "./format.js";
+import { plural } from "./format.js";
 import { lookupView } from "./lookup.js";
 import * as picture from "./ring-picture.js";
-import { card, heading, nodeLabel, onSubmit, stateBadge, table } from "./widgets.js";
+import { card, heading, nodeLabel, nodeShare, onSubmit, stateBadge, table } from "./widgets.js";
 
 export function open(page) {
   const key = page.parameters.getAll("key");
@@ -65,7 +65,7 @@ function ownersView(page) {
     { title: "State", cell: stateBadge },
     { title: "Rack", class: "optional", cell: (node) => `${node.datacenter} / ${node.rack}` },
     { title: "Vnodes", class: "number", cell: (node) => node.tokens },
-    { title: "Share", class: "number", cell: (node) => percent(node.share) },
+    { title: "Share", class: "number", cell: nodeShare },
   ];
   return () => {
     const isChosen = chosen && (({ id }) => id === chosen);

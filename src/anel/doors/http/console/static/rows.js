@@ -15,7 +15,7 @@ const SHORT_CHARS_MAX = 24; // A time fits; a column of such cells is not wrappe
  * Returns the rows with a footer, which holds `controls` and the export buttons. `download` saves the
  * original of a cell. With a `selection`, rows that have a target get a checkbox.
  */
-export function rowsTable({ title, columns, rows, note, total, cursor }, { controls, download, selection, ifEmpty }) {
+export function rowsTable({ title, columns, rows, note, total, cursor, searched }, { controls, download, selection, ifEmpty }) {
   const content = (row, place) => {
     const [text, original] = [row.cells[place] ?? h("span.note", { title: "No value" }, "–"), row.originals[place]];
     if (!row.path && original) return [text, h("button.plain", { onclick: () => download(original, row) }, "Download")];
@@ -53,10 +53,11 @@ export function rowsTable({ title, columns, rows, note, total, cursor }, { contr
   const shown = plural(rows.length, "row");
   const count =
     total == null ? `${shown} on this page` : total > rows.length ? `${shown} of ${number(total)}` : shown;
+  const nothing = cursor ? "No rows so far." : ifEmpty || "No rows.";
   return [
     rows.length
       ? table(title || "Rows", described, rows, { stacks: columns.length > 2 })
-      : empty(note || (cursor ? "No rows so far." : ifEmpty || "No rows.")),
+      : empty(searched == null ? note || nothing : `${nothing} ${note}`),
     h(
       "footer",
       h(

@@ -45,6 +45,12 @@ export function onSubmit(submit) {
   };
 }
 
+/** Returns a node's share of the ring, as `anel status` does: Redis in one Raft group does not follow it. */
+export function nodeShare(node) {
+  const isApart = cluster.status.redis?.keeps_one_group && !cluster.nodes.every((each) => each.redis_share);
+  return percent(node.share) + (isApart && node.redis_share ? "\u00a0+\u00a0Redis" : "");
+}
+
 /** Returns a list of [name, value] pairs, without those that have no value. */
 export function facts(pairs) {
   const known = pairs.filter(([, value]) => value);
