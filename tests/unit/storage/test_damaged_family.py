@@ -1,5 +1,6 @@
 """A scan around damage yields no outdated value, and its holes cover all that it misses."""
 
+import itertools
 import shutil
 from contextlib import closing
 from random import Random
@@ -8,7 +9,7 @@ import pytest
 
 from anel.storage.damaged.family import DamagedFamily
 from anel.storage.damaged.views import RECORDS, Views
-from anel.storage.ledger import Ledger
+from anel.storage.ledger import Ledger, read_mark
 from anel.storage.opening import release
 from anel.storage.rocks_options import (
     STATES_FAMILY,
@@ -79,3 +80,26 @@ def test_what_is_read_is_current_and_what_is_not_is_in_a_hole(aged, tmp_path, se
             assert found.items() <= truth.items()
             assert all(key in family.holes for key in truth.keys() - found.keys())
     shutil.rmtree(live)
+
+
+@pytest.mark.parametrize("failing", range(3))
+def test_a_commit_log_that_is_once_read_short_costs_no_view_a_change(
+    aged, tmp_path, monkeypatch, failing
+):
+    """RocksDB takes a failed read for the log's end, so a short file stands in for one."""
+    opening, numbers = Views._open_once, itertools.count()
+
+    def open_once(views):
+        log = max(tmp_path.glob("scratch/*.log"))
+        whole = log.read_bytes()
+        log.write_bytes(whole[: len(whole) // 2 if next(numbers) == failing else None])
+        view = opening(views)
+        log.write_bytes(whole)
+        return view
+
+    monkeypatch.setattr(Views, "_open_once", open_once)
+    with closing(Views(aged[0], tmp_path / "scratch", None)) as views:
+        assert not views.behind
+        assert dict(views.family(RECORDS).items()) == aged[1]
+        partial = views.family(RECORDS, without=(min(views.tables),))
+        assert partial.latest_sequence_number() == read_mark(aged[0] / "synced").sequence
