@@ -110,7 +110,10 @@ def _copy(view: KeyView, source: bytes, head: Head, destination: bytes) -> None:
     if head.type == KeyType.SORTED_SET:
         SortedSet.open(view, destination).reindex()
     elif field_expiries_of(head) is not None:
-        ExpiringHash.open(view, destination).reset_timer()
+        # The copy's leader may have a slower clock, so no expired field must reach it.
+        ExpiringHash.open(view, source).judge_all()
+        while ExpiringHash.open(view, destination).sweep():
+            pass
 
 
 def fence(view: KeyView, words: list[bytes]) -> bytes:

@@ -56,13 +56,57 @@ def test_no_timer_outlasts_its_hash(ending):
 
 
 def test_writes_remove_expired_fields_while_the_sweeps_lag():
-    ring = Ring()
-    for index in range(3):
-        ring.node(index).sweeper.stop()
+    ring = without_sweeps(Ring())
     ring.ask(0, "HSET h lasting 1", expiring(10, 1))
     ring.world.run(6_000)
     ring.ask(0, expiring(3, 60_000, "new"))
     assert values(ring).count(b"gone") == 4
+
+
+def without_sweeps(ring):
+    for index in range(3):
+        ring.node(index).sweeper.stop()
+    return ring
+
+
+@pytest.mark.parametrize("command", ["RENAME", "COPY"])
+def test_an_expired_field_does_not_return_under_a_new_name_after_an_election(command):
+    ring = without_sweeps(Ring())
+    old, new = (f"{{{ring.partition.tag.decode()}}}{name}" for name in ("old", "new"))
+    ring.ring.skew(ring.indexes[0], 400_000)
+    ring.ask(0, f"HSET {old} lasting 1", f"HSETEX {old} PX 50 FIELDS 1 gone 1")
+    ring.world.run(60)
+    assert ring.ask(0, f"HKEYS {old}") == ["lasting"]
+    ring.campaign(1)
+    assert ring.world.run(200, lambda: ring.leaders() == [1])
+    assert ring.ask(1, f"{command} {old} {new}", f"HKEYS {new}") == ["lasting"]
+
+
+@pytest.mark.parametrize("command", ["RENAME", "COPY"])
+def test_an_expired_field_does_not_return_at_a_leader_whose_clock_is_behind(command):
+    ring = without_sweeps(Doors(copies=1))
+    ring.ring.skew(ring.indexes[0], 400_000)
+    old = f"{{{ring.partition.tag.decode()}}}old"
+    for new in "abcd":
+        many = ["HSETEX", old, *expiring(300, 50)[2:]]
+        ring.ask(0, f"HSET {old} lasting 1", f"HSETEX {old} EX 99 FIELDS 1 later 1", many)
+        ring.world.run(60)
+        assert ring.ask(0, f"HLEN {old}") == "2"
+        assert ring.ask(0, f"{command} {old} {new}", f"HLEN {new}") == "2"
+        assert int(ring.ask(0, f"HTTL {new} FIELDS 1 later")[0]) > 0
+
+
+def test_a_rename_tells_of_the_expired_fields_that_it_leaves_out():
+    ring = without_sweeps(Ring())
+    ring.ask(0, "CONFIG SET notify-keyspace-events KA", "HSET h lasting 1", expiring(1, 50))
+    ring.call(listener := ring.connect(0), b"SUBSCRIBE __keyspace@0__:new")
+    ring.world.run(100)
+    ring.ask(0, "RENAME h new")
+    ring.world.run(100)
+    assert re.findall(rb":new\r\n\$\d+\r\n(\w+)", listener.take()) == [
+        b"rename_to",
+        b"hexpired",
+    ]
 
 
 def test_a_store_is_raised_by_its_first_expiring_field_however_it_arrives():
@@ -126,9 +170,7 @@ def test_subscribers_and_caches_on_other_nodes_hear_of_each_change():
 
 
 def test_cql_shows_a_field_with_its_time_to_live():
-    ring = Ring()
-    for index in range(3):
-        ring.node(index).sweeper.stop()
+    ring = without_sweeps(Ring())
     ring.ask(0, "HSET h lasting 1", expiring(1, 900))
     select = "SELECT value, TTL(value) AS left FROM redis.data"
     assert {"value": b"gone", "left": (1).to_bytes(4)} in ring.select(select)
@@ -160,9 +202,7 @@ def test_a_restore_is_refused_while_a_node_may_run_the_previous_release(monkeypa
 
 def lines_beside(count):
     """Count the lines that commands execute in Redis's programs, beside so many expiring fields."""
-    ring, found = Doors(copies=1), {}
-    for index in range(3):
-        ring.node(index).sweeper.stop()
+    ring, found = without_sweeps(Doors(copies=1)), {}
     for first in range(0, count, 100):
         ring.ask(0, expiring(100, 10_000_000 + first, f"v{first}-"))
     for state in ("live", "some expired"):

@@ -109,6 +109,10 @@ class ExpiringHash(Members):
     def live_length(self) -> int:
         return self.length - self._deadlines.count_passed()
 
+    def judge_all(self) -> None:
+        """Raise `UnsureError` if the previous leader may have seen more fields expire."""
+        self._deadlines.judge_all()
+
     def _outlasts(self, at_ms: int, field: bytes) -> bool:
         element = self.elements.get(MEMBER, field)
         assert element is not None
@@ -178,10 +182,10 @@ class ExpiringHash(Members):
         if self.length < before:
             self.save()
         if self.length:
-            self.reset_timer()
+            self._reset_timer()
         return before - self.length
 
-    def reset_timer(self) -> None:
+    def _reset_timer(self) -> None:
         """Set the timer for the first deadline. It stays without one, since it marks the form."""
         self._view.set_timer(self.key, self.elements.life, self._deadlines.first_ms or NEVER_MS)
 
