@@ -61,8 +61,9 @@ def run(options: UpOptions, started_at: float) -> int:
 def _is_present(file: str) -> bool:
     try:
         return exists(file)
-    except PermissionError:  # The check of the data folder explains this better.
-        return False
+    except PermissionError:
+        # If the data folder itself is closed, its own check explains that better.
+        return os.access(os.path.dirname(file), os.X_OK)
 
 
 def _can_import(options: UpOptions) -> bool:

@@ -122,3 +122,14 @@ def test_a_failed_stat_starts_no_ring_without_its_settings(tmp_path, monkeypatch
         patch.setattr(os, "stat", fail)
         with pytest.raises(OSError, match="planted"):
             up.run(options, 0)
+
+
+def test_settings_behind_a_closed_folder_are_not_taken_for_absent(tmp_path, monkeypatch):
+    def refuse(*_, **__):
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    options = up_options.read(["--data", str(tmp_path)])
+    monkeypatch.setattr(up, "serve", lambda *_, **__: 0)
+    monkeypatch.setattr(up, "exists", refuse)  # As for a link into another user's folder.
+    with pytest.raises(ConfigurationError, match=r"settings\.toml cannot be read"):
+        up.run(options, 0)
