@@ -274,3 +274,6 @@ def test_a_data_protection_policy_is_stored_with_a_warning(local, sns):
     )
     sns.put_data_protection_policy(ResourceArn=arn, DataProtectionPolicy="")
     assert "DataProtectionPolicy" not in sns.get_data_protection_policy(ResourceArn=arn)
+    sns.create_topic(Name="guarded", DataProtectionPolicy=policy)
+    sns.create_topic(Name="guarded")
+    assert sns.get_data_protection_policy(ResourceArn=arn)["DataProtectionPolicy"] == policy
