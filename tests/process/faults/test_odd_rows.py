@@ -5,9 +5,12 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+from botocore.exceptions import BotoCoreError, ClientError
 from redis import Redis
 
 from anel.doors.cql.protocol import wire
+from anel.limits import PART_FILE_BYTES_MIN
 from tests.kit import aws
 from tests.process.kit.cql_connection import CqlConnection
 from tests.process.kit.live_ring import PATIENT_NODES, all_are_up, cql_address, get, started
@@ -15,6 +18,7 @@ from tests.process.kit.up_process import anel, environment
 from tests.process.kit.waiting import wait_until
 
 PLANTED = Path(__file__).parents[1] / "kit" / "odd_rows"
+PART_FILES = "node*/store/live/parts/*/*.part"
 STATEMENTS = """
 CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}
 CREATE TABLE k.plain (p int PRIMARY KEY, v text, e vector<float, 2>)
@@ -51,6 +55,8 @@ NAMED = (
     "keeps failing to erase dropped streams",
     "keeps failing to look for missing parts",
     "keeps failing to sweep objects",
+    "keeps failing to repair lost parts",
+    "keeps failing to recover transactions",
 )
 
 
@@ -83,6 +89,14 @@ def fill(up, cql, db, redis):
     cql.run("ALTER TABLE k.late WITH change_topic = true")  # It fails, so a job takes over.
     with closing(aws.connect(f"http://127.0.0.1:{up.port(1, 'aws')}", "s3")) as s3:
         s3.create_bucket(Bucket="photos")
+        s3.put_object(Bucket="photos", Key="lost", Body=os.urandom(PART_FILE_BYTES_MIN))
+        wait_until(lambda: len(list(up.data.glob(PART_FILES))) == 3)
+        for file in list(up.data.glob(PART_FILES)):
+            file.unlink()
+        with pytest.raises((BotoCoreError, ClientError)):  # The read finds the loss.
+            s3.get_object(Bucket="photos", Key="lost")["Body"].read()
+    with Redis("127.0.0.1", up.port(0), socket_timeout=60) as spread:
+        spread.mset({"a": 1, "b": 2})
 
 
 def check_contained(up, cql, db, redis):
@@ -123,7 +137,8 @@ def follow_the_advice(up, cql, db, redis):
 
 def test_three_nodes_serve_beside_odd_rows_also_after_a_restart(tmp_path):
     variables = PATIENT_NODES | {
-        "PYTHONPATH": f"{PLANTED}{os.pathsep}{environment()['PYTHONPATH']}"
+        "PYTHONPATH": f"{PLANTED}{os.pathsep}{environment()['PYTHONPATH']}",
+        "ANEL_BUNDLES": "false",  # So transactions take locks.
     }
     for steps in (fill, check_contained), (check_contained, follow_the_advice):
         with (

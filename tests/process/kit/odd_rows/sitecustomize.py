@@ -17,6 +17,7 @@ from anel.doors.resp.state import led_keys
 from anel.doors.resp.state.eviction import Evictor
 from anel.doors.resp.state.sizes import DatabaseBytes
 from anel.programs import due_job
+from anel.programs.transactions import coordinator
 
 
 def plant(owner: object, name: str, mark: str = "ODD!") -> None:
@@ -43,4 +44,7 @@ plant(enabling, "finish_enabling")
 plant(dropped.DroppedStreams, "_erase", "")
 plant(part_users, "listed_parts", "")
 plant(Sweeper, "sweep", "")
+plant(part_users, "objects_with", "")
+plant(coordinator.Transactions, "recover", "")
+coordinator.Close = coordinator.Renew  # Each transaction leaves its record to the recovery.
 due_job.LASTING_NS = jobs._FAILURES_TOLERATED = 0
