@@ -4,6 +4,7 @@ import json
 import shutil
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -11,6 +12,7 @@ import pytest
 
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.reading.selection import OneTable
+from anel.backup.taking.local import copy_folders
 from anel.cli.backup.backup import backup
 from anel.cli.failures import CommandFailed
 from anel.data import row
@@ -324,6 +326,20 @@ def test_copies_that_were_made_one_by_one_are_not_one_instant(tmp_path, capsys):
     assert "this backup is not one instant" in capsys.readouterr().out
     (copy,) = (tmp_path / "home0" / "backups").glob("*/*")
     assert copy.name == f"home0-{node_id(0).hex()[:8]}"  # Another machine's has another name.
+
+
+def test_of_two_backups_into_one_folder_the_first_succeeds(tmp_path, monkeypatch):
+    made(tmp_path, Kept()).close()
+    command = partial(backup, str(tmp_path / "home0"), None, str(tmp_path / "to"), as_json=True)
+
+    def overtaken(*given, **named):
+        monkeypatch.undo()
+        with pytest.raises(CommandFailed, match="already exists"):
+            command()
+        return copy_folders(*given, **named)
+
+    monkeypatch.setattr("anel.cli.backup.backup.copy_folders", overtaken)
+    assert command() == 0
 
 
 def test_one_table_is_read_under_another_name(tmp_path):
