@@ -1,14 +1,14 @@
 """`anel backup prune`, `delete`, `unpin` and `release`."""
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Any
 
 import click
 import msgspec
 
 from anel.backup.targets import pruning
-from anel.backup.targets.entries import Held
+from anel.backup.targets.entries import Heading, Held
 from anel.backup.targets.histories import by_ring, in_order, newest_of
 from anel.backup.targets.progress import tell
 from anel.backup.targets.pruning import Plan, Pruned
@@ -34,7 +34,8 @@ def delete(
     repository: Repository, names: Sequence[str], ring: str | None, *, yes: bool, as_json: bool
 ) -> None:
     plan = pruning.plan_deletion(repository, names, ring)
-    risks = {name: "; ".join(_risks(plan, name)) for name in plan.removed}
+    broken = repository.broken([] if yes else [each.name for each in plan.pins.backups])
+    risks = {name: "; ".join(_risks(plan, name, broken)) for name in plan.removed}
     if any(risks.values()) and not yes:
         if not _has_terminal():
             listed = names_text(
@@ -64,13 +65,19 @@ def unpin(repository: Repository, name: str, *, ends_all: bool, as_json: bool) -
     emit(answer, as_json=as_json, text=lambda: "\n".join(lines))
 
 
-def _risks(plan: Plan, name: str) -> Iterator[str]:
+def _risks(plan: Plan, name: str, broken: Container[str]) -> Iterator[str]:
     backups = plan.pins.backups
     yield from map(pin_text, plan.pins.reasons_of(name))
-    if any(each.name == name for own in by_ring(backups) for each in newest_of(own)):
+    if _is_last(name, backups):
         yield "the last backup of its ring"
+    elif _is_last(name, (each for each in backups if each.name not in broken)):
+        yield "the later backups of its ring lack chunks"
     if all(each.name != name for each in backups):
         yield "its entry cannot be read"
+
+
+def _is_last(name: str, backups: Iterable[Heading]) -> bool:
+    return any(each.name == name for own in by_ring(backups) for each in newest_of(own))
 
 
 def _has_terminal() -> bool:

@@ -76,6 +76,14 @@ def test_a_deletion_needs_a_flag_for_a_pin_or_a_last_backup(target, words, said,
     assert (kept(target), content(target, "f")) == (left, b"f")
 
 
+def test_a_deletion_needs_a_flag_for_the_last_whole_backup(target):
+    (target / name_of(b"b")).unlink()
+    assert "a (the later backups of its ring lack chunks)" in run("delete", target, "a")
+    assert kept(target) == "abcdef"
+    run("delete", target, "a", "--yes")
+    assert kept(target) == "bcdef"
+
+
 def test_a_damaged_entry_can_be_deleted_and_stops_other_deletions(target):
     (target / "backups/c.json").write_text("damaged")
     assert "c.json is damaged" in run("delete", target, "a")
