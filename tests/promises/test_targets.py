@@ -188,7 +188,7 @@ def test_an_old_target_restores_and_takes_new_backups(tmp_path, s3, key, commit,
         ring.anel("restore", *target, "--backup", first, "--replace")
         assert download(client(clients, "s3"), "photo") == body("photo")
         third = back_up(ring, *target)
-        assert (third["removed"], third["held"]) == ([first, second], [])
+        assert (third["removed"], third["held"]) == (sorted([first, second]), [])
         run("backup", "verify", *target)
 
 

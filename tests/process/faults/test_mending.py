@@ -132,7 +132,9 @@ def test_a_lost_part_is_named_kept_borrowed_and_mended(tmp_path, target):
                 assert records_in(fetched)[0].value == body("record")
             assert good in (last := back_up(ring, *target))["before_losses"]
             s3.delete_object(Bucket="copy", Key="never")
-        assert back_up(ring, *target)["removed"] == [*last["before_losses"], last["name"]]
+        assert back_up(ring, *target)["removed"] == sorted(
+            [*last["before_losses"], last["name"]]
+        )
 
 
 def test_a_mend_beside_deletions_and_overwrites_brings_nothing_back(
