@@ -1,5 +1,7 @@
 """`restore --partial` reads its backup first, and then restores all that is readable."""
 
+import re
+
 import pytest
 
 from tests.kit.targets import name_of
@@ -22,7 +24,7 @@ def test_damaged_and_missing_part_files_cost_only_their_objects(tmp_path, way):
         run("backup", "--data", ring.data, "--to", backup := tmp_path / "backup")
         flip(ring, 0, "damaged")  # The backup shares that file.
         command = ("restore", backup, "--data", ring.data, *way)
-        assert "fails its checksum" in run(*command, "--check", code=1)
+        assert re.search("fails its checksum.*--partial", run(*command, "--check", code=1))
         next(backup.rglob(file_of(ring, 0, "missing").name)).unlink()
         for flags in (["--partial", "--check"], ["--partial"]):
             lacking = run(*command, *flags, code=3)["lacks_parts_of"]
@@ -40,6 +42,6 @@ def test_a_lost_chunk_of_a_part_costs_only_its_object(tmp_path, monkeypatch):
         run("backup", "--data", ring.data, "--target", target := tmp_path / "target")
         (target / name_of(body("lost"))).unlink()
         command = ("restore", target, "--data", ring.data, "--replace")
-        assert "cannot be restored" in run(*command, code=1)
+        assert re.search("cannot be restored.*--partial", run(*command, code=1))
         assert run(*command, "--partial", code=3)["lacks_parts_of"] == ["s3://photos/lost"]
         assert download(s3, "sound") == body("sound")

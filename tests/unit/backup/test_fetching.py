@@ -86,8 +86,12 @@ def test_a_bad_chunk_is_refused_with_a_command_that_saves_the_rest(
     marks = [fresh(0)] if place == "log" else ROWS.values()
     bad = next(it for it in send(node, tmp_path) if any(mark[50:80] in it for mark in marks))
     (tmp_path / "target" / name_of(bad)).write_bytes(b"rotten")
-    with pytest.raises(CommandFailed) as refusal, local_backup(str(tmp_path / "target")):
+    with (
+        pytest.raises(CommandFailed) as refusal,
+        local_backup(str(tmp_path / "target"), is_partial=place == "log"),
+    ):
         pass
+    assert ("--partial" in refusal.value.text) == (place == "table")
     (kept,) = map(
         Path, shlex.split(re.search("salvage --from (.+) --to", refusal.value.text)[1])
     )
@@ -98,14 +102,15 @@ def test_a_bad_chunk_is_refused_with_a_command_that_saves_the_rest(
 
 
 @pytest.mark.parametrize("members", [1, 3])
+@pytest.mark.parametrize("way", ["on_demand", "is_partial"])
 @defers_tables
-def test_a_bad_chunk_fails_a_read_on_demand_only_without_other_copies(tmp_path, members):
+def test_a_bad_chunk_of_a_table_fails_a_read_only_without_other_copies(tmp_path, members, way):
     for number in range(members):
         chunks = send(Node(tmp_path, number, members), tmp_path)
     first = ROWS[min(ROWS, key=lambda key: prefix(PLAIN, key))]
     (tmp_path / "target" / name_of(next(it for it in chunks if first[50:80] in it))).unlink()
     with (
-        local_backup(str(tmp_path / "target"), on_demand=True) as local,
+        local_backup(str(tmp_path / "target"), **{way: True}) as local,
         closing(BackupSet(local.folder, local.fetch)) as found,
         pytest.raises(CorruptData) if members == 1 else nullcontext(),
     ):

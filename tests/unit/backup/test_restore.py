@@ -10,6 +10,7 @@ import pytest
 
 from anel.backup.restoring import preflight
 from anel.backup.restoring import restore as library
+from anel.backup.restoring.plan import Plan
 from anel.cli.backup.restore import RestoreOptions, restore
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.contact import Contact
@@ -193,10 +194,10 @@ def test_replace_empties_no_table_whose_rows_lack_a_majority(backup, capsys):
         assert check(ring, backup, capsys, replace=True) == (0, "")
         local.nodes[2].stop()
         wait_until(lambda: "dead" in [it["state"] for it in ring.get("/status")["nodes"]])
-        assert check(ring, backup, capsys, replace=True)[0] == 1
-        assert check(ring, backup, capsys, replace=True, partial=True) == (0, "")
-        with pytest.raises(CommandFailed, match="some rows of shop lack a majority"):
-            restore(ring, options(backup, replace=True), as_json=True)
+        for partial in (False, True):
+            assert check(ring, backup, capsys, replace=True, partial=partial)[0] == 1
+            with pytest.raises(CommandFailed, match="some rows of shop lack a majority"):
+                restore(ring, options(backup, replace=True, partial=partial), as_json=True)
         assert not link.schema().keyspace("shop").tables
 
 
@@ -216,7 +217,14 @@ def test_copies_that_together_exceed_a_row_stop_a_restore_unless_it_is_partial(
     ring, tmp_path, capsys
 ):
     other, backup = put(PLAIN, b"other", b"v", 1), tmp_path / "backup"
-    made(tmp_path, Kept([half_a_row(b"a"), other]), Kept([half_a_row(b"b")])).close()
+    with (
+        closing(
+            made(tmp_path, Kept([half_a_row(b"a"), other]), Kept([half_a_row(b"b")]))
+        ) as found,
+        closing(RestoreLink(ring.addresses)) as link,
+        pytest.raises(CommandFailed, match="nothing was restored"),  # Nobody has read it yet.
+    ):
+        library.Restore(found, Plan(found.id, found.taken_at, replace=True), link, print).run()
     assert check(ring, backup, capsys, replace=True)[0] == 1
     with pytest.raises(CommandFailed, match=r"nothing was restored, because in shop\.plain"):
         restore(ring, options(backup, replace=True), as_json=True)

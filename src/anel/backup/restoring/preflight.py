@@ -242,6 +242,9 @@ class Preflight:
             )
 
     def _refuse_oversized_rows(self) -> None:
+        """Judge the tables that were read; a restore that deletes nothing need not read first."""
+        for table in self.tables if self._plan.replace else ():
+            self.count(table)
         for name, table in self._oversized.items():
             rows = uncovered(self._backup.records(table))  # A deletion may cover the excess.
             if any(len(raw) > ROW_BYTES_MAX for _, raw in rows):

@@ -45,7 +45,7 @@ def ring_checks(
     source = preflight.reader.backup
     if plan.replace and any(table.keyspace in OWNERS for table in preflight.tables):
         yield partial(_require_all_nodes, status)
-    elif plan.replace and not plan.partial:
+    if plan.replace:
         yield partial(_require_quorums, status, preflight)
     if not (plan.partial or plan.only):
         yield partial(_require_room, status, backup, source, plan, preflight)
@@ -103,7 +103,7 @@ def _require_quorums(status: dict[str, Any], preflight: Preflight) -> None:
             raise CommandFailed(
                 f"nothing was restored, because some rows of {keyspace.name} lack a majority of "
                 "their replicas, and --replace would stop after deleting the ring's rows; see "
-                "`anel status`, or add --partial to try anyway"
+                "`anel status`"
             )
 
 
