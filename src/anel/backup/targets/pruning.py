@@ -109,6 +109,7 @@ def carry_out(repository: Repository, plan: Plan) -> Pruned:
     held = plan.pins.groups()
     if plan.keep is None:  # Pins may move or end, and the other backups were not searched.
         staying = [each for each in plan.pins.backups if each.name not in plan.removed]
+        _lower_unpins(repository, max((each.number for each in staying), default=0))
         held = pinned(repository, staying, held)
     freed_bytes, is_versioned = repository.remove(plan.removed, held)
     repository.write_note(_HELD, held)
@@ -153,6 +154,14 @@ def unpin(repository: Repository, name: str, *, ends_all: bool) -> tuple[list[st
     repository.write_note(_UNPINNED, sorted(marks))
     held = pinned(repository, backups)
     return sorted(was_pinned.difference(*(each.names for each in held))), held
+
+
+def _lower_unpins(repository: Repository, number: int) -> None:
+    """New backups reuse the numbers above the last one, and their losses must pin again."""
+    marks = repository.note(_UNPINNED, list[Unpinned])
+    if any(it.number > number for it in marks):
+        lowered = {it._replace(number=min(it.number, number)) for it in marks}
+        repository.write_note(_UNPINNED, sorted(lowered))
 
 
 def _pins_in(repository: Repository, backups: Sequence[Heading] | None = None) -> Pins:
