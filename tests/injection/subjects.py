@@ -50,9 +50,9 @@ def _start_on_damage(stage):
     stage.launch()
 
     def has_started():
-        return (
-            stage.work / "node/operator.sock"
-        ).exists() or "operator.sock" in stage.node.said
+        """Without that socket the node logs a warning, and goes on."""
+        logs = "".join(each.read_text() for each in stage.work.glob("node/anel.log"))
+        return (stage.work / "node/operator.sock").exists() or "operator.sock" in logs
 
     until(lambda: stage.node.code is not None or has_started(), "the store to be set aside")
     stage.node.kill()
