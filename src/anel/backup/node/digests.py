@@ -29,6 +29,7 @@ from anel.backup.node.chunking import chunk_sizes, value_chunk_sizes
 from anel.backup.node.file_check import check_file
 from anel.errors import CorruptData, StorageError
 from anel.storage.checkpoint import is_table
+from anel.storage.integrity.failures import with_rereads
 from anel.storage.layout.file_names import DATABASE, PARTS
 from anel.storage.parts.copies import check_inodes
 from anel.storage.parts.folder import SHARD_FILES, SUFFIX, name_of, read_part
@@ -81,7 +82,7 @@ class Digests:
 
         def hash_part(file: PartFile) -> Chunks:
             try:
-                data = read_part(checkpoint / PARTS, file)
+                data = with_rereads(partial(read_part, checkpoint / PARTS, file))
             except CorruptData:  # The store reads it again before it gives it up.
                 damaged.append(file.number)
                 return []
