@@ -30,12 +30,12 @@ from pathlib import Path
 from anel.errors import DiskFailed
 from anel.limits import MIB
 from anel.storage.folder import size_of
+from anel.storage.layout.file_names import ROCKSDICT_CONFIG
 from anel.storage.ledger import manifest_in_use, manifest_path
 from anel.system.files import PRIVATE_FOLDER, open_descriptor, read_at, sync_file, sync_folder
 from anel.system.paths import exists, matching
 
 _TRIES_MAX = 1_000  # A flush happens every few MiB of writes; one try takes about 1 ms.
-_CONFIG = "rocksdict-config.json"
 # By file extension: the distance of the footer's magic number from the end, and that number.
 _FOOTERS = {
     ".sst": (8, bytes.fromhex("f7cff485b741e288")),
@@ -88,7 +88,7 @@ class Checkpoint:
                     for at in range(0, size, MIB):
                         copy.write(read_at(descriptor, min(MIB, size - at), at))
             (target / "CURRENT").write_text(f"{self._pinned[0][0]}\n", newline="")
-            shutil.copyfile(self._database / _CONFIG, target / _CONFIG)
+            shutil.copyfile(self._database / ROCKSDICT_CONFIG, target / ROCKSDICT_CONFIG)
             _sync(target)
         self.close()
 

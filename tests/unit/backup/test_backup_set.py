@@ -221,6 +221,13 @@ def test_what_is_no_whole_backup_is_refused(tmp_path: Path) -> None:
         BackupSet(tmp_path / "backup")
 
 
+def test_a_reader_that_was_interrupted_in_rewriting_the_config_does_no_harm(tmp_path) -> None:
+    made(tmp_path, Kept([put(PLAIN, b"a", b"v", 1)])).close()
+    (tmp_path / "backup/home0/db/rocksdict-config.json").write_text("")
+    with closing(BackupSet(tmp_path / "backup")) as found:
+        assert values(found, PLAIN) == [b"v"]
+
+
 THREE = group_of([node_id(number) for number in range(3)], (0, 0, 0))
 ID = THREE.id.to_bytes(8, "big")
 MEMBERS = (RECORD + ID, msgspec.msgpack.encode(THREE))

@@ -31,3 +31,6 @@ REPORT = "LOST.txt"  # What the salvage that made this store could not recover.
 # Exists only while the node is stopped (`anel.storage.space.marks_file`). A release that purges by
 # other rules must choose another number.
 PURGE_MARKS = "purge-marks-1"
+
+# In `DATABASE`. Each opening empties and rewrites it, even a read-only one, and none depends on it.
+ROCKSDICT_CONFIG = "rocksdict-config.json"
