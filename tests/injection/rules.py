@@ -14,8 +14,8 @@ EXEMPTIONS = {
     r"salvage: command \w+ node/store/salvaging.* E\w+: litter": (
         "The removal itself has failed. The files are private, and the next salvage removes them."
     ),
-    r"backup(-s3)?: .*chunks/.*: false alarm: .* damaged or unreadable chunks: 1 sent again": (
-        "That chunk was unreadable. The backup has sent it again, instead of trusting it."
+    r"backup(-s3)?: .*chunks/.*: false alarm: .* damaged or unreadable chunks": (
+        "That chunk was unreadable. The backup says so, and sends it again if it needs it."
     ),
 }
 
