@@ -275,7 +275,8 @@ class Event(NamedTuple):
         is_small: It should cost what it changes. The others should be linear.
         may_be_linear: It is small, but happens once after a start, and may read all keys if that is cheap.
         sends_logs: It sends the stores' commit logs, whose size varies whatever is stored.
-        checks_target: It reads up to 64 MiB of a target again, and the references to all parts.
+        checks_target: It reads a share of a target again, and the references to all parts.
+        is_relayed: Chance decides which replica supplies a part, and so whether it crosses a link.
         compacts: It rewrites the SST files at the bounds of a range, whose size is limited.
     """
 
@@ -284,11 +285,12 @@ class Event(NamedTuple):
     may_be_linear: bool = False
     sends_logs: bool = False
     checks_target: bool = False
+    is_relayed: bool = False
     compacts: bool = False
 
 
 EVENTS = {  # In the order in which they are played.
-    "first-backup": Event(Life.first_backup, is_small=False),
+    "first-backup": Event(Life.first_backup, is_small=False, is_relayed=True),
     "second-backup": Event(Life.second_backup, sends_logs=True, checks_target=True),
     "restore-one": Event(Life.restore_one),
     "purge-after-crash": Event(Life.purge_after_crash, is_small=False),

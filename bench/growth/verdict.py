@@ -12,7 +12,7 @@ CACHED_MIB = 8  # Of what a linear event reads, one node's cache may hide so muc
 LOGS_MIB = 3  # A write buffer of each node, as the hooks shrink them.
 # A compaction reads its input, and each file that it writes is read twice for its parity.
 READS_PER_COMPACTED_BYTE = 3
-CHECKED = Cost(cpu=0.5, read=64, written=8, sent=0)  # What a backup may spend on its target.
+CHECKED = Cost(cpu=0.5, read=0, written=8, sent=0)  # What a backup may spend on its target.
 
 
 def grown(event: Event, small: Result, large: Result, count: int) -> list[str]:
@@ -29,6 +29,10 @@ def grown(event: Event, small: Result, large: Result, count: int) -> list[str]:
         floors = floors._replace(read=READS_PER_COMPACTED_BYTE * NOISE.written)
     if event.checks_target:
         floors = Cost(*map(max, floors, CHECKED))
+    if event.is_relayed:
+        # Each byte is written to the command and to the target. At N, too, all may cross a link.
+        copied = (small.cost.written - small.cost.sent) / 2
+        floors = floors._replace(written=3 * copied, sent=copied)
     counters = zip(Cost._fields, small.cost, large.cost, floors, strict=True)
     return [
         name for name, before, after, noise in counters if after > ratio * max(before, noise)

@@ -28,3 +28,12 @@ def test_a_small_event_may_double_and_another_may_be_linear() -> None:
     assert judged("join", 13, 120, 100, 1) == ["cpu", "written"]
     assert judged("first-info", 2.9, 100, 0, 1) == []
     assert judged("first-info", 3.1, 100, 0, 1) == ["cpu", "read"]
+
+
+def test_a_first_backup_may_relay_its_data_once_whatever_it_relayed_at_n() -> None:
+    def judged(*cost):
+        small = Result(Cost(6, 1_000, 400, 0), 0)
+        return grown(EVENTS["first-backup"], small, Result(Cost(*cost), 0), 10**3)
+
+    assert judged(60, 10_000, 6_000, 2_000) == []
+    assert judged(60, 10_000, 8_000, 4_000) == ["written", "sent"]
