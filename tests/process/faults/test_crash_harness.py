@@ -219,16 +219,13 @@ def test_a_power_loss_takes_no_acknowledged_entry_of_a_group(home: Path, seed: i
         copy = shutil.copytree(home / "store", home / "copy")
         harm(copy, promised.marked, random)
         store = open_store(copy)
-        if store.recovering:  # A stale sector had the end of another write, checksum and all:
-            assert harm is lose_power  # no store can tell, and this one says so.
-            assert "WriteBatch" in store.damage
-        else:
-            journal, log = crash_writer.open_group(store)
-            rows = numbers_in(store)
-            assert rows == set(range(log.applied)), "an entry is in the rows by half"
-            log.apply(log.last, lambda _: 0, lambda *_: False)
-            journal.write()
-            assert damage_of(store, promised.acked) == ""
+        assert not store.damage
+        journal, log = crash_writer.open_group(store)
+        rows = numbers_in(store)
+        assert rows == set(range(log.applied)), "an entry is in the rows by half"
+        log.apply(log.last, lambda _: 0, lambda *_: False)
+        journal.write()
+        assert damage_of(store, promised.acked) == ""
         store.close()
         shutil.rmtree(copy)
 

@@ -61,7 +61,7 @@ def _tear(path: Path, synced: int, random: Random) -> None:
     data = bytearray(path.read_bytes())
     unit = random.choice([SECTOR, 8 * SECTOR])
     whole = random.choice([0.0, 0.5, 0.9])
-    end = random.choice([len(data), random.randint(synced, len(data))])
+    end = random.choice([synced, len(data), random.randint(synced, len(data))])
     at = synced
     while at < end:
         until = min(end, at - at % unit + unit)

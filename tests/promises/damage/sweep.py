@@ -35,10 +35,10 @@ from anel.data.clustering import decode_bytes
 from anel.data.mutation import PARTITION_DELETION, STATIC, prefix_of_key, suffix_in
 from anel.errors import AnelError
 from anel.storage.damaged.key_ranges import KeyRanges
-from anel.storage.damaged.logs import read_varint
 from anel.storage.damaged.views import RECORDS
 from anel.storage.layout.file_names import PARITY
 from anel.storage.parts.stubs import file_of, is_stub
+from anel.storage.rocks_files.commit_log import read_varint
 from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import after
 from tests.promises.damage import aged_node

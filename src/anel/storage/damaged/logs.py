@@ -3,28 +3,25 @@
 RocksDB cannot be left to verify them: unless it refuses the whole store, it skips bad records
 silently, and so could apply a write without an earlier deletion.
 
-Source: RocksDB 9.8 (db/log_format.h, db/write_batch.cc).
+Source: RocksDB 9.8 (db/log_format.h).
 """
 
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from anel.storage.rocks_files.log_format import BLOCK_BYTES, HEADER, LAST, WHOLE, record_end
+from anel.storage.rocks_files.commit_log import keys_in
+from anel.storage.rocks_files.log_format import (
+    BLOCK_BYTES,
+    FIRST,
+    HEADER,
+    LAST,
+    WHOLE,
+    record_end,
+)
 from anel.storage.rocks_files.parity import read_blocks
 
-_FIRST = 2
 _SECTOR_BYTES = 512
-_BATCH_HEADER_SIZE = 12
-# By the tag of a change in a write batch: whether it names a column family, and its strings.
-_CHANGES = {
-    0: (False, 1),  # A deletion.
-    1: (False, 2),  # A put.
-    15: (False, 2),  # The deletion of a range.
-    4: (True, 1),
-    5: (True, 2),
-    14: (True, 2),
-}
 
 
 class VerifiedLog(NamedTuple):
@@ -84,34 +81,14 @@ def changed_keys(data: bytes, at: int) -> Iterator[bytes]:
             continue
         _, size, kind = HEADER.unpack_from(data, at)
         payload = data[at + HEADER.size : at + HEADER.size + size]
-        if kind in (WHOLE, _FIRST):
+        if kind in (WHOLE, FIRST):
             fragments = [payload]
         elif fragments:
             fragments.append(payload)
         if kind in (WHOLE, LAST):
-            yield from _keys_in(b"".join(fragments))
+            yield from keys_in(b"".join(fragments))
             fragments = []
         at = end
-
-
-def _keys_in(batch: bytes) -> Iterator[bytes]:
-    at = _BATCH_HEADER_SIZE
-    while at < len(batch) and batch[at] in _CHANGES:
-        has_family, strings = _CHANGES[batch[at]]
-        is_row = batch[at] <= 1
-        at += 1 + has_family
-        for index in range(strings):
-            size, at = read_varint(batch, at)
-            if is_row and index == 0:
-                yield batch[at : at + size]
-            at += size
-
-
-def read_varint(data: bytes, at: int) -> tuple[int, int]:
-    if data[at] < 0x80:
-        return data[at], at + 1
-    high, end = read_varint(data, at + 1)
-    return high << 7 | data[at] & 0x7F, end
 
 
 def varint(number: int) -> bytes:

@@ -12,32 +12,40 @@ RocksDB reads them.
 Source: RocksDB 9.8 (db/log_format.h, db/log_reader.cc).
 """
 
+from collections.abc import Iterator
 from pathlib import Path
 from struct import Struct
 
 BLOCK_BYTES = 32 * 1024
 HEADER = Struct("<IHB")
-WHOLE, LAST = 1, 4
+BROKEN, WHOLE, FIRST, LAST = 0, 1, 2, 4
 _CRC_MASK = 0xA282EAD8
 
 
-def broken_header(path: Path) -> int | None:
-    """Return the offset of the first invalid header, or None.
+def records(path: Path) -> Iterator[tuple[int, bytes, int]]:
+    """Yield the kind and the payload of each complete record, and the offset of the next header.
 
-    Payloads are left for RocksDB to check, because that would take seconds here.
+    An invalid header ends them, as an empty record of the kind `BROKEN` with its own offset.
+    Checksums are left for RocksDB to verify, because that would take seconds here.
     """
     first = 0
     with path.open("rb") as file:
         while block := file.read(BLOCK_BYTES):
-            at = 0
-            while at + HEADER.size <= len(block):
+            at, length = 0, len(block)
+            while (start := at + HEADER.size) <= length:
                 _, size, kind = HEADER.unpack_from(block, at)
-                end = at + HEADER.size + size
-                if not WHOLE <= kind <= LAST or end > BLOCK_BYTES:
-                    return first + at
-                at = end
-            first += len(block)
-    return None
+                if not WHOLE <= kind <= LAST or start + size > BLOCK_BYTES:
+                    yield BROKEN, b"", first + at
+                    return
+                if (at := start + size) <= length:
+                    end = at if at + HEADER.size <= BLOCK_BYTES else BLOCK_BYTES
+                    yield kind, block[start:at], first + end
+            first += length
+
+
+def broken_header(path: Path) -> int | None:
+    """Return the offset of the first invalid header, or None."""
+    return next((at for kind, _, at in records(path) if kind == BROKEN), None)
 
 
 def record_end(data: bytes, at: int, *, checked: bool) -> int:
