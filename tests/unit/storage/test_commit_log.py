@@ -170,6 +170,29 @@ def test_logs_that_continue_each_other_are_read_whole(killed) -> None:
     assert killed.outcome() == list(range(ROWS))
 
 
+def test_the_empty_write_after_a_recovery_may_precede_a_gap(tmp_path) -> None:
+    store = open_store(tmp_path / "open")
+    (log,) = (tmp_path / "open/live/db").glob("*.log")
+    for number in range(ROWS):
+        store.apply(put(number, bytes(100)))
+    store.when_durable(lambda: None)
+    stale_sector = log.read_bytes()[:512]
+    for family in store.families():
+        family.flush()
+    crash_image(tmp_path / "open", tmp_path / "torn")
+    store.close()
+    (log,) = (tmp_path / "torn/live/db").glob("*.log")
+    log.write_bytes(stale_sector)
+    store = open_store(tmp_path / "torn")  # Its replay ends at an early sequence number.
+    store.apply(put(ROWS))
+    store.when_durable(lambda: None)
+    crash_image(tmp_path / "torn", tmp_path / "killed")
+    store.close()
+    store = open_store(tmp_path / "killed")
+    assert (store.damage, numbers_in(store)) == ("", list(range(ROWS + 1)))
+    store.close()
+
+
 def test_a_lagging_ledger_and_a_log_that_was_not_deleted_cost_no_write(tmp_path) -> None:
     """The ledger is synced once a second, so acknowledged writes can lie beyond it."""
     store = open_store(tmp_path / "open")

@@ -50,20 +50,21 @@ def torn_logs(logs: Sequence[Path], synced: int) -> dict[Path, int]:
     older: tuple[Path, int] | None = None
     expected = None
     for log in logs:
-        size = 0
+        size = changes = 0
         for write, end in _writes(log):
             if len(write) < _WRITE_HEADER.size:
                 torn[log] = size
                 break
             sequence, count = _WRITE_HEADER.unpack_from(write)
-            if (size and sequence != expected) or (
+            # After a recovery, a log begins with an empty write, whose number may lie behind.
+            if (changes and sequence != expected) or (
                 sequence > synced and not _is_well_formed(write, count)
             ):
                 torn[log] = size
                 break
-            if older and sequence != expected:
+            if older and not size and sequence != expected:
                 torn.setdefault(*older)
-            size, expected = end, sequence + count
+            size, changes, expected = end, changes + count, sequence + count
         older = log, size
     return torn
 
