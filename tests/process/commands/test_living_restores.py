@@ -8,8 +8,10 @@ from contextlib import closing, contextmanager
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 from redis import Redis
 
+from anel.backup.node import disks
 from anel.backup.restoring.link import Link
 from anel.backup.restoring.preflight import Preflight
 from anel.backup.targets.repository import Repository
@@ -18,6 +20,7 @@ from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.failures import NoAnswer
 from anel.errors import CommandFailed, NoSpace, RequestFailed
 from anel.limits import MIB
+from anel.node.door_calls import DoorCalls
 from anel.storage.rocks import RocksStore
 from anel.testing import cluster
 from anel.testing.cql import cql_session
@@ -287,6 +290,33 @@ def test_a_backup_stays_pinned_if_the_report_advises_restoring_it_again(tmp_path
         assert good in run(backup, "--target", *words, "--keep", 1)["removed"]
 
 
+def report_free_bytes(patch, free_bytes):
+    """Change only what nodes tell a restore, since a gossiped figure would outlast the patch."""
+    measure = disks.measure
+    patch.setattr(
+        disks, "measure", lambda *given: replace(measure(*given), free_bytes=free_bytes)
+    )
+
+
+def test_replace_adds_up_the_nodes_of_a_disk_although_they_answer_late(tmp_path, monkeypatch):
+    on_door = DoorCalls.on_door
+
+    def answer_late(calls, peer, message):
+        if disks.CALL.encode() in message:
+            calls._env.set_timer(2 * calls.timeout_ms, lambda: on_door(calls, peer, message))
+        else:
+            on_door(calls, peer, message)
+
+    monkeypatch.setattr(DoorCalls, "on_door", answer_late)
+    report_free_bytes(monkeypatch, 120 * MIB)  # This is enough for one node.
+    with cluster(3) as ring, Redis(*ring.nodes[0].address("resp")) as keys:
+        keys.set("key", "value")
+        words = target_and_contact(ring, tmp_path)
+        run(backup, "--target", *words)
+        with pytest.raises(CommandFailed, match="the disk of nodes"):
+            run(restore, *words, "--replace")
+
+
 def test_replace_counts_on_no_table_that_it_cannot_read(tmp_path, monkeypatch):
     with cluster(3) as ring:
         ring.create_keyspace("shop")
@@ -302,7 +332,7 @@ def test_replace_counts_on_no_table_that_it_cannot_read(tmp_path, monkeypatch):
         # The rows of a claimed table stay, however many its restore has written.
         interrupt(*words, "shop")
         with monkeypatch.context() as patch:
-            patch.setattr(RocksStore, "free_bytes", lambda _: 100 * MIB)
+            report_free_bytes(patch, 0)
             (refusal,) = run(restore, *words, "single", "--check", code=1)["refusals"]
         assert "other tables keep theirs" in refusal
         run(restore, *words, "shop")
