@@ -21,6 +21,7 @@ from anel.limits import KIB, RESTORE_SPARE_BYTES, ROLES_BYTES_MAX, WRITE_TIMEOUT
 from anel.metadata import log_size
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
+from anel.security.permissions import Permission, parts_of_all
 from anel.security.role import Role
 from anel.security.roles import Changes, Done, Make, Roles
 from anel.storage.store import Store
@@ -173,7 +174,10 @@ def _may_be_withdrawal(former: Role | None, role: Role | None) -> bool:
     if former is None or role is None:
         return role is None
     for resource, permissions in role.permissions.items():
-        if not set(permissions).issubset(former.permissions.get(resource, ())):
+        held = set(former.permissions.get(resource, ()))
+        if Permission.ALL in held and Permission.ALL not in permissions:
+            held.update(parts_of_all(resource))  # Revoking one of them spells out the others.
+        if not held.issuperset(permissions):
             return False
     passwords_max = 1 if former.is_open else len(former.passwords)
     return (

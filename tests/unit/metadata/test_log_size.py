@@ -8,6 +8,8 @@ from anel.limits import LOG_SLOTS
 from anel.metadata import log_size, roles, schema
 from anel.paxos import batch
 from anel.runtime.admin.outlook import outlook_reports
+from anel.security import changes
+from anel.security.permissions import Kind
 from anel.security.role import Role
 from tests.unit.metadata.test_log import SchemaRing, drop, keyspace, table
 
@@ -124,6 +126,15 @@ def test_a_small_grant_cannot_use_the_reserve(ring, grant):
 def test_access_can_be_narrowed_at_the_limit(ring, before, after):
     assert put(ring, replace(ANA, **before)) is None
     assert put(ring, replace(ANA, **after)) is None
+
+
+def test_a_part_of_kafkas_all_can_be_revoked_at_the_limit(ring):
+    topic = Kind.KAFKA_TOPIC.path("orders")
+    owner = ANA.granted(topic, "ALL")
+    assert put(ring, owner, is_restore=True) is None
+    assert isinstance(put(ring, owner.granted(topic, "MODIFY")), InvalidRequest)
+    revoked = changes.revoke(ring.node(0).roles, "ana", ["MODIFY"], topic)
+    assert put(ring, revoked["ana"]) is None
 
 
 def test_the_ring_changes_at_the_limit(ring, monkeypatch):
