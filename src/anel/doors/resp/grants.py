@@ -19,7 +19,7 @@ from anel.doors.resp.acl.rules import (
     read_rules,
     write_rules,
 )
-from anel.doors.resp.acl.users import permitted
+from anel.doors.resp.acl.users import as_stored_rules, permitted
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.declarations.key_access import READ, WRITE, access_of
 from anel.security.role import NO_PASSWORD, Role
@@ -77,10 +77,10 @@ class RulesAndGrants:
         assert role is not None
         if not role.redis or roles.principal(name).is_superuser:
             return role.redis
-        granted = self._granted(roles, name)
+        granted, *inherited = self._granted(roles, name)
+        limit = as_stored_rules(granted)
         selectors = [
-            each if each in granted else self._cut(each, granted[0])
-            for each in self._rules(role)
+            each if each in inherited else self._cut(each, limit) for each in self._rules(role)
         ]
         rules = write_rules(selectors)
         return f"{NO_PASSWORD} {rules}" if role.is_open else rules

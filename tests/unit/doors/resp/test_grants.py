@@ -171,3 +171,26 @@ def test_modify_alone_claims_no_messages_but_a_rule_for_writing_does():
         for name in ("shop", "writer", "ruled"):
             answer = operator.ask("ACL", "DRYRUN", name, command, "a", "g", "c", "0", "0")
             assert (answer == b"OK") == (name != "writer")
+
+
+@pytest.mark.parametrize("rules", ["~a* +@all", "~* &* +@all"])
+def test_trimmed_rules_allow_no_setting_beyond_those_of_alter(rules):
+    operator = Operator(role("shop", "x", redis=rules).granted(KEYS, SELECT, Permission.ALTER))
+    shop = operator.people.connect("shop", "x")
+    set_slow_log = [b"CONFIG", b"SET", b"slowlog-log-slower-than", b"10000"]
+    operator.trim("shop")
+    assert shop.send(set_slow_log).startswith(b"-NOPERM")
+    operator.revoke("shop", SELECT)
+    assert shop.send(set_slow_log).startswith(b"-NOPERM")
+
+
+@pytest.mark.parametrize("pattern", ["~f(*)", "&f(*)"])
+def test_inherited_rules_are_not_copied_if_that_would_change_their_meaning(pattern):
+    operator = Operator(role("shop", member_of=("apps",)).granted(KEYS, SELECT))
+    operator.rule("apps", f"{pattern} +@all -@dangerous")
+    before = operator.allowed("shop")
+    answer = operator.ask("ACL", "SETUSER", "shop", "-lpop")
+    assert operator.allowed("shop") == before
+    assert "clearselectors" in answer
+    operator.rule("shop", ">second")
+    operator.rule("shop", "clearselectors -lpop")

@@ -149,14 +149,14 @@ class Draft:
         """Return the changed role.
 
         Raises:
-            InvalidRequest: Its rules are too long.
+            InvalidRequest: Its rules are too long, or inherited ones cannot be copied.
         """
         selectors = [self._own, *self._others]
         rules = self._role.redis.removeprefix(NO_PASSWORD).lstrip()
         if selectors != self._before:  # Otherwise a role without its own rules gets none.
-            rules = write_rules(selectors)
+            rules = self._rules_text()
         if self._is_open:
-            rules = f"{NO_PASSWORD} {rules or write_rules(selectors)}"
+            rules = f"{NO_PASSWORD} {rules or self._rules_text()}"
         if len(rules.encode()) > RESP_ACL_BYTES_MAX:
             raise InvalidRequest(
                 f"the rules of a user may have at most {RESP_ACL_BYTES_MAX} bytes"
@@ -167,3 +167,13 @@ class Draft:
             passwords=tuple(self._passwords),
             redis=rules,
         )
+
+    def _rules_text(self) -> str:
+        for selector in self._others:
+            # Such a rule would close its selector, and the rules after it would apply to the root.
+            if any(rule.endswith(")") for rule in str(selector).split()):
+                raise InvalidRequest(
+                    "an inherited rule that ends in ')' cannot be copied into a selector; "
+                    "add 'clearselectors' to leave out the inherited rules"
+                )
+        return write_rules([self._own, *self._others])

@@ -135,22 +135,24 @@ class AclUsers:
         return found
 
     def selectors_to_extend(self, role: Role) -> list[Selector]:
-        """Return the selectors from which ACL SETUSER starts.
-
-        A copy of grants omits CONFIG SET, since a rule cannot restrict it to size limits.
-        """
+        """Return the selectors from which ACL SETUSER starts."""
         selectors = self.selectors(role.name)
         if role.redis:
             return selectors
         granted, *inherited = selectors
-        commands = tuple(rule for rule in granted.commands if rule != "+config|set")
-        return [replace(granted, commands=commands), *inherited]
+        return [as_stored_rules(granted), *inherited]
 
     def _roles_changed(self) -> None:
         """Drop the cached guards of roles whose rules have changed."""
         for name, guard in list(self._guards.items()):
             if guard.selectors != self.selectors(name):
                 del self._guards[name]
+
+
+def as_stored_rules(granted: Selector) -> Selector:
+    """Return what grants allow without CONFIG SET, which a rule cannot restrict to size limits."""
+    commands = tuple(rule for rule in granted.commands if rule != "+config|set")
+    return replace(granted, commands=commands)
 
 
 def permitted(principal: Principal) -> Selector:
