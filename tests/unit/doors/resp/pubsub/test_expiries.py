@@ -4,11 +4,13 @@ import re
 
 import pytest
 
+from anel.data.token import murmur3_token
 from anel.doors.resp.protocol.reply import bulks
 from anel.doors.resp.pubsub import expiries
 from anel.internode.messages import MessageType
 from anel.simulation.workloads.conditional_collections import DoorCalls
 from tests.kit.groups import WAIT_MS, GroupRing
+from tests.kit.redis_doors import Doors
 
 
 class RedisRing(GroupRing):
@@ -125,3 +127,24 @@ def test_steady_writes_cause_no_further_scan(
             ring.begin(index, b"SET a 1 EX 100")
         ring.world.run(100)
     assert not scans
+
+
+def test_a_group_without_a_majority_does_not_delay_the_events_of_others() -> None:
+    ring = Doors(copies=1, notify_keyspace_events="Ex")
+    subscriber = ring.connect(0)
+    ring.call(subscriber, b"PSUBSCRIBE __keyevent@*__:expired")
+    backend = ring.doors[0].backend
+    keyspace = backend.schema.keyspace("redis")
+    keys = {node: [] for node in ring.ids}
+    for key in (f"k{number}" for number in range(900)):
+        keys[backend.replicas(keyspace, murmur3_token(key.encode()))[0]].append(key)
+    served, stalled = keys[ring.ids[1]][:100], keys[ring.ids[2]][:150]
+    ends_ms = ring.ring.now_ms() + 4_000
+    ring.ask(0, *(f"SET {key} v PXAT {ends_ms}" for key in stalled))
+    ring.ask(0, *(f"SET {key} v PXAT {ends_ms + 100}" for key in served))
+    ring.cut_off(2)
+    ring.world.run(ends_ms + 1_350 - ring.ring.now_ms())
+    assert len(heard(subscriber.take())) == 100
+    ring.heal()
+    ring.world.run(8_000)
+    assert len(heard(subscriber.take())) == 150
