@@ -20,7 +20,7 @@ Source: CORRECTNESS 12; decision 0160. The replica's side is `anel.coordinator.f
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from anel.coordinator.fence import (
     FENCE_MS,
@@ -44,9 +44,10 @@ from anel.errors import (
     WriteTimeout,
 )
 from anel.internode.messages import MessageType, Status, body_of, pack_control, request_of
-from anel.limits import ADMISSION_WAIT_MS, WRITE_TIMEOUT_MS
+from anel.limits import ADMISSION_OVERDUE_MS, WRITE_TIMEOUT_MS
 
 _RUNNING_MAX = 2  # One raises its fences while the log decides the other.
+_WAIT_MS_MAX = 5_000  # With FENCE_MS, less than the ten seconds after which drivers give up.
 
 
 class TruncationLog(Protocol):
@@ -66,28 +67,42 @@ class TruncationLog(Protocol):
         """
 
 
+class _Queued(NamedTuple):
+    since_ns: int
+    start: Callable[[Written], None]
+    done: Written
+    is_abandoned: Callable[[], bool]
+
+
 class TruncateQueue:
     """Starts a node's truncations a few at a time, in order. The node's permits bound its length.
 
     The ring's log decides them one after another. If they all raised their fences first, their
     tables would pause for the whole queue, and the later ones would miss their deadlines.
     Unlike in `Slots`, a slow request keeps its place, since further ones would only slow it more.
+
+    A truncation is refused if its client may have given up, or it could delete that client's
+    later writes.
     """
 
     def __init__(self, env: Env) -> None:
         self._env = env
         self._running = 0
-        self._waiting: deque[tuple[int, Callable[[Written], None], Written]] = deque()
+        self._waiting: deque[_Queued] = deque()
 
-    def enter(self, start: Callable[[Written], None], done: Written) -> None:
+    def enter(
+        self, start: Callable[[Written], None], done: Written, is_abandoned: Callable[[], bool]
+    ) -> None:
         """Call `start` in its turn, with a callback that passes its outcome on to `done`."""
-        self._waiting.append((self._env.now_ns(), start, done))
+        self._waiting.append(_Queued(self._env.now_ns(), start, done, is_abandoned))
         self._start_next()
 
     def _start_next(self) -> None:
         while self._waiting and self._running < _RUNNING_MAX:
-            since_ns, start, done = self._waiting.popleft()
-            if self._env.now_ns() - since_ns > ADMISSION_WAIT_MS * 1_000_000:
+            since_ns, start, done, is_abandoned = self._waiting.popleft()
+            waited_ms = (self._env.now_ns() - since_ns) // 1_000_000
+            is_overdue = waited_ms >= ADMISSION_OVERDUE_MS
+            if waited_ms > _WAIT_MS_MAX or (is_overdue and is_abandoned()):
                 done(Overloaded("too many truncations are queued; nothing was done, try again"))
             else:
                 self._running += 1

@@ -33,7 +33,7 @@ class Node(FakeNode):
         return self.members[1:]
 
     def truncate(  # type: ignore[override]  # The fake's takes anything and does nothing.
-        self, table: Table, done: Callable[[AnelError | None], None]
+        self, table: Table, done: Callable[[AnelError | None], None], **_: object
     ) -> None:
         self.truncated.append(f"{table.keyspace}.{table.name}")
         done(None)

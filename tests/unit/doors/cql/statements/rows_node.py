@@ -110,7 +110,7 @@ class RowsNode(FakeNode):
         return MemoryPage(found, found[-1][0] if backward else found[-1][0] + b"\0")
 
     def truncate(  # type: ignore[override]  # The fake node's does nothing.
-        self, table: Table, done: Callable[[AnelError | None], None]
+        self, table: Table, done: Callable[[AnelError | None], None], **_: object
     ) -> None:
         self.records = {
             key: raw for key, raw in self.records.items() if not key.startswith(table.id)

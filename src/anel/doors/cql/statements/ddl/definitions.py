@@ -143,5 +143,7 @@ async def _truncate(
         raise InvalidRequest(
             "Cannot TRUNCATE materialized view directly; must truncate base table instead"
         )
-    await ring.call(partial(catalog.backend.truncate, shape.table))
+    await ring.call(
+        partial(catalog.backend.truncate, shape.table, is_abandoned=lambda: call.is_abandoned)
+    )
     return VOID
