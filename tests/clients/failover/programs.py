@@ -1,15 +1,34 @@
-"""Installs the clients of test_failover.py, in groups that share a ring.
+"""Installs and runs the clients of test_failover.py, in groups that share a ring.
 
-Each function returns the commands of each of its clients.
+Each group's function returns the commands of each of its clients.
 """
 
+import os
 import shutil
+import signal
+import subprocess
 import sys
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.clients.kit.installing import install, install_python
 
 HERE = Path(__file__).parent
+
+
+@contextmanager
+def running(command, folder, variables):
+    """Run a program, with its output in the folder's log; kill it and its children at the end."""
+    with (folder / "log").open("a") as log:
+        process = subprocess.Popen(
+            command, cwd=folder, env=variables, stdout=log, stderr=log, start_new_session=True
+        )
+    try:
+        yield process
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
 
 
 def _script(name, *arguments):

@@ -8,8 +8,7 @@ and boto3.
 import os
 import shutil
 import signal
-import subprocess
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -21,17 +20,16 @@ from redis import RedisError, ResponseError
 
 from anel.runtime.net.fault_socket import tell_faults
 from anel.runtime.net.faults import Faults
-from tests.clients.failover.programs import GROUPS, HERE
+from tests.clients.failover.programs import GROUPS, HERE, running
 from tests.clients.kit.every_port import Access
 from tests.process.kit.evidence import IS_LONG, tell
-from tests.process.kit.init_machine import PASSWORD, USER, InitMachine, succeed
+from tests.process.kit.init_machine import APPLICATION, PASSWORD, USER, InitMachine, succeed
 from tests.process.kit.live_ring import own_offset
 from tests.process.kit.waiting import PATIENCE_MS, wait_until
 
 pytestmark = pytest.mark.haproxy
 
 HOSTS = ["127.0.50.1", "127.0.50.2", "127.0.50.3"]
-APPLICATION = "shop"
 PROXY_HOST = "127.0.50.9"
 VARIABLES = {
     "ANEL_FAULTS": "true",
@@ -103,32 +101,9 @@ class Application(NamedTuple):
         wait_until(condition, within_ms=PATIENCE_MS, showing=report)
 
 
-@contextmanager
-def running(command, folder, variables):
-    with (folder / "log").open("a") as log:
-        process = subprocess.Popen(
-            command, cwd=folder, env=variables, stdout=log, stderr=log, start_new_session=True
-        )
-    try:
-        yield
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-
-
 @pytest.fixture(scope="module", params=list(GROUPS) if IS_LONG else ["python"])
 def group(request):
     return request.param
-
-
-def add_application(machine):
-    """Create the role that the manual gives an application, and return its access key."""
-    data, password = ("--data", machine.disk), machine.disk.with_name("password")
-    succeed("role", "add", APPLICATION, "--password-file", password, *data)
-    succeed("role", "grant", APPLICATION, "create,select,modify", "--on", "all", *data)
-    lines = succeed("role", "add-key", APPLICATION, *data).split()
-    return [line.partition("=")[2] for line in lines]
 
 
 @pytest.fixture(scope="module")
@@ -149,7 +124,7 @@ def ring(group, tmp_path_factory):
         for machine in others:
             machine.start()
         access = Access(HOSTS, str(folder / "certs/ca.crt"), USER, PASSWORD, key, offset)
-        yield Ring(folder, machines, access, add_application(first))
+        yield Ring(folder, machines, access, first.add_application())
 
 
 @pytest.fixture(scope="module")

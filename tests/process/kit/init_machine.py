@@ -12,11 +12,12 @@ from tests.process.kit.up_process import REAL, WITH_US, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
 USER, PASSWORD = "admin", "uma senha comprida"
+APPLICATION = "shop"
 
 
-def succeed(*arguments):
+def succeed(*arguments, **variables):
     """Run a command of Anel that must succeed; return what it prints."""
-    done = anel(*map(str, arguments))
+    done = anel(*map(str, arguments), **variables)
     assert done.returncode == 0, f"anel {arguments}: {done.stdout}{done.stderr}"
     return done.stdout
 
@@ -24,38 +25,45 @@ def succeed(*arguments):
 class InitMachine:
     """Runs the node of one machine's folder, with its data in `disk`.
 
-    `inside` is a command that runs another in the machine's network.
+    `inside` is a command that runs another in the machine's network. The attribute `release` has
+    the variables that make the node and its commands run another release than this checkout.
     """
 
-    def __init__(self, files: Path, disk: Path, inside=(), variables=None):
+    def __init__(
+        self, files: Path, disk: Path, inside=(), variables=None, timeouts=PATIENT_NODES
+    ):
         self.files, self.disk = files, disk
+        self.output = disk.with_name(f"{disk.name}.out")
+        self.release = {}
         self._inside = inside
         self._variables = (
-            environment() | PATIENT_NODES | {"ANEL_DATA": str(disk)} | (variables or {})
+            environment() | timeouts | {"ANEL_DATA": str(disk)} | (variables or {})
         )
         self._process = None
 
     def start(self, **first_start):
         """Start the node with these variables; return once it tells systemd that it is ready."""
         command = [sys.executable, "-c", WITH_US + REAL, "node", "--config"]
-        output = self.disk.with_name(f"{self.disk.name}.out")
         with (
             tempfile.TemporaryDirectory() as short,  # A socket's path has about 100 bytes.
             socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager,
-            output.open("ab") as out,
+            self.output.open("ab") as out,
         ):
             manager.bind(f"{short}/notify")
             manager.setblocking(False)
             self._process = subprocess.Popen(
                 [*self._inside, *command, str(self.files / "anel.toml")],
-                env=self._variables | first_start | {"NOTIFY_SOCKET": f"{short}/notify"},
+                env=self._variables
+                | self.release
+                | first_start
+                | {"NOTIFY_SOCKET": f"{short}/notify"},
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=out,
             )
 
             def is_ready():
-                assert self._process.poll() is None, output.read_text()
+                assert self._process.poll() is None, self.output.read_text()
                 with suppress(BlockingIOError):
                     while b"READY=1" not in manager.recv(4096):
                         pass
@@ -69,12 +77,21 @@ class InitMachine:
 
     def add_admin(self):
         """Create the first role; return the id and the secret of its access key."""
+        return self._add_role(USER, "--superuser")
+
+    def add_application(self):
+        """Create the role that the manual gives an application, and return its access key."""
+        key = self._add_role(APPLICATION)
+        self._role("grant", APPLICATION, "create,select,modify", "--on", "all")
+        return key
+
+    def _add_role(self, name, *options):
         (file := self.disk.with_name("password")).write_text(PASSWORD)
-        succeed(
-            "role", "add", USER, "--superuser", "--password-file", file, "--data", self.disk
-        )
-        lines = succeed("role", "add-key", USER, "--data", self.disk).split()
-        return [line.partition("=")[2] for line in lines]
+        self._role("add", name, *options, "--password-file", file)
+        return [line.partition("=")[2] for line in self._role("add-key", name).split()]
+
+    def _role(self, *arguments):
+        return succeed("role", *arguments, "--data", self.disk, **self.release)
 
     def signal(self, number):
         self._process.send_signal(number)

@@ -34,12 +34,15 @@ def environment() -> dict[str, str]:
 
 
 def anel(
-    *arguments: str, stand_in: bool = False, within_s: float = PATIENCE_MS / 1000
+    *arguments: str,
+    stand_in: bool = False,
+    within_s: float = PATIENCE_MS / 1000,
+    **variables: str,
 ) -> "subprocess.CompletedProcess[str]":
     """Run a command to its end."""
     return subprocess.run(
         [sys.executable, "-c", STAND_IN if stand_in else REAL, *arguments],
-        env=environment(),
+        env=environment() | variables,
         capture_output=True,
         text=True,
         check=False,
