@@ -1,9 +1,10 @@
-"""Steps of a lone node's clock do not make the sweeper delete the parts of an upload."""
+"""Steps of a node's clock delete neither an upload nor its parts."""
 
 from functools import partial
 
 import pytest
 
+from anel.doors.kit.objects.records import DAY_MS, Metadata, Rule
 from anel.doors.kit.objects.rows import versions_in_use
 from anel.doors.kit.parts.sweeper import Sweeper
 from anel.errors import AnelError
@@ -49,3 +50,16 @@ def test_an_upload_is_refused_if_a_step_has_ended_its_lease(hours):
 def test_a_sweeper_that_trusts_the_steps_is_caught(monkeypatch):
     monkeypatch.setattr(ClockSteps, "is_in_doubt", lambda _: False)
     assert parts_of_an_upload(0, 1, 2, 0) == 0
+
+
+def test_no_rule_aborts_a_new_upload_that_began_at_a_node_which_was_behind():
+    site = Site()
+    store, env = site.store, site.ring.node(0).env
+    site.bucket("b")
+    env.skew_us = -72 * HOUR_US
+    env.set_timer(100, partial(setattr, env, "skew_us", 0))
+    upload = site.run(store.create_upload("b", "key", Metadata()))
+    site.put_part("b", upload, 1, b"data")
+    site.run(store.configure("b", "lifecycle", b"", rules=[Rule(abort_after_ms=DAY_MS)]))
+    site.wait(2_000)
+    assert [each.id for each in site.run(store.list_uploads("b")).entries] == [upload.id]
