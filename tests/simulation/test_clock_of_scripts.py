@@ -2,6 +2,7 @@
 
 from functools import partial
 from io import BytesIO
+from itertools import repeat
 
 import pytest
 
@@ -10,6 +11,7 @@ from anel.simulation.workloads import redis_logs
 from tests.kit.redis_doors import Doors
 from tests.simulation.test_clock_of_one_node import DAY_US, step, with_a_list
 from tests.simulation.test_index_gaps import quiet  # noqa: F401 - A fixture.
+from tests.unit.doors.resp.fake_lua import Interpreters
 
 
 def renew(call):
@@ -84,3 +86,56 @@ def test_a_script_that_meets_a_step_of_all_clocks_takes_effect_once(monkeypatch,
     )
     assert doors.pipe(1, "EVAL count 2 n other").reply(within_ms=300) == "OK"
     assert doors.ask(1, "GET n") == "1"
+
+
+def run_lua(monkeypatch, doors, skews_us, *, after_ms=0, for_ms=0):
+    """Run scripts in real Lua, the first ones while node 0's clock is off by each of `skews_us`."""
+    lua, skews_us = Interpreters(), iter(skews_us)
+
+    def run(interpreter, script, null, call, done):
+        skew_us, set_timer = next(skews_us, 0), interpreter._env.set_timer
+
+        def begin():
+            step(doors, [0], skew_us)
+            lua.run(script, null, call, end)
+
+        def end(reply):
+            set_timer(for_ms, partial(step, doors, [0], 0))
+            set_timer(5, partial(done, reply))
+
+        set_timer(after_ms if skew_us else 0, begin)
+
+    monkeypatch.setattr(redis_logs._Interpreter, "run", run)
+
+
+TRIM = "return redis.call('zremrangebyscore', 'z', 0, redis.call('time')[1])"
+RENEW = "return redis.call('expireat', 'z', redis.call('time')[1] + 2)"
+
+
+@pytest.mark.parametrize("make_doors", [with_a_list, Doors], ids=["leader", "coordinator"])
+@pytest.mark.parametrize("keys", [[], ["z", "other"]], ids=["no keys", "two keys"])
+@pytest.mark.parametrize("script", [TRIM, RENEW], ids=["ahead", "behind"])
+def test_a_step_that_is_corrected_during_a_script_deletes_nothing(
+    monkeypatch, make_doors, keys, script
+):
+    doors = make_doors()
+    add_member(doors)
+    run_lua(monkeypatch, doors, [DAY_US if script == TRIM else -DAY_US])
+    assert doors.ask(0, ["EVAL", script, len(keys), *keys]) == ("0" if script == TRIM else "1")
+    assert doors.ask(1, "ZCARD z") == "1"
+
+
+def test_a_step_back_by_a_scripts_own_duration_is_noticed(monkeypatch):
+    doors = Doors()
+    add_member(doors)
+    run_lua(monkeypatch, doors, [-2_200_000], after_ms=2_000, for_ms=50)
+    assert doors.ask(0, ["EVAL", RENEW, 2, "z", "other"]) == "1"
+    assert doors.ask(1, "ZCARD z") == "1"
+
+
+def test_a_script_is_refused_if_its_coordinators_clock_steps_in_every_run(monkeypatch):
+    doors = Doors()
+    add_member(doors)
+    run_lua(monkeypatch, doors, repeat(-DAY_US))
+    assert "clock" in str(doors.ask(0, ["EVAL", RENEW, 2, "z", "other"]))
+    assert doors.ask(1, "TTL z") == "-1"

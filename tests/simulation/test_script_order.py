@@ -96,7 +96,7 @@ def test_a_time_from_the_wall_clock_alone_is_caught(monkeypatch):
 
 def test_time_rises_within_one_tick_and_returns_to_a_clock_that_was_set_back():
     wall_us = 2 * DAY_US
-    clock = ScriptClock(lambda: wall_us, timestamp=lambda: 2 * DAY_US)
+    clock = ScriptClock(lambda: wall_us, timestamp=lambda: 2 * DAY_US, count_steps=lambda: 0)
     assert [clock.now_us() - wall_us for _ in range(3)] == [0, 1, 2]
     wall_us = DAY_US
     assert [clock.now_us() - wall_us for _ in range(3)] == [0, 1, 2]

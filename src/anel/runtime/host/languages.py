@@ -70,7 +70,7 @@ def teach_scripts(
     node: Node, interpreters: Interpreters, loaded: ScriptTexts, settings: Resp
 ) -> None:
     """Install the Redis door's Lua script runner on a node; call this after `teach`."""
-    clock = ScriptClock(node.env.wall_us, node.clock.now)
+    clock = ScriptClock(node.env.wall_us, node.clock.now, node.clock.steps.count)
     runner = ScriptRunner(
         interpreters, BY_NAME, node.env.now_ns, clock, loaded, node.groups.expect_long_work
     )

@@ -75,7 +75,7 @@ class Interpreters:
 
 
 def serve_scripts(node: FakeNode, lua: Interpreters, loaded: ScriptTexts | None = None) -> None:
-    clock = ScriptClock(node.wall_us, node.now)
+    clock = ScriptClock(node.wall_us, node.now, count_steps=lambda: 0)
     runner = ScriptRunner(lua, BY_NAME, node.now_ns, clock, loaded or ScriptTexts())
     node.programs.register_evaluator(
         Language.RESP, partial(evaluate, run=partial(run_commands, runner))

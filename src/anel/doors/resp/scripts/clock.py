@@ -8,7 +8,7 @@ whose clocks differ. So a reading is raised above the previous one, and to the n
 which is past whatever a script saw on a node that this one has heard from since. Neither is followed
 further than clocks may differ, so TIME returns to a wall clock that was set back.
 
-Source: CORRECTNESS 9; decision 0103.
+Source: CORRECTNESS 9; decisions 0103 and 0169.
 """
 
 from collections.abc import Callable
@@ -22,15 +22,23 @@ class ScriptClock:
     Args:
         wall_us: Reads the wall clock.
         timestamp: Returns the next timestamp of the hybrid clock.
+        count_steps: Makes the node notice a step, after which it runs the script again.
     """
 
-    def __init__(self, wall_us: Callable[[], int], timestamp: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        wall_us: Callable[[], int],
+        timestamp: Callable[[], int],
+        count_steps: Callable[[], int],
+    ) -> None:
         self._wall_us = wall_us
         self._timestamp = timestamp
+        self._count_steps = count_steps
         self._last_us = 0
 
     def now_us(self) -> int:
         floors = (self._last_us + 1, self._timestamp())
         wall_us = self._wall_us()
+        self._count_steps()  # The clock may be right again before the script ends.
         self._last_us = max([wall_us, *(each for each in floors if each - wall_us <= DRIFT_US)])
         return self._last_us
