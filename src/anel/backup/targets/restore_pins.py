@@ -6,6 +6,7 @@ Source: CORRECTNESS 28; decision 0170.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from hashlib import sha256
+from time import time
 
 from anel.backup.targets.entries import Entry
 from anel.backup.targets.progress import tell
@@ -22,8 +23,11 @@ class RestorePins:
         are_needed_again: The restore advises a repetition, so its end removes no pin.
     """
 
-    def __init__(self, repository: Repository, tag: str) -> None:
-        self._repository, self._tag = repository, tag
+    def __init__(self, repository: Repository, restore_id: str) -> None:
+        self._repository, self._restore_id = repository, restore_id
+        # A prune may be about to delete an expired pin, so a later day's attempt takes a new name.
+        day = int(time()) // 86_400
+        self._tag = f"{restore_id}{day % 0x10000:04x}"
         self.names: set[str] = set()
         self.are_needed_again = False
 
@@ -41,7 +45,7 @@ class RestorePins:
         """Remove the pins of earlier attempts too."""
         try:
             self._repository.unpin(
-                pin for pin in self._repository.pins() if pin.tag == self._tag
+                pin for pin in self._repository.pins() if pin.tag.startswith(self._restore_id)
             )
         except CommandFailed as error:
             tell(
@@ -59,8 +63,8 @@ def pinned_for(purpose: str, repository: Repository, entry: Entry) -> Iterator[R
     Args:
         purpose: The same for all attempts of one restore, so that the last ends the pins of all.
     """
-    tag = sha256(ascii((entry.name, purpose)).encode()).hexdigest()[:16]
-    pins = RestorePins(repository, tag)
+    restore_id = sha256(ascii((entry.name, purpose)).encode()).hexdigest()[:12]
+    pins = RestorePins(repository, restore_id)
     pins.add(entry)
     is_complete = False
     try:
