@@ -161,7 +161,7 @@ class _Fetch:
         )
 
     def check_rights_again(self) -> None:
-        """Check permissions again, since the role may have changed during the wait."""
+        """Check permissions again, since the role, a mask or the clock may have changed."""
         refusals = {}
         for name, topic in self._session.topics.items():
             try:
@@ -278,9 +278,9 @@ async def _serve(call: Call, request: Message, session: FetchSession) -> Message
         await call.broker.news.watches.wait_for(
             session.watch, reading.attempt, request["max_wait_ms"], call.when_gone
         )
-        reading.check_rights_again()
     else:
         await reading.attempt()
+    reading.check_rights_again()
     call.broker.counts["anel_kafka_fetched_bytes_total"] += reading.size_bytes
     answers = {}
     for subscription, each in reading.partitions.items():

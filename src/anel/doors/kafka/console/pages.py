@@ -91,12 +91,25 @@ async def browse_topics(broker: Broker, request: Browse) -> Sheet:
     """
     if not request.path:
         return await _topics(broker, request)
-    name, *rest = request.path
+    name = request.path[0]
     topic = (await broker.topics.find([name])).get(name)
-    for permission, resource in broker.tables.needs(topic) if topic else ():
+    if topic is None:
+        raise request.not_found()
+    _require_table(broker, request, topic)
+    sheet = await _topic(broker, request, topic)
+    _require_table(broker, request, topic)  # A clock that was ahead has been corrected by now.
+    return sheet
+
+
+def _require_table(broker: Broker, request: Browse, topic: Topic) -> None:
+    for permission, resource in broker.tables.needs(topic):
         if not request.principal.may(permission, resource):
-            raise NotAuthorised(f"this role lacks {permission} on the table of {name}")
-    if topic is None or rest[2:]:
+            raise NotAuthorised(f"this role lacks {permission} on the table of {topic.name}")
+
+
+async def _topic(broker: Broker, request: Browse, topic: Topic) -> Sheet:
+    name, *rest = request.path
+    if rest[2:]:
         raise request.not_found()
     if not rest and request.after:
         return await _arrivals(broker, request, topic, range(topic.partitions))

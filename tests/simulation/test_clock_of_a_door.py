@@ -1,0 +1,75 @@
+"""A request that begins at a node whose clock is ahead is answered after the correction."""
+
+from functools import partial
+
+import pytest
+
+from anel.doors.kafka.apis.fetch import FETCH
+from anel.doors.kafka.apis.topics import CREATE_TOPICS
+from anel.doors.kafka.console.pages import browse_topics
+from anel.doors.kafka.errors import Code
+from anel.doors.kit.ring import spawn
+from anel.doors.kit.views import Browse
+from anel.errors import NotAuthorised
+from anel.limits import MIB
+from anel.security.permissions import Permission
+from anel.security.roles import Anyone
+from anel.simulation.ring import SimulatedRing
+from anel.simulation.world import World
+from bench.ageing.clients import Clients, WrongReplyError
+from bench.ageing.ring import _open_doors
+from tests.kit.kafka import on_partition
+
+pytestmark = pytest.mark.sim
+DAY_US = 86_400_000_000
+
+
+def ring_after(*statements):
+    ring = SimulatedRing(World(1), 3, group_layout="per-set", bundles=True)
+    ring.start_all()
+    for machine in ring.machines:
+        _open_doors(machine)
+    clients = Clients(ring)
+    replication = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
+    for statement in (f"CREATE KEYSPACE m WITH replication = {replication}", *statements):
+        clients.cql(statement)
+        ring.world.run(500)
+    return ring, clients
+
+
+def step_briefly(ring):
+    ring.skew(0, 3 * DAY_US)
+    ring.machines[0].env.set_timer(20, partial(ring.skew, 0, 0))
+
+
+@pytest.fixture
+def dropped_mask(monkeypatch):
+    """A ring whose topic holds a value of a dropped masked column, and clients without UNMASK."""
+    ring, clients = ring_after(
+        "CREATE TABLE m.t (k int PRIMARY KEY, card text MASKED WITH DEFAULT) "
+        "WITH serial = true AND change_topic = true",
+        "INSERT INTO m.t (k, card) VALUES (1, 'secret')",
+        "ALTER TABLE m.t DROP card",
+    )
+    topic = {"name": "other", "wanted_partitions": 1, "wanted_replication_factor": -1}
+    clients.kafka(CREATE_TOPICS, topics=[topic])
+    monkeypatch.setattr(Anyone, "may", lambda _, wanted, path: wanted is not Permission.UNMASK)
+    return ring, clients
+
+
+def test_a_fetch_that_does_not_wait_shows_no_dropped_masked_column(dropped_mask):
+    ring, clients = dropped_mask
+    topics = on_partition("table.m.t", 0, fetch_offset=0, max_bytes=MIB)
+    step_briefly(ring)
+    with pytest.raises(WrongReplyError, match=rf"\b{Code.TOPIC_AUTHORIZATION_FAILED:d}\b"):
+        clients.kafka(FETCH, topics=topics, max_wait_ms=0, max_bytes=MIB)
+
+
+def test_the_console_shows_no_dropped_masked_column(dropped_mask):
+    ring, _ = dropped_mask
+    broker, sheets = ring.machines[0].doors["kafka"].shared, []
+    request = Browse(broker.ring, broker.backend.logins.without_login("kafka"), ["table.m.t"])
+    step_briefly(ring)
+    spawn(partial(browse_topics, broker, request), sheets.append)
+    assert ring.world.run(10_000, lambda: bool(sheets))
+    assert isinstance(sheets[0], NotAuthorised)
