@@ -73,3 +73,20 @@ def test_the_console_shows_no_dropped_masked_column(dropped_mask):
     spawn(partial(browse_topics, broker, request), sheets.append)
     assert ring.world.run(10_000, lambda: bool(sheets))
     assert isinstance(sheets[0], NotAuthorised)
+
+
+@pytest.mark.parametrize(
+    ("selection", "source"),
+    [("v", "t"), ("v", "t WHERE k = 1"), ("count(*), ttl(v) / 1000", "t"), ("v", "by_v")],
+)
+def test_a_select_finds_a_row_with_a_ttl(selection, source):
+    ring, clients = ring_after(
+        "CREATE TABLE m.t (k int, c int, v text, PRIMARY KEY (k, c)) WITH serial = true",
+        "CREATE MATERIALIZED VIEW m.by_v AS SELECT * FROM m.t "
+        "WHERE v IS NOT NULL AND k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (v, k, c)",
+        "INSERT INTO m.t (k, c, v) VALUES (1, 1, 'alive') USING TTL 1500",
+    )
+    select = partial(clients.cql, f"SELECT {selection} FROM m.{source}")
+    expected = select()
+    step_briefly(ring)
+    assert select() == expected

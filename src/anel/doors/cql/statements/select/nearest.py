@@ -189,7 +189,7 @@ class NearestRun:
         start, end = job.ranges[0].start, job.ranges[-1].end or job.ranges[-1].start
         last = _token(end) if end.startswith(table.id) else TOKEN_MAX
         query = VectorQuery(
-            self._vector, count, (_token(start), last), self._lookup, job.now_ms
+            self._vector, count, (_token(start), last), self._lookup, self._view.now_ms
         )
         find = partial(self._backend.find_nearest, table, self._nearest.through.id)
         answer: Neighbours = await ring.call(partial(find, query, self._level))
@@ -238,11 +238,11 @@ class NearestRun:
         view.cells = [()] * len(view.cells)
         start = reader.partition(view.prefix[PREFIX_HEAD_SIZE:])
         if static:
-            reader.take_static(static, start, view.cells, job.now_ms)
+            reader.take_static(static, start, view.cells, view.now_ms)
         values = (
-            reader.read_cells(raw, view.clustering, start, view.cells, job.now_ms)
+            reader.read_cells(raw, view.clustering, start, view.cells, view.now_ms)
             if job.needs_cells
-            else reader.read(raw, view.clustering, start, job.now_ms)
+            else reader.read(raw, view.clustering, start, view.now_ms)
         )
         vector = None if values is None else values[self._nearest.slot]
         if values is None or not vector or defect_of(vector, self._nearest.similarity):

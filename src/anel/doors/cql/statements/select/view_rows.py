@@ -113,6 +113,7 @@ class ViewRows:
 
     def _page_of(self, page: SortedPage, *, backward: bool) -> Page:
         keys, table, row = self._view.keys, self._view.shape.table.id, self._row
+        row.correct_time()
         rows = []
         for position, key, raw in page.rows:
             values = keys.values(key, raw, row.now_ms)
