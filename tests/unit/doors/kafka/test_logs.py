@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import commands, compaction, records, rows
+from anel.doors.kafka.logs.batches import TRANSACTIONAL
 from anel.doors.kafka.logs.commands import Append, Configure, Policy, Read, Search, Truncate
 from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_PRODUCER_EXPIRY_MS
@@ -153,6 +154,32 @@ def test_a_record_that_a_pass_spared_still_goes_within_the_maximum_lag(
         assert age_s >= min_lag_s or (b"k", b"old") in log.pairs()
         log.pass_time(1_000)
     assert log.pairs() == [(b"other", b"1"), (b"k", b"new")]
+
+
+@pytest.mark.parametrize("min_lag_ms", [0, 10_000])
+def test_more_keys_than_one_pass_takes_do_not_multiply_the_maximum_lag(
+    new_log, monkeypatch, min_lag_ms
+):
+    monkeypatch.setattr(compaction, "KAFKA_COMPACTED_KEYS_MAX", 1)
+    monkeypatch.setattr(compaction, "_READ_BYTES", 1)
+    lags = {"min_compaction_lag_ms": min_lag_ms, "max_compaction_lag_ms": HOUR_MS}
+    log, keys = new_log(cleanup_policy="compact", **lags), (b"a", b"b", b"c")
+    for key in keys:
+        log.append((key, b"old"), (key, b"new"))
+    log.pass_time(HOUR_MS + 3_000)  # The passes are a second apart.
+    assert log.pairs() == [(key, b"new") for key in keys]
+
+
+def test_an_open_transaction_does_not_restart_the_maximum_lag(new_log):
+    log = new_log(cleanup_policy="compact", max_compaction_lag_ms=HOUR_MS)
+    log.append((b"k", b"old"))
+    log.ask(commands.OpenTransaction(TransactionRef("id", 1, 0, 1, deadline_ms=1 << 50)))
+    log.append((b"k", b"new"), producer=(1, 0, 0), attributes=TRANSACTIONAL).checked()
+    log.pass_time(HOUR_MS + 5_000)
+    assert (b"k", b"old") in log.pairs()
+    log.ask(commands.CloseTransaction(Decision(1, 0, 1, True)))
+    log.pass_time(1_000)
+    assert (b"k", b"old") not in log.pairs()
 
 
 def test_a_null_value_outlives_the_older_values_by_the_delete_retention(new_log):

@@ -166,12 +166,14 @@ def end_compaction(log: Log, command: EndCompaction) -> None:
     head = log.head
     if command.offset < head.dirty:
         return
-    head.dirty, head.dirty_ms = command.offset, log.now_ms
-    if head.policy.min_lag_ms:
-        # The next pass comes a minimum lag after `dirty_ms` at the earliest, which must not be
-        # too late for the records that this one has spared.
-        slack_ms = max(head.policy.max_lag_ms - head.policy.min_lag_ms, 0)
-        head.dirty_ms = min(log.now_ms, _first_dirty_append_ms(log) + slack_ms)
+    head.dirty = command.offset
+    since_ms = _first_dirty_append_ms(log)
+    # Records behind the limit of keys or an open transaction keep the time that they have waited.
+    if since_ms > command.begun.appended_until_ms:
+        # These were too young. The next pass comes a minimum lag after `dirty_ms` at the earliest,
+        # which must not be too late for them.
+        since_ms += max(head.policy.max_lag_ms - head.policy.min_lag_ms, 0)
+    head.dirty_ms = min(since_ms, log.now_ms)
     head.clean_bytes = min(command.kept_bytes, head.size_bytes)
     if command.begun.tombstones_before == head.tombstones_before:
         # The wait starts only now that the older values are gone. So a consumer that has read
@@ -184,6 +186,8 @@ def _first_dirty_append_ms(log: Log) -> int:
     """Return when the first dirty batch or part was appended, or now if there is none."""
     head = log.head
     offset = max(head.dirty, head.start)
+    if offset >= head.end:
+        return log.now_ms
     if offset < head.moved:
         part = next(log.rows.parts(offset, head.moved), None)
         return log.now_ms if part is None else part.appended_ms
