@@ -18,6 +18,7 @@ from typing import NamedTuple
 import pytest
 
 from anel.supervisors import data_folder
+from anel.system.files import user_id
 from tests.formats.make_ring import HERE, NODES
 from tests.process.kit.cql_client import driver
 from tests.process.kit.kills import PATIENCE_MS
@@ -44,7 +45,7 @@ WHOLE = "SELECT tag, key, element, type, value, ttl(value) AS left_s FROM redis.
 @pytest.fixture(autouse=True)
 def _alone() -> Iterator[None]:
     """Wait for other runs of these tests: copies of one ring do not run side by side."""
-    with (Path(tempfile.gettempdir()) / "anel-test-upgrade").open("a") as lock:
+    with (Path(tempfile.gettempdir()) / f"anel-test-{user_id()}-upgrade").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield
 
