@@ -18,7 +18,14 @@ from typing import Any
 from anel.complaints import Complaints
 from anel.config import Tls, load
 from anel.errors import ConfigurationError
-from anel.runtime.net.certificate_expiry import DAY_S, RENEW, Validity, is_expiry, validities
+from anel.runtime.net.certificate_expiry import (
+    DAY_S,
+    RENEW,
+    WARNING_DAYS,
+    Validity,
+    is_expiry,
+    validities,
+)
 from anel.runtime.net.tls_link import reason_of
 
 NODE_NAME = "node.anel.internal"  # .internal is reserved for private use: nobody can own it.
@@ -119,9 +126,18 @@ class Certificates:
         self._warn()
 
     @property
+    def seconds_left(self) -> int:
+        """Seconds until the certificate or an authority of it expires."""
+        return int(self.now.ends_at - time.time())
+
+    @property
     def days_left(self) -> int:
-        """Whole days until the certificate expires."""
-        return int((self.now.ends_at - time.time()) // DAY_S)
+        return self.seconds_left // DAY_S
+
+    @property
+    def is_short_lived(self) -> bool:
+        """Whether it expires soon, although no renewal is due yet."""
+        return self.days_left < WARNING_DAYS and not self.is_due
 
     @property
     def is_due(self) -> bool:
