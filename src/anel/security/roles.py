@@ -32,6 +32,7 @@ class Roles:
     Attributes:
         version: Grows with each change.
         listeners: Called after each change.
+        when_recreated: Called with the name of each role that `replace_all` takes for a new one.
     """
 
     def __init__(self) -> None:
@@ -39,6 +40,7 @@ class Roles:
         self._principals: dict[str, dict[Credential | None, Principal]] = {}
         self.version = 0
         self.listeners: list[Callable[[], None]] = []
+        self.when_recreated: list[Callable[[str], None]] = []
 
     def __iter__(self) -> Iterator[Role]:
         """Iterate over all roles in order of name."""
@@ -167,6 +169,8 @@ class Roles:
                 and not role.shares_credential_with(former)
             ):
                 self._principals.pop(role.name, None)
+                for callback in self.when_recreated:
+                    callback(role.name)
         gone = {role.name: None for role in self}
         self.take(gone | {role.name: role for role in roles})
 

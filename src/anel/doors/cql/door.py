@@ -50,6 +50,7 @@ class CqlDoor(Catalog):
         backend.when_trace_came.append(self.traces.take)
         roles = backend.logins.roles
         roles.listeners.append(lambda: self.traces.forget_dropped(roles))
+        roles.when_recreated.append(self.traces.forget)
 
     # ------------------------------------------------------------------ statements
 

@@ -131,6 +131,11 @@ class Traces:
         """Return the traces that a role may read without a permission on `system_traces`."""
         return [trace for trace in self if trace.role == role]
 
+    def forget(self, role: str) -> None:
+        """Forget the traces of one role."""
+        for trace in self.of(role):
+            del self._kept[trace.id]
+
     def forget_dropped(self, roles: Roles) -> None:
         """Forget the traces of dropped roles, since a later role may have the same name."""
         for trace in self:

@@ -273,6 +273,28 @@ def test_a_role_reads_only_its_own_traces_unless_it_is_granted_more() -> None:
     assert seen("sessions") == ["ana"]
 
 
+def test_a_role_that_a_snapshot_recreates_reads_no_trace_of_its_predecessor() -> None:
+    bia = role("bia", "secret")
+    gate = Gate(ANA, bia)
+    for name in ("ana", "bia"):
+        gate.door.traces.begin("127.0.0.1", "QUERY", "x", {"query": f"of {name}"}, name)
+    later = [role("ana", "another"), bia.granted("data", Permission.SELECT)]
+    gate.node.logins.roles.replace_all(later)
+    gate.enter("ana", "another")
+    reply = gate.ask(wire.QUERY, gate.query("SELECT * FROM system_traces.sessions"))
+    assert b"of ana" not in reply.body
+    assert [trace.role for trace in gate.door.traces] == ["bia"]
+
+
+def test_a_dropped_role_reads_no_trace_of_its_successor() -> None:
+    gate = Gate(ANA)
+    gate.enter("ana", "secret")
+    gate.node.logins.roles.replace_all([role("ana", "another")])
+    gate.door.traces.begin("127.0.0.1", "QUERY", "x", {"query": "of ana"}, "ana")
+    reply = gate.ask(wire.QUERY, gate.query("SELECT * FROM system_traces.sessions"))
+    assert b"of ana" not in reply.body
+
+
 def test_a_traced_request_belongs_to_its_role() -> None:
     gate = Gate(ANA)
     gate.enter("ana", "secret")

@@ -130,6 +130,8 @@ class SystemTables:
             return []
         traces = self._catalog.traces
         sees_all = reader.may(Permission.SELECT, table_path(*name))
+        if not (sees_all or reader.is_anonymous) and reader.role is None:
+            return []  # Its role was dropped, so traces under that name are a later role's.
         shown = traces if sees_all else traces.of("" if reader.is_anonymous else reader.name)
         return node_rows.trace_chunks(shown, system_tables()[name], _OF_TRACES[name])
 
