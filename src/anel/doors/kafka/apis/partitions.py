@@ -128,7 +128,9 @@ async def for_each_partition(
     async def step(topic: Topic, partition: Message, answer: Message) -> None:
         try:
             call.require_table(topic)
-            answer |= await serve(topic, partition)
+            served = await serve(topic, partition)
+            call.require_table(topic)  # A clock that was ahead has been corrected by now.
+            answer |= served
         except Exception as raised:  # noqa: BLE001 - It fails this partition alone.
             answer |= partition_error(call.broker, topic.name, raised, retriable).fields
 
