@@ -5,11 +5,13 @@ from functools import partial
 import pytest
 
 from anel.doors.kafka.apis.fetch import FETCH
+from anel.doors.kafka.apis.offsets import LATEST, LIST_OFFSETS
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.console.pages import browse_topics
 from anel.doors.kafka.errors import Code
+from anel.doors.kit.changes.tables import streams_of
 from anel.doors.kit.ring import spawn
-from anel.doors.kit.views import Browse
+from anel.doors.kit.views import UNKNOWN, Browse
 from anel.errors import NotAuthorised
 from anel.limits import MIB
 from anel.security.permissions import Permission
@@ -73,6 +75,50 @@ def test_the_console_shows_no_dropped_masked_column(dropped_mask):
     spawn(partial(browse_topics, broker, request), sheets.append)
     assert ring.world.run(10_000, lambda: bool(sheets))
     assert isinstance(sheets[0], NotAuthorised)
+
+
+def test_the_offsets_of_a_topic_with_a_dropped_mask_are_refused(dropped_mask):
+    ring, clients = dropped_mask
+    step_briefly(ring)
+    with pytest.raises(WrongReplyError, match=rf"\b{Code.TOPIC_AUTHORIZATION_FAILED:d}\b"):
+        clients.kafka(
+            LIST_OFFSETS, topics=on_partition("table.m.t", 0, wanted_timestamp=LATEST)
+        )
+
+
+def test_the_console_counts_no_records_of_a_topic_with_a_dropped_mask(dropped_mask):
+    ring, _ = dropped_mask
+    broker, sheets = ring.machines[0].doors["kafka"].shared, []
+    request = Browse(broker.ring, broker.backend.logins.without_login("kafka"), [])
+    step_briefly(ring)
+    spawn(partial(browse_topics, broker, request), sheets.append)
+    assert ring.world.run(10_000, lambda: bool(sheets))
+    assert [row.cells[-2] for row in sheets[0].rows] == ["0", UNKNOWN]
+
+
+@pytest.mark.parametrize("earlier", [1, 2])
+def test_switching_a_stream_keeps_earlier_ones_and_is_dated_correctly(earlier):
+    ring, clients = ring_after()
+    on = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+    ask = partial(clients.aws, "dynamodb", TableName="items")
+    ask(
+        "CreateTable",
+        KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+        StreamSpecification=on,
+    )
+    enable = partial(ask, "UpdateTable", StreamSpecification=on)
+    disable = partial(ask, "UpdateTable", StreamSpecification={"StreamEnabled": False})
+    switches = [disable, enable, disable]
+    for switch in switches[:earlier]:
+        switch()
+    step_briefly(ring)
+    switches[earlier]()
+    backend = ring.machines[1].doors["kafka"].shared.backend
+    streams = streams_of(backend.table("dynamodb", "items"))
+    assert len(streams) == 2
+    assert (streams[-1].disabled_ms or streams[-1].enabled_ms) <= backend.now_ms()
 
 
 @pytest.mark.parametrize(
