@@ -39,8 +39,8 @@ def ring_after(*statements):
     return ring, clients
 
 
-def step_briefly(ring):
-    ring.skew(0, 3 * DAY_US)
+def step_briefly(ring, days=3):
+    ring.skew(0, days * DAY_US)
     ring.machines[0].env.set_timer(20, partial(ring.skew, 0, 0))
 
 
@@ -96,12 +96,13 @@ def test_the_console_counts_no_records_of_a_topic_with_a_dropped_mask(dropped_ma
     assert [row.cells[-2] for row in sheets[0].rows] == ["0", UNKNOWN]
 
 
-@pytest.mark.parametrize("earlier", [1, 2])
-def test_switching_a_stream_keeps_earlier_ones_and_is_dated_correctly(earlier):
+@pytest.mark.parametrize(("earlier", "count"), [(0, 1), (2, 2), (3, 2)])
+def test_switching_a_stream_keeps_earlier_ones_and_is_dated_correctly(earlier, count):
     ring, clients = ring_after()
     on = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
     ask = partial(clients.aws, "dynamodb", TableName="items")
-    ask(
+    create = partial(
+        ask,
         "CreateTable",
         KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
         AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
@@ -110,14 +111,14 @@ def test_switching_a_stream_keeps_earlier_ones_and_is_dated_correctly(earlier):
     )
     enable = partial(ask, "UpdateTable", StreamSpecification=on)
     disable = partial(ask, "UpdateTable", StreamSpecification={"StreamEnabled": False})
-    switches = [disable, enable, disable]
+    switches = [create, disable, enable, disable]
     for switch in switches[:earlier]:
         switch()
     step_briefly(ring)
     switches[earlier]()
     backend = ring.machines[1].doors["kafka"].shared.backend
     streams = streams_of(backend.table("dynamodb", "items"))
-    assert len(streams) == 2
+    assert len(streams) == count
     assert (streams[-1].disabled_ms or streams[-1].enabled_ms) <= backend.now_ms()
 
 
@@ -136,3 +137,21 @@ def test_a_select_finds_a_row_with_a_ttl(selection, source):
     expected = select()
     step_briefly(ring)
     assert select() == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "statement"),
+    [
+        ("new", "CREATE TABLE m.new (k int PRIMARY KEY) WITH serial = true AND"),
+        ("old", "ALTER TABLE m.old WITH"),
+    ],
+)
+@pytest.mark.parametrize("days", [3, -3])
+def test_a_change_topic_is_dated_correctly(name, statement, days):
+    ring, clients = ring_after("CREATE TABLE m.old (k int PRIMARY KEY) WITH serial = true")
+    backend = ring.machines[1].doors["kafka"].shared.backend
+    before_ms = backend.now_ms()
+    step_briefly(ring, days)
+    clients.cql(f"{statement} change_topic = true")
+    (stream,) = streams_of(backend.table("m", name))
+    assert before_ms <= stream.enabled_ms <= backend.now_ms()

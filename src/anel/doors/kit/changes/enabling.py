@@ -18,24 +18,48 @@ from anel.doors.kit.backend import Backend
 from anel.doors.kit.changes.outbox import Stream, ViewType
 from anel.doors.kit.changes.tables import enabled_options, enabling_stream
 from anel.doors.kit.ring import Ring, call, is_first_alive
-from anel.errors import Unconfirmed
+from anel.errors import Overloaded, Unconfirmed
 from anel.jobs import Job
 
 _NODES_PER_SHARD = 3
 _PAUSE_MS = 2_000  # Nearly always, the request has done the work by then.
+_CLOCK_CHECKS_MAX = 3  # One may see a step, and another its correction.
+
+
+async def time_of_switch(ring: Ring) -> int:
+    """Return the time in milliseconds at which a request enables or disables a stream.
+
+    Sequence numbers and retention depend on it, so it comes from a clock that the voters of the
+    ring's log have just accepted.
+    """
+    backend = ring.backend
+    for _ in range(_CLOCK_CHECKS_MAX):
+        step_count = backend.count_clock_steps()
+        await ring.catch_up()
+        now_ms = backend.now_ms()
+        if backend.count_clock_steps() == step_count:
+            return now_ms
+    raise Overloaded("this node's clock keeps stepping, so nothing was done")
 
 
 def new_stream(
-    backend: Backend, door: str, table_name: str, view_type: ViewType, *, is_new_table: bool
+    backend: Backend,
+    door: str,
+    table_name: str,
+    view_type: ViewType,
+    now_ms: int,
+    *,
+    is_new_table: bool,
 ) -> Stream:
     """Return a stream that starts now, with one shard per three nodes that serve `door`.
 
     Args:
+        now_ms: From `time_of_switch`.
         is_new_table: Whoever knows the table then knows the stream, so it is enabled at once.
     """
     id_ = blake2b(f"{table_name}/{backend.now()}".encode(), digest_size=16).hexdigest()
     shards = max(1, len(backend.places(door)) // _NODES_PER_SHARD)
-    return Stream(id_, view_type, shards, backend.now_ms(), is_enabling=not is_new_table)
+    return Stream(id_, view_type, shards, now_ms, is_enabling=not is_new_table)
 
 
 async def finish_enabling(ring: Ring, table: Table) -> None:

@@ -11,7 +11,7 @@ from anel.data.types.composite import UserTypeType
 from anel.data.types.cql_type import CqlType
 from anel.doors.cql.call import VOID, Call, Result, SchemaChange
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
-from anel.doors.cql.change_topics import stored_options
+from anel.doors.cql.change_topics import stored_options, time_of_options
 from anel.doors.cql.compact_storage import check_compact
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.ddl.schema_plan import (
@@ -60,7 +60,10 @@ async def create_table(
         options[COMPACT_STORAGE] = True
     is_serial = bool(options.pop(SERIAL, False))
     is_ordered = is_serial or any(column.type == COUNTER for column in columns)
-    options = stored_options(catalog, f"{keyspace}.{name}", options, is_serial=is_ordered)
+    now_ms = await time_of_options(catalog, options)
+    options = stored_options(
+        catalog, f"{keyspace}.{name}", options, is_serial=is_ordered, now_ms=now_ms
+    )
     check_new_id(options, catalog, call.warnings)
     warn_of_healing(catalog, call, keyspace)
     change = SchemaChange("CREATED", "TABLE", keyspace, name)
