@@ -342,6 +342,27 @@ def test_replace_counts_on_no_table_that_it_cannot_read(tmp_path, monkeypatch):
         assert run(restore, *words, "shop")["tables"]["shop.users"]["written"] == 1
 
 
+def test_a_check_does_not_bring_back_a_table_that_was_just_dropped(tmp_path, monkeypatch):
+    with (
+        cluster(1, replication=1) as ring,
+        closing(aws.connect(ring.nodes[0].url("aws"), "dynamodb")) as db,
+    ):
+        aws.create_table(db, "orders")
+        words = target_and_contact(ring, tmp_path)
+        run(backup, "--target", *words)
+        aws.create_table(db, "scratch")
+        begin = Link.begin
+
+        def drop_and_begin(link, schema, *given, **named):
+            if schema.table("dynamodb", "scratch"):
+                db.delete_table(TableName="scratch")
+            return begin(link, schema, *given, **named)
+
+        monkeypatch.setattr(Link, "begin", drop_and_begin)
+        run(restore, *words, "--replace", "--check")
+        assert db.list_tables()["TableNames"] == ["orders"]
+
+
 def refusals_without_room(*words):
     return run(restore, *words, "--check", "--no-space-check", code=None)["refusals"]
 
