@@ -215,7 +215,7 @@ class ConsumerGroup(Sample):
         kafka = wire(clients)
         kafka.create(self.name, 2)
         owner = Consumer(kafka, self.name, SECRET).join(
-            topic_pattern=f"{self.name}|{SECRET}", rebalance_timeout_ms=1_800_000
+            topic_pattern=f"{self.name}|{SECRET}", rebalance_timeout_ms=86_400_000
         )
         Consumer(kafka, self.name, "gone").join(self.name).leave()
         Consumer(kafka, self.name, "waiting", SECRET).join(self.name)
