@@ -77,6 +77,7 @@ NOT_RUN = [
     ),
     ("branch-a-ring", "pytest ", "tests/process/testing/test_starting_data.py runs it"),
     ("deploy", "podman |make (image|containers)|rule_files", "it needs Podman or Prometheus"),
+    ("deploy", "apt install chrony", "it needs root and systemd, and sets the clock"),
     ("deploy", "python -m bench.large_store", "it writes stores of 1 and 10 GiB"),
     (
         "backup-and-restore",
@@ -103,6 +104,7 @@ NOT_RUN = [
         ".* old-node-2|anel remove 0 2$|anel accept-loss 2",
         "it needs a passed node whose peers have all lost their data",
     ),
+    ("recover-lost-nodes", "anel up --faults$", "the sentence only names that kind of ring"),
     ("move-in-and-out", r"\[sync_reader", "it needs RedisShake, which conda-forge lacks"),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
