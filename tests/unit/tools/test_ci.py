@@ -50,7 +50,8 @@ def test_a_background_part_runs_beside_the_others_and_is_shown_in_its_turn(
     parts = [ci.Part("front"), ci.Part("back", is_background=True)]
     assert [outcome.ok for outcome in ci.run_all(parts, NEVER)] == [True, True]
     shown = capfd.readouterr().out
-    assert shown.index("front heard 19") < shown.index("back spoke")
+    niceness = min(19, os.nice(0) + 19)  # The tests themselves may have a raised priority.
+    assert shown.index(f"front heard {niceness}") < shown.index("back spoke")
 
 
 def test_an_unknown_part_is_refused(monkeypatch, capfd) -> None:
