@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from anel.cli.main import main
 from anel.cli.ready import _waits_for
 from anel.registry import DOORS
+from anel.runtime.net.reached import TELLING_DOORS
 from tests.injection.points import Fault, Mode, Plan, Point
 from tests.injection.things import Things
 
@@ -143,7 +144,8 @@ class Stage:
             f"ANEL_LISTEN_{door.upper()}": f"{host}:{port}"
             for door, (host, port) in self.addresses.items()
         }
-        variables |= {f"ANEL_LISTEN_{door}_PUBLISHED": "off" for door in ("CQL", "KAFKA")}
+        # The second ports have fixed numbers, which another test may be using.
+        variables |= {f"ANEL_LISTEN_{door.upper()}_PUBLISHED": "off" for door in TELLING_DOORS}
         self._data = self.work / folder
         self._aside = set(self._data.glob("store/damaged-*"))
 
