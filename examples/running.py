@@ -27,16 +27,31 @@ def expect(found: object, wanted: object) -> None:
         sys.exit(f"The example has failed: it expected {wanted!r}, and found {found!r}.")
 
 
-def anel(*words: str, is_shown: bool = True) -> str:
+def anel(*words: str) -> str:
     """Run a command as a person would, print it with its output, and return that output."""
     ended = subprocess.run(
         [ANEL, *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
     )
-    if is_shown or ended.returncode:
-        typed = words[: words.index("--data")] if "--data" in words else words
-        print(indent(f"$ anel {shlex.join(typed)}\n{ended.stdout}", "    "), end="", flush=True)
+    _show(words, ended.stdout)
     expect(ended.returncode, 0)
     return ended.stdout.strip()
+
+
+def result_of(*words: str) -> str:
+    """Run a command, which is shown only if it fails, and return its result for parsing.
+
+    That leaves out standard error, where a command on a slow machine reports its progress.
+    """
+    ended = subprocess.run([ANEL, *words], capture_output=True, text=True, check=False)
+    if ended.returncode:
+        _show(words, ended.stdout + ended.stderr)
+    expect(ended.returncode, 0)
+    return ended.stdout
+
+
+def _show(words: tuple[str, ...], output: str) -> None:
+    typed = words[: words.index("--data")] if "--data" in words else words
+    print(indent(f"$ anel {shlex.join(typed)}\n{output}", "    "), end="", flush=True)
 
 
 class Ring:
@@ -55,7 +70,7 @@ class Ring:
 
     def json(self, *words: str) -> Any:
         """Run a command on this ring without showing it, and return its JSON."""
-        return json.loads(anel(*words, "--json", "--data", self.data, is_shown=False))
+        return json.loads(result_of(*words, "--json", "--data", self.data))
 
 
 @contextmanager

@@ -2,12 +2,12 @@
 
 from textwrap import dedent, indent
 
-from examples.running import anel, say
+from examples.running import result_of, say
 
 
 def show(experiment: str, table: str, *, lines: int) -> None:
     """Run an experiment, which checks its own result, and print the top of one of its tables."""
-    output = anel("lab", experiment, "--quick", is_shown=False)
+    output = result_of("lab", experiment, "--quick")
     [found] = [each for each in output.split("\n\n") if each.startswith(table)]
     print(indent(dedent("\n".join(found.splitlines()[1 : 1 + lines])), "    "), flush=True)
 

@@ -55,3 +55,9 @@ def test_ctrl_c_ends_a_story_quietly_and_leaves_no_file(tmp_path):
 def test_a_story_fails_when_it_finds_something_else():
     with pytest.raises(SystemExit, match="it expected 1, and found 2"):
         running.expect(2, 1)
+
+
+def test_a_report_of_progress_is_no_part_of_a_result(monkeypatch):
+    monkeypatch.setattr(running, "ANEL", sys.executable)
+    program = "import sys; print('5 of 7, 10 s', file=sys.stderr); print('a table')"
+    assert running.result_of("-c", program) == "a table\n"
