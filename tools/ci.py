@@ -71,7 +71,9 @@ FULL = (
     Part("test-all", variables=("PORTS=",)),  # Later parts run those files.
     Part("pythons"),
     Part("process"),
-    Part("promises"),
+    # The troubles are one file, which one worker plays. With them, this part could take an hour.
+    Part("promises", variables=("LEFT_OUT=tests/promises/test_troubles.py",)),
+    Part("troubles"),
     Part("compare", is_pytest=False),
     Part("clients"),
     Part("howtos"),
