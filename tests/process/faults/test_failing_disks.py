@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import tempfile
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -141,6 +142,11 @@ def test_no_node_is_added_to_a_lone_node_whose_store_is_set_aside(tmp_path):
         assert not (ring.data / "node1").exists()
 
 
+def is_in_memory(folder):
+    return subprocess.check_output(["stat", "-f", "-c", "%T", folder]) == b"tmpfs\n"
+
+
+@pytest.mark.only_if(not is_in_memory(tempfile.gettempdir()), reason="a tmpfs reads no disk")
 def test_only_one_scrub_a_day_reads_the_disk(tmp_path):
     def bytes_read_after(seconds):
         """Restart the node as if its last daily pass were so much older, and let it scrub."""
