@@ -390,6 +390,7 @@ class Listener:
         self._dirty: list[Connection] = []
         self._servers: list[asyncio.Server] = []
         self._complaints = Complaints(_log, loop.time)
+        self._is_closed = False
         self.is_paused = False
         self.accepted = 0
         self.refused = 0
@@ -417,6 +418,7 @@ class Listener:
 
     def stop_accepting(self) -> None:
         """Close the port, and keep the existing connections."""
+        self._is_closed = True
         if self._sweep is not None:
             self._sweep.cancel()
             self._sweep = None
@@ -477,6 +479,9 @@ class Listener:
 
     def opened(self, connection: Connection, transport: asyncio.Transport) -> None:
         """Give a new connection a session, or refuse it if there is no room."""
+        if self._is_closed:  # The loop accepted it a turn ago, before the port was closed.
+            connection.abort()
+            return
         is_full = len(self._connections) >= self._connections_max
         if not (self.make_room() if is_full else self.quota.has_room()):
             self.refused += 1

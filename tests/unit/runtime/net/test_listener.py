@@ -15,6 +15,7 @@ from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection, Listener
 from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.net.tls_link import Guard
 from anel.system import IS_LINUX
+from anel.system.sockets import has_peer_closed
 from tests.unit.runtime.world import PATIENCE_S, until
 
 
@@ -595,6 +596,23 @@ def test_draining_cuts_off_what_does_not_end(
         assert not await door.listener.drain(0.05)
         await until(lambda: door.sessions[0].is_closed)
         writer.close()
+
+    loop.run_until_complete(story())
+
+
+# asyncio's own loop never tells of such a client, and leaves its socket to the garbage collector.
+@pytest.mark.parametrize("loop", ["uvloop"], indirect=True)
+@pytest.mark.parametrize("turns", range(4))
+def test_a_client_that_connects_while_the_port_closes_is_dropped_too(
+    loop: asyncio.AbstractEventLoop, door: Door, turns: int
+) -> None:
+    async def story() -> None:
+        with socket.create_connection(door.address) as client:
+            for _ in range(turns):  # The loop accepts in one turn, and tells in a later one.
+                await asyncio.sleep(0)
+            door.listener.abort()
+            await until(lambda: has_peer_closed(client.fileno()))
+            await until(lambda: all(session.is_closed for session in door.sessions))
 
     loop.run_until_complete(story())
 
