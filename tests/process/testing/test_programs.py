@@ -1,6 +1,7 @@
 """Under test: anel.testing.programs: programs behind proxies, broken from a test."""
 
 import asyncio
+import contextlib
 import http.client
 import socket
 import sys
@@ -9,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from anel.runtime.loop import new_event_loop
+from anel.system import IS_WINDOWS
 from anel.testing.programs.plan import read_plan
 from anel.testing.programs.proxy import HOST, End, Front, Link, Route
 from anel.testing.programs.running import Services
@@ -109,6 +112,26 @@ def test_a_proxy_passes_all_bytes_in_order_and_the_end_of_each_direction(
         return received
 
     assert asyncio.run(talk()) == sent + b"end"
+
+
+@pytest.mark.skipif(IS_WINDOWS, reason="only uvloop tells of such a client")
+@pytest.mark.parametrize("turns", range(5))
+def test_a_client_that_connects_while_the_proxy_closes_is_dropped_too(turns) -> None:
+    async def talk() -> None:
+        with socket.create_server((HOST, 0)) as copy:
+            route = Route(copy.getsockname()[1])
+            front = Front([route])
+            await front.open()
+            with socket.create_connection((HOST, front.port), timeout=60) as client:
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                await front.close()
+                assert not route.links
+                with contextlib.suppress(ConnectionResetError):
+                    assert await asyncio.to_thread(client.recv, 1) == b""
+
+    with asyncio.Runner(loop_factory=new_event_loop) as runner:
+        runner.run(talk())
 
 
 def test_bytes_sent_before_the_copy_is_connected_are_delayed_too() -> None:

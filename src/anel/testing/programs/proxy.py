@@ -57,7 +57,8 @@ class Front:
         self.port = 0
         self._next = 0
         self._server: asyncio.Server | None = None
-        self._opening: set[asyncio.Task[None]] = set()
+        self._opening: set[asyncio.Task[Link | None]] = set()
+        self._is_closed = False
 
     async def open(self) -> None:
         """Listen on a free port."""
@@ -67,6 +68,7 @@ class Front:
 
     async def close(self) -> None:
         """Stop listening, reset all connections, and wait until they are closed."""
+        self._is_closed = True
         if self._server is not None:
             self._server.close()
         for task in list(self._opening):
@@ -84,18 +86,19 @@ class Front:
         return client
 
     def _begin(self, client: "End") -> None:
-        task = asyncio.get_running_loop().create_task(self._connect(client))
-        self._opening.add(task)
-        task.add_done_callback(self._opening.discard)
+        """Start to connect a client to a copy; reset it if that fails or is cancelled."""
+        if self._is_closed:  # The loop accepted it a turn ago.
+            client.transport.abort()
+            return
 
-    async def _connect(self, client: "End") -> None:
-        """Connect a client to a copy; reset it if that fails."""
-        link = None
-        try:
-            link = await self._link(client)
-        finally:
-            if link is None:
+        def ended(task: "asyncio.Task[Link | None]") -> None:
+            self._opening.discard(task)
+            if task.cancelled() or task.result() is None:
                 client.transport.abort()
+
+        task = asyncio.get_running_loop().create_task(self._link(client))
+        self._opening.add(task)
+        task.add_done_callback(ended)
 
     async def _link(self, client: "End") -> "Link | None":
         """Connect a client to the next copy that accepts it; return None if none does."""
