@@ -33,7 +33,7 @@ class Siblings:
         self._own = process_folder(data, process)
         others = () if process else range(1, count)
         self._folders = {other: process_folder(data, other) for other in others}
-        self._server: asyncio.Server | None = None
+        self._server: local_socket.LocalSocket | None = None
         self._asking: set[asyncio.Task[None]] = set()
 
     async def serve(self, answer: local_socket.Take) -> None:

@@ -127,7 +127,7 @@ class RoleOrders:
         loop: asyncio.AbstractEventLoop,
         folder: Path,
         other: Callable[[bytes, Answer], bool],
-    ) -> asyncio.Server | None:
+    ) -> local_socket.LocalSocket | None:
         """Listen on the socket in the node's folder; return None if it cannot be created.
 
         Args:

@@ -20,8 +20,10 @@ NAME = "faults.sock"
 PATIENCE_S = 5.0
 
 
-async def take_faults(loop: asyncio.AbstractEventLoop, server: FaultyServer) -> asyncio.Server:
-    """Listen for faults to inject. The caller must keep the returned server.
+async def take_faults(
+    loop: asyncio.AbstractEventLoop, server: FaultyServer
+) -> local_socket.LocalSocket:
+    """Listen for faults to inject. The caller must keep the result.
 
     Raises:
         ConfigurationError: The socket cannot be created.
