@@ -114,7 +114,7 @@ def test_a_proxy_passes_all_bytes_in_order_and_the_end_of_each_direction(
     assert asyncio.run(talk()) == sent + b"end"
 
 
-@pytest.mark.skipif(IS_WINDOWS, reason="only uvloop tells of such a client")
+@pytest.mark.only_if(not IS_WINDOWS, reason="only uvloop tells of such a client")
 @pytest.mark.parametrize("turns", range(5))
 def test_a_client_that_connects_while_the_proxy_closes_is_dropped_too(turns) -> None:
     async def talk() -> None:

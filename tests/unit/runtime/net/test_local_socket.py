@@ -8,7 +8,7 @@ from anel.runtime.net import local_socket
 from anel.system.sockets import HAS_UNIX_SOCKETS, short_path, unix_socket
 from tests.unit.runtime.world import PATIENCE_S, until
 
-pytestmark = pytest.mark.skipif(not HAS_UNIX_SOCKETS, reason="this system has no Unix sockets")
+pytestmark = pytest.mark.only_if(HAS_UNIX_SOCKETS, reason="this system has no Unix sockets")
 
 
 def connect(path):
