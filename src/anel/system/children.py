@@ -79,14 +79,13 @@ def detached(command: Sequence[str]) -> Iterator[None]:
     if sys.platform == "win32":
         flags = subprocess.CREATE_NEW_PROCESS_GROUP
         child = subprocess.Popen(command, stdin=subprocess.PIPE, creationflags=flags)
-        try:
-            yield
-        finally:
-            # After Ctrl-C, `with` waits only 0.25 s, and Python may need longer to start here.
-            child.communicate()
     else:
-        with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True):
-            yield
+        child = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
+    try:
+        yield
+    finally:
+        # After Ctrl-C, `with` waits only 0.25 s, and the child may need longer even to start.
+        child.communicate()
 
 
 def ignore_stop_signals() -> None:

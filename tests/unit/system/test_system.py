@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from anel.system import IS_LINUX, alarms, files, loop, open_files, processes, resources, sockets
-from anel.system.children import output_pipe, read_pipe
+from anel.system.children import detached, output_pipe, read_pipe
 from anel.system.in_child import inherited_socket
 from anel.system.watched_groups import WatchedGroups
 
@@ -55,6 +55,14 @@ def test_an_inherited_socket_is_not_passed_on():
         link.send(b"x")
         assert ours.recv(1) == b"x"
         assert not link.get_inheritable()
+
+
+def test_a_slow_detached_process_is_waited_for_after_ctrl_c(tmp_path):
+    slow = "import sys, time; sys.stdin.read(); time.sleep(0.5); open(sys.argv[1], 'w').close()"
+    command = [sys.executable, "-c", slow, str(tmp_path / "done")]
+    with pytest.raises(KeyboardInterrupt), detached(command):
+        raise KeyboardInterrupt
+    assert (tmp_path / "done").exists()
 
 
 def test_a_watched_group_is_killed():
