@@ -21,6 +21,8 @@ Ballot: TypeAlias = bytes
 STEP_US = 64
 SIZE = 24
 NO_BALLOT: Ballot = bytes(SIZE)
+# No clock or client gives a later time, so only a faulty peer can. Outbidding it could overflow.
+TIME_US_MAX = 1 << 62
 _BIAS = 1 << 63
 
 

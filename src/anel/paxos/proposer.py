@@ -33,7 +33,7 @@ from anel.limits import (
     PAXOS_VALUE_BYTES_MAX,
     PROGRAM_ROWS_MAX,
 )
-from anel.paxos.ballot import NO_BALLOT, STEP_US, Ballot, ballot_at, time_of
+from anel.paxos.ballot import NO_BALLOT, STEP_US, TIME_US_MAX, Ballot, ballot_at, time_of
 from anel.paxos.batch import (
     Batch,
     BatchResults,
@@ -251,10 +251,14 @@ class Proposer:
         return ballot
 
     def _outbid(self, limit: Ballot) -> None:
-        self._seen_us = max(self._seen_us, time_of(limit))
+        if time_of(limit) <= TIME_US_MAX:  # Otherwise the other acceptors must do.
+            self._seen_us = max(self._seen_us, time_of(limit))
 
     def _full(self, batch: Batch, scope: Scope) -> None:
         self.lead = None
+        if self._seen_us > TIME_US_MAX:
+            self._retry(batch)  # Giving up at once would recurse through the whole queue.
+            return
         self._context.counters.prepares += 1
         ballot = self._ballot()
         if not self._own_since:

@@ -151,6 +151,29 @@ def test_ballots_rise_above_what_is_stored() -> None:
     assert time_of(made.nodes[first].acceptor.state(prefix(made)).committed) > ahead
 
 
+@pytest.mark.parametrize("faulty", [1, 3])
+def test_a_promise_at_the_end_of_time_stops_no_node(faulty) -> None:
+    made = cluster()
+    for number in made.replicas(b"cart", 3)[:faulty]:
+        made.nodes[number].acceptor.raise_guard(b"\xff" * 24)
+    answers = run(made, proposer_of(made), b"incr")
+    made.advance(60_000)
+    (answer,) = answers
+    assert answer == b"1" if faulty == 1 else isinstance(answer, AnelError)
+
+
+def test_a_row_from_the_end_of_time_stops_no_node() -> None:
+    made, last = cluster(), row.BIAS - 1
+    for node in made.nodes:
+        forged = row.encode([row.cell(b"value", b"8", last)])
+        node.store.apply(one_row(last, prefix(made), SUFFIX, forged))
+    answers = run(made, proposer_of(made), b"incr")
+    made.advance(60_000)
+    (answer,) = answers
+    assert isinstance(answer, AnelError)
+    assert stored(made, proposer_of(made)) == b"8"
+
+
 def test_what_others_timed_is_judged_with_the_greatest_skew() -> None:
     made = cluster()
     first, second, third = made.replicas(b"cart", 3)
