@@ -1,0 +1,5 @@
+"""The guarantees of Lambda."""
+
+from tests.guarantees.rows import Section
+
+SECTIONS = (Section("Lambda", ()),)

@@ -1,0 +1,5 @@
+"""The guarantees of Kafka."""
+
+from tests.guarantees.rows import Section
+
+SECTIONS = (Section("Kafka", ()),)

@@ -1,0 +1,5 @@
+"""The guarantees of Redis."""
+
+from tests.guarantees.rows import Section
+
+SECTIONS = (Section("Redis", ()),)
