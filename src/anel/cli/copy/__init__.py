@@ -1,1 +1,1 @@
-"""`anel copy`: a client that copies between two Redis servers, or between two S3 servers."""
+"""`anel copy`: a client that copies between two servers of Redis, S3, CQL or Kafka."""

@@ -1,6 +1,7 @@
 """One side of a copy: its URL, and the secrets that variables give for it."""
 
 import os
+import re
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from click import UsageError
@@ -10,8 +11,16 @@ from anel.printable import first_line
 
 CONNECT_TIMEOUT_S = 10
 REPLY_TIMEOUT_S = 120  # A large write may take a minute on a slow machine.
-_PROTOCOLS = {"redis": "redis", "rediss": "redis", "http": "s3", "https": "s3"}
-_OPTIONS = {"redis": ("ca", "cert", "key"), "s3": ("ca", "cert", "key", "region")}
+_PROTOCOLS = {"redis": "redis", "http": "s3", "cql": "cql", "kafka": "kafka"}  # By scheme.
+_PROTOCOLS_WITH_TLS = {f"{scheme}s": protocol for scheme, protocol in _PROTOCOLS.items()}
+_TLS_OPTIONS = ("ca", "cert", "key")
+_OTHER_OPTIONS = {"s3": ("region",), "kafka": ("mechanism",)}
+_PARTS = {
+    "redis": ("[0-9]*", "one database's number"),
+    "s3": ("[^/]*", "one bucket"),
+    "cql": ("[A-Za-z0-9_]+", "one keyspace"),
+    "kafka": ("[A-Za-z0-9._-]*", "one topic"),
+}
 
 
 class Endpoint:
@@ -20,33 +29,36 @@ class Endpoint:
     Attributes:
         side: "source" or "target".
         url: The scheme, host and port.
-        part: The one database or bucket to copy, or "" for all.
+        part: The one database, bucket, keyspace or topic to copy, or "" for all.
     """
 
     def __init__(self, side: str, text: str) -> None:
         try:
             url = urlsplit(text)
-            self.protocol, self.host, self.port = _PROTOCOLS[url.scheme], url.hostname, url.port
+            self.protocol = (_PROTOCOLS | _PROTOCOLS_WITH_TLS)[url.scheme]
+            self.host, self.port = url.hostname, url.port
             if not self.host or url.fragment or "@" in url.path + url.query:
                 raise ValueError
         except (KeyError, ValueError):
             raise UsageError(
-                f"the {side} must be a URL such as redis://HOST:6379 or http://HOST:9000, "
+                f"the {side} must be a URL such as redis://HOST:6379, http://HOST:9000, "
+                "cql://HOST:9042/KEYSPACE or kafka://HOST:9092, "
                 "in which special characters are percent-encoded"
             ) from None
         self.side = side
         self.url = f"{url.scheme}://{url.netloc.rpartition('@')[2]}"
-        self.has_tls = url.scheme in ("rediss", "https")
+        self.has_tls = url.scheme in _PROTOCOLS_WITH_TLS
         self.user, self.password = unquote(url.username or ""), unquote(url.password or "")
         self.part = url.path.strip("/")
-        if "/" in self.part or (self.protocol == "redis" and self.part.strip("0123456789")):
-            raise UsageError(f"the {side}'s path must be one database's number or one bucket")
+        pattern, meaning = _PARTS[self.protocol]
+        if not re.fullmatch(pattern, self.part) and (self.part or side == "source"):
+            raise UsageError(f"the {side}'s path must be {meaning}")
         self.options = dict(parse_qsl(url.query, keep_blank_values=True))
-        known = _OPTIONS[self.protocol]
+        known = _TLS_OPTIONS + _OTHER_OPTIONS.get(self.protocol, ())
         if not self.options.keys() <= set(known):
             raise UsageError(f"the {side}'s URL takes only the options {', '.join(known)}")
-        if self.options.keys() - {"region"} and not self.has_tls:
-            raise UsageError(f"the {side}'s URL names certificates: use rediss:// or https://")
+        if self.options.keys() & set(_TLS_OPTIONS) and not self.has_tls:
+            raise UsageError(f"the {side}'s URL names certificates: use {url.scheme}s://")
         self.ca = self.options.get("ca", os.environ.get("ANEL_TLS_CA")) or None
 
     def __str__(self) -> str:

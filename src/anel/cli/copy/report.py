@@ -30,7 +30,8 @@ class Report:
     Findings go to standard output, and progress goes to standard error.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, unit: str, remedy: str) -> None:
+        self._unit, self._remedy = unit, remedy
         self._lock = threading.Lock()
         self._has_ended = threading.Event()
         self._is_terminal = sys.stderr.isatty()
@@ -77,9 +78,17 @@ class Report:
     def differs(self, subject: str, how: str) -> None:
         self._print("differs", f"{subject}: {how}")
 
+    def deviates(self, subject: str, how: str) -> None:
+        """Name a difference that other tools leave after a healthy move, such as a later expiry."""
+        self._print("deviates", f"{subject}: {how}")
+
+    @property
+    def has_all_data(self) -> bool:
+        return not self._counts["differs"] and not self._counts["not copied"]
+
     @property
     def is_clean(self) -> bool:
-        return not self._counts["differs"] and not self._counts["not copied"]
+        return self.has_all_data and not self._counts["deviates"]
 
     @property
     def has_copied(self) -> bool:
@@ -87,15 +96,17 @@ class Report:
 
     def summary(self) -> str:
         counts = self._counts
-        work = (
-            f"Copied {_counted(counts['copied'], 'key')} and compared {counts['compared']:,}."
-        )
+        work = f"Copied {_counted(counts['copied'], self._unit)} and compared {counts['compared']:,}."
         if self.is_clean:
             return f"{work} The source and the target agree."
-        found = f"{work} Found {_counted(counts['differs'], 'difference')}."
+        deviations = _counted(counts["deviates"], "deviation")
+        if self.has_all_data:
+            return f"{work} No data is missing or changed. Found {deviations}."
+        found = f"{work} Found {_counted(counts['differs'], 'difference')}"
+        found += f" and {deviations}." if counts["deviates"] else "."
         if counts["not copied"]:
             return f"{found} {_counted(counts['not copied'], 'item')} could not be copied."
-        return f"{found} Data at the target is replaced only with --replace."
+        return f"{found} {self._remedy}"
 
     def _print(self, label: str, text: str) -> None:
         with self._lock:
@@ -113,7 +124,7 @@ class Report:
             with self._lock:
                 total = f" of {self._total_keys:,}" if self._total_keys else ""
                 size = f", {bytes_text(self._bytes)}" if self._bytes else ""
-                line = printable(f"{self._step}: {self._keys:,}{total} keys{size}")
+                line = printable(f"{self._step}: {self._keys:,}{total} {self._unit}s{size}")
                 if self._is_terminal:
                     line = _ERASE_LINE + line[: get_terminal_size().columns - 1]
                 print(line, end="" if self._is_terminal else "\n", file=sys.stderr, flush=True)
