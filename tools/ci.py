@@ -77,7 +77,7 @@ FULL = (
     Part("compare", is_pytest=False),
     Part("clients"),
     Part("howtos"),
-    Part("moves", variables=("LONG=",)),
+    Part("moves", variables=("LONG=", "JVM=")),
     Part("alerts", is_pytest=False),
     Part("ledger", is_pytest=False),
     Part("shop-test", is_pytest=False),

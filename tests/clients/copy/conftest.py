@@ -1,3 +1,3 @@
-"""Leaves out the tests that need Valkey and MinIO. `make moves` names them."""
+"""Leaves out the tests that need other servers than redis-server. `make moves` names them."""
 
-collect_ignore = ["test_peers.py"]
+collect_ignore_glob = ["test_peers*.py", "test_real_*.py"]
