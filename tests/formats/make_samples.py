@@ -82,7 +82,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.11 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.12 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -133,20 +133,16 @@ RELEASES = {
     "69f354f0": Release(
         "69f354f0", gained=_SINCE_0_7, has_backup=True, has_healed=True, declares=True
     ),
-    "81fac180": Release(
-        "81fac180",
-        gained=(*_SINCE_0_7, "redis-expiringhash"),
-        has_backup=True,
-        has_healed=True,
-        declares=True,
-    ),
-    "ea9521ff": Release(
-        "ea9521ff",
-        gained=(*_SINCE_0_7, "redis-expiringhash"),
-        has_backup=True,
-        has_healed=True,
-        declares=True,
-    ),
+    **{
+        commit: Release(
+            commit,
+            gained=(*_SINCE_0_7, "redis-expiringhash"),
+            has_backup=True,
+            has_healed=True,
+            declares=True,
+        )
+        for commit in ("81fac180", "ea9521ff", "44c54a7d")
+    },
 }
 
 

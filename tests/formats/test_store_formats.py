@@ -52,6 +52,7 @@ def test_each_format_has_a_store() -> None:
         ("69f354f0", 6),
         ("81fac180", 6),
         ("ea9521ff", 6),
+        ("44c54a7d", 6),
     ],
 )
 def test_a_sample_has_a_place_and_a_node_that_is_out(name, format_, tmp_path: Path) -> None:

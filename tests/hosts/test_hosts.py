@@ -13,7 +13,7 @@ import pytest
 from tests.hosts.clients import Access, Load
 from tests.hosts.machines import PASSWORD, PASSWORDS, USER, Machine, anel
 from tests.hosts.network import cut, mend, network
-from tests.promises.old_release import RELEASE_0_1, RELEASE_0_11, sources
+from tests.promises.old_release import RELEASE_0_1, RELEASE_0_12, sources
 
 HOSTS = 3
 ROOT = Path(__file__).parents[2]
@@ -84,7 +84,7 @@ def test_a_cut_cable_and_a_lost_host_lose_nothing(folder: Path) -> None:
 
 def test_hosts_are_upgraded_one_after_the_other(folder: Path) -> None:
     access = Access(authority=folder / "certs/ca.crt")
-    former = sources(folder, RELEASE_0_11)
+    former = sources(folder, RELEASE_0_12)
     with running([Machine(n, folder, sources=former) for n in range(HOSTS)]) as machines:
         begin(machines)
         with Load(machines, access) as load:

@@ -19,6 +19,7 @@ RELEASE_0_8 = "a09223ba"
 RELEASE_0_9 = "69f354f0"
 RELEASE_0_10 = "81fac180"
 RELEASE_0_11 = "ea9521ff"
+RELEASE_0_12 = "44c54a7d"
 
 
 def is_in_history(commit: str) -> bool:

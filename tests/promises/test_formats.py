@@ -8,7 +8,7 @@ from tests.process.kit.init_machine import succeed
 from tests.promises.ring import Ring
 from tests.promises.samples.aws import client
 
-# Releases 0.4 to 0.11, whose backups are one instant.
+# Releases 0.4 to 0.12, whose backups are one instant.
 TWINS = [
     *(
         (name, "backup")
@@ -21,6 +21,7 @@ TWINS = [
             "69f354f0",
             "81fac180",
             "ea9521ff",
+            "44c54a7d",
         )
     ),
     ("3cace46c", "target"),

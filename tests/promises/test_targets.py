@@ -1,4 +1,4 @@
-"""Releases 0.9 to 0.11 share targets with this one, and release 0.4 does no harm in them."""
+"""Releases 0.9 to 0.12 share targets with this one, and release 0.4 does no harm in them."""
 
 import json
 import os
@@ -28,6 +28,7 @@ from tests.promises.old_release import (
     RELEASE_0_9,
     RELEASE_0_10,
     RELEASE_0_11,
+    RELEASE_0_12,
     sources,
 )
 from tests.promises.ring import Ring
@@ -131,7 +132,7 @@ def test_large_values_pass_between_the_releases(tmp_path, old):
         return anel(*map(str, words))
 
     values = {b"%d" % size: Random(size).randbytes(size) for size in (MIB // 3, MIB, 3 * MIB)}
-    previous = sources(tmp_path / "old", RELEASE_0_11)
+    previous = sources(tmp_path / "old", RELEASE_0_12)
     old_anel, release = command_in(previous), previous if old == "nodes" else None
     with Ring(tmp_path / "data", 1, sources=release, has_roles=False) as ring:
         redis.Redis(*ring.clients().address("resp")).mset(values)
@@ -181,7 +182,8 @@ def test_a_prune_of_0_9_keeps_the_backup_from_before_a_lost_part(tmp_path, s3, k
         (RELEASE_0_8, "encrypted-s3"),
         (RELEASE_0_9, "folder"),
         (RELEASE_0_10, "folder"),
-        (RELEASE_0_11, "encrypted-s3"),
+        (RELEASE_0_11, "folder"),
+        (RELEASE_0_12, "encrypted-s3"),
     ],
 )
 def test_an_old_target_restores_and_takes_new_backups(tmp_path, s3, key, commit, kind):

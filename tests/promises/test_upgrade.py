@@ -1,4 +1,4 @@
-"""Every kind of data outlasts an upgrade: node by node from 0.11, with downtime from 0.2 on."""
+"""Every kind of data outlasts an upgrade: node by node from 0.12, with downtime from 0.2 on."""
 
 from contextlib import ExitStack
 from functools import partial
@@ -22,6 +22,7 @@ from tests.promises.old_release import (
     RELEASE_0_9,
     RELEASE_0_10,
     RELEASE_0_11,
+    RELEASE_0_12,
     sources,
 )
 from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival, node_of_this_release
@@ -132,22 +133,22 @@ def restore_backup_of(old_ring, chosen, folder):
 
 
 @pytest.fixture(scope="module")
-def from_0_11(tmp_path_factory):
+def from_0_12(tmp_path_factory):
     folder, chosen = tmp_path_factory.mktemp("ring"), samples("upgrade")
-    old = sources(folder, RELEASE_0_11)
+    old = sources(folder, RELEASE_0_12)
     with Ring(folder / "data", 3, *FUNCTIONS, sources=old, **LONG_SESSIONS) as ring:
         ring.write(chosen)
         return Upgrade(restore_backup_of(ring, chosen, folder), upgrade(ring, chosen))
 
 
 @pytest.mark.promise("upgrade", "restore")
-def test_a_backup_of_0_11_restores_it(from_0_11, sample):
-    from_0_11.restored.check(sample)
+def test_a_backup_of_0_12_restores_it(from_0_12, sample):
+    from_0_12.restored.check(sample)
 
 
 @pytest.mark.promise("upgrade")
-def test_it_survives_a_rolling_upgrade_from_0_11_and_back(from_0_11, sample):
-    for step in from_0_11.steps:
+def test_it_survives_a_rolling_upgrade_from_0_12_and_back(from_0_12, sample):
+    for step in from_0_12.steps:
         step.check(sample)
 
 
@@ -162,8 +163,9 @@ def test_it_survives_a_rolling_upgrade_from_0_11_and_back(from_0_11, sample):
         ((0, 8), RELEASE_0_8, LONG_SESSIONS),
         ((0, 9), RELEASE_0_9, LONG_SESSIONS),
         ((0, 10), RELEASE_0_10, LONG_SESSIONS),
+        ((0, 11), RELEASE_0_11, LONG_SESSIONS),
     ],
-    ids=["0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10"],
+    ids=["0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11"],
 )
 def test_an_older_ring_is_restored_or_upgraded_with_downtime(
     release, commit, variables, tmp_path

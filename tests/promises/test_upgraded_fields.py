@@ -1,9 +1,9 @@
-"""Hash fields expire at every step of an upgrade from 0.11, and of the way back."""
+"""Hash fields expire at every step of an upgrade from 0.12, and of the way back."""
 
 from contextlib import ExitStack
 
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_11, sources
+from tests.promises.old_release import RELEASE_0_12, sources
 from tests.promises.ring import Ring, node_of_this_release
 
 
@@ -24,7 +24,7 @@ def check_fields(ring):
 
 
 def test_a_mixed_ring_offers_expiring_fields_and_reports_redis_7_4(tmp_path):
-    old = sources(tmp_path, RELEASE_0_11)
+    old = sources(tmp_path, RELEASE_0_12)
     with Ring(tmp_path / "data", 3, sources=old, has_roles=False) as ring, ExitStack() as stack:
         wait_until(lambda: {redis_version(ring, node) for node in ring.members} == {"7.4.0"})
         upgraded = {node: stack.enter_context(ExitStack()) for node in ring.members}

@@ -13,7 +13,7 @@ from tests.promises.access import probes
 from tests.promises.access.probes import PROBES, Cql, Redis, begin, outcome
 from tests.promises.access.stage import DATA, staged
 from tests.promises.clients import HttpError, Login
-from tests.promises.old_release import RELEASE_0_11, is_in_history, sources
+from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
 from tests.promises.ring import node_of_this_release
 
 PAGE = (ROOT / "docs/reference/security.md").read_text()
@@ -290,9 +290,9 @@ def test_a_declaration_and_a_peers_restart_end_no_valid_connection(stage):
     assert set(map(outcome, running)) == {"goes on"}
 
 
-@pytest.mark.only_if(is_in_history(RELEASE_0_11), reason="it needs the sources of 0.11")
+@pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="it needs the sources of 0.12")
 def test_an_upgrade_ends_no_valid_connection_to_a_running_node(tmp_path):
-    with staged(tmp_path, sources=sources(tmp_path, RELEASE_0_11)) as stage:
+    with staged(tmp_path, sources=sources(tmp_path, RELEASE_0_12)) as stage:
         ring, login, barred = stage.ring, stage.add_role(superuser=True), stage.add_role()
         key = stage.add_key(login.name)
         stage.spread()

@@ -62,7 +62,7 @@ class Credentials:
             answer = dict(json.loads(ask(folder / OPERATOR_SOCKET, order, _PATIENCE_S)))
         except (OSError, ValueError):
             return None
-        return None if "error" in answer else answer  # Release 0.11 lacks these orders.
+        return None if "error" in answer else answer
 
 
 def check_readable(folder: Path) -> None:

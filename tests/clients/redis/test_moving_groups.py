@@ -19,12 +19,12 @@ from tests.process.kit.up_process import ROOT
 from tests.process.kit.waiting import wait_until
 from tests.promises.life import events
 from tests.promises.life.life import Life, Memory
-from tests.promises.old_release import RELEASE_0_11, is_in_history, sources
+from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
 from tests.promises.test_one_group import holders, redis_at
 
 pytestmark = [
     pytest.mark.node,
-    pytest.mark.only_if(is_in_history(RELEASE_0_11), reason="the clone lacks release 0.11"),
+    pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="the clone lacks release 0.12"),
 ]
 
 SIZE_BYTES = int(os.environ.get("ANEL_REDIS_MIB", by_length(96, 1024))) * MIB
@@ -84,7 +84,7 @@ def check_that_a_move_must_fit(life):
 def test_no_job_or_key_is_lost(tmp_path, tmp_path_factory, monkeypatch):
     bullmq = f"node {install_node(tmp_path_factory.mktemp('nodejs'))}/tasks.mjs"
     monkeypatch.setenv("ANEL_SEND_PAUSE_MS", "500")
-    previous = sources(tmp_path, RELEASE_0_11)
+    previous = sources(tmp_path, RELEASE_0_12)
     with Life(tmp_path, [], Memory(), previous, has_all=False) as life:
         life.start("data", 4)
         with redis_at(life.ring, 0) as client:

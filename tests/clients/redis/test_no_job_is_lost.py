@@ -10,7 +10,7 @@ from tests.clients.kit.installing import install_node, install_python
 from tests.clients.kit.task_queue import WITHIN_MS, TaskQueue, leader_of
 from tests.process.kit.evidence import IS_LONG, tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_11, sources
+from tests.promises.old_release import RELEASE_0_12, sources
 from tests.promises.ring import Ring, node_of_this_release
 
 pytestmark = [
@@ -89,7 +89,7 @@ def test_no_job_is_lost_when_the_leader_is_killed(nodes, commands, tmp_path):
 
 
 def test_no_job_is_lost_in_a_rolling_upgrade(commands, tmp_path):
-    old = sources(tmp_path, RELEASE_0_11)
+    old = sources(tmp_path, RELEASE_0_12)
     with (
         Ring(tmp_path / "data", 3, sources=old, has_roles=False, **LEASES) as ring,
         ExitStack() as upgraded,

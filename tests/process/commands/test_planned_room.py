@@ -29,7 +29,7 @@ from tests.process.commands.test_living_restores import (
 )
 from tests.process.kit.evidence import tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_11, is_in_history, sources
+from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
 from tests.promises.ring import Ring, node_of_this_release
 from tests.promises.samples.aws import client
 
@@ -209,11 +209,11 @@ def test_altered_copies_of_redis_say_nothing_about_an_unused_protocol(
         compare(ring, [*target_and_contact(ring, tmp_path), "--replace"])
 
 
-@pytest.mark.only_if(is_in_history(RELEASE_0_11), reason="the history lacks release 0.11")
-def test_the_plan_holds_in_a_ring_that_has_nodes_of_release_0_11(tmp_path):
+@pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="the history lacks release 0.12")
+def test_the_plan_holds_in_a_ring_that_has_nodes_of_release_0_12(tmp_path):
     """Node 2 runs this release, and is asked as well as an old one."""
     back_up(tmp_path, Random(1), 1, ["objects"])
-    old = sources(tmp_path, RELEASE_0_11)
+    old = sources(tmp_path, RELEASE_0_12)
     with Ring(tmp_path / "data", 3, sources=old, has_roles=False) as ring:
         ring.anel("keyspace", "alter", "redis", "--replication", 1)
         ring.settle()

@@ -15,7 +15,7 @@ from tests.process.kit.counting import client_of
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
 from tests.promises.clients import NO_LOGIN, Clients
-from tests.promises.old_release import RELEASE_0_5, RELEASE_0_10, RELEASE_0_11, sources
+from tests.promises.old_release import RELEASE_0_5, RELEASE_0_11, RELEASE_0_12, sources
 from tests.promises.sample import SECRET, samples
 
 DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
@@ -86,19 +86,19 @@ def is_at_rest(machine):
 
 
 @pytest.fixture
-def release_0_10(machines, tmp_path):
-    """Start a ring of 0.10 whose first node has no seeds; return that release's sources."""
-    old = sources(tmp_path, RELEASE_0_10)
+def release_0_11(machines, tmp_path):
+    """Start a ring of 0.11 whose first node has no seeds; return that release's sources."""
+    old = sources(tmp_path, RELEASE_0_11)
     for number, machine in enumerate(machines):
         machine.configure(seeds=tuple(machines[:number]), more=PATIENT)
         start([machine], old)
     wait_until(lambda: all(map(is_at_rest, machines)))
-    assert ask(machines[0], "SET", "key", "of 0.10")
+    assert ask(machines[0], "SET", "key", "of 0.11")
     return old
 
 
-def test_a_node_stops_on_the_folder_of_a_running_0_10_ring_and_leaves_it_as_it_was(
-    machines, release_0_10
+def test_a_node_stops_on_the_folder_of_a_running_0_11_ring_and_leaves_it_as_it_was(
+    machines, release_0_11
 ):
     founder = machines[0]  # Only its store knows the other members.
     founder.lose()
@@ -107,38 +107,38 @@ def test_a_node_stops_on_the_folder_of_a_running_0_10_ring_and_leaves_it_as_it_w
     founder.launch()
     assert founder.exit_code() != 0
     advice = (founder.folder / "voice").read_text()
-    assert "runs 0.10.0" in advice
-    assert "node by node through each release up to 0.11" in advice
+    assert "runs 0.11.0" in advice
+    assert "node by node through each release up to 0.12" in advice
     assert any(machine.node_id[:8] in advice for machine in machines[1:])
     assert digests(founder) == before
-    start([founder], release_0_10)
-    assert ask(founder, "GET", "key") == b"of 0.10"
+    start([founder], release_0_11)
+    assert ask(founder, "GET", "key") == b"of 0.11"
 
 
 def test_a_member_that_slept_through_the_upgrade_stops_nobody_and_is_upgraded_later(
-    machines, release_0_10
+    machines, release_0_11
 ):
     *upgraded, late = machines
     late.lose()
     stop(upgraded)
     start(upgraded, SOURCES)
-    assert ask(upgraded[0], "SET", "key", "of 0.12")
+    assert ask(upgraded[0], "SET", "key", "of 0.13")
 
     late.launch()
     named = f"node {late.node_id[:8]} at "
     wait_until(lambda: all(named in log_of(machine) for machine in upgraded))
     wait_until(lambda: "release too old" in log_of(late))
-    wait_until(lambda: "release 0.10.0 is too old" in str(status(upgraded[0])["problems"]))
+    wait_until(lambda: "release 0.11.0 is too old" in str(status(upgraded[0])["problems"]))
     upgraded[0].restart()
     for machine in upgraded:
-        assert ask(machine, "GET", "key") == b"of 0.12"
+        assert ask(machine, "GET", "key") == b"of 0.13"
         wait_until(lambda machine=machine: states(machine) == ["dead", "up", "up"])
 
     late.stop()
     start([late], SOURCES)
     wait_until(lambda: all(map(is_at_rest, machines)))
     upgraded[0].stop()  # Now it is needed for a majority.
-    assert ask(late, "GET", "key") == b"of 0.12"
+    assert ask(late, "GET", "key") == b"of 0.13"
     assert ask(late, "SET", "key", "of all")
 
 
@@ -195,7 +195,7 @@ def test_a_ring_of_0_5_keeps_its_rounds_on_a_node_that_has_lost_its_disk(
         ask(lost, "LPUSH", "list", "element")
 
 
-@pytest.mark.parametrize("first_release", [RELEASE_0_11, None], ids=["0.11", "this one"])
+@pytest.mark.parametrize("first_release", [RELEASE_0_12, None], ids=["0.12", "this one"])
 def test_two_listed_nodes_that_have_lost_their_disks_go_on_with_the_third_one_s_copy(
     machines, tmp_path, first_release
 ):

@@ -40,8 +40,6 @@ from anel.doors.kit.objects.restored import BUCKETS, KEYS
 from anel.doors.resp.restored import SomeKeys
 from anel.errors import InvalidRequest, Unavailable
 from anel.limits import ROW_BYTES_MAX
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 from anel.repair.hint_store import FORMAT, PREFIX
 from anel.storage.summary import after
 from anel.testing import cluster
@@ -185,19 +183,6 @@ def test_replace_and_its_check_refuse_a_schema_before_they_change_it(
         with pytest.raises((CommandFailed, InvalidRequest), match=reason):
             restore(ring, options(backup, replace=True, partial=True), as_json=True)
         assert link.schema() == before
-
-
-def test_a_check_of_replace_names_an_option_that_a_mixed_ring_refuses(
-    ring, tmp_path, capsys, monkeypatch
-):
-    definition = TableDefinition(KEY, options={"tombstone_gc": {"mode": "timeout"}})
-    schema = Schema().create_keyspace("shop", KeyspaceDefinition(simple(3)), STAMP)
-    kept = Kept(known=schema.create_table("shop", "kept", definition, STAMP))
-    made(tmp_path, kept, kept).close()
-    assert check(ring, tmp_path / "backup", capsys, replace=True) == (0, "")
-    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_12)
-    code, reasons = check(ring, tmp_path / "backup", capsys, replace=True)
-    assert (code, "shop.kept has the option tombstone_gc" in reasons) == (1, True)
 
 
 def test_replace_empties_no_table_whose_rows_lack_a_majority(backup, capsys):

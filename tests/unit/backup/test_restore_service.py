@@ -17,8 +17,6 @@ from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.errors import AnelError, InvalidRequest, NotSupported, UnknownTable
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 from tests.kit.ring import WholeRing
 
 STAMP = Stamp(5, bytes(16))
@@ -169,26 +167,3 @@ def test_a_ring_of_paxos_rounds_takes_strings_and_refuses_collections() -> None:
     assert ring.put("redis.data", (name, layout.string_row(b"v", 1))) == Outcome(written=1)
     assert isinstance(ring.put("redis.data", *list_rows(b"list")), NotSupported)
     assert not is_visible(ring, b"list")
-
-
-def test_a_table_that_keeps_its_deletions_waits_for_the_release_on_every_node(
-    ring, monkeypatch
-):
-    definition = TableDefinition(COLUMNS, options={"tombstone_gc": {"mode": "timeout"}})
-    wanted = encode(backup().create_table("shop", "kept", definition, STAMP))
-    order = Begin(wanted, ["*"], is_dry_run=True)
-    assert isinstance(ring.ask(order), Begun)
-    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_12)
-    refusal = ring.ask(order)
-    assert isinstance(refusal, NotSupported)
-    assert "shop.kept has the option tombstone_gc" in refusal.text
-
-
-def test_a_table_that_already_keeps_its_deletions_stops_no_restore_after_going_back(
-    ring, monkeypatch
-):
-    definition = TableDefinition(COLUMNS, options={"tombstone_gc": {"mode": "timeout"}})
-    wanted = encode(backup().create_table("shop", "kept", definition, STAMP))
-    assert isinstance(ring.ask(Begin(wanted, ["*"])), Begun)
-    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_12)
-    assert isinstance(ring.ask(Begin(wanted, ["*"], is_dry_run=True)), Begun)

@@ -1,11 +1,9 @@
 """A restore that cannot fit is refused beforehand, with the figures."""
 
 import pytest
-from msgspec.structs import replace
 
-from anel.backup.restoring.layout import Layout, Span, assumed_placement, even_placement
+from anel.backup.restoring.layout import Layout, Span, even_placement
 from anel.backup.restoring.room import Replacement, Room
-from anel.data.schema.built_in import RANK_CHOSEN, redis_schema
 from anel.data.schema.schema import Schema
 from anel.doors.kit.backups.restore_orders import Disk
 from anel.limits import DISK_HEADROOM_BYTES, LEAVES, MIB
@@ -37,30 +35,6 @@ def test_a_node_needs_room_for_the_leaves_that_it_holds():
 def test_copies_that_are_spread_evenly_go_by_the_shares(count, need_mib):
     placement = even_placement(3, ring(count, 0))
     assert needs_mib({"shop": placement}, {"shop": {0: 600}}) == [need_mib] * count
-
-
-def assumed_mib(name, status, *, founded_with=None):
-    """Return what each node gets of 600 MiB, which the backup keeps in one copy."""
-    backup = redis_schema(1, 1).keyspace("redis")
-    schema = redis_schema(founded_with or 1, RANK_CHOSEN if founded_with else 1)
-    placement = assumed_placement(replace(backup, name=name), schema, status)
-    return needs_mib({name: placement}, {name: {0: 600}})
-
-
-def test_release_0_11_is_assumed_to_place_keyspaces_as_it_does():
-    status = {"nodes": ring(3, 0), "keyspaces": [{"name": "redis", "replication": 2}]}
-    assert assumed_mib("redis", status) == [400] * 3
-    assert assumed_mib("shop", status) == [200] * 3
-    assert assumed_mib("anel_s3", status) == [600] * 3
-    assert assumed_mib("anel_s3", status, founded_with=1) == [200] * 3
-    one_machine = [node | {"machine": "db1"} for node in status["nodes"]]
-    assert assumed_mib("anel_s3", status | {"nodes": one_machine}) == [200] * 3
-
-
-def test_each_replica_of_the_one_group_needs_room_for_all_of_redis():
-    nodes = [node | {"redis_share": at < 3} for at, node in enumerate(ring(6, 0))]
-    status = {"nodes": nodes, "redis": {"keeps_one_group": True}}
-    assert assumed_mib("redis", status) == [600] * 3 + [0] * 3
 
 
 def test_the_first_node_without_room_is_named():

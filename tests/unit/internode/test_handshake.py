@@ -111,12 +111,12 @@ def test_a_node_knows_itself() -> None:
     assert not is_own(OWN, msgspec.structs.replace(OWN, process=b"other..."))
 
 
-@pytest.mark.parametrize("release", ["0.11.0", "0.11.12", "0.12.0", "1.0.0", "1.1.0"])
+@pytest.mark.parametrize("release", ["0.12.0", "0.12.12", "0.13.0", "1.0.0", "1.1.0"])
 def test_the_previous_release_and_later_ones_are_welcome(release: str) -> None:
     check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
 
 
-@pytest.mark.parametrize("release", ["0.1.0", "0.9.0", "0.10.0", "0.10.99"])
+@pytest.mark.parametrize("release", ["0.1.0", "0.9.0", "0.11.0", "0.11.99"])
 def test_an_older_release_is_refused_by_name_with_the_way_to_upgrade(release: str) -> None:
     named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.11"
     with pytest.raises(PeerRefused, match=named):

@@ -11,12 +11,11 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
 from anel.backup.restoring.definitions import has_new_indexes
-from anel.data.schema.schema import REDIS, Keyspace, Schema, Table
+from anel.data.schema.schema import Schema, Table
 from anel.doors.kit.backups.objects import kinds
 from anel.doors.kit.backups.restore_orders import Placements
 from anel.doors.kit.backups.rows import is_restored, name_of
 from anel.limits import LEAVES
-from anel.metadata.built_in_placement import BUILT_IN, default_copies
 
 
 class Span(NamedTuple):
@@ -105,23 +104,6 @@ def told_placements(told: Placements) -> dict[str, Placement]:
         }
         placements |= dict.fromkeys(each.keyspaces, spans)
     return placements
-
-
-def assumed_placement(keyspace: Keyspace, ring: Schema, status: dict[str, Any]) -> Placement:
-    """Place a backup's keyspace by the status of a node of release 0.11, which cannot be asked."""
-    nodes = status["nodes"]
-    if keyspace.name == REDIS and (status.get("redis") or {}).get("keeps_one_group"):
-        return {it["id"]: [Span(range(LEAVES), it["redis_share"])] for it in nodes}
-    present = {each["name"]: each["replication"] for each in status["keyspaces"]}
-    if keyspace.name in present:
-        copies = present[keyspace.name]
-    elif keyspace.name in BUILT_IN:
-        # A node that is joining has no share yet, and will count.
-        machines = {it.get("machine") or it["id"] for it in nodes if not it.get("is_out")}
-        copies = default_copies(ring, len(machines))
-    else:
-        copies = keyspace.replication_factor
-    return even_placement(copies, nodes)
 
 
 def even_placement(copies: int, nodes: Sequence[dict[str, Any]]) -> Placement:

@@ -27,10 +27,6 @@ _PAUSE_S_MAX = 3.0
 _UNKNOWN = "at `$.do`"  # How an earlier release's refusal of a new request ends.
 
 
-class _UnknownRequest(CommandFailed):
-    """The node runs a release that lacks this request."""
-
-
 class RestoreLink(Link):
     """Sends a restore's requests to one node, and to the next when that one fails.
 
@@ -62,24 +58,18 @@ class RestoreLink(Link):
             self._connection = None
 
     def disks(self) -> dict[str, Disk]:
-        """Return the disks of the nodes that can measure theirs, which release 0.10 cannot."""
-        try:
-            return msgspec.convert(self._ask("disks"), Disks).nodes
-        except _UnknownRequest:
-            return {}
+        """Return the disks of the nodes that have answered."""
+        return msgspec.convert(self._ask("disks"), Disks).nodes
 
-    def placements(self, schema: Schema) -> Placements | None:
-        """Ask where the ring would keep a schema's keyspaces. Release 0.11 cannot tell."""
+    def placements(self, schema: Schema) -> Placements:
+        """Ask where the ring would keep a schema's keyspaces."""
         bare = {
             name: replace(state, tables={}, types={}) for name, state in schema.states.items()
         }
         found = Placements([])
-        try:
-            for piece in pieces_of(Schema(bare)):
-                reply = self._ask("placements", schema=encode(piece))
-                found.placements += msgspec.convert(reply, Placements).placements
-        except _UnknownRequest:
-            return None
+        for piece in pieces_of(Schema(bare)):
+            reply = self._ask("placements", schema=encode(piece))
+            found.placements += msgspec.convert(reply, Placements).placements
         return found
 
     def send(self, body: bytes) -> dict[str, Any]:
@@ -127,7 +117,7 @@ class RestoreLink(Link):
         if response.status == LOGIN_NEEDED and CREDENTIALS.ask_owner(self._addresses[0]):
             return self._answer(text)
         if response.status >= 400 and str(answer.get("message")).endswith(_UNKNOWN):
-            raise _UnknownRequest(
+            raise CommandFailed(
                 f"the node at {self._addresses[0]} runs an earlier release than this command; "
                 "upgrade it, or name an upgraded node with --contact"
             )

@@ -191,7 +191,7 @@ class KeyUses:
         waiting, self._waiting = self._waiting, []
 
         def on_replies(replies: dict[NodeId, bytes]) -> None:
-            # A node of release 0.11, or one that is starting, replies with nothing.
+            # A node that is starting replies with nothing.
             found = [msgspec.msgpack.decode(it, type=_Notes) for it in replies.values() if it]
             for on_answers in waiting:
                 on_answers(found)

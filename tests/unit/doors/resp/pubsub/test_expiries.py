@@ -150,14 +150,9 @@ def test_a_group_without_a_majority_does_not_delay_the_events_of_others() -> Non
     assert len(heard(subscriber.take())) == 150
 
 
-@pytest.mark.parametrize("has_earlier_release", [False, True])
-def test_one_read_tells_an_expiry_from_a_deletion_once_all_nodes_can(
-    monkeypatch: pytest.MonkeyPatch, has_earlier_release: bool
-) -> None:
+def test_one_read_tells_an_expiry_from_a_deletion() -> None:
     ring = Doors(notify_keyspace_events="Ex")
-    subscriber, backend = ring.connect(0), ring.doors[0].backend
-    if has_earlier_release:
-        monkeypatch.setattr(backend, "all_nodes_support", lambda _: False)
+    subscriber = ring.connect(0)
     ring.call(subscriber, b"PSUBSCRIBE __keyevent@*__:expired")
     ends_ms = ring.ring.now_ms() + 1_000
     ring.ask(1, *(f"SET {key} v PXAT {ends_ms}" for key in "abc"), "DEL b", "PERSIST c")
@@ -165,4 +160,4 @@ def test_one_read_tells_an_expiry_from_a_deletion_once_all_nodes_can(
     before = begun["reads"]
     ring.world.run(1_200)
     assert heard(subscriber.take()) == [b"0:a"]
-    assert (begun["reads"] - before == 3) is not has_earlier_release
+    assert begun["reads"] - before == 3

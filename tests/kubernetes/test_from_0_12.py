@@ -1,4 +1,4 @@
-"""Rings that run the image of release 0.11 are updated: one of the chart, one of the manifest."""
+"""Rings that run the image of release 0.12 are updated: one of the chart, one of the manifest."""
 
 import os
 import re
@@ -10,13 +10,13 @@ from tools.source import ROOT
 
 def test_a_release_is_updated_and_then_heals_a_lost_volume(tmp_path):
     release = Release("former", "anel", "anel")
-    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "ea9521ff:deploy/helm")
+    run("git", "-C", ROOT, "archive", "-o", tmp_path / "chart.tar", "44c54a7d:deploy/helm")
     run("tar", "-xf", tmp_path / "chart.tar", "-C", tmp_path)
     try:
         release.chart = tmp_path / "anel"
         release.install(image=OLD)
         release.chart, secrets = CHART, release.secrets()
-        assert "0.11" in release.anel("version").stdout
+        assert "0.12" in release.anel("version").stdout
         with Clients(release, release.access()) as clients:
             clients.check()
             release.upgrade(image=NEW)
