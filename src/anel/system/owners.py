@@ -17,7 +17,16 @@ from anel.system.paths import exists, is_link
 
 _LINKS_MAX = 40  # As in Linux.
 # NFS may squash root, a container may withhold its capabilities, and SMB and FUSE may lack owners.
-_NO_OWNERS = errno.EPERM, errno.EACCES, errno.ENOSYS, errno.ENOTSUP, errno.EOPNOTSUPP
+# NFS 4 and user namespaces answer EINVAL for an id that they cannot map.
+_NO_OWNERS = (
+    errno.EPERM,
+    errno.EACCES,
+    errno.ENOSYS,
+    errno.ENOTSUP,
+    errno.EOPNOTSUPP,
+    errno.EINVAL,
+)
+_TO_PASS = getattr(os, "O_PATH", os.O_RDONLY)  # Linux can open a folder that may not be listed.
 
 
 class Owner(NamedTuple):
@@ -73,6 +82,10 @@ def _resolved(path: Path, links_max: int) -> Path:
     return real
 
 
+def may_others_write(folder: Path) -> bool:
+    return bool(_writers(folder.lstat()))
+
+
 def may_others_change(folder: Path) -> bool:
     """Return whether a user other than root could put a link into a folder, or in its way."""
     for each in (folder, *folder.parents):
@@ -86,14 +99,27 @@ def may_others_change(folder: Path) -> bool:
 
 @contextmanager
 def opened_folder(name: str, parent: int | None, path: Path) -> Iterator[int]:
-    """Yield the descriptor of a folder that is no link; `path` names it in errors."""
+    """Yield the descriptor of a folder that is no link; `path` names it in errors.
+
+    It serves to reach what is in the folder. To list, sync or change the folder, see `reopened`.
+    """
     assert sys.platform != "win32"
     try:
-        descriptor = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+        descriptor = os.open(name, _TO_PASS | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
     except OSError as error:
         if error.errno in (errno.ELOOP, errno.ENOTDIR) and is_link(path):
             raise PlantedLinkError(path) from error
         raise
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def reopened(folder: int) -> Iterator[int]:
+    """Yield a descriptor for reading the folder that `opened_folder` has reached."""
+    descriptor = os.open(".", os.O_RDONLY, dir_fd=folder)
     try:
         yield descriptor
     finally:

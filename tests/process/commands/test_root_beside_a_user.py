@@ -7,6 +7,7 @@ import stat
 import subprocess
 import sys
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -121,6 +122,43 @@ def test_root_warns_in_its_own_folder_if_another_user_backs_up_there(
     assert (f"`chown -R {NOBODY} {folder}`" in said) if warns else not said
 
 
+def test_a_prune_warns_in_roots_folder_with_another_users_backups_but_a_reader_does_not(
+    folder, capsys
+):
+    opened(folder, lambda _: True).write(ENTRY, b"")
+    os.chown(folder, 0, NOBODY)
+    folder.chmod(0o770)
+    target = opened(folder)
+    assert target.read(ENTRY) == b""
+    assert not capsys.readouterr().err
+    target.write("leases/one", b"")
+    target.write("leases/two", b"")
+    assert capsys.readouterr().err.count(f"`chown -R {NOBODY} {folder}`") == 1
+
+
+@pytest.mark.parametrize("mode", [0o2770, 0o1777])
+@pytest.mark.parametrize("runner", [NOBODY, 0])
+def test_the_first_backup_below_a_shared_folder_warns_unless_root_runs_the_ring(
+    top, capsys, mode, runner
+):
+    (shared := top / "shared").mkdir()
+    shared.chmod(mode)
+    opened(shared / "new", lambda user: user == runner).write(CHUNK, b"data")
+    assert (f"`chown -R USER {shared}/new`" in capsys.readouterr().err) == bool(runner)
+
+
+@pytest.mark.only_if(IS_LINUX, reason="only Linux opens a folder that may not be listed")
+def test_a_target_may_lie_below_a_folder_that_cannot_be_listed(top):
+    (above := top / "above").mkdir(0o711)
+    (above / "target").mkdir()
+    os.chown(above / "target", NOBODY, NOBODY)
+    target = opened(above / "target", lambda _: True)
+    with acting_as(Owner(NOBODY, NOBODY), [above / "target"]):  # As NFS squashes root.
+        assert os.geteuid() == NOBODY
+        target.write(CHUNK, b"data")
+        assert target.read(CHUNK) == b"data"
+
+
 @contextmanager
 def node_of(user):
     """Yield a contact with a user's server, whose last scheduled backup is `ENTRY`."""
@@ -178,7 +216,7 @@ def test_the_group_gets_its_share_even_if_root_may_not_give_files_away(folder, m
         assert FolderTarget(folder).read(CHUNK) == b"data"
 
 
-@pytest.mark.parametrize("code", [errno.ENOSYS, errno.EOPNOTSUPP])
+@pytest.mark.parametrize("code", [errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL])
 def test_a_file_system_without_owners_and_modes_takes_a_backup(folder, monkeypatch, code):
     def refuse(*_):
         raise OSError(code, os.strerror(code))
@@ -292,6 +330,20 @@ def test_a_salvage_takes_the_schema_from_a_backup_that_only_root_can_read(top):
     node.salvage(to=node.home / "saved", schema_from=str(private / "old"), accept_older=True)
     assert owners(node.home) == {NOBODY}
     assert any((node.home / "saved").iterdir())
+
+
+def test_a_relative_path_works_from_a_folder_that_only_root_can_enter(top, monkeypatch):
+    node = Node(top)
+    for path in (node.home, *node.home.rglob("*")):
+        os.chown(path, NOBODY, NOBODY)
+    (private := top / "private").mkdir(0o700)
+    monkeypatch.chdir(private)
+    home = Path(os.path.relpath(node.home))
+    backup(str(home), None, str(home / "copy"), as_json=True)
+    node.salvage(to=home / "saved")
+    assert any((node.home / "copy").iterdir())
+    assert any((node.home / "saved").iterdir())
+    assert owners(node.home) == {NOBODY}
 
 
 def test_a_node_that_root_runs_in_another_users_folder_is_not_that_users(data):

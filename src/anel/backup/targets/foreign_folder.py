@@ -27,10 +27,12 @@ from anel.system.owners import (
     hand_over,
     is_root,
     may_others_change,
+    may_others_write,
     nearest_existing,
     opened_folder,
     past_own_link,
     read_file,
+    reopened,
     without_links,
 )
 from anel.system.paths import is_folder, matching
@@ -59,19 +61,41 @@ def for_this_user(target: FolderTarget, runs_ring: RunsRing | None) -> FolderTar
             if runs_ring is None
             else runs_ring(owner.user)
         )
-        # In root's own folder, only the backups show that another user writes there.
-        other = owner.user or max(owners_of_backups(real), default=0)
+        is_private = not (is_heir or has_group)
+        warning = _lockout_warning(target, real, owner.user, runs_ring) if is_private else ""
     except OSError as error:
         raise CommandFailed(f"{target} cannot be used: {error.strerror or error}") from error
-    if runs_ring and other and not (is_heir or has_group):
-        why = "is not known to run this ring" if owner.user else "does not own that folder"
-        tell(
-            f"warning: the new files in {target} stay private to root, because user {other} "
-            f"{why}. Only if that user does run the ring, run "
-            f"`chown -R {other} {shlex.quote(str(real))}` afterwards"
-        )
     user, group = owner if is_heir else (-1, owner.group if has_group else -1)
-    return ForeignFolder(target.root, real, Owner(user, group), has_group=has_group)
+    heir = Owner(user, group)
+    return ForeignFolder(target.root, real, heir, has_group=has_group, warning=warning)
+
+
+def _lockout_warning(
+    target: FolderTarget, real: Path, owner: int, runs_ring: RunsRing | None
+) -> str:
+    """Say whose schedule root's private files may stop; "" if nothing points to another user."""
+    private, path = (
+        f"warning: the new files in {target} stay private to root",
+        shlex.quote(str(real)),
+    )
+    makers = owners_of_backups(real)
+    if owner and runs_ring:
+        user, why = owner, "is not known to run this ring"
+    elif user := max(makers, default=0):
+        why = "has not made all its backups" if user == owner else "does not own that folder"
+    elif (
+        runs_ring
+        and not makers
+        and may_others_write(nearest_existing(real))
+        and not runs_ring(0)
+    ):
+        return f"{private}. If the node's user backs up there too, run `chown -R USER {path}` afterwards"
+    else:
+        return ""
+    return (
+        f"{private}, because user {user} {why}. Only if that user does run the ring, run "
+        f"`chown -R {user} {path}` afterwards"
+    )
 
 
 def owners_of_backups(folder: Path, name: str = "") -> set[int]:
@@ -91,14 +115,20 @@ class ForeignFolder(FolderTarget):
         real: The same folder as `root`, without links in its path.
         heir: Gets all that is created; an id of -1 stays root's.
         has_group: All that is created is shared with the heir's group.
+        warning: Shown before the first write, if there is one.
     """
 
-    def __init__(self, root: Path, real: Path, heir: Owner, *, has_group: bool) -> None:
+    def __init__(
+        self, root: Path, real: Path, heir: Owner, *, has_group: bool, warning: str
+    ) -> None:
         super().__init__(root)
-        self._real, self._heir = real, heir
+        self._real, self._heir, self._warning = real, heir, warning
         self._mode = 0o770 if has_group else 0o700
 
     def write(self, name: str, data: bytes) -> None:
+        warning, self._warning = self._warning, ""
+        if warning:
+            tell(warning)
         path, partial = self._real / name, token_hex(8)
         with (
             self._failing_as("written"),
@@ -157,11 +187,16 @@ class ForeignFolder(FolderTarget):
                     with suppress(FileExistsError):  # Another command has just made it.
                         os.mkdir(path.name, 0o700, dir_fd=parent)
                     descriptor = stack.enter_context(opened_folder(path.name, parent, path))
-                    # The owner may have renamed an older folder of root's to this name.
-                    if not os.listdir(descriptor):
-                        hand_over(descriptor, *self._heir, self._mode)
-                    os.fsync(parent)
-            yield descriptor
+                    self._adopt(descriptor, parent)
+            yield stack.enter_context(reopened(descriptor))
+
+    def _adopt(self, folder: int, parent: int) -> None:
+        """Give a new folder to the heir, and make it durable."""
+        with reopened(folder) as created, reopened(parent) as above:
+            # The owner may have renamed an older folder of root's to this name.
+            if not os.listdir(created):
+                hand_over(created, *self._heir, self._mode)
+            os.fsync(above)
 
 
 def _facts_past_link(link: Path, folder: int, own: os.stat_result) -> os.stat_result | None:

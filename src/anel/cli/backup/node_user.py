@@ -61,27 +61,30 @@ def _sender_at(address: str) -> int | None:
 
 
 @contextmanager
-def as_node_user(data: Path, nodes: Collection[Path], written: Path) -> Iterator[None]:
+def as_node_user(data: Path, nodes: Collection[Path], written: Path) -> Iterator[Path]:
     """If root is to write into another user's data folder, let it do so as that user.
 
     Args:
         data: The folder of a ring or of a machine.
         nodes: The folders of its nodes.
         written: The place that is written. Outside `data`, what root writes stays root's.
+
+    Yields:
+        The path by which to write there. That user may be unable to enter root's working folder.
     """
-    written = Path(os.path.abspath(written))
-    owner = node_user(nodes) if is_root() and written.is_relative_to(data) else None
+    absolute = Path(os.path.abspath(written))
+    owner = node_user(nodes) if is_root() and absolute.is_relative_to(data) else None
     if owner is None or not owner.user:
-        yield
+        yield written
         return
     try:
-        parent = nearest_existing(without_links(written))
+        parent = nearest_existing(without_links(absolute))
     except PlantedLinkError as error:
         raise CommandFailed(f"nothing was done, because {error.strerror}") from error
     watched = [parent, *nodes, *(node / STORE for node in nodes)]
     before = _files_of_root(watched)
     with acting_as(owner, [data, parent]):
-        yield
+        yield absolute
     if _files_of_root(watched) - before:
         tell(
             f"warning: root could not act as user {owner.user}, who runs the node; give that user "

@@ -59,6 +59,7 @@ def run(options: SalvageOptions) -> dict[str, Any]:
     data = DataFolder(options.data)
     # Root reads it before it takes the rights of the node's user.
     stand_in = None if options.schema_from is None else _stand_in(options.schema_from)
+    to = options.to
     with ExitStack() as stack:
         nodes: dict[Origin, StoreFolder] = {}
         if not options.source:
@@ -66,13 +67,14 @@ def run(options: SalvageOptions) -> dict[str, Any]:
             # Taking a lock may create its file, or finish what a crash has interrupted.
             with as_node_user(data.path, folders.values(), data.path):
                 nodes = dict(_locked_stores(data, folders, options.store, stack))
-            written = options.to or data.path
-            stack.enter_context(as_node_user(data.path, folders.values(), written))
+            acting = as_node_user(data.path, folders.values(), to or data.path)
+            written = stack.enter_context(acting)
+            to = to and written
         for folder in nodes.values():
-            if options.to and options.to.resolve().is_relative_to(folder.root.resolve()):
+            if to and to.resolve().is_relative_to(folder.root.resolve()):
                 raise CommandFailed(f"--to must name a folder outside {folder.root}")
         first = next(iter(nodes.values()), None)
-        target = stack.enter_context(_result_folder(options.to, first))
+        target = stack.enter_context(_result_folder(to, first))
         job = stack.enter_context(Salvage(target, stand_in, accepts_older=options.accept_older))
         for origin, folder in nodes.items():
             job.add_node(origin, folder, options.store)
