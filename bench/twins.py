@@ -24,7 +24,7 @@ from typing import Any
 from redis import Redis
 
 from anel.limits import MIB
-from anel.runtime.reserve import NAME as RESERVE
+from anel.storage.space.reserve import NAME as RESERVE
 from anel.testing.free_ports import free_offset
 from bench.meter import Meter
 from bench.processes import cpu_s

@@ -2,20 +2,25 @@
 
 A seed draws a backup and another ring: their sizes, copies, protocols, indexes, and how well each
 kind of data compresses. The ring gets the smallest quota that the check accepts, which is read from
-its refusals, as an operator would.
+its refusals, as an operator would. Other seeds give nearly empty nodes the smallest disk.
 
 Source: decision 0179.
 """
 
+import os
 import re
+import shutil
 import time
 from contextlib import ExitStack, closing
+from pathlib import Path
 from random import Random
 
 import pytest
 
 from anel.cli.backup.backup_commands import backup, restore
 from anel.limits import DISK_HEADROOM_BYTES, DISK_HEADROOM_SHARE, KIB, MIB
+from anel.storage.folder import size_of
+from anel.storage.space import reserve
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit import cql_target
 from tests.clients.kit.redis_client import redis_client
@@ -29,8 +34,8 @@ from tests.process.commands.test_living_restores import (
 )
 from tests.process.kit.evidence import tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
-from tests.promises.ring import Ring, node_of_this_release
+from tests.promises.old_release import RELEASE_0_7, is_in_history, sources
+from tests.promises.ring import Ring
 from tests.promises.samples.aws import client
 
 LOG_BYTES = DISK_HEADROOM_BYTES // 2
@@ -138,9 +143,13 @@ def with_margins(size_bytes):
     return size_bytes * (1 + DISK_HEADROOM_SHARE) + DISK_HEADROOM_BYTES + LOG_BYTES
 
 
-def need_in(refusal):
-    number, unit = re.search(r"would get about ([\d.]+) (\w+)", refusal).groups()
+def bytes_after(words, refusal):
+    number, unit = re.search(rf"{words} ([\d.]+) (\w+)", refusal).groups()
     return float(number) * {"B": 1, "KiB": KIB, "MiB": MIB}[unit]
+
+
+def need_in(refusal):
+    return bytes_after("would get about", refusal)
 
 
 def smallest_quota(ring, words):
@@ -209,24 +218,79 @@ def test_altered_copies_of_redis_say_nothing_about_an_unused_protocol(
         compare(ring, [*target_and_contact(ring, tmp_path), "--replace"])
 
 
-@pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="the history lacks release 0.12")
-def test_the_plan_holds_in_a_ring_that_has_nodes_of_release_0_12(tmp_path):
-    """Node 2 runs this release, and is asked as well as an old one."""
-    back_up(tmp_path, Random(1), 1, ["objects"])
-    old = sources(tmp_path, RELEASE_0_12)
-    with Ring(tmp_path / "data", 3, sources=old, has_roles=False) as ring:
-        ring.anel("keyspace", "alter", "redis", "--replication", 1)
-        ring.settle()
-        ring.kill(2)
-        with node_of_this_release(ring, 2):
-            ring.settle()
-            with pytest.MonkeyPatch.context() as patch:
-                patch.setattr("anel.backup.restoring.room._LOG_BYTES", 1 << 50)
-                for node in (0, 2):
-                    contact = "{}:{}".format(*ring.clients(node).address("http"))
-                    words = tmp_path / "target", "--contact", contact, "--replace"
-                    (refusal,) = run(restore, *words, "--check", code=1)["refusals"]
-                    assert need_in(refusal) == pytest.approx(3 * KIND_BYTES, rel=0.1)
-            run(restore, *words)
-            with ring.clients() as clients:
-                assert client(clients, "s3").list_objects_v2(Bucket="files")["KeyCount"]
+class SharedDisk:
+    """Tells a ring's nodes that their folders are alone on a disk of `size_bytes`."""
+
+    def __init__(self, ring, monkeypatch, size_bytes):
+        self.size_bytes, self._ring = size_bytes, ring
+        self._folders = [Path(node.server.config.data) for node in ring.nodes]
+        real = shutil.disk_usage
+
+        def disk_usage(path):
+            is_ours = any(map(Path(path).is_relative_to, self._folders))
+            return real(path)._replace(free=self.free_bytes()) if is_ours else real(path)
+
+        monkeypatch.setattr(shutil, "disk_usage", disk_usage)
+
+    def free_bytes(self):
+        used_bytes = 0
+        for top in self._folders:
+            for folder, _, names in os.walk(top):
+                used_bytes += sum(size_of(Path(folder, name)) for name in names)
+        return max(0, int(self.size_bytes) - used_bytes)
+
+    def has_grown_reserves(self):
+        """Return whether every reserve has its final size, or can take no more."""
+        for node, folder in zip(self._ring.nodes, self._folders, strict=True):
+            wanted_bytes = reserve.reserve_bytes_for(node.server.node.store.disk_bytes())
+            if size_of(folder / reserve.NAME) < wanted_bytes:
+                return self.free_bytes() <= DISK_HEADROOM_BYTES + 4 * MIB
+        return True
+
+
+def back_up_with_0_7(tmp_path, random):
+    """That release keeps objects in RocksDB, where these logs shrink to a small fraction."""
+    old = sources(tmp_path, RELEASE_0_7)
+    with (
+        Ring(tmp_path / "old", 1, sources=old, has_roles=False) as ring,
+        ring.clients() as clients,
+    ):
+        s3 = client(clients, "s3")
+        s3.create_bucket(Bucket="logs")
+        for number in range(random.randint(30, 45)):
+            s3.put_object(
+                Bucket="logs", Key=str(number), Body=b"GET /orders 200\n" * (MIB // 16)
+            )
+    # A start flushes the commit log, which is not compressed.
+    with Ring(tmp_path / "old", 1, sources=old, has_roles=False) as ring:
+        ring.anel("backup", "--target", tmp_path / "target")
+
+
+@pytest.mark.only_if(is_in_history(RELEASE_0_7), reason="the history lacks release 0.7")
+@pytest.mark.parametrize("seed", range(6))
+def test_the_disk_that_a_refusal_asks_for_suffices_for_nearly_empty_nodes(
+    tmp_path, monkeypatch, seed
+):
+    random = Random(seed)
+    if seed % 2:
+        back_up(tmp_path, random, 1, random.sample(KINDS, 5))
+    else:
+        back_up_with_0_7(tmp_path, random)
+    nodes = (1, 3, 2)[seed % 3]
+    with LocalRing(nodes, replication=nodes) as ring:
+        words = [*target_and_contact(ring, tmp_path), "--replace"]
+        disk = SharedDisk(ring, monkeypatch, 2 * DISK_HEADROOM_BYTES)
+        wait_until(disk.has_grown_reserves)
+        asked = []
+        # A refusal shows no room below 0, so it may take several.
+        while refusals := run(restore, *words, "--check", code=None)["refusals"]:
+            asked.append(need_in(*refusals) - bytes_after("has room for", *refusals))
+            assert len(asked) < 20, refusals
+            disk.size_bytes += asked[-1] + MIB // 8  # The message rounds its figures.
+        assert asked
+        run(restore, *words)
+        wait_until(disk.has_grown_reserves)
+        tell(f"{disk.free_bytes() / MIB:.0f} of {disk.size_bytes / MIB:.0f} MiB stay free")
+        assert disk.free_bytes() > DISK_HEADROOM_BYTES
+        with redis_client(ring.nodes[0].address("resp")) as keys:
+            assert keys.set("new", "value")

@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from anel.runtime import reserve
+from anel.storage.space import reserve
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.kills import PATIENCE_MS
 from tests.process.kit.live_ring import PATIENT_NODES, addresses, all_are_up, metric, started

@@ -64,8 +64,8 @@ def replace_refusal(disks, *, is_whole=True, index_mib=0):
     return Room(nodes, replacement=Replacement(measured, is_whole)).shortage(needs)
 
 
-def disk(free_mib, unshared_mib=160, quota_mib=0, headroom_mib=64, name="one"):
-    sizes = free_mib, 160, unshared_mib, quota_mib, headroom_mib
+def disk(free_mib, unshared_mib=160, quota_mib=0, headroom_mib=64, name="one", reserve_mib=32):
+    sizes = free_mib, 160, unshared_mib, quota_mib, headroom_mib, reserve_mib
     return Disk(name, *(size * MIB for size in sizes))
 
 
@@ -73,6 +73,7 @@ def disk(free_mib, unshared_mib=160, quota_mib=0, headroom_mib=64, name="one"):
     ("least_mib", "refusal_at", "said"),
     [
         (106, lambda it: replace_refusal([disk(it)]), "node 0"),
+        (134, lambda it: replace_refusal([disk(it, reserve_mib=4)]), "node 0"),
         (266, lambda it: replace_refusal([disk(it, unshared_mib=0)]), "a local backup"),
         (276, lambda it: replace_refusal([disk(it)], is_whole=False), "other tables"),
         (123, lambda it: replace_refusal([disk(it)], index_mib=16), "about 176.0 MiB"),
@@ -88,4 +89,4 @@ def test_replace_counts_only_on_space_that_comes(least_mib, refusal_at, said):
 
 
 def test_a_node_that_has_not_measured_its_disk_frees_nothing():
-    assert "has room for 58.0 MiB (it has not told" in replace_refusal([None])
+    assert "has room for 26.0 MiB (it has not told" in replace_refusal([None])

@@ -118,6 +118,6 @@ def test_the_previous_release_and_later_ones_are_welcome(release: str) -> None:
 
 @pytest.mark.parametrize("release", ["0.1.0", "0.9.0", "0.11.0", "0.11.99"])
 def test_an_older_release_is_refused_by_name_with_the_way_to_upgrade(release: str) -> None:
-    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.11"
+    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.12"
     with pytest.raises(PeerRefused, match=named):
         check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))

@@ -8,17 +8,19 @@ from pathlib import Path
 
 from anel.doors.kit.backups.restore_orders import Disk
 from anel.node.node import Node
-from anel.storage.layout.file_names import DATABASE, PARTS
+from anel.storage.folder import size_of
+from anel.storage.layout.file_names import DATABASE, LIVE, PARTS, STORE
 from anel.storage.parts.folder import SUFFIX
+from anel.storage.space import reserve
 from anel.system.paths import matching
 
 CALL = "measure-disk"  # Sent between nodes: never change it.
 _SAMPLES = 16  # About so many folders of parts, and files of each: this runs on the event loop.
 
 
-def measure(node: Node, live: Path) -> Disk:
-    """Describe the disk of a node's store, which is in the folder `live`."""
-    store = node.store
+def measure(node: Node, data: Path) -> Disk:
+    """Describe the disk of the node whose folder is `data`."""
+    store, live = node.store, data / STORE / LIVE
     unshared_bytes = 0
     for file in matching(live / DATABASE, "*"):
         unshared_bytes += _unshared_bytes(file)
@@ -31,6 +33,7 @@ def measure(node: Node, live: Path) -> Disk:
         unshared_bytes=unshared_bytes,
         quota_bytes=node.settings.disk_quota_bytes,
         headroom_bytes=node.settings.disk_headroom_bytes,
+        reserve_bytes=size_of(data / reserve.NAME),
     )
 
 

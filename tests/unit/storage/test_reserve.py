@@ -4,7 +4,7 @@ import shutil
 from types import SimpleNamespace
 
 from anel.limits import DISK_RESERVE_BYTES_MAX, MIB
-from anel.runtime.reserve import NAME, Reserve
+from anel.storage.space.reserve import NAME, Reserve
 
 PLENTY = 1_000 * MIB
 

@@ -23,6 +23,11 @@ _STEP_BYTES = 4 * MIB  # It grows by so much at a time, which also suffices for 
 log = logging.getLogger("anel.server")
 
 
+def reserve_bytes_for(used_bytes: int) -> int:
+    """Return the size to which the reserve of a store grows."""
+    return min((used_bytes // _STEP_BYTES + 1) * _STEP_BYTES, DISK_RESERVE_BYTES_MAX)
+
+
 def release_reserve(data: Path) -> None:
     """Give up a folder's reserve if its node could not start otherwise."""
     path = data / NAME
@@ -47,7 +52,9 @@ class Reserve:
             self._resize(self._size // 2)
         elif free_bytes > DISK_HEADROOM_BYTES + _STEP_BYTES:
             self._is_halved = False
-            if self._size < DISK_RESERVE_BYTES_MAX and self._size <= used_bytes():
+            if self._size < DISK_RESERVE_BYTES_MAX and self._size < reserve_bytes_for(
+                used_bytes()
+            ):
                 self._resize(self._size + _STEP_BYTES)
 
     def _resize(self, size: int) -> None:
