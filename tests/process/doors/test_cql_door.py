@@ -64,6 +64,33 @@ def test_a_node_that_dies_and_returns_is_told_with_its_port(ring: LocalRing) -> 
         assert connection.event() == status + wire.string("UP") + wire.inet(address)
 
 
+def test_a_client_gets_only_the_events_that_it_has_registered_for(ring: LocalRing) -> None:
+    address, kinds = ring.nodes[0].address("cql"), ("SCHEMA_CHANGE", "STATUS_CHANGE")
+    with (
+        CqlConnection(address) as for_schema,
+        CqlConnection(address) as for_status,
+        CqlConnection(address) as unregistered,
+        CqlConnection(ring.nodes[2].address("cql")) as elsewhere,
+    ):
+        listeners = dict(zip(kinds, (for_schema, for_status), strict=True))
+        for kind, listener in listeners.items():
+            listener.ask(wire.REGISTER, wire.string_list([kind]))
+        assert is_well(elsewhere, "CREATE TYPE k.heard (a int)")
+        ring.nodes[1].kill()
+        try:
+            first = {kind: listener.event() for kind, listener in listeners.items()}
+        finally:
+            ring.nodes[1].start()
+
+        # Both events have been sent by now, so any copies of them precede these answers.
+        for connection in for_schema, for_status, unregistered:
+            connection.ask(wire.OPTIONS, b"")
+        for kind, listener in listeners.items():
+            events = first[kind], *listener.events
+            assert {wire.Reader(event).string() for event in events} == {kind}
+        assert not unregistered.events
+
+
 def test_a_statement_prepared_before_a_restart_is_asked_for_again(ring: LocalRing) -> None:
     node = ring.nodes[2]
     text = "SELECT b FROM k.t WHERE a = ?"

@@ -1,0 +1,67 @@
+"""What Redis guarantees about moments holds on a simulated ring, whose clock the test moves."""
+
+import pytest
+
+from tests.kit.redis_doors import Doors
+
+
+def test_a_key_expires_within_a_millisecond_of_its_deadline_at_every_node():
+    ring = Doors()
+    now_ms = ring.doors[0].backend.now_ms
+    deadline_ms = now_ms() + 500
+    ring.ask(0, f"SET k v PXAT {deadline_ms}")
+    for node in range(3):
+        assert ring.ask(node, "GET k") == "v"
+    ring.world.run(deadline_ms - 30 - now_ms())
+
+    reads, found_early, late_reads = [], [], []
+    while now_ms() < deadline_ms + 10:
+        started = [ring.pipe(node, "GET k") for node in range(3)]
+        reads += started
+        if now_ms() > deadline_ms:
+            late_reads += started
+        if now_ms() < deadline_ms:
+            found_early = [read.reply() for read in reads if read.is_answered]
+        ring.world.run(1)
+    assert set(found_early) == {"v"}
+    assert {read.reply() for read in late_reads} == {None}
+
+
+@pytest.mark.parametrize("database", [0, 4])
+def test_the_expiry_or_flush_of_a_watched_key_fails_the_transaction(database):
+    ring = Doors()
+    watcher, other = ring.connect(1, database), ring.connect(2, database)
+
+    def commits():
+        return ring.ask(watcher, "MULTI", "SET result 1", "EXEC") is not None
+
+    ring.ask(other, "SET brief 1 PX 500")
+    ring.ask(watcher, "WATCH brief")
+    ring.world.run(500)
+    assert not commits()
+    ring.ask(watcher, "WATCH brief")
+    assert commits(), "a key that had expired before WATCH has not changed"
+
+    for flush in "FLUSHDB", "FLUSHALL":
+        ring.ask(other, "SET flushed 1")
+        ring.ask(watcher, "WATCH flushed")
+        ring.ask(other, flush)
+        assert not commits(), flush
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [["INCR a"], ["MULTI", "INCR a", "INCR b", "INCR c", "EXEC"]],
+    ids=["one", "multi"],
+)
+def test_a_killed_connection_is_closed_only_after_the_reply_to_its_running_command(commands):
+    ring = Doors()
+    victim = ring.connect(1)
+    number = ring.ask(victim, "CLIENT ID")
+    running = ring.begin(victim, *commands, settle_ms=0)
+    assert ring.pipe(1, f"CLIENT KILL ID {number}").reply() == "1"
+    assert not running.is_answered
+    assert not victim.is_closed
+    assert running.reply() in ("1", ["1", "1", "1"])
+    assert victim.is_closed
+    assert ring.ask(2, "INCR a") == "2"
