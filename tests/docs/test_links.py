@@ -11,12 +11,19 @@ PAGES.append(ROOT / "deploy/kubernetes/README.md")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#+ +(.+)$", re.MULTILINE)
 CODE = re.compile(r"```.*?```|`[^`\n]*`", re.DOTALL)
+TEXT_FRAGMENT = ":~:text="  # Browsers scroll to the text that follows.
 
 
 def anchors(page: Path) -> set[str]:
     """List the anchors that a page's headings make, spelt as code hosts spell them."""
     texts = HEADING.findall(page.read_text())
     return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in texts}
+
+
+def has_anchor(page: Path, anchor: str) -> bool:
+    if anchor.startswith(TEXT_FRAGMENT):
+        return anchor.removeprefix(TEXT_FRAGMENT) in page.read_text()
+    return anchor in anchors(page)
 
 
 def broken(page: Path, text: str) -> list[str]:
@@ -27,7 +34,7 @@ def broken(page: Path, text: str) -> list[str]:
             continue
         path, _, anchor = link.partition("#")
         target = (page.parent / path).resolve() if path else page
-        if not target.exists() or (anchor and anchor not in anchors(target)):
+        if not target.exists() or (anchor and not has_anchor(target, anchor)):
             found.append(link)
     return found
 
@@ -42,6 +49,8 @@ def test_a_broken_link_is_found() -> None:
     assert broken(ROOT / "README.md", "[a](README.md#no-such-part)") == [
         "README.md#no-such-part"
     ]
+    links = "[a](LICENSE#:~:text=the) [b](LICENSE#:~:text=zebra)"
+    assert broken(ROOT / "README.md", links) == ["LICENSE#:~:text=zebra"]
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
