@@ -31,10 +31,10 @@ A node gives a *notice* when a request gets another result or protection than it
 A notice shows in:
 
 - the metric `anel_notices_total`, under its name;
-- the node's log, at most once a minute, with the table, topic or queue;
-- `anel status` and the console, for a day or until the node restarts;
+- the node's log, with the table, topic or queue: once a minute for each of up to ten of them;
+- `anel status` and the console, for a day or until the node restarts, unless the table says when it does not matter;
 - a warning with the response, in CQL;
-- the summary of a pytest run with [Anel's fixtures](../testing/fixtures.md) or `--anel`, which names the tests. It fails none of them.
+- the summary of a pytest run with [Anel's fixtures](../testing/fixtures.md) or `--anel`, which names the tests. It fails none of them, and `-p no:anel-notices` leaves it out.
 
 Where no node can tell whether a difference matters, [the protocol's how-to](../README.md#come-from-another-system) lists it.
 """
@@ -62,7 +62,7 @@ def settings(text: str) -> Iterator[tuple[str, str, str]]:
 def notice_row(notice: Notice) -> str:
     event = notice.event[0].upper() + notice.event[1:]
     link = "../" + notice.page.removeprefix("docs/")
-    return row(f"[`{notice.label}`]({link})", f"{event}.", f"{notice.remedy}.")
+    return row(f"[`{notice.label}`]({link})", f"{event}.", f"{notice.advice}.")
 
 
 def pages() -> dict[str, str]:

@@ -1,9 +1,10 @@
 """Notices: a node tells of a request whose result differs from that of the protocol's own server.
 
 A door that meets such a difference calls `backend.notices.give(Notice.NAME)`, or in CQL
-`call.give_notice`. The notice then shows in the metrics, the log, the status, the console and
-pytest's summary. Give one only where a result or a protection really differs, and only in the
-branch that makes it differ, so that other requests pay nothing.
+`call.give_notice`. The notice then shows in the metrics, the log and pytest's summary, and
+unless it is usually harmless, in the status and the console. Give one only where a result or a
+protection really differs, and only in the branch that makes it differ, so that other requests
+pay nothing.
 
 After a change to the table, run `python -m tools.node_reference`. Source: decision 0174.
 """
@@ -12,11 +13,13 @@ import logging
 from collections.abc import Callable, Iterator
 from enum import Enum, unique
 
-from anel.complaints import Complaints
-
 _NS_PER_S = 1_000_000_000
 _HINT_NS = 24 * 3_600 * _NS_PER_S  # What a nightly job did is still shown during the day.
 _SUBJECT_CHARS_MAX = 200  # Clients choose the names that a subject quotes.
+_MINUTE_NS = 60 * _NS_PER_S
+_SUBJECTS_LOGGED_MAX = 10  # For each notice and minute, since clients can invent names.
+# By the first word of a notice's name.
+_PROTOCOLS = {"redis": "Redis", "dynamodb": "DynamoDB", "function": "Lambda", "kafka": "Kafka"}
 
 _log = logging.getLogger("anel.notices")
 
@@ -29,6 +32,7 @@ class Notice(Enum):
         event: What happened, as a clause in the past tense.
         remedy: What to do about it, as a sentence without its full stop.
         page: Where the manual explains the difference.
+        harmless_if: If most correct programs are not affected, the condition for that, as a clause.
     """
 
     # Redis.
@@ -44,8 +48,9 @@ class Notice(Enum):
         "docs/reference/resp.md#what-is-not-atomic",
     )
     REDIS_TAG_BY_TAG = (
-        "a MULTI or a command on several keys was not atomic, because of the ring's age",
-        "Let the ring agree by groups, and set `resp.atomic_pipelines`",
+        "a MULTI or a command on several keys was not atomic, because this ring uses Paxos rounds "
+        "or has turned that off",
+        "Switch it to Raft groups, and set `resp.atomic_pipelines`",
         "docs/reference/resp.md#what-is-not-atomic",
     )
     REDIS_UNORDERED_PIPELINE = (
@@ -60,8 +65,9 @@ class Notice(Enum):
     )
     REDIS_SHORT_GROUP_READ = (
         "XREADGROUP ended after 1,000 entries or 4 MiB, although more were asked for",
-        "Give a COUNT that fits, and read until the reply is empty",
+        "Do not take a short reply for the last one",
         "docs/howto/come-from-redis.md#what-differs",
+        "the client reads until the reply is empty",
     )
     REDIS_LOW_IDLE_TIME = (
         "OBJECT IDLETIME answered too low, since a node had started, left or was silent",
@@ -88,14 +94,16 @@ class Notice(Enum):
 
     CQL_SHORT_PAGE = (
         "a page of a SELECT was too large, and ended before it had the rows that were asked for",
-        "Read every page, or ask for fewer rows in each",
+        "If it reads only one page, ask for fewer rows",
         "docs/reference/cql.md#paging",
+        "the client fetches every page, as most drivers do by themselves",
     )
     CQL_SPLIT_PARTITION_READ = (
         "a large partition was written to while a SELECT read it in several steps, so the result "
         "may show a part of a batch",
         "If it must show one moment, read fewer rows",
         "docs/reference/cql.md#isolation",
+        "each write changes a single row",
     )
     CQL_IGNORED_CDC = (
         "a table was given `cdc = true`, which has no effect",
@@ -227,21 +235,35 @@ class Notice(Enum):
         "docs/reference/table-topics.md#records",
     )
 
-    def __init__(self, event: str, remedy: str, page: str) -> None:
+    def __init__(self, event: str, remedy: str, page: str, harmless_if: str = "") -> None:
         self.event = event
         self.remedy = remedy
         self.page = page
+        self.harmless_if = harmless_if
 
     @property
     def label(self) -> str:
         """The name that users see, such as `redis_split_multi`."""
         return self.name.lower()
 
+    @property
+    def protocol(self) -> str:
+        """The protocol whose request has met the difference, as users write its name."""
+        word = self.label.partition("_")[0]
+        return _PROTOCOLS.get(word, word.upper())
+
+    @property
+    def advice(self) -> str:
+        """When it does not matter, and the remedy, without the last full stop."""
+        if self.harmless_if:
+            return f"This does not matter if {self.harmless_if}. {self.remedy}"
+        return self.remedy
+
     def describe(self, subject: str = "") -> str:
         """Say what happened, to `subject` if one is given, and what to do about it."""
         # Escaped, so that a client's text cannot forge a line of the log.
         about = f" ({subject[:_SUBJECT_CHARS_MAX]!r})" if subject else ""
-        return f"{self.event}{about}. {self.remedy}; see {self.page}"
+        return f"{self.event}{about}. {self.advice}; see {self.page}"
 
 
 observers: list[Callable[[Notice], None]] = []
@@ -257,7 +279,7 @@ class Notices:
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self._now_ns = now_ns
-        self._complaints = Complaints(_log, lambda: now_ns() / _NS_PER_S)
+        self._logged_at_ns: dict[Notice, dict[str, int]] = {}  # By subject.
         self._given_at_ns: dict[Notice, int] = {}
         self.counts = dict.fromkeys(Notice, 0)
 
@@ -270,12 +292,19 @@ class Notices:
         """
         self.counts[notice] += 1
         self._given_at_ns[notice] = self._now_ns()
-        self._complaints.say(f"notice {notice.label}: {notice.describe(subject)}", notice.label)
+        self._log_once_a_minute(notice, subject[:_SUBJECT_CHARS_MAX])
         for observer in tuple(observers):  # Another thread may add or remove one.
             observer(notice)
 
+    def _log_once_a_minute(self, notice: Notice, subject: str) -> None:
+        now_ns, logged = self._now_ns(), self._logged_at_ns.get(notice, {})
+        recent = {name: at_ns for name, at_ns in logged.items() if now_ns - at_ns < _MINUTE_NS}
+        if subject not in recent and len(recent) < _SUBJECTS_LOGGED_MAX:
+            self._logged_at_ns[notice] = recent | {subject: now_ns}
+            _log.warning("notice %s: %s", notice.label, notice.describe(subject))
+
     def hints(self) -> Iterator[str]:
-        """Yield the status's line for each notice of the last day."""
+        """Yield the status's line for each notice of the last day that is not usually harmless."""
         for notice, given_at_ns in self._given_at_ns.items():
-            if self._now_ns() - given_at_ns < _HINT_NS:
-                yield f"in the last 24 hours, {notice.describe()}"
+            if not notice.harmless_if and self._now_ns() - given_at_ns < _HINT_NS:
+                yield f"{notice.protocol}: in the last 24 hours, {notice.describe()}"

@@ -24,14 +24,16 @@ def notices(clock):
     return Notices(lambda: clock.ns)
 
 
-def test_each_notice_is_counted_and_one_is_logged_a_minute(notices, clock, caplog):
+def test_each_notice_is_counted_and_logged_once_a_minute_for_each_subject(
+    notices, clock, caplog
+):
     for second in range(90):
         clock.ns = second * SECOND_NS
-        notices.give(SPLIT, f"table {second}")
+        notices.give(SPLIT, f"table {second % 2}")
     assert notices.counts[SPLIT] == 90
     assert caplog.messages == [
         f"notice redis_split_multi: {SPLIT.describe(subject)}"
-        for subject in ("table 0", "table 60")
+        for subject in ("table 0", "table 1") * 2
     ]
 
 
@@ -41,9 +43,33 @@ def test_a_hint_lasts_for_a_day_after_the_last_notice_and_names_no_subject(notic
     clock.ns = 3_600 * SECOND_NS
     notices.give(SPLIT, "secret")
     clock.ns = 25 * 3_600 * SECOND_NS - 1
-    assert list(notices.hints()) == [f"in the last 24 hours, {SPLIT.describe()}"]
+    assert list(notices.hints()) == [f"Redis: in the last 24 hours, {SPLIT.describe()}"]
     clock.ns += 1
     assert not list(notices.hints())
+
+
+@pytest.mark.parametrize(
+    "notice",
+    [Notice.CQL_SHORT_PAGE, Notice.CQL_SPLIT_PARTITION_READ, Notice.REDIS_SHORT_GROUP_READ],
+)
+def test_a_usually_harmless_notice_is_counted_and_logged_but_is_no_hint(
+    notices, caplog, notice
+):
+    notices.give(notice)
+    assert notices.counts[notice] == 1
+    assert "This does not matter if" in caplog.text
+    assert not list(notices.hints())
+
+
+def test_every_notice_has_a_protocol():
+    protocols = {"Redis", "CQL", "AWS", "SQS", "SNS", "DynamoDB", "S3", "Lambda", "Kafka"}
+    assert {notice.protocol for notice in Notice} == protocols
+
+
+def test_many_subjects_cannot_flood_the_log(notices, caplog):
+    for number in range(5_000):
+        notices.give(SPLIT, f"table {number}")
+    assert len(caplog.messages) == 10
 
 
 def test_a_subject_can_neither_forge_nor_flood_the_log(notices, caplog):
