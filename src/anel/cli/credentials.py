@@ -73,8 +73,15 @@ def check_readable(folder: Path) -> None:
     """
     if folder.exists() and not os.access(folder, os.R_OK | os.X_OK):
         raise CommandFailed(
-            f"{folder.absolute()} belongs to user {folder.owner()}: run this as that user or root"
+            f"{folder.absolute()} belongs to user {_owner_of(folder)}: run this as that user or root"
         )
+
+
+def _owner_of(folder: Path) -> str:
+    try:
+        return folder.owner()
+    except KeyError:  # In a container, a user id may have no name.
+        return str(folder.stat().st_uid)
 
 
 def enter(folder: Path) -> tuple[Login, str] | None:

@@ -169,9 +169,10 @@ class Supervisor(Supervision[Member]):
         with contextlib.suppress(OSError), log.open("rb") as file:
             file.seek(max(0, log.stat().st_size - 4096))
             lines = file.read().decode("utf-8", "replace").split("\n")
-            words = [line.strip() for line in lines if line.strip()]
+            # Indented lines continue a message, as when they point at a syntax error.
+            words = [line.strip() for line in lines if line[:1].strip()]
             if words:
-                return f" ({words[-1][:200]}; log: {log})"
+                return f" ({words[-1][:400]}; log: {log})"
         return f" (log: {log})"
 
     def order(self, order: dict[str, Any], answer: Answer) -> None:

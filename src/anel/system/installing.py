@@ -20,6 +20,9 @@ def install_command(package: str) -> str:
 
 def install_advice(package: str, extra: str) -> str:
     """Say how to get a library that one of Anel's extras has."""
+    if os.path.exists(os.path.join(sys.prefix, "uv-receipt.toml")):
+        # `uv tool upgrade` would remove a package that was added to the tool's environment.
+        return f"repeat Anel's `uv tool install` with --force, and add '{extra}' to its extras"
     return f"run `{install_command(package)}`, or install Anel with the extra '{extra}'"
 
 

@@ -159,6 +159,14 @@ def test_a_node_that_cannot_start_is_told_with_its_reason_and_the_exit_code_is_1
         anel("down", "--data", str(data))
 
 
+def test_a_misspelt_variable_and_a_syntax_error_in_declared_cql_are_named(data: Path) -> None:
+    variables = {"ANEL_DURABILTY": "none", "ANEL_DECLARE_CQL": "CREATE TABEL k.t (a int)"}
+    up = anel("up", "--nodes", "1", "--data", str(data), **variables)
+    assert up.returncode == 1
+    assert "ANEL_DURABILTY is ignored" in up.stdout + up.stderr
+    assert "no viable alternative at input 'TABEL'" in up.stdout + up.stderr
+
+
 def test_settings_in_the_data_folder_reach_the_nodes(data: Path) -> None:
     data.mkdir()
     (data / "settings.toml").write_text('resp.notify_keyspace_events = "KA"\n')

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -135,10 +136,19 @@ def test_the_folder_of_another_user_is_named_as_such(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "access", lambda *_: False)  # Root may read everything.
-    with pytest.raises(CommandFailed, match=f"belongs to user {tmp_path.owner()}: run this as"):
+    with pytest.raises(CommandFailed, match=r"belongs to user \S+: run this as"):
         find(None, DataFolder(str(tmp_path)))
     with pytest.raises(CommandFailed, match="belongs to user"):
         show_roles(str(tmp_path), as_json=False)
+
+
+def test_a_user_without_a_name_is_named_by_its_id(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(os, "access", lambda *_: False)
+    monkeypatch.setattr(Path, "owner", Mock(side_effect=KeyError))
+    with pytest.raises(CommandFailed, match=f"belongs to user {tmp_path.stat().st_uid}: run"):
+        find(None, DataFolder(str(tmp_path)))
 
 
 def test_where_no_folder_was_named_the_usual_address_is_asked(

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from anel.system import installing
-from anel.system.installing import install_command
+from anel.system.installing import install_advice, install_command
 
 pytestmark = pytest.mark.only_if(sys.platform != "win32", reason="Windows quotes otherwise")
 
@@ -32,3 +32,10 @@ def test_an_environment_without_pip_needs_uv(environment, monkeypatch):
 def test_pipx_injects_into_its_environment(environment):
     (environment / "pipx_metadata.json").write_text("{}")
     assert install_command("boto3") == "pipx inject anel boto3"
+
+
+def test_a_tool_of_uv_is_advised_the_extra_since_an_upgrade_would_remove_a_package(environment):
+    (environment / "uv-receipt.toml").touch()
+    advice = install_advice("boto3", "s3")
+    assert "add 's3' to its extras" in advice
+    assert "pip" not in advice

@@ -41,8 +41,7 @@ def start_ring(
     if options.faults and options.in_process:
         raise ConfigurationError("--faults cannot be combined with --in-process")
     doors = chosen_doors(options.protocols)
-    if ignored := ", ".join(sorted(filter(is_ignored, os.environ))):
-        say(f"ignoring {ignored}: use the options of `anel up`, or run `anel node`")
+    _warn_of_variables(say)
     folder = DataFolder(options.data, options.settings)
     folder.lock()
     try:
@@ -86,6 +85,16 @@ def start_ring(
         return EXIT_WELL if supervisor.run(started) else EXIT_FAILED
     finally:
         shared.close()
+
+
+def _warn_of_variables(say: Say) -> None:
+    if ignored := sorted(filter(is_ignored, os.environ)):
+        say(f"ignoring {', '.join(ignored)}: use the options of `anel up`, or run `anel node`")
+    if any(name.upper().startswith("ANEL_") for name in os.environ):
+        from anel.cli.machine.doubts import misspelt_variables  # It is slow to import.
+
+        for text in misspelt_variables(os.environ, ignored):
+            say(f"warning: {text}")
 
 
 def _refuse_copy(folder: DataFolder, ring: dict[str, Any]) -> None:

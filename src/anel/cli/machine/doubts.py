@@ -1,4 +1,4 @@
-"""The warnings of `anel node` and `anel doctor` about variables that are probably not as meant."""
+"""The warnings of `anel node`, `up` and `doctor` about variables that are probably not as meant."""
 
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
@@ -36,14 +36,17 @@ def standalone_doubts(standalone: "Standalone", variables: Mapping[str, str]) ->
     yield from _doubts(standalone.config, variables, second_ports)
 
 
+def misspelt_variables(variables: Mapping[str, str], checked: Collection[str]) -> Iterator[str]:
+    """Warn of variables that match no setting, apart from those that the caller has `checked`."""
+    known = [*map(variable_of, setting_paths()), *_OF_STANDALONE, *checked]
+    return unknown_variables(variables, known)
+
+
 def _doubts(
     config: NodeConfig, variables: Mapping[str, str], checked: Collection[str]
 ) -> Iterator[str]:
-    paths = setting_paths()
-    yield from unknown_variables(
-        variables, [*map(variable_of, paths), *_OF_STANDALONE, *checked]
-    )
-    for path, kind in paths.items():
+    yield from misspelt_variables(variables, checked)
+    for path, kind in setting_paths().items():
         if kind is str and path not in _FREE_TEXTS:
             yield from doubts_about(variable_of(path), variables.get(variable_of(path), ""))
     needs_login = config.passwords == "required" and "aws" not in config.insecure_open_ports
