@@ -82,3 +82,8 @@ def percent_text(share: float) -> str:
     if 0 < share < 0.01:
         return "less than 1 %"
     return f"{min(round(100 * share), 99 if share < 1 else 100)} %"
+
+
+def share_text(part: float) -> str:
+    """Format a fraction as a percentage."""
+    return f"{100 * part:.1f} %"

@@ -67,11 +67,6 @@ def nodes_text(count: int) -> str:
     return "1 node" if count == 1 else f"{count} nodes"
 
 
-def share_text(part: float) -> str:
-    """Format a fraction as a percentage."""
-    return f"{100 * part:.1f} %"
-
-
 def door_titles() -> list[str]:
     """Return the titles of a table's columns for `door_addresses`."""
     return [door.label.lower() for door in data_doors()]

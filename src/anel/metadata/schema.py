@@ -66,6 +66,7 @@ from anel.storage.store import Store
 _log = logging.getLogger("anel.schema")
 
 META = b"schema"
+_GOSSIP_NS = 10_000_000_000  # Gossip tells every node of a new digest well within this time.
 PUSH_TIMEOUT_MS = 5_000
 PULL_TIMEOUT_MS = 5_000
 RETRY_MS = 1_000
@@ -155,6 +156,7 @@ class SchemaBook(SchemaChanges):
         self._now = now
         self._pulling: dict[NodeId, bool] = {}
         self._heard: dict[NodeId, str] = {}
+        self._differs_since_ns: dict[NodeId, int] = {}
         # The digest that each peer is known to have synced.
         self._agreed: dict[NodeId, str] = {}
         self.past: dict[str, bool] = {}  # Digests this node has had, the oldest first.
@@ -188,6 +190,17 @@ class SchemaBook(SchemaChanges):
         if self._agreed.get(peer) == self.digest and (not gossiped or gossiped in self.past):
             return self.digest
         return gossiped
+
+    def keeps_differing_from(self, peer: NodeId) -> bool:
+        """Return whether a peer's digest has been another for longer than a change explains."""
+        since_ns = self._differs_since_ns.get(peer)
+        return since_ns is not None and self._env.now_ns() - since_ns > _GOSSIP_NS
+
+    def _compare_digest(self, peer: NodeId) -> None:
+        if self._heard[peer] == self.digest:
+            self._differs_since_ns.pop(peer, None)
+        else:
+            self._differs_since_ns.setdefault(peer, self._env.now_ns())
 
     # ------------------------------------------------------------------ starting
 
@@ -443,7 +456,10 @@ class SchemaBook(SchemaChanges):
         Gossip reports each digest only once, so a failed pull is retried while the peer is a
         member. A differing digest also overrides an earlier SCHEMA_AGREED about the peer.
         """
+        if self._heard.get(peer) != digest:  # A peer that follows many changes is not stuck.
+            self._differs_since_ns.pop(peer, None)
         self._heard[peer] = digest
+        self._compare_digest(peer)
         if digest == self.digest:
             return
         self._agreed.pop(peer, None)
@@ -533,6 +549,8 @@ class SchemaBook(SchemaChanges):
         """Make `schema` the current one in memory, and return the dropped tables."""
         self._encoded = self._encoder.encode(schema.states, schema.created_until)
         self.digest = digest_of(self._encoded).hex()
+        for peer in self._heard:
+            self._compare_digest(peer)
         self.past.pop(self.digest, None)
         self.past[self.digest] = True
         while len(self.past) > PAST_MAX:

@@ -1,7 +1,8 @@
 """Under test: anel.cli.table and the units of anel.cli.screen."""
 
-from anel.cli.screen import bytes_text, share_text, table_text
+from anel.cli.screen import bytes_text, table_text
 from anel.cli.table import facts, plain
+from anel.printable import share_text
 
 
 def test_columns_stand_in_line_and_figures_to_the_right() -> None:

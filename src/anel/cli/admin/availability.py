@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 
+import msgspec
+
 from anel.cli.admin.verdict import Report
-from anel.cli.screen import share_text
+from anel.doors.http.availability import is_hindered, what_works
+from anel.doors.http.backend import KeyspaceReport
 from anel.printable import printable
 
-_COPIES_NEEDED = {"TWO": 2, "THREE": 3}
 _NAMES_SHOWN = 4  # Of the keyspaces that share a line.
 
 
@@ -21,11 +23,8 @@ def loss_facts(phrases: Sequence[str]) -> list[tuple[str, str]]:
     return [(name, "\n".join(map(printable, texts))) for name, texts in lines.items() if texts]
 
 
-def is_hindered(keyspace: Report) -> bool:
-    return bool(keyspace.get("full_share")) or any(
-        part < 1 and keyspace["replication"] >= _COPIES_NEEDED.get(level, 0)
-        for level, part in keyspace["levels"].items()
-    )
+def hindered_ones(keyspaces: list[Report]) -> list[Report]:
+    return [each for each in keyspaces if is_hindered(msgspec.convert(each, KeyspaceReport))]
 
 
 def works_text(keyspaces: list[Report]) -> str:
@@ -43,40 +42,7 @@ def _some(names: list[str]) -> str:
     return f"{', '.join(shown)} and {len(names) - len(shown):,} more keyspaces"
 
 
-def _availability(keyspace: Report) -> str:
-    full = keyspace.get("full_share", 0)
-    if keyspace.get("needs_majority"):
-        words = _requests(keyspace)
-    else:
-        words = _levels(keyspace["levels"])
-    if full > 0:
-        keys = "" if full >= 1 else f" for {share_text(full)} of keys"
-        words.append(f"only reads and deletions{keys}, since disks are full")
-    first_copy = ", first copy" if keyspace["first_copy"] else ""
-    return f"(replication {keyspace['replication']}{first_copy}): {'; '.join(words)}"
-
-
-def _requests(keyspace: Report) -> list[str]:
-    """Describe Redis and the like, whose clients choose no level, and which need a majority."""
-    share = keyspace["levels"].get("QUORUM", 0)
-    if share <= 0:
-        return ["no writes or consistent reads, for lack of a majority"]
-    if share < 1:
-        return [f"{share_text(share)} of keys; the others lack a majority of their copies"]
-    if keyspace.get("full_share"):
-        return []  # The caller says what works.
-    if is_hindered(keyspace):  # `resp.consistency` can ask for every copy.
-        return ["writes, and reads that need only a majority"]
-    return ["reads and writes"]
-
-
-def _levels(levels: dict[str, float]) -> list[str]:
-    everywhere = [name for name, part in levels.items() if part >= 1]
-    partly = [
-        f"{name} for {share_text(part)} of keys"
-        for name, part in levels.items()
-        if 0 < part < 1
-    ]
-    nowhere = [name for name, part in levels.items() if part <= 0]
-    words = [", ".join(everywhere) or "no level everywhere", *partly]
-    return [*words, f"not {', '.join(nowhere)}"] if nowhere else words
+def _availability(report: Report) -> str:
+    keyspace = msgspec.convert(report, KeyspaceReport)
+    first_copy = ", first copy" if keyspace.first_copy else ""
+    return f"(replication {keyspace.replication}{first_copy}): {what_works(keyspace)}"

@@ -10,7 +10,6 @@ from anel.cli.node_numbers import Node, by_number
 from anel.cli.screen import emit
 from anel.doors.http.forecast import LossReport, forecast_of
 from anel.printable import duration_text, printable
-from anel.ring.obstacle import Cause
 
 
 def suspend(contact: Contact, seconds: int, *, as_json: bool) -> None:
@@ -67,7 +66,7 @@ def healing_text(report: Report, nodes: list[Node]) -> str:
     absent = [node for cause in causes for node in cause["absent"]]
     lines = list(healing["notes"]) if healing else []
     if healing and healing.get("forecast"):
-        lines += _forecast_lines(healing["forecast"])
+        lines += healing["forecast"]["notes"]
     for node in nodes:
         name, seconds = f"node {node['id'][:8]}", node.get("returns_in_seconds", -1)
         if node.get("return_obstacle"):
@@ -76,11 +75,3 @@ def healing_text(report: Report, nodes: list[Node]) -> str:
             when = f"in {duration_text(seconds)}" if seconds > 1 else "as soon as it can"
             lines.append(f"{name} takes its share again {when}")
     return "\n".join(printable(by_number(line, nodes)) for line in lines)
-
-
-def _forecast_lines(forecast: Report) -> list[str]:
-    """Return a forecast's notes. A ring of three is complete, so it is given no task."""
-    causes = {loss["cause"] for loss in forecast["losses"]}
-    if forecast["nodes"] == 3 and causes == {Cause.FEWER_COPIES}:
-        return ["needs a fourth node: three nodes have no spare one for a dead node's copies"]
-    return list(forecast["notes"])

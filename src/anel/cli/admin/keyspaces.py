@@ -3,8 +3,8 @@
 from typing import Any
 
 from anel.cli.contact import Contact
-from anel.cli.screen import emit, share_text, table_text
-from anel.printable import printable
+from anel.cli.screen import emit, table_text
+from anel.printable import printable, share_text
 
 DONE = {"create": "made", "alter": "changed", "drop": "dropped"}
 

@@ -4,7 +4,10 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from anel.ring.obstacle import Cause
+
 _NAMED_MAX = 5  # Nodes in one sentence; the others are only counted.
+_OF_THREE = "with three nodes, a dead node's copies come back when it returns or is replaced"
 
 
 class LossReport(msgspec.Struct):
@@ -42,6 +45,9 @@ class ForecastReport(msgspec.Struct):
 def forecast_of(losses: Sequence[LossReport], nodes: int) -> ForecastReport:
     """Sum up the losses that have been judged in a ring of so many nodes with tokens."""
     losses = sorted(losses, key=lambda each: each.node)
+    if nodes == 3 and {each.cause for each in losses} == {Cause.FEWER_COPIES}:
+        # Such a ring is complete, so it is given no task.
+        return ForecastReport(would_heal=False, nodes=nodes, losses=losses, notes=[_OF_THREE])
     notes = list(_obstacles(losses, nodes))
     would_heal = False if notes else len(losses) >= nodes or None
     if would_heal:

@@ -124,11 +124,13 @@ def test_a_ring_of_three_says_why_it_does_not_heal(shown):
     ring = HealingRing(3)
     text = shown(ring)
     assert "is well" in text
-    assert "needs a fourth node: three nodes have no spare one" in text
+    forecast = ring.status(0).healing.forecast
+    (note,) = forecast.notes
+    assert note.startswith("with three nodes, a dead node's copies come back")
+    assert note in text
     assert "add a node" not in text
-    (note,) = ring.status(0).healing.forecast.notes
-    assert "would not heal after the loss of a node: too few nodes are left for 3" in note
-    assert "To change that, add a node" in note
+    assert forecast.would_heal is False
+    assert "add a node" in forecast.losses[0].remedy
     assert ring.measured("anel_would_not_heal") == {"fewer_copies": 1}
     assert ring.run(ONE_COPY) == []  # This keyspace is not what stops healing.
     ring.kill(2)
@@ -217,3 +219,16 @@ def test_clients_are_sent_only_to_nodes_with_tokens_but_kafka_remembers_the_othe
     assert len(backend.peer_facts()) == 2
     ring.until(lambda: len(backend.peer_facts()) == 3)
     assert events == [(ring.ids[DEAD], what) for what in ("down", "left", "joined")]
+
+
+def test_a_different_schema_is_reported_only_when_it_lasts():
+    ring = HealingRing()
+
+    def differing():
+        return [line for line in ring.status(0).behind if "different schema" in line]
+
+    ring.kill(DEAD)
+    ring.run("CREATE " + COPIES % 3)
+    assert not differing()
+    ring.until(differing)
+    assert len(differing()) == 1

@@ -121,7 +121,7 @@ export function open(page) {
           writes(),
         ),
         card("What happened", events.view()),
-        replicationCard(),
+        replicationCard(cluster.status.debt.writes),
       ),
       levelsCard(),
     ];

@@ -51,11 +51,11 @@ export function open(page) {
     isAlone()
       ? [loneNodeCards(), limits(), levelsCard(), traffic(), backlog(), nodesCard(stats.data)]
       : [
-          h("div.columns", ringCard(), traffic()),
+          h("div.columns", ringCard(peers), traffic()),
           backlog(),
           limits(),
           nodesCard(stats.data),
-          h("div.columns", replicationCard(lastBackup()), levelsCard()),
+          h("div.columns", replicationCard(lackingWrites(peers), lastBackup()), levelsCard()),
         ],
     upkeepCard(peers),
   ];
@@ -108,7 +108,13 @@ function warningsBanner(peers) {
   return lines.length ? h("div.banner.warn.warnings", lines) : h("div", { hidden: true }); // Keeps the place.
 }
 
-function ringCard() {
+// Each node counts the hints that it keeps and the Raft groups that it leads.
+function lackingWrites(peers) {
+  return ofAllNodes(peers, "debt").reduce((sum, debt) => sum + debt.writes, 0);
+}
+
+function ringCard(peers) {
+  const lacking = lackingWrites(peers);
   const up = cluster.nodes.filter((node) => node.state === "up");
   const live = cluster.nodes.filter((node) => node.state !== "dead");
   const total = (figure, nodes = live) => nodes.reduce((sum, node) => sum + Math.max(0, node[figure]), 0);
@@ -122,7 +128,7 @@ function ringCard() {
       ...(total("reclaimable_bytes") ? [["Reclaimable", bytes(total("reclaimable_bytes"))]] : []),
       ...(total("waiting_bytes") ? [["Waits for a node", bytes(total("waiting_bytes"))]] : []),
       ...(fullIn.length ? [["First disk full in", duration(Math.min(...fullIn))]] : []),
-      ["Writes to repair", number(cluster.status.debt.writes)],
+      ["Writes to repair", !lacking && cluster.status.behind.length ? "not counted yet" : number(lacking)],
     ]),
   );
 }

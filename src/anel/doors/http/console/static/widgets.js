@@ -98,10 +98,10 @@ export function stateBadge({ state, sign, tone, words = state }) {
 }
 
 /** Returns what replicas lack, and the next step unless the verdict's banner shows it. */
-export function replicationCard(...more) {
-  const { behind, healing, health, next_step: nextStep, debt } = cluster.status;
+export function replicationCard(lackingWrites, ...more) {
+  const { behind, healing, health, next_step: nextStep } = cluster.status;
   const lines = [...behind];
-  if (debt.writes) lines.unshift(`this node knows of ${plural(debt.writes, "write")} that a replica lacks`);
+  if (lackingWrites) lines.unshift(`replicas lack at least ${plural(lackingWrites, "write")}`);
   const items = lines.map((line) => h("li", withCode(`${capitalized(line)}.`)));
   return card(
     "Replication",
@@ -116,32 +116,43 @@ export function replicationCard(...more) {
   );
 }
 
-/** Returns the consistency levels that work now. Keyspaces that fare alike share a row. A lone node shows only trouble. */
+/** Returns the requests that work now. Keyspaces that fare alike share a row. A lone node shows only trouble. */
 export function levelsCard() {
   const { keyspaces } = cluster.status;
-  const applies = (keyspace, level) => keyspace.replication >= (COPIES_NEEDED[level] ?? 0);
-  const works = (keyspace) =>
-    !keyspace.full_share && Object.entries(keyspace.levels).every(([level, part]) => part >= 1 || !applies(keyspace, level));
-  if (isAlone() && keyspaces.every(works)) return null;
+  if (isAlone() && !keyspaces.some(isHindered)) return null;
   const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share, each.needs_majority]));
-  // Redis and the like need a majority, however few copies a level would ask for.
-  const share = ({ levels, needs_majority: needsMajority }, level) => Math.min(levels[level], needsMajority ? levels.QUORUM : 1);
+  // The clients of Redis and the like choose no consistency level.
+  const withoutLevels = [...groups.values()].filter(([keyspace]) => keyspace.needs_majority);
+  const withLevels = [...groups.values()].filter(([keyspace]) => !keyspace.needs_majority);
   const columns = [
     { title: "Keyspaces", class: "wraps", cell: (group) => group.map((each) => each.name).join(", ") },
     { title: "Copies", cell: ([keyspace]) => keyspace.replication },
-    ...Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
-      title: level,
-      class: "wraps",
-      cell: ([keyspace]) =>
-        applies(keyspace, level)
-          ? availability(share(keyspace, level), keyspace.full_share)
-          : h("span.note", "too few copies"),
-    })),
   ];
+  const requests = { title: "Requests", class: "wraps", cell: ([keyspace]) => requestsThatWork(keyspace) };
+  const levels = Object.keys(keyspaces[0]?.levels ?? {}).map((level) => ({
+    title: level,
+    class: "wraps",
+    cell: ([keyspace]) =>
+      applies(keyspace, level) ? availability(keyspace.levels[level], keyspace.full_share) : h("span.note", "too few copies"),
+  }));
   return card(
-    "Consistency levels",
-    table("Levels by keyspace", columns, [...groups.values()], { stacks: true }),
+    "What works now",
+    withoutLevels.length > 0 && table("Requests by keyspace", [...columns, requests], withoutLevels, { stacks: true }),
+    withLevels.length > 0 && table("Levels by keyspace", [...columns, ...levels], withLevels, { stacks: true }),
   );
+}
+
+function applies(keyspace, level) {
+  return keyspace.replication >= (COPIES_NEEDED[level] ?? 0);
+}
+
+function isHindered(keyspace) {
+  return keyspace.full_share > 0 || Object.entries(keyspace.levels).some(([level, part]) => part < 1 && applies(keyspace, level));
+}
+
+function requestsThatWork(keyspace) {
+  if (!isHindered(keyspace)) return h("span.good", `✓\u00a0${keyspace.works}`);
+  return h("span", { class: keyspace.levels.QUORUM > 0 ? "warn" : "bad" }, keyspace.works);
 }
 
 function availability(part, fullShare) {
