@@ -2,7 +2,53 @@
 
 import pytest
 
+from anel.config import Resp
+from anel.doors.resp.scripts.texts import ScriptTexts
+from anel.runtime.host.languages import teach_scripts
 from tests.kit.redis_doors import Doors
+from tests.unit.doors.resp.fake_lua import Interpreters
+
+# Far less than the five seconds after which a blocked client may look again by itself.
+AT_ONCE_MS = 200
+
+# What is there at first, what the client waits for, and the commands that must wake it.
+WAKING = {
+    "RENAME": ("RPUSH a 1", "BLPOP b 0", "RENAME a b"),
+    "COPY": ("RPUSH a 1", "BLPOP b 0", "COPY a b"),
+    "LMOVE": ("RPUSH a 1", "BLPOP b 0", "LMOVE a b LEFT LEFT"),
+    "SORT": ("RPUSH a 1", "BLPOP b 0", "SORT a STORE b"),
+    "EVAL": ("PING", "BLPOP b 0", "EVAL redis.call('RPUSH',ARGV[1],1) 0 b"),
+    "EXEC": ("PING", "BLPOP b 0", "MULTI; SET a 1; RPUSH b 1; EXEC"),
+    "MOVE": ("SELECT 2; RPUSH b 1", "BLPOP b 0", "MOVE b 0"),
+    "COPY DB": ("SELECT 2; RPUSH a 1", "BLPOP b 0", "COPY a b DB 0"),
+    "ZUNIONSTORE": ("ZADD a 1 x", "BZPOPMIN b 0", "ZUNIONSTORE b 1 a"),
+    "ZRANGESTORE": ("ZADD a 1 x", "BZPOPMIN b 0", "ZRANGESTORE b a 0 -1"),
+    "stream": ("XADD a * f 1", "XREAD BLOCK 0 STREAMS b $", "RENAME a b"),
+}
+
+
+@pytest.mark.parametrize("way", WAKING)
+def test_any_command_that_fills_a_key_ends_the_wait_for_it(way):
+    setup, wait, fill = WAKING[way]
+    ring = Doors()
+    for node in range(3):
+        teach_scripts(ring.node(node), Interpreters(), ScriptTexts(), Resp())
+    writer = ring.connect(2)
+    ring.ask(writer, *setup.split(";"))
+    waiter = ring.begin(1, wait, settle_ms=AT_ONCE_MS)
+    assert not waiter.is_answered
+    ring.ask(writer, *fill.split(";"))
+    assert "'b'" in str(waiter.reply(within_ms=AT_ONCE_MS))
+
+
+def test_every_blocked_reader_of_a_stream_gets_a_new_entry_at_once():
+    ring = Doors()
+    readers = [
+        ring.begin(each % 3, "XREAD BLOCK 0 STREAMS other news $ $") for each in range(6)
+    ]
+    added = ring.ask(0, "XADD news * f 1")
+    for reader in readers:
+        assert reader.reply(within_ms=AT_ONCE_MS) == [["news", [[added, ["f", "1"]]]]]
 
 
 def test_a_key_expires_within_a_millisecond_of_its_deadline_at_every_node():

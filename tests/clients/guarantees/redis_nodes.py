@@ -71,9 +71,9 @@ class Nodes(ExitStack):
         self.callback(client.close)
         return client
 
-    def block(self, number: int, command: str, database: int = 0) -> Client:
+    def block(self, number: int, command: str) -> Client:
         """Send a blocking command on a new connection, and return that once it is blocked."""
-        client = self.connect(number, database)
+        client = self.connect(number)
         listing = f"CLIENT LIST ID {client('CLIENT ID')}"
         client.send(command)
         wait_until(lambda: " flags=b " in self[number](listing))

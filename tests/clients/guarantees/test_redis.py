@@ -1,6 +1,6 @@
 """What Redis guarantees holds on five nodes, for clients at different ones.
 
-Guarantees about the moment of an expiry are in `tests/simulation/test_redis_guarantees.py`.
+Guarantees about the moment of an event are in `tests/simulation/test_redis_guarantees.py`.
 """
 
 import hashlib
@@ -14,7 +14,7 @@ from redis import ResponseError
 from anel.limits import CLOCK_DRIFT_MS_MAX
 from tests.clients.guarantees.redis_nodes import Nodes, new_key, spaced
 from tests.clients.guarantees.threads import meanwhile, together
-from tests.process.kit.waiting import wait_until
+from tests.process.kit.waiting import PATIENCE_MS, wait_until
 
 
 @pytest.fixture
@@ -58,35 +58,6 @@ def test_a_waiter_is_served_only_after_the_whole_transaction(nodes):
         assert [writer.read() for _ in range(5)][-1] == [2, "OK", 3]
 
 
-# What is there at first, what the client waits for, and the commands that must wake it.
-WAKING = {
-    "RENAME": ("RPUSH {a} 1", "BLPOP {b} 0", "RENAME {a} {b}"),
-    "COPY": ("RPUSH {a} 1", "BLPOP {b} 0", "COPY {a} {b}"),
-    "LMOVE": ("RPUSH {a} 1", "BLPOP {b} 0", "LMOVE {a} {b} LEFT LEFT"),
-    "SORT": ("RPUSH {a} 1", "BLPOP {b} 0", "SORT {a} STORE {b}"),
-    "EVAL": ("PING", "BLPOP {b} 0", """EVAL "redis.call('RPUSH', ARGV[1], 1)" 0 {b}"""),
-    "EXEC": ("PING", "BLPOP {b} 0", "MULTI; SET {a} 1; RPUSH {b} 1; EXEC"),
-    "MOVE": ("SELECT 2; RPUSH {b} 1", "BLPOP {b} 0", "MOVE {b} 0"),
-    "COPY DB": ("SELECT 2; RPUSH {a} 1", "BLPOP {b} 0", "COPY {a} {b} DB 0"),
-    "ZUNIONSTORE": ("ZADD {a} 1 x", "BZPOPMIN {b} 0", "ZUNIONSTORE {b} 1 {a}"),
-    "ZRANGESTORE": ("ZADD {a} 1 x", "BZPOPMIN {b} 0", "ZRANGESTORE {b} {a} 0 -1"),
-    "stream": ("XADD {a} * f 1", "XREAD BLOCK 0 STREAMS {b} 0", "RENAME {a} {b}"),
-}
-
-
-@pytest.mark.parametrize("way", WAKING)
-def test_any_command_that_fills_a_key_ends_the_wait_for_it(nodes, way):
-    a, b, node = new_key(), new_key(), list(WAKING).index(way)
-    setup, wait, fill = (text.format(a=a, b=b) for text in WAKING[way])
-    nodes[node + 1].pipeline(*setup.split(";"))
-    waiter = nodes.block(node, wait)
-    nodes[node](
-        f"EXISTS {b}"
-    )  # This gives the waiter's first attempt the time to find nothing.
-    nodes[node + 1].pipeline(*fill.split(";"))
-    assert b in str(waiter.read())
-
-
 def test_pops_that_time_out_neither_lose_nor_repeat_an_element(nodes):
     a, b, moved = new_key(), new_key(), new_key()
     pops = [
@@ -114,14 +85,6 @@ def test_pops_that_time_out_neither_lose_nor_repeat_an_element(nodes):
 
 
 # Streams.
-
-
-def test_every_blocked_reader_of_a_stream_gets_a_new_entry(nodes):
-    key = new_key()
-    read = f"XREAD BLOCK 0 STREAMS {new_key()} {key} 0 0"
-    readers = [nodes.block(number, read) for number in range(10)]
-    added = nodes[0](f"XADD {key} * f 1")
-    assert [ids_of(reader.read()) for reader in readers] == [[(key, added)]] * 10
 
 
 def test_the_blocked_consumers_of_one_node_are_served_in_turn(nodes):
@@ -351,9 +314,11 @@ def test_no_key_expires_in_the_middle_of_a_script(nodes):
         keys, deadline_ms = [tag + new_key() for _ in range(4)], now_ms() + 300
         nodes[node].multi(*(f"SET {key} 1 PXAT {deadline_ms}" for key in keys))
         # The scripts follow each other closely, so one of them runs at the deadline.
-        while (counts := nodes[node + 1](f'EVAL "{script}" 4 {spaced(keys)}')) == [4, 4]:
-            assert now_ms() < deadline_ms + 600_000, "the keys never expire"
-        assert counts == [0, 0]
+        before = len(keys)
+        while before:
+            before, after = nodes[node + 1](f'EVAL "{script}" 4 {spaced(keys)}')
+            assert after == before
+            assert now_ms() < deadline_ms + PATIENCE_MS, "the keys never expire"
 
 
 def test_every_node_finds_a_script_that_one_has_loaded_or_run(nodes):

@@ -80,7 +80,7 @@ def test_a_client_gets_only_the_events_that_it_has_registered_for(ring: LocalRin
         try:
             first = {kind: listener.event() for kind, listener in listeners.items()}
         finally:
-            ring.nodes[1].start()
+            ring.restore()
 
         # Both events have been sent by now, so any copies of them precede these answers.
         for connection in for_schema, for_status, unregistered:
