@@ -4,13 +4,42 @@ Code that runs at the leader uses this module.
 
 Scripts from SCRIPT LOAD are also written to the node's store, so that they survive restarts and
 are in backups. Scripts from EVAL stay in memory only, because some clients generate a new one for
-each call.
+each call. Each kind has a size limit of its own, so such a client evicts no loaded script.
 """
 
 from anel.data.redis_rows import SCRIPTS_META, digest_of
 from anel.env import NodeId
 from anel.limits import RESP_SCRIPTS_BYTES_MAX
 from anel.storage.store import Store
+
+
+class _Texts:
+    """Scripts by digest, in the order of their last use."""
+
+    def __init__(self, texts: dict[bytes, bytes]) -> None:
+        self.by_digest = texts
+        self._size_bytes = sum(map(len, texts.values()))
+
+    def find(self, digest: bytes) -> bytes | None:
+        text = self.by_digest.pop(digest, None)
+        if text is not None:
+            self.by_digest[digest] = text
+        return text
+
+    def add(self, digest: bytes, text: bytes) -> list[bytes]:
+        """Add a new script, and return the digests of those that it evicts."""
+        self.by_digest[digest] = text
+        self._size_bytes += len(text)
+        evicted = []
+        while self._size_bytes > RESP_SCRIPTS_BYTES_MAX and len(self.by_digest) > 1:
+            evicted.append(next(iter(self.by_digest)))
+            self.remove(evicted[-1])
+        return evicted
+
+    def remove(self, digest: bytes) -> bytes:
+        text = self.by_digest.pop(digest)
+        self._size_bytes -= len(text)
+        return text
 
 
 class ScriptTexts:
@@ -23,18 +52,15 @@ class ScriptTexts:
             if store is None
             else store.metas(SCRIPTS_META, SCRIPTS_META, RESP_SCRIPTS_BYTES_MAX)
         )
-        self._texts = {name.removeprefix(SCRIPTS_META): text for name, text in saved}
-        self._saved = set(self._texts)
-        self._size = sum(map(len, self._texts.values()))
+        self._loaded = _Texts({name.removeprefix(SCRIPTS_META): text for name, text in saved})
+        self._cached = _Texts({})
 
     def __contains__(self, digest: bytes) -> bool:
-        return digest in self._texts
+        return digest in self._loaded.by_digest or digest in self._cached.by_digest
 
     def find(self, digest: bytes) -> bytes | None:
-        text = self._texts.pop(digest, None)
-        if text is not None:
-            self._texts[digest] = text
-        return text
+        text = self._loaded.find(digest)
+        return self._cached.find(digest) if text is None else text
 
     def keep(self, peer: NodeId, text: bytes) -> None:
         """Cache a script that any node has sent."""
@@ -42,27 +68,21 @@ class ScriptTexts:
 
     def add(self, digest: bytes, text: bytes) -> None:
         if self.find(digest) is None:
-            self._texts[digest] = text
-            self._size += len(text)
-        while self._size > RESP_SCRIPTS_BYTES_MAX and len(self._texts) > 1:
-            self._drop(next(iter(self._texts)))
+            self._cached.add(digest, text)
 
     def save(self, peer: NodeId, digest: bytes) -> None:
-        """Write a script that was just kept to the store."""
-        if digest in self._texts and digest not in self._saved:
-            self._saved.add(digest)
-            self._write(digest, self._texts[digest])
+        """Make a script that was just kept a loaded one, and write it to the store."""
+        if digest in self._cached.by_digest:
+            text = self._cached.remove(digest)
+            for evicted in self._loaded.add(digest, text):
+                self._write(evicted, None)
+            self._write(digest, text)
 
     def forget(self, peer: NodeId) -> None:
         """Remove all scripts (SCRIPT FLUSH)."""
-        for digest in list(self._texts):
-            self._drop(digest)
-
-    def _drop(self, digest: bytes) -> None:
-        self._size -= len(self._texts.pop(digest))
-        if digest in self._saved:
-            self._saved.remove(digest)
+        for digest in self._loaded.by_digest:
             self._write(digest, None)
+        self._loaded, self._cached = _Texts({}), _Texts({})
 
     def _write(self, digest: bytes, text: bytes | None) -> None:
         if self._store is not None:

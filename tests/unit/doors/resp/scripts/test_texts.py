@@ -24,8 +24,19 @@ def test_the_store_holds_exactly_the_loaded_scripts(tmp_path, monkeypatch):
     load(scripts, texts[0])
     scripts.keep(SELF, texts[1])
     assert after_restart() == [texts[0]]
-    load(scripts, texts[2])  # Evicts the first.
-    assert after_restart() == [texts[2]]
+    load(scripts, texts[2])
+    load(scripts, texts[1])  # Evicts the first.
+    assert after_restart() == [texts[1], texts[2]]
     ScriptTexts(store).forget(SELF)
     assert after_restart() == []
     store.close()
+
+
+def test_the_texts_of_eval_evict_only_each_other(monkeypatch):
+    monkeypatch.setattr(script_texts, "RESP_SCRIPTS_BYTES_MAX", 20)
+    scripts, texts = ScriptTexts(), [b"return %d" % number for number in range(9)]
+    for text in texts[:2]:
+        load(scripts, text)
+    for text in texts[2:]:
+        scripts.keep(SELF, text)
+    assert [text for text in texts if digest_of(text) in scripts] == texts[:2] + texts[-2:]
