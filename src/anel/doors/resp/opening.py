@@ -1,6 +1,6 @@
 """Opens the Redis door, and connects its parts."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import count
 from typing import Any, Protocol
@@ -40,6 +40,7 @@ from anel.limits import RESP_CONNECTIONS_MAX
 from anel.notices import Notice
 
 _FULL = b"-ERR max number of clients reached\r\n"
+_FIRST_CLIENT_ID_MAX = 1 << 52  # Ids stay below 2**53, where JavaScript's numbers are exact.
 
 
 class RespHost(Host, Protocol):
@@ -48,10 +49,6 @@ class RespHost(Host, Protocol):
     @property
     def scripts(self) -> ScriptTexts:
         """The scripts that clients have loaded."""
-
-    @property
-    def process(self) -> int:
-        """The index of this node among the processes on its machine."""
 
     def usage(self) -> Usage:
         """Return the memory and CPU time that the node's process has used."""
@@ -74,8 +71,7 @@ def open_door(host: RespHost) -> OpenDoor:
         lease_id=host.draw(8) if settings.lease_pops else None,
         meter=host.activity.meter("resp"),
         scripts=host.scripts,
-        # Behind a shared port, CLIENT KILL must not hit another process's client of the same id.
-        client_ids=count(host.process + 1, int(host.config.processes)),
+        client_ids=random_client_ids(host.draw),
     )
     return OpenDoor(
         session=partial(RespSession, door),
@@ -93,6 +89,15 @@ def open_door(host: RespHost) -> OpenDoor:
         shared=door,
         traffic=door.statistics.traffic,
     )
+
+
+def random_client_ids(draw: Callable[[int], bytes]) -> Iterator[int]:
+    """Count from a random number, so that the ids of different nodes and runs do not meet.
+
+    Behind a load balancer or a shared port, REDIRECT and CLIENT KILL may be given another node's
+    id, and must not take it for one of this node's clients.
+    """
+    return count(1 + int.from_bytes(draw(8), "big") % _FIRST_CLIENT_ID_MAX)
 
 
 def build_door(

@@ -55,7 +55,6 @@ class DoorHost:
         self.release = node.settings.release
         self.admin = admin
         self.siblings = siblings
-        self.process = node.settings.process or 0
         self.reach_door = reach_door
         self.activity = activity
         self.store = node.store
