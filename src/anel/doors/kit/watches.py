@@ -13,7 +13,8 @@ only causes another attempt. Polls on different nodes are served in no particula
 
 Notifications can be lost with a link or a node. So each node counts those it has sent to a
 subscriber, and reports the count when the subscription is renewed every few seconds. If the count
-shows a gap, or a node does not reply, all polls try again.
+shows a gap, or a node does not reply, all polls try again. A poll that would time out before then
+makes one last attempt, if a peer was lost while it waited.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -116,6 +117,16 @@ class LongPoll(Generic[T]):
         if not self._is_attempting:
             self._finish(None)
 
+    def _time_out(self, peers: Sequence[NodeId]) -> None:
+        """End the wait; look once more if one of `peers` may have taken a notification with it."""
+        if not self._watches.has_lost_any(peers):
+            self.cancel()
+            return
+        self._timeout_ms = 0
+        self.written.update(dict.fromkeys(self._keys))
+        if not self._is_attempting:
+            self._try()
+
     def wake(self, key: bytes) -> None:
         """Try again because a key was written: now, or after the running attempt."""
         self.written[key] = None
@@ -147,7 +158,8 @@ class LongPoll(Generic[T]):
         if not self.is_waiting:
             self.is_waiting = True
             if self._timeout_ms is not None:
-                self._timer = self._watches.backend.set_timer(self._timeout_ms, self.cancel)
+                time_out = partial(self._time_out, self._watches.live_peers())
+                self._timer = self._watches.backend.set_timer(self._timeout_ms, time_out)
             self._watches.subscribe(self._keys)
         self._is_attempting = False
         self._retry_or_wait()
@@ -208,6 +220,7 @@ class Watches:
         self.backend = backend
         self.listeners: list[Callable[[bytes], None]] = []
         self._calls = calls
+        self.live_peers = calls.live_peers
         calls.functions |= {"await": self._on_subscribe, "written": self._on_written}
         calls.renewals.append(self._renew_now)
         self._announcement = announcement
@@ -372,6 +385,11 @@ class Watches:
 
     def unwatch(self, watch: StandingWatch, keys: Iterable[bytes]) -> None:
         _discard(self._standing, watch, keys)
+
+    def has_lost_any(self, peers: Sequence[NodeId]) -> bool:
+        """Return whether one of these peers is suspect, dead or gone."""
+        live, is_up = self.live_peers(), self.backend.liveness()
+        return any(peer not in live or not is_up.get(peer, True) for peer in peers)
 
     def _watched_keys(self) -> list[bytes]:
         return list(self._polls | self._standing)

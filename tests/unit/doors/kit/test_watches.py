@@ -1,8 +1,11 @@
-"""The waiting room: who left is forgotten, and then nothing is left to do."""
+"""Long polls: one that has ended is forgotten, and one that times out has missed no write."""
 
 import pytest
 
-from anel.doors.kit.watches import Watches
+from anel.doors.kit.watches import LongPoll, Watches
+from anel.internode.messages import MessageType
+from tests.kit.links import of_kind
+from tests.kit.redis_doors import Doors
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 
@@ -34,3 +37,37 @@ def test_a_lapsed_subscription_is_forgotten(later: bytes, left: int) -> None:
     FakeConnection(door=client.door).send(later)
     client.node.settle()
     assert len(watches.subscribers) == left
+
+
+@pytest.mark.parametrize(
+    ("wait", "write", "found"),
+    [
+        ("BLPOP k 3", "RPUSH k job", ["k", "job"]),
+        ("XREAD BLOCK 3000 STREAMS k $", "XADD k 1 f v", [["k", [["1-0", ["f", "v"]]]]]),
+    ],
+)
+def test_a_write_whose_node_dies_before_it_notifies_is_found_at_the_timeout(wait, write, found):
+    ring = Doors()
+    waiting = ring.begin(1, wait)
+    ring.loses = of_kind(MessageType.DOOR, source=2)
+    ring.ask(2, write)
+    ring.stop(2)
+    assert waiting.reply() == found
+
+
+@pytest.mark.parametrize("is_one_dead", [False, True])
+def test_a_wait_that_has_lost_no_peer_times_out_without_another_attempt(is_one_dead):
+    ring, attempts, ends = Doors(), [], []
+    if is_one_dead:
+        ring.stop(2)
+        assert ring.world.run(60_000, lambda: bool(ring.doors[1].backend.dead_nodes))
+
+    def attempt(done):
+        attempts.append(None)
+        done(None)
+
+    LongPoll(ring.doors[1].watches, [b"k"], attempt, ends.append, timeout_ms=3_000).start()
+    ring.world.run(2_000)
+    attempts.clear()
+    assert ring.world.run(2_000, lambda: bool(ends))
+    assert (attempts, ends) == ([], [None])
