@@ -1,12 +1,7 @@
 """The table of stream commands; `programs.streams` implements them."""
 
-import re
-from collections.abc import Callable
-from functools import partial
-
 from anel.doors.resp.client import Client, Operation
 from anel.doors.resp.commands.data_command import data_command
-from anel.doors.resp.databases import Database
 from anel.doors.resp.declarations.command import (
     DELETE,
     ONE_KEY,
@@ -17,8 +12,8 @@ from anel.doors.resp.declarations.command import (
     Run,
 )
 from anel.doors.resp.execution.running import run_planned
-from anel.doors.resp.execution.waiting import Blocked
-from anel.doors.resp.plan import MakePlan, Plan, plan_of
+from anel.doors.resp.execution.tailing import Tailing
+from anel.doors.resp.plan import MakePlan
 from anel.doors.resp.programs.key_view import RefusalError
 from anel.doors.resp.programs.streams.streams import ReadOptions
 
@@ -26,7 +21,6 @@ _ADD = (*WRITE, "fast")
 _REMOVE = (*DELETE, "fast")
 _PER_ENTRY = "O(N) for N entries"
 _OPTION_WORDS = {b"COUNT": 2, b"BLOCK": 2, b"GROUP": 3}
-_FIRST_ID = re.compile(rb"\*1\r\n\*2\r\n\$\d++\r\n(\d++-\d++)")
 
 
 class StreamKeys(Keys):
@@ -47,60 +41,6 @@ class StreamKeys(Keys):
         return None
 
 
-class _Tailing(Operation):
-    """A running XREAD BLOCK. Each `$` is resolved once, to the stream's current last id.
-
-    So is the `+` of an empty stream, whose reader must not miss the first of several new entries.
-    """
-
-    def __init__(
-        self, client: Client, make_plan: MakePlan, words: list[bytes], options: ReadOptions
-    ) -> None:
-        super().__init__(client)
-        self._make_plan = make_plan
-        self._words = list(words)
-        self._options = options
-
-    def begin(self, start: int = 0) -> None:
-        """Resolve the next `$` or `+` from the word `start` on, or wait for entries if none is left."""
-        at, half, _, block_ms, *_ = self._options
-        for index in range(max(at + half, start), len(self._words)):
-            if self._words[index] in (b"$", b"+"):
-                asked = [b"xrevrange", self._words[index - half], b"+", b"-", b"COUNT", b"1"]
-                self._then(
-                    run_planned(_plan_last, self.client, asked), partial(self._read, index)
-                )
-                return
-        plan = self._make_plan(self._words, self.client.database)
-        if isinstance(plan, bytes):
-            self.finish(plan)
-            return
-        assert block_ms is not None
-        blocked = Blocked(self.client, self._words, plan, block_ms)
-        blocked.check_rights()  # They may have changed while `$` was read.
-        blocked.begin()
-        self._then(blocked.reply or blocked, self.finish)
-
-    def _then(self, reply: bytes | Operation, take: Callable[[bytes], None]) -> None:
-        if isinstance(reply, bytes):
-            take(reply)
-        else:
-            reply.when_done = take
-
-    def _read(self, index: int, reply: bytes) -> None:
-        if reply.startswith(b"-"):
-            self.finish(reply)
-            return
-        found = _FIRST_ID.match(reply)
-        if found is None or self._words[index] == b"$":
-            self._words[index] = b"0-0" if found is None else found[1]
-        self.begin(index + 1)
-
-
-def _plan_last(words: list[bytes], database: Database) -> Plan:
-    return plan_of(words, words[1:2], writes=False, database=database).fresh()
-
-
 def _reading(make_plan: MakePlan) -> Run:
     def run(client: Client, words: list[bytes]) -> bytes | Operation:
         try:
@@ -109,7 +49,7 @@ def _reading(make_plan: MakePlan) -> Run:
             return refusal.reply
         if options.block_ms is None:
             return run_planned(make_plan, client, words)
-        operation = _Tailing(client, make_plan, words, options)
+        operation = Tailing(client, make_plan, words, options)
         operation.begin()
         return operation.reply or operation
 

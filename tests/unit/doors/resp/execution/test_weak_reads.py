@@ -126,7 +126,12 @@ def replies(ring, client, commands):
 def test_these_are_all_read_commands():
     names = {command.split()[0].lower().encode() for command in READS + WITH_OTHER_TAGS}
     reads = {name.split()[0] for name, step in STEPS.items() if not step.writes}
-    assert reads - names == {b"anel.dbsize", b"anel.expiryorend", b"anel.storedexpiry"}
+    assert reads - names == {
+        b"anel.dbsize",
+        b"anel.expiryorend",
+        b"anel.lastids",
+        b"anel.storedexpiry",
+    }
 
 
 @pytest.mark.parametrize(

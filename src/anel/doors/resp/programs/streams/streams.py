@@ -320,6 +320,14 @@ def xread(view: KeyView, words: list[bytes]) -> bytes:
     return keyed_reply(view, replies)
 
 
+def last_ids(view: KeyView, words: list[bytes]) -> bytes:
+    """ANEL.LASTIDS key [key ...]: each stream's last id, or 0-0 if it has no entries."""
+    found = (Stream.find(view, key) for key in words[1:])
+    return bulks(
+        [b"%d-%d" % (each.last if each and each.length else ZERO_ID) for each in found]
+    )
+
+
 def keyed_reply(view: KeyView, replies: list[bytes]) -> bytes:
     """Encode the reply of XREAD or XREADGROUP from alternating keys and entry lists."""
     if not replies:
