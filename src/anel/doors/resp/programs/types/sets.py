@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from itertools import islice
 
 from anel.doors.resp.layout import KeyType
-from anel.doors.resp.programs import members
+from anel.doors.resp.programs import member_scans, members
 from anel.doors.resp.programs.collection import expect_stored
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.types.lists import OUT_OF_RANGE
@@ -117,7 +117,7 @@ def smove(view: KeyView, words: list[bytes]) -> bytes:
 
 def sscan(view: KeyView, words: list[bytes]) -> bytes:
     """SSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, Set.find, None)
+    return member_scans.scan(view, words, Set.find, None)
 
 
 # ------------------------------------------------------------------ several sets

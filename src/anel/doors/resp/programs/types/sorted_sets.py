@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from math import inf, isnan
 from typing import NamedTuple
 
-from anel.doors.resp.programs import members
+from anel.doors.resp.programs import member_scans, members
 from anel.doors.resp.programs.collection import expect_stored
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.trimming import FEW, emptied
@@ -199,7 +199,7 @@ def zrandmember(view: KeyView, words: list[bytes]) -> bytes:
 
 def zscan(view: KeyView, words: list[bytes]) -> bytes:
     """ZSCAN key cursor [MATCH pattern] [COUNT count]."""
-    return members.scan(view, words, SortedSet.find, _shown)
+    return member_scans.scan(view, words, SortedSet.find, _shown)
 
 
 # ------------------------------------------------------------------ the ends

@@ -1,0 +1,143 @@
+"""HSCAN, SSCAN and ZSCAN: pages of a collection's members, by their places (`members`).
+
+A scan goes down from the last place, so a member that moves into a hole has either been returned
+or is still to come, as Redis's SCAN guarantees. A collection that is written anew has other places.
+So the cursor has a mark of the collection's life, and the scan restarts when it finds another. Each
+restart makes its pages longer, so that it outruns the rewrites::
+
+    cursor = mark(18 bits) restarts(3) place(32)      below 2**53, for JavaScript and PHP
+
+Release 0.12 gives only the place, which reads as a cursor without a mark.
+
+Source: decision 0181.
+"""
+
+from collections.abc import Callable
+from typing import NamedTuple, Self
+
+from anel.doors.resp.layout import KeyType
+from anel.doors.resp.programs.key_view import KeyView, RefusalError
+from anel.doors.resp.programs.members import Members
+from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
+from anel.doors.resp.protocol.glob import Matcher, matcher
+from anel.doors.resp.protocol.numbers import cursor_of, integer_of
+from anel.doors.resp.protocol.reply import array, bulk, bulks, error
+from anel.limits import RESP_SCAN_BYTES_MAX
+
+_COUNT_DEFAULT = 10
+_INVALID_CURSOR = error("ERR invalid cursor")
+_PLACES = 1 << 32  # Redis's collections have fewer members too.
+_RESTARTS_MAX = 7  # Then the scan goes on from its place, so that it ends.
+_GROWTH = 8  # Of a page's length with each restart: five take COUNT 10 past the bound on bytes.
+_MARKS = 262_139  # The greatest prime below 2**18, so that round times give different marks.
+_UNMARKED = 0
+_MEMBER_OVERHEAD_BYTES = 64  # So that a long page also ends among tiny members.
+
+
+class _Cursor(NamedTuple):
+    """Where a scan stands: the places below `place` are still to come."""
+
+    mark: int
+    restarts: int
+    place: int
+
+    @classmethod
+    def decode(cls, number: int) -> Self:
+        rest, place = divmod(number, _PLACES)
+        return cls(*divmod(rest, _RESTARTS_MAX + 1), place)
+
+    def encode(self) -> int:
+        return (self.mark * (_RESTARTS_MAX + 1) + self.restarts) * _PLACES + self.place
+
+    def resumed(self, mark: int, length: int) -> "_Cursor":
+        """Return where the scan goes on in a collection that now has this mark and length."""
+        if not self.place:
+            return _Cursor(mark, 0, length)
+        if self.mark in (_UNMARKED, mark) or self.restarts == _RESTARTS_MAX:
+            return _Cursor(mark, self.restarts, min(self.place, length))
+        return _Cursor(mark, self.restarts + 1, length)
+
+
+def scan(
+    view: KeyView,
+    words: list[bytes],
+    find: Callable[[KeyView, bytes], Members | None],
+    show: Callable[[bytes], bytes] | None,
+) -> bytes:
+    """HSCAN, SSCAN and ZSCAN key cursor [MATCH pattern] [COUNT count]; HSCAN also takes NOVALUES.
+
+    `show` formats a member's value; with None the reply has no values.
+    """
+    number = cursor_of(words[2])
+    if number is None:
+        return _INVALID_CURSOR
+    found = find(view, words[1])
+    if found is None:
+        return array([bulk(b"0"), bulks(())])
+    options = words[3:]
+    if found.TYPE == KeyType.HASH and (others := _without(b"NOVALUES", options)) != options:
+        options, show = others, None
+    count, matches = scan_options(options)
+    cursor = _Cursor.decode(number).resumed(_mark_of(view, found), found.length)
+    chosen, place = _page(found, cursor, count, matches, show)
+    # Release 0.12 takes a marked cursor for a new scan, so a scan through both might never end.
+    is_marked = place and view.all_nodes_support("RELEASE_0_13")
+    number = cursor._replace(place=place).encode() if is_marked else place
+    return array([bulk(b"%d" % number), bulks(chosen)])
+
+
+def _mark_of(view: KeyView, found: Members) -> int:
+    life = found.elements.life
+    # A script's commands must get the same replies when they are replayed, in another new life.
+    return _UNMARKED if view.is_in_script and life == view.new_life else life % _MARKS + 1
+
+
+def _page(
+    found: Members,
+    cursor: _Cursor,
+    count: int,
+    matches: Matcher | None,
+    show: Callable[[bytes], bytes] | None,
+) -> tuple[list[bytes], int]:
+    """Read `count` places, or more after a restart; return the reply's words and the next place."""
+    place, end = cursor.place, max(cursor.place - count * _GROWTH**cursor.restarts, 0)
+    chosen: list[bytes] = []
+    size_bytes = 0
+    while place > end and size_bytes < RESP_SCAN_BYTES_MAX:
+        place, last = max(place - count, 0), place
+        for member in found.members(place, last):
+            size_bytes += len(member) + _MEMBER_OVERHEAD_BYTES
+            if matches is None or matches(member):
+                chosen.append(member)
+                if show is not None:
+                    chosen.append(show(found.get(member) or b""))
+                    size_bytes += len(chosen[-1])
+    return chosen, place
+
+
+def _without(flag: bytes, words: list[bytes]) -> list[bytes]:
+    """Remove a flag from among options that each have one argument."""
+    others: list[bytes] = []
+    for word in words:
+        if len(others) % 2 or word.upper() != flag:
+            others.append(word)
+    return others
+
+
+def scan_options(words: list[bytes]) -> tuple[int, Matcher | None]:
+    """Read COUNT and MATCH."""
+    count, matches = _COUNT_DEFAULT, None
+    for at in range(0, len(words), 2):
+        name = words[at].upper()
+        if at + 1 == len(words) or name not in (b"COUNT", b"MATCH"):
+            raise RefusalError(SYNTAX)
+        if name == b"MATCH":
+            matches = matcher(words[at + 1])
+            continue
+        number = integer_of(words[at + 1])
+        if number is None:
+            raise RefusalError(NOT_AN_INTEGER)
+        if number < 1:
+            raise RefusalError(SYNTAX)
+        count = number
+    return count, matches

@@ -1,0 +1,91 @@
+"""A scan returns every member that is there throughout, also if its collection is written anew."""
+
+from random import Random
+
+import pytest
+
+from anel.doors.resp.programs import member_scans
+from anel.node.own_states import Feature
+from anel.node.ring_history import RingHistory
+from tests.kit.redis_doors import Doors
+
+NAMES = [f"user{number}" for number in range(60)]
+FILLS = {
+    "SSCAN": lambda key, names: ["SADD", key, *names],
+    "HSCAN": lambda key, names: ["HSET", key, *(word for name in names for word in (name, 1))],
+    "ZSCAN": lambda key, names: ["ZADD", key, *(word for name in names for word in (1, name))],
+}
+
+
+def rewrite(ring, scan="SSCAN", names=NAMES):
+    """Replace the collection, through another node, by one with its members in another order."""
+    shuffled = Random(ring.node(1).env.now_ns()).sample(names, len(names))
+    assert ring.ask(1, FILLS[scan]("new", shuffled), "RENAME new k") == "OK"
+
+
+def pages(ring, scan="SSCAN", count=5, around=lambda command: [command]):
+    """Yield each page's cursor and words; the nodes take turns."""
+    cursor = 0
+    for turn in range(100):
+        commands = around(f"{scan} k {cursor} COUNT {count}")
+        reply = ring.ask(turn % 3, *commands)
+        cursor, words = reply if len(commands) == 1 else reply[0]
+        yield int(cursor), words
+        if cursor == "0":
+            return
+    raise AssertionError("the scan does not end")
+
+
+@pytest.mark.parametrize("scan", FILLS)
+@pytest.mark.parametrize("rewritten_after", [{3}, set(range(100))], ids=["once", "always"])
+def test_a_scan_of_a_rewritten_collection_ends_and_misses_no_member(scan, rewritten_after):
+    ring, seen = Doors(), set()
+    rewrite(ring, scan)
+    for turn, (cursor, words) in enumerate(pages(ring, scan)):
+        assert cursor < 2**53
+        seen.update(words)
+        if turn in rewritten_after:
+            rewrite(ring, scan)
+    assert seen >= set(NAMES)
+
+
+def test_so_does_one_in_transactions_with_locks():
+    ring, seen = Doors(copies=1), set()
+    rewrite(ring)
+
+    def with_other_groups(command):
+        return ["MULTI", command, "SUNION a b c d e f", "EXEC"]
+
+    for turn, (_, words) in enumerate(pages(ring, around=with_other_groups)):
+        seen.update(words)
+        if turn == 3:
+            rewrite(ring)
+    assert seen == set(NAMES)
+
+
+def test_a_scan_that_nothing_disturbs_returns_each_member_once():
+    ring = Doors()
+    rewrite(ring)
+    assert sorted(word for _, words in pages(ring) for word in words) == sorted(NAMES)
+
+
+def test_longer_pages_are_bounded_and_the_scan_still_ends(monkeypatch):
+    monkeypatch.setattr(member_scans, "RESP_SCAN_BYTES_MAX", 200)
+    ring = Doors()
+    rewrite(ring)
+    for _, words in pages(ring):
+        assert len(words) == 5
+        rewrite(ring)
+
+
+def test_a_cursor_of_the_previous_release_goes_on_from_its_place():
+    ring = Doors()
+    ring.ask(0, FILLS["SSCAN"]("k", NAMES))
+    assert ring.ask(1, "SSCAN k 3") == ["0", NAMES[:3]]
+
+
+def test_cursors_are_mere_places_until_every_node_can_read_a_mark(monkeypatch):
+    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_13)
+    ring = Doors()
+    rewrite(ring)
+    assert [cursor for cursor, _ in pages(ring, count=20)] == [40, 20, 0]
