@@ -148,3 +148,16 @@ def test_random_commands_tell_the_events_of_redis() -> None:
         ours.close()
         assert not differing, "\n".join(map(str, differing))
         assert telling > COUNT // 5
+
+
+def test_a_key_that_is_set_after_its_deadline_causes_expired_at_any_node() -> None:
+    with testing.cluster(3) as ring:
+        first, last = (redis_client(ring.nodes[at].address("resp")) for at in (0, 2))
+        with first, last, last.pubsub() as subscriber:
+            first.config_set("notify-keyspace-events", "Ex")
+            subscriber.subscribe("__keyevent@0__:expired")
+            subscriber.get_message(timeout=SECONDS_MAX)
+            first.set("overdue", 1, exat=1)
+            first.set("due later", 1, px=50)
+            heard = [subscriber.get_message(timeout=SECONDS_MAX) for _ in range(2)]
+            assert [each["data"] for each in heard if each] == [b"overdue", b"due later"]

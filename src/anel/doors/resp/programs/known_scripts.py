@@ -46,6 +46,15 @@ class Script(NamedTuple):
     keys: int = 1
 
 
+def _call(view: KeyView, step: Callable[[KeyView, list[bytes]], bytes], *words: bytes) -> bytes:
+    """Run a command whose keyspace event has the command's name."""
+    touch_count = len(view.touches)
+    reply = step(view, list(words))
+    if len(view.touches) > touch_count:
+        view.name_events(words[0])
+    return reply
+
+
 def _holds(view: KeyView, key: bytes, token: bytes) -> bool:
     head = view.string(key)
     return head is not None and head.value == token
@@ -94,15 +103,15 @@ def add_if_there(view: KeyView, key: bytes, arguments: list[bytes]) -> bytes:
 
 def add(view: KeyView, key: bytes, arguments: list[bytes]) -> bytes:
     """Increment an integer by the given amount."""
-    return counters.incrby(view, [b"incrby", key, arguments[0]])
+    return _call(view, counters.incrby, b"incrby", key, arguments[0])
 
 
 def refresh_binding(view: KeyView, key: bytes, arguments: list[bytes]) -> bytes:
     """Bind one of Celery's expiring queues, and record when its binding table expires."""
     deadlines, member, exchange, ttl_ms = arguments[:4]
-    sets.sadd(view, [b"sadd", key, member])
+    _call(view, sets.sadd, b"sadd", key, member)
     due_ms = b"%d" % (view.now_ms + int(ttl_ms))
-    sorted_sets.zadd(view, [b"zadd", deadlines, b"GT", due_ms, exchange])
+    _call(view, sorted_sets.zadd, b"zadd", deadlines, b"GT", due_ms, exchange)
     return view.null
 
 
@@ -119,6 +128,7 @@ def sweep_bindings(view: KeyView, key: bytes, arguments: list[bytes]) -> bytes:
             view.delete(tables + exchange)
     if found.discard(overdue):
         found.save()
+        view.name_events(b"zrem")
     return b":%d\r\n" % len(overdue)
 
 

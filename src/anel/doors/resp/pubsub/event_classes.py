@@ -5,7 +5,7 @@ Source: redis-server 7.0.15; redis.conf.
 
 _CLASSES = {
     "g": "del expire persist rename_from rename_to copy_to move_from move_to restore",
-    "$": "set incrby incrbyfloat append setrange setbit",
+    "$": "set incrby incrbyfloat append setrange setbit pfadd",
     "l": "lpush rpush lpop rpop lset linsert lrem ltrim sortstore",
     "s": "sadd srem spop sinterstore sunionstore sdiffstore",
     "h": "hset hdel hincrby hincrbyfloat hexpire hpersist hexpired",

@@ -1,5 +1,7 @@
 """Under test: changed keys are told to whoever listens on any node, and to nobody else."""
 
+import re
+
 import pytest
 
 from anel.doors.resp.pubsub.event_classes import is_wanted, read_classes
@@ -7,6 +9,8 @@ from anel.doors.resp.pubsub.keyspace_events import RENEWAL_MS
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 
 EVERYTHING = b"CONFIG SET notify-keyspace-events KEA"
+DJANGO_INCR = b"4d15273b16b10c15e1d9202cbe93c959ab7d250b"
+CELERY_BIND = b"ef7a9e205fbaf46bf959e1522ff796622fc676c7"
 
 
 @pytest.fixture
@@ -106,3 +110,40 @@ def test_the_settings_file_counts_until_config_set() -> None:
     assert client.send(b"CONFIG GET notify*").endswith(b"$3\r\nAKE\r\n")
     client.send(b"CONFIG SET notify-keyspace-events Kg")
     assert client.send(b"CONFIG GET notify*").endswith(b"$2\r\ngK\r\n")
+
+
+def heard_after(command: bytes, *before: bytes, classes: bytes = b"EAn") -> list[bytes]:
+    """Return the names of a command's events."""
+    writer = FakeConnection()
+    listener = FakeConnection(writer.node, writer.door)
+    writer.send(*before, b"CONFIG SET notify-keyspace-events " + classes)
+    listener.send(b"PSUBSCRIBE __keyevent*")
+    assert not writer.send(command).startswith(b"-")
+    return re.findall(rb"@0__:(\w+)", listener.take())
+
+
+@pytest.mark.parametrize(
+    ("before", "command", "events"),
+    [
+        (b"PING", b"SET k v EXAT 1", b"new set expire expired"),
+        (b"SET k 1", b"SET k v PXAT 1 GET", b"set expire expired"),
+        (b"SET k 1", b"BITFIELD k SET u8 0 49", b""),
+        (b"SET k 1", b"BITFIELD k SET u8 0 7 SET u8 0 49", b"setbit"),
+        (b"SADD k a", b"SUNIONSTORE k k", b"sunionstore"),
+        (b"MSET {k}a 1 k 1", b"COPY {k}a k REPLACE", b"new copy_to"),
+        (b"PING", b"ZADD k 1 incr", b"new zadd"),
+        (b"ZADD k 1 a", b"ZMPOP 1 k max COUNT 2", b"zpopmax del"),
+        (b"ZADD k 1 a 2 b", b"BZMPOP 1 1 k MIN", b"zpopmin"),
+        (b"RPUSH left a b", b"LMPOP 1 left RIGHT", b"rpop"),
+        (b"SET k 1 EX 99", b"EVALSHA %b 1 k 1" % DJANGO_INCR, b"incrby"),
+        (b"PING", b"EVALSHA %b 2 k {k}z 1 a 9" % CELERY_BIND, b"new sadd new zadd"),
+        (b"SADD k 1", b"EVALSHA %b 2 k {k}z 1 a 9" % CELERY_BIND, b"new zadd"),
+    ],
+)
+def test_a_write_causes_the_events_that_it_causes_in_redis(before, command, events) -> None:
+    assert heard_after(command, before) == events.split()
+
+
+def test_a_sketch_counts_as_a_string() -> None:
+    assert heard_after(b"PFADD k a", classes=b"E$") == [b"pfadd"]
+    assert heard_after(b"PFADD k a", classes=b"Eg") == []

@@ -77,12 +77,12 @@ def bitfield(view: KeyView, words: list[bytes]) -> bytes:
     if not changes:
         return array([b":%d\r\n" % each.field.get(value) for each in operations])
     changed = grown(value, max(each.field.end for each in changes))
-    replies = [_done(view, changed, each) for each in operations]
-    is_done = any(
-        each.name != b"GET" and reply != view.null
-        for each, reply in zip(operations, replies, strict=True)
-    )
-    if is_done or len(changed) > len(value):
+    replies, has_changed = [], len(changed) > len(value)
+    for each in operations:
+        before = each.field.get(changed)
+        replies.append(_done(view, changed, each))
+        has_changed |= each.field.get(changed) != before
+    if has_changed:  # As in Redis, also if a later operation has undone the change.
         put_bytes(view, words[1], bytes(changed))
     return array(replies)
 
