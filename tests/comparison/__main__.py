@@ -22,6 +22,7 @@ _SEEDS = {
     "redis": [*range(len(SHAPES)), 40],
     "cql": [21],
     "dynamodb": [5],
+    "events": [1, 2],
     "fields": [0, 3],
     "kafka": [0],
     "maps": [14],

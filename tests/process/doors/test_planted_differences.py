@@ -1,4 +1,4 @@
-"""Each comparison with a model notices a bug that is planted in a second path of its door."""
+"""Each comparison notices a planted bug; for the models, it is in a second path of their door."""
 
 import dataclasses
 import random
@@ -24,6 +24,12 @@ BUGS = {
         "doors/aws/dynamodb/operations/queries.py",
         ' | {"LastEvaluatedKey": source.table.key_at(key)}',
         "",
+    ),
+    "events": (
+        {},
+        "doors/resp/programs/key_view.py",
+        'Touch(key, False, False, None, (b"expired",))',
+        'Touch(key, False, False, None, (b"del",))',
     ),
     "kafka": (
         {
