@@ -1,0 +1,347 @@
+"""One Kafka cluster of a copy: its topics, settings and groups, and the records of a partition.
+
+A `KafkaException` concerns one topic or group, and the copy goes on. A cluster that stops
+answering ends the command.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from concurrent import futures
+from typing import Any, NamedTuple, TypeAlias
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    ConsumerGroupState,
+    ConsumerGroupTopicPartitions,
+    IsolationLevel,
+    KafkaError,
+    KafkaException,
+    TopicCollection,
+    TopicPartition,
+)
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    NewTopic,
+    OffsetSpec,
+)
+
+from anel.cli.copy.endpoint import CONNECT_TIMEOUT_S, REPLY_TIMEOUT_S, Endpoint
+from anel.cli.copy.report import interruption
+from anel.cli.failures import CommandFailed
+from anel.env import address_text
+
+Content: TypeAlias = tuple[Any, Any, Any, int]
+"""A record's key, value, headers and timestamp."""
+Record: TypeAlias = tuple[int, Content]
+"""An offset, and what is stored there."""
+Positions: TypeAlias = dict[tuple[int, str], tuple[int, str]]
+"""The committed offsets and their metadata in one topic, by partition and group."""
+
+POLL_S = 0.01
+_RETRY_S = 0.1
+_PAGE_RECORDS = 1000
+_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+_READER = {
+    "group.id": "anel-copy",  # The library demands one. It is never joined.
+    "enable.auto.commit": False,
+    "enable.partition.eof": True,
+    "isolation.level": "read_committed",
+    "check.crcs": True,
+    "auto.offset.reset": "error",  # Otherwise it would skip what retention has just deleted.
+    "queued.min.messages": 10 * _PAGE_RECORDS,
+    "queued.max.messages.kbytes": 16 << 10,
+    # The defaults would pause for a second whenever the queue is full, or a partition ends.
+    "fetch.queue.backoff.ms": 10,
+    "fetch.wait.max.ms": 10,
+}
+_PASSING_ERRORS = {
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+    KafkaError.REQUEST_TIMED_OUT,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.NOT_CONTROLLER,
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+}
+
+
+def refusal(reason: str) -> KafkaException:
+    return KafkaException(KafkaError(KafkaError._FAIL, reason))
+
+
+def reason_of(error: KafkaException) -> str:
+    return str(error.args[0].str())
+
+
+class Settings(NamedTuple):
+    """A topic's effective settings, and the names of those that are set on the topic itself."""
+
+    values: dict[str, str]
+    own: list[str]
+
+
+class Server:
+    """Repeats a request while its error may pass. All of these requests are idempotent.
+
+    Attributes:
+        options: What a client of this cluster needs to connect and log in.
+        brokers: The addresses that the cluster advertises.
+    """
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.endpoint, self.options = endpoint, _client_options(endpoint)
+        self._last_error: KafkaError | None = None
+        self._created: set[str] = set()
+        try:
+            self._admin: Any = AdminClient(self.options | {"error_cb": self._keep_error})
+            cluster = self._connect()
+        except KafkaException as error:
+            raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
+        self.cluster_id: str | None = cluster.cluster_id
+        self.brokers = {address_text((node.host, node.port)) for node in cluster.nodes}
+        self.is_anel = bool(cluster.nodes) and self._is_anel(cluster.nodes[0].id)
+        self._consumer: Any = Consumer(self.options | _READER)
+
+    def _keep_error(self, error: KafkaError) -> None:
+        if error.code() != KafkaError._ALL_BROKERS_DOWN:  # It follows the one that says why.
+            self._last_error = error
+
+    def _connect(self) -> Any:
+        """The library tries for ever, and tells only its callback why it does not succeed."""
+        answer = self._admin.describe_cluster(request_timeout=REPLY_TIMEOUT_S)
+        deadline_s = time.monotonic() + CONNECT_TIMEOUT_S
+        while futures.wait([answer], _RETRY_S).not_done:
+            self._admin.poll(0)
+            if (error := self._last_error) is not None and (
+                error.code() in (KafkaError._AUTHENTICATION, KafkaError._SSL)
+                or time.monotonic() > deadline_s
+            ):
+                raise KafkaException(error)
+        return answer.result()
+
+    def _is_anel(self, broker: int) -> bool:
+        try:
+            return "anel.version" in self._describe("broker", str(broker))
+        except KafkaException:  # Kafka demands a right for this, and Anel does not.
+            return False
+
+    def close(self) -> None:
+        self._consumer.close()
+
+    def _patiently(self, request: Callable[[], Any], topic: str = "") -> Any:
+        deadline_s = time.monotonic() + REPLY_TIMEOUT_S
+        while True:
+            try:
+                return request()
+            except KafkaException as error:
+                code = error.args[0].code()
+                # The brokers of Kafka learn of a new topic after its creation has returned.
+                is_new = code == KafkaError.UNKNOWN_TOPIC_OR_PART and topic in self._created
+                if code not in _PASSING_ERRORS and not is_new:
+                    raise
+                if time.monotonic() > deadline_s:
+                    raise self.silence(reason_of(error)) from error
+            time.sleep(_RETRY_S)
+
+    def silence(self, reason: str) -> CommandFailed:
+        return interruption(f"{self.endpoint} does not answer: {reason}")
+
+    def topic_names(self) -> list[str]:
+        listed = self._patiently(lambda: self._admin.list_topics(timeout=REPLY_TIMEOUT_S))
+        return sorted(listed.topics)
+
+    def describe(self, topic: str) -> tuple[str, int]:
+        """Return a topic's id, or "" if the cluster has no ids, and its number of partitions."""
+        names = TopicCollection([topic])
+        found = self._patiently(lambda: _only(self._admin.describe_topics(names)), topic)
+        has_id = found.topic_id.get_most_significant_bits() != 0
+        return str(found.topic_id) if has_id else "", len(found.partitions)
+
+    def create(self, topic: str, partitions: int, settings: Mapping[str, str]) -> None:
+        new = NewTopic(topic, partitions, config=dict(settings))
+        try:
+            self._patiently(lambda: _only(self._admin.create_topics([new])))
+        except KafkaException as error:
+            if (
+                error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS
+            ):  # By an earlier attempt.
+                raise
+        self._created.add(topic)
+
+    def settings(self, topic: str) -> Settings:
+        entries = self._describe("topic", topic)
+        values = {name: entry.value for name, entry in entries.items()}
+        values["cleanup.policy"] = ",".join(
+            sorted(each.strip() for each in values["cleanup.policy"].split(","))
+        )
+        on_topic = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+        return Settings(values, [name for name in entries if entries[name].source == on_topic])
+
+    def _describe(self, kind: str, name: str) -> Any:
+        resources = [ConfigResource(kind, name)]
+        return self._patiently(lambda: _only(self._admin.describe_configs(resources)), name)
+
+    def change(self, topic: str, settings: Mapping[str, str]) -> None:
+        """Set some of a topic's settings, and wait until the cluster shows them."""
+        entries = [
+            ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+            for name, value in settings.items()
+        ]
+        resources = [ConfigResource("topic", topic, incremental_configs=entries)]
+        self._patiently(lambda: _only(self._admin.incremental_alter_configs(resources)))
+        deadline_s = time.monotonic() + REPLY_TIMEOUT_S
+        while not settings.items() <= self.settings(topic).values.items():
+            if time.monotonic() > deadline_s:
+                raise refusal(f"the {self.endpoint.side} does not show the new settings")
+            time.sleep(_RETRY_S)
+
+    def offsets(self, topic: str, partitions: int) -> list[range]:
+        """Return the offsets of each partition. Not every offset has a record."""
+
+        def listed(spec: Any, level: Any = IsolationLevel.READ_UNCOMMITTED) -> list[int]:
+            asked = {TopicPartition(topic, number): spec for number in range(partitions)}
+            answers = self._admin.list_offsets(asked, isolation_level=level)
+            return [answers[each].result().offset for each in asked]
+
+        starts = self._patiently(lambda: listed(OffsetSpec.earliest()), topic)
+        ends = self._patiently(lambda: listed(OffsetSpec.latest()), topic)
+        stable_ends = self._patiently(
+            lambda: listed(OffsetSpec.latest(), IsolationLevel.READ_COMMITTED), topic
+        )
+        for number, (end, stable_end) in enumerate(zip(ends, stable_ends, strict=True)):
+            if stable_end < end:  # A reader would be told that the partition ends there.
+                raise refusal(
+                    f"partition {number} has an open transaction at the {self.endpoint.side}"
+                )
+        return list(map(range, starts, ends))
+
+    def start(self, topic: str, partition: int) -> int:
+        asked = {TopicPartition(topic, partition): OffsetSpec.earliest()}
+        return int(self._patiently(lambda: _only(self._admin.list_offsets(asked))).offset)
+
+    def pages(self, topic: str, partition: int, offsets: range) -> Iterator[list[Record]]:
+        """Yield a partition's committed records. Only one partition is read at a time."""
+        if not offsets:
+            return
+        consumer = self._consumer
+        # Without this the library would look for a new topic's leaders only after seconds.
+        self._patiently(lambda: consumer.list_topics(topic, REPLY_TIMEOUT_S))
+        consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
+        deadline_s = time.monotonic() + REPLY_TIMEOUT_S
+        has_ended = False
+        while not has_ended:
+            page = []
+            for message in consumer.consume(_PAGE_RECORDS, POLL_S):
+                offset, error = message.offset(), message.error()
+                if error is None:
+                    if offset < offsets.stop:
+                        page.append((offset, _content(message)))
+                    has_ended = offset + 1 >= offsets.stop
+                elif error.code() == KafkaError._PARTITION_EOF:
+                    has_ended = offset >= offsets.stop
+                elif error.code() != KafkaError.GROUP_AUTHORIZATION_FAILED:
+                    raise refusal(f"reading the {self.endpoint.side} failed: {error.str()}")
+            if page:
+                yield page
+                deadline_s = time.monotonic() + REPLY_TIMEOUT_S
+            elif not has_ended and time.monotonic() > deadline_s:
+                raise self.silence(f"partition {partition} of topic {topic} cannot be read")
+        consumer.unassign()
+
+    def groups(self) -> dict[str, bool]:
+        """Return the consumer groups, and whether each has members."""
+
+        def listed() -> Any:
+            answer = self._admin.list_consumer_groups().result()
+            if answer.errors:  # The groups of a broker that does not answer would be missed.
+                raise KafkaException(answer.errors[0])
+            return answer.valid
+
+        return {
+            group.group_id: group.state != ConsumerGroupState.EMPTY
+            and self._has_members(group.group_id)
+            for group in self._patiently(listed)
+        }
+
+    def _has_members(self, group: str) -> bool:
+        found = self._patiently(lambda: _only(self._admin.describe_consumer_groups([group])))
+        return bool(found.members)
+
+    def positions(self, group: str) -> dict[str, Positions]:
+        """Return a group's positions, by topic."""
+        request = [ConsumerGroupTopicPartitions(group)]
+        fetch = self._admin.list_consumer_group_offsets
+        found: dict[str, Positions] = defaultdict(dict)
+        for each in self._patiently(lambda: _partitions(fetch(request, require_stable=True))):
+            if each.offset >= 0:
+                found[each.topic][each.partition, group] = each.offset, each.metadata or ""
+        return found
+
+    def commit(self, group: str, positions: list[TopicPartition]) -> None:
+        request = [ConsumerGroupTopicPartitions(group, positions)]
+        self._patiently(lambda: _partitions(self._admin.alter_consumer_group_offsets(request)))
+
+
+def _client_options(endpoint: Endpoint) -> dict[str, Any]:
+    assert endpoint.host is not None
+    options: dict[str, Any] = {
+        "bootstrap.servers": address_text((endpoint.host, endpoint.port or 9092)),
+        "client.id": "anel-copy",
+        "security.protocol": "SSL" if endpoint.has_tls else "PLAINTEXT",
+        "allow.auto.create.topics": False,
+        "log_level": 0,
+    }
+    if endpoint.has_tls:
+        files = {
+            "ssl.ca.location": endpoint.ca,
+            "ssl.certificate.location": endpoint.options.get("cert"),
+            "ssl.key.location": endpoint.options.get("key") or endpoint.options.get("cert"),
+        }
+        options |= {name: path for name, path in files.items() if path}
+    password = endpoint.password or endpoint.secret("PASSWORD")
+    mechanism = endpoint.options.get("mechanism", "PLAIN").upper()
+    if mechanism not in _MECHANISMS:
+        raise CommandFailed(f"the mechanism of {endpoint} must be {' or '.join(_MECHANISMS)}")
+    if bool(endpoint.user) != bool(password):
+        raise CommandFailed(
+            f"a login at {endpoint} needs both USER@ in its URL and {endpoint.variable('PASSWORD')}"
+        )
+    if password:
+        options["security.protocol"] = f"SASL_{options['security.protocol']}"
+        options |= {
+            "sasl.mechanism": mechanism,
+            "sasl.username": endpoint.user,
+            "sasl.password": password,
+        }
+    return options
+
+
+def _content(message: Any) -> Content:
+    try:
+        return message.key(), message.value(), message.headers(), message.timestamp()[1]
+    except (UnicodeError, SystemError):  # The library raises the one or the other.
+        raise refusal(
+            f"the record at offset {message.offset()} of partition {message.partition()} has a "
+            "header whose name is not UTF-8"
+        ) from None
+
+
+def _only(answers: Mapping[Any, Any]) -> Any:
+    (answer,) = answers.values()
+    return answer.result()
+
+
+def _partitions(answers: Mapping[Any, Any]) -> list[Any]:
+    partitions: list[Any] = _only(answers).topic_partitions
+    for each in partitions:
+        if each.error is not None:
+            raise KafkaException(each.error)
+    return partitions
