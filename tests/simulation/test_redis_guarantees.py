@@ -41,6 +41,27 @@ def test_any_command_that_fills_a_key_ends_the_wait_for_it(way):
     assert "'b'" in str(waiter.reply(within_ms=AT_ONCE_MS))
 
 
+@pytest.mark.parametrize("pusher", range(3))
+@pytest.mark.parametrize(
+    ("pop", "push"), [("BLPOP", "RPUSH k a b c d"), ("BZPOPMIN", "ZADD k 1 a 2 b 3 c 4 d")]
+)
+def test_the_waiters_of_one_node_are_served_in_the_order_of_their_arrival(pop, push, pusher):
+    ring = Doors()
+    waiters = [ring.begin(1, f"{pop} k 0") for _ in range(4)]
+    ring.ask(pusher, push)
+    assert [waiter.reply()[1] for waiter in waiters] == list("abcd")
+
+
+def test_the_blocked_consumers_of_one_node_are_served_in_turn():
+    ring = Doors()
+    ring.ask(0, "XGROUP CREATE k g $ MKSTREAM")
+    read = "XREADGROUP GROUP g {} COUNT 1 BLOCK 0 STREAMS k >"
+    consumers = [ring.begin(2, read.format(name)) for name in "abcde"]
+    added = ring.ask(0, "MULTI", *["XADD k * f 1"] * 5, "EXEC")
+    replies = [consumer.reply() for consumer in consumers]
+    assert replies == [[["k", [[each, ["f", "1"]]]]] for each in added]
+
+
 def test_every_blocked_reader_of_a_stream_gets_a_new_entry_at_once():
     ring = Doors()
     readers = [

@@ -35,17 +35,6 @@ def ids_of(reply):
 # Blocking commands.
 
 
-@pytest.mark.parametrize(
-    ("pop", "push"), [("BLPOP", "RPUSH {} a b c d"), ("BZPOPMIN", "ZADD {} 1 a 2 b 3 c 4 d")]
-)
-def test_the_waiters_of_one_node_are_served_in_the_order_of_their_arrival(nodes, pop, push):
-    for pusher in range(3):
-        key = new_key()
-        waiters = [nodes.block(1, f"{pop} {key} 0") for _ in range(4)]
-        nodes[pusher](push.format(key))
-        assert [waiter.read()[1] for waiter in waiters] == list("abcd")
-
-
 def test_a_waiter_is_served_only_after_the_whole_transaction(nodes):
     for node in range(5):
         key, other = new_key(), new_key()
@@ -85,15 +74,6 @@ def test_pops_that_time_out_neither_lose_nor_repeat_an_element(nodes):
 
 
 # Streams.
-
-
-def test_the_blocked_consumers_of_one_node_are_served_in_turn(nodes):
-    key = new_key()
-    nodes[0](f"XGROUP CREATE {key} g $ MKSTREAM")
-    read = "XREADGROUP GROUP g {} COUNT 1 BLOCK 0 STREAMS {} >"
-    consumers = [nodes.block(2, read.format(name, key)) for name in "abcde"]
-    added = nodes[0].multi(*[f"XADD {key} * f 1"] * 5)
-    assert [ids_of(each.read()) for each in consumers] == [[(key, each)] for each in added]
 
 
 ENTRIES = 12  # Of each of three writers.
