@@ -1,13 +1,15 @@
-"""A target in a bucket copes with broken downloads, repeated deletions and long listings."""
+"""A target in a bucket copes with outages, repeated deletions, and broken downloads and listings."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from anel.backup.targets import s3_target
 from anel.backup.targets.stored import UnreadableError
 from anel.backup.targets.target import open_target
 from anel.cli.failures import CommandFailed
+from anel.limits import PRUNE_LEASE_S
 from tests.kit.s3 import VARIABLES
 
 
@@ -15,7 +17,10 @@ class Scripted(BaseHTTPRequestHandler):
     """Sends the server's next answer: a status, a body, and how many bytes the body lacks."""
 
     def do_GET(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
         status, body, lacking = self.server.answers.pop(0)
+        if not status:
+            return  # The connection is closed without an answer.
         self.send_response(status)
         self.send_header("Content-Length", str(len(body) + lacking))
         self.end_headers()
@@ -24,8 +29,29 @@ class Scripted(BaseHTTPRequestHandler):
     def do_DELETE(self):
         self.do_GET()
 
+    def do_PUT(self):
+        self.do_GET()
+
     def log_message(self, *_):
         pass
+
+
+class Clock:
+    """Moves only when the target pauses."""
+
+    now_s = 0.0
+
+    def monotonic(self):
+        return self.now_s
+
+    def sleep(self, seconds):
+        self.now_s += seconds
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch):
+    monkeypatch.setattr(s3_target, "time", clock := Clock())
+    return clock
 
 
 @pytest.fixture
@@ -68,13 +94,66 @@ def test_a_download_that_breaks_off_is_begun_again(target, answers):
     assert target.read("chunks/a") == b"whole"
 
 
-def test_a_download_is_given_up_after_five_tries(target, answers):
-    answers += [(200, b"wh", 3)] * 6
-    with pytest.raises(
-        CommandFailed, match="cannot be read: the download of chunks/a broke off"
-    ):
-        target.read("chunks/a")
-    assert len(answers) == 1
+BUSY, DROPPED, DONE = error(503, "SlowDown"), (0, b"", 0), (200, b"", 0)
+REQUESTS = {
+    "read": lambda target: target.read("a"),
+    "write": lambda target: target.write("a", b""),
+    "delete": lambda target: target.delete(["a"]),
+    "list": lambda target: list(target.listing("chunks/")),
+}
+
+
+@pytest.mark.parametrize("request_", REQUESTS)
+@pytest.mark.parametrize("failure", [BUSY, DROPPED, (502, b"Bad Gateway", 0)])
+def test_a_request_is_repeated_for_a_minute_and_the_next_one_is_not(
+    target, answers, clock, capsys, request_, failure
+):
+    answers += [DONE] + [failure] * 99
+    target.read("a")
+    for _ in range(2):
+        with pytest.raises(CommandFailed, match="s3://backups/shop cannot be"):
+            REQUESTS[request_](target)
+        assert 60 < clock.now_s < 70
+    assert capsys.readouterr().err.count("is tried again") == 1
+    answers[:] = [DONE] + [failure] * 9 + [page("chunks/a", is_last=True)]
+    target.read("a")
+    REQUESTS[request_](target)
+    assert not answers
+
+
+def test_a_deletion_ends_within_the_half_of_its_lease_that_is_left():
+    attempt_s = s3_target._CONFIG.connect_timeout + s3_target._CONFIG.read_timeout
+    assert attempt_s + s3_target._OUTAGE_S + attempt_s < PRUNE_LEASE_S / 2
+
+
+def test_a_bucket_that_is_busy_from_the_start_is_waited_for(target, answers):
+    answers += [BUSY] * 9 + [page("chunks/a", is_last=False)]
+    answers += [BUSY] * 9 + [(200, b"<ListBucketResult>", 0), page("chunks/b", is_last=True)]
+    assert [each.name for each in target.listing("chunks/")] == ["chunks/a", "chunks/b"]
+
+
+@pytest.mark.parametrize("failure", [DROPPED, (502, b"Bad Gateway", 0), error(403, "NoKey")])
+def test_a_wrong_endpoint_or_key_fails_at_once(target, answers, clock, failure):
+    answers += [failure] * 99
+    with pytest.raises(CommandFailed, match="cannot be read"):
+        target.read("a")
+    assert clock.now_s < 1
+
+
+@pytest.mark.parametrize(
+    "last",
+    [
+        (200, b"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>", 0),
+        page("chunks/a", is_last=False),
+        (200, b"<html></html>", 0),
+        DONE,
+    ],
+    ids=["no token", "the same token", "another document", "no document"],
+)
+def test_a_listing_that_breaks_off_is_an_error(target, answers, last):
+    answers += [page("chunks/a", is_last=False), last]
+    with pytest.raises(CommandFailed, match="the listing of bucket backups broke off"):
+        list(target.listing("chunks/"))
 
 
 def test_a_refused_download_is_not_repeated(target, answers):
