@@ -17,6 +17,7 @@ from anel import testing
 from tests.clients.copy.kit import peers, redis_data, s3_data
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.redis_data import send
+from tests.clients.kit.redis_server import ValkeyServer
 from tests.kit import aws
 from tests.process.kit.evidence import IS_LONG
 
@@ -153,6 +154,19 @@ def test_a_hash_with_expiring_fields_goes_from_valkey_to_anel_and_back(node):
     with peers.redis("redis-server") as older:
         assert "cannot expire a hash's fields" in copy(node[0], older, exits=1)
         assert not send(older, "EXISTS h")
+
+
+@pytest.mark.parametrize("renamed", ["HPEXPIRETIME", "HPEXPIRETIME HEXPIRETIME HPTTL HTTL"])
+def test_a_hash_whose_expiries_are_hidden_is_named_and_left_out(node, renamed):
+    options = [word for verb in renamed.split() for word in ("--rename-command", verb, "")]
+    with ValkeyServer(*options) as server:
+        send(source := "redis://{}:{}".format(*server.address), "HSET plain a 1")
+        copy(source, node[0])
+        send(source, f"HSET h a 1 b 2; HPEXPIREAT h {redis_data.LATER_MS} FIELDS 1 a")
+        assert "'h': the source has fields that expire" in copy(source, node[0], exits=1)
+        assert not send(node[0], "EXISTS h")
+        send(node[0], "HSET h a 1 b 2")
+        assert "'h': cannot be compared" in copy(source, node[0], "--compare-only", exits=1)
 
 
 def test_the_dumps_of_every_type_are_restored(redis_route):

@@ -11,7 +11,7 @@ from anel.cli.copy.command import copy as copy_command
 from anel.cli.copy.redis_server import Server
 from anel.errors import CommandFailed
 from tests.clients.copy.kit.command import copy, findings
-from tests.clients.copy.kit.redis_data import PLANTED, connect, fill, send, snapshot
+from tests.clients.copy.kit.redis_data import LATER_MS, PLANTED, connect, fill, send, snapshot
 from tests.clients.kit.redis_server import RedisServer
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
@@ -83,6 +83,44 @@ def test_the_independent_comparison_sees_each_planted_difference(source, target)
         copy(source, target, "--replace")
         send(target, script)
         assert snapshot(target) != wanted, script
+
+
+def test_shifted_expiries_are_told_apart_and_hide_no_changed_value(source, target):
+    copy(source, target)
+    send(target, f"PEXPIREAT session {LATER_MS + 1}; PEXPIREAT list {LATER_MS - 60_000}")
+    output = copy(source, target, "--compare-only", exits=1)
+    assert "No data is missing or changed" in output
+    (found,) = findings(output, "deviates")
+    assert "2 of its keys" in found
+    assert "'list', where the expiry is 60.000 s earlier" in found
+    send(target, "SET session 2 KEEPTTL")
+    output = copy(source, target, "--compare-only", exits=1)
+    assert findings(output) == ["database 0, key 'session': the value differs"]
+    copy(source, target, "--replace")
+    assert snapshot(source) == snapshot(target)
+
+
+def test_streams_keep_their_counters_if_a_command_for_expiries_is_renamed(target):
+    with RedisServer("--rename-command", "PEXPIRETIME", "") as server:
+        send(source := url_of(server.address), "XADD events 1-1 a b; XDEL events 1-1")
+        copy(source, target)
+    info = send(target, "XINFO STREAM events")
+    assert info[info.index(b"entries-added") + 1] == 1
+
+
+def test_the_other_namespaces_of_kvrocks_are_named_without_their_passwords(
+    source, target, monkeypatch
+):
+    def as_kvrocks(server, commands):
+        if commands == [(b"NAMESPACE", b"GET", b"*")]:
+            return [[b"shop", b"hush", b"__namespace", b"hush"]]
+        replies = pipeline(server, commands)
+        return [replies[0] + b"kvrocks_version:2"] if commands == [(b"INFO",)] else replies
+
+    pipeline = Server.pipeline
+    monkeypatch.setattr(Server, "pipeline", as_kvrocks)
+    (note,) = findings(copy(source, target), "note")
+    assert note.endswith("copied with its password: 'shop'")
 
 
 def test_the_targets_other_keys_are_named_and_never_deleted(source, target):
@@ -209,14 +247,14 @@ def test_what_a_source_withholds_counts_unless_info_shows_that_it_is_empty(sourc
     assert "agree" in copy(reader, target)
 
 
-def test_only_a_cluster_node_with_all_slots_is_copied(source, target):
+def test_a_cluster_of_one_shard_is_written_to_once_it_has_all_slots(source, target):
     with (
         free_ports(1) as (bus,),
         RedisServer("--cluster-enabled", "yes", "--cluster-port", str(bus)) as server,
     ):
         shard = url_of(server.address)
         send(shard, "CLUSTER ADDSLOTSRANGE 0 16382")
-        with pytest.raises(CommandFailed, match="does not hold all keys"):
+        with pytest.raises(CommandFailed, match="some slots have no primary"):
             copy(f"{source}/0", shard)
         send(shard, "CLUSTER ADDSLOTS 16383")
         wait_until(lambda: "fail" not in str(send(shard, "CLUSTER INFO"))[:30])

@@ -8,12 +8,14 @@ names them. The next run deletes these keys first, so every other key at the tar
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from itertools import zip_longest
+from typing import NamedTuple
 
 import msgspec
 from redis import ResponseError
 
 from anel.cli.copy import redis_keys, redis_streams
 from anel.cli.copy.endpoint import Endpoint
+from anel.cli.copy.redis_cluster import Shards
 from anel.cli.copy.redis_keys import (
     Element,
     Key,
@@ -31,31 +33,52 @@ from anel.cli.failures import CommandFailed
 UNFINISHED = b"anel-copy:unfinished"
 # How far two clocks may differ, and two readings of an expiry before Redis 7.
 _CLOCK_TOLERANCE_MS = 1000
+# A tool that sends relative expiries shifts them by the time that they spend in its queue. A greater
+# difference is taken for a write that was lost.
+_SHIFT_MS_MAX = 60_000
 _LIBRARIES = "the libraries of functions"
 _ADDING = {b"list": b"RPUSH", b"set": b"SADD", b"hash": b"HSET", b"zset": b"ZADD"}
+
+
+class _Difference(NamedTuple):
+    """How a key differs. `shift_ms` is 0 unless a small shift of its expiry is all."""
+
+    name: bytes
+    how: str
+    shift_ms: int = 0
 
 
 def run(
     source: Endpoint, target: Endpoint, report: Report, *, writes: bool, replaces: bool
 ) -> None:
     try:
-        with closing(Server(source)) as reader, closing(Server(target)) as writer:
+        with closing(Shards(source)) as reader, closing(Shards(target)) as writer:
+            if writes and len(writer.servers) > 1:
+                raise CommandFailed(
+                    f"{target} is a cluster of {len(writer.servers)} shards, which can only be "
+                    "compared: write to it with RedisShake, and then add --compare-only"
+                )
             copy = RedisCopy(reader, writer, report, replaces=replaces)
             copy.check_servers()
             if writes:
                 copy.copy()
             copy.compare()
+            reader.check_unchanged()
+            writer.check_unchanged()
     except ResponseError as error:
         raise CommandFailed(str(error)) from error
 
 
 class RedisCopy:
     def __init__(
-        self, source: Server, target: Server, report: Report, *, replaces: bool
+        self, source: Shards, target: Shards, report: Report, *, replaces: bool
     ) -> None:
         self._source, self._target, self._report = source, target, report
         self._replaces = replaces
-        self._are_7_or_later = source.is_7_or_later and target.is_7_or_later
+        self._writer = target.servers[0]  # A target that is written to has no other.
+        self._servers = [*source.servers, *target.servers]
+        self._are_7_or_later = all(server.is_7_or_later for server in self._servers)
+        self._has_exact_expiries = all(server.has_exact_expiries for server in self._servers)
         self._is_whole_server = not source.endpoint.part
         if self._is_whole_server:
             self._databases = {n: n for n in sorted(source.key_counts | target.key_counts)}
@@ -66,16 +89,17 @@ class RedisCopy:
         """Refuse a copy that cannot be right, and name the things that stay behind."""
         source, target, report = self._source, self._target, self._report
         for number, target_number in self._databases.items():
-            if source.run_id and (source.run_id, number) == (target.run_id, target_number):
+            if number == target_number and source.run_ids & target.run_ids:
                 raise CommandFailed("the source and the target are the same server")
             with suppress(ResponseError):  # The copy and the comparison meet it again.
                 self._check_database(number)
-        for server in (source, target):
+        for server in self._servers:
             if server.ignores_select:
-                report.note(f"{server.endpoint} accepts every SELECT, so it has one database")
+                report.note(f"{server} accepts every SELECT, so it has one database")
             if not server.shows_clock:
-                report.note(f"{server.endpoint} hides its clock, so this machine's is used")
-        if abs(skew_ms := target.now_ms() - source.now_ms()) > _CLOCK_TOLERANCE_MS:
+                report.note(f"{server} hides its clock, so this machine's is used")
+        skews_ms = (t.now_ms() - s.now_ms() for s in source.servers for t in target.servers)
+        if abs(skew_ms := max(skews_ms, key=abs)) > _CLOCK_TOLERANCE_MS:
             report.note(
                 f"the servers' clocks differ, so keys expire {abs(skew_ms) / 1000:.0f} s "
                 f"{'earlier' if skew_ms > 0 else 'later'} at the target"
@@ -83,9 +107,23 @@ class RedisCopy:
         for number, count in source.key_counts.items():
             if count and number not in self._databases:
                 report.note(f"the source's database {number} has keys too, and is left out")
-        (users,) = source.pipeline([(b"ACL", b"USERS")])
+        first = source.servers[0]
+        (users,) = first.pipeline([(b"ACL", b"USERS")])
         if isinstance(users, list) and users not in ([], [b"default"]):
             report.note(f"users are not copied: {', '.join(map(_quoted, users))}")
+        if first.is_kvrocks:
+            self._note_namespaces(first)
+
+    def _note_namespaces(self, kvrocks: Server) -> None:
+        # Only the default namespace may ask. Each name is followed by its password.
+        (listed,) = kvrocks.pipeline([(b"NAMESPACE", b"GET", b"*")])
+        advice = (
+            "Kvrocks's other namespaces stay behind, unless each is copied with its password"
+        )
+        if not isinstance(listed, list):
+            self._report.note(advice)
+        elif others := [name for name in listed[::2] if name != b"__namespace"]:
+            self._report.note(f"{advice}: {', '.join(map(_quoted, others))}")
 
     def _check_database(self, number: int) -> None:
         source = self._source
@@ -100,7 +138,7 @@ class RedisCopy:
 
     def _is_source_unfinished(self) -> bool:
         """A user whose keys are restricted gets an error here, and still has its own copied."""
-        return self._source.pipeline([(b"EXISTS", UNFINISHED)]) == [1]
+        return self._source.server_of(UNFINISHED).pipeline([(b"EXISTS", UNFINISHED)]) == [1]
 
     def copy(self) -> None:
         source, target, report = self._source, self._target, self._report
@@ -117,7 +155,7 @@ class RedisCopy:
 
     def _copy_libraries(self) -> None:
         wanted = self._source.libraries()
-        present = self._target.libraries() if wanted else {}
+        present = self._writer.libraries() if wanted else {}
         for name, code in wanted.items():
             subject = f"library {_quoted(name)}"
             if name in present:
@@ -125,7 +163,7 @@ class RedisCopy:
                     continue
                 self._report.removing(subject, "the target's code")
             try:
-                self._target.call(b"FUNCTION", b"LOAD", b"REPLACE", code)
+                self._writer.call(b"FUNCTION", b"LOAD", b"REPLACE", code)
             except ResponseError as error:
                 self._report.not_copied(subject, error)
 
@@ -133,13 +171,13 @@ class RedisCopy:
         source, target, report = self._source, self._target, self._report
         report.begin(f"copying database {number}", source.key_counts.get(number, 0))
         self._delete_unfinished(number)
-        if source.key_counts.get(number) and target.evicts():
+        if source.key_counts.get(number) and self._writer.evicts():
             report.note(
                 f"if database {number} does not fit, the target evicts keys, also its own"
             )
         for names in source.scan():
             if self._replaces:
-                wanted = dict(self._differences(names))
+                wanted = {each.name: each.how for each in self._differences(names)}
             else:
                 wanted = dict.fromkeys(target.absent(names, on_error=False), MISSING)
             replaced = {name for name, how in wanted.items() if how != MISSING}
@@ -157,7 +195,7 @@ class RedisCopy:
             report.advance(keys=len(names))
 
     def _delete_unfinished(self, number: int) -> None:
-        if (record := self._target.call(b"GET", UNFINISHED)) is None:
+        if (record := self._writer.call(b"GET", UNFINISHED)) is None:
             return
         try:
             names = msgspec.msgpack.decode(record, type=list[bytes])
@@ -179,12 +217,12 @@ class RedisCopy:
             replaced: The keys that the target has. Each is named, and deleted only once the
                 beginning of its new value has been read.
         """
-        source, target = self._source, self._target
+        target = self._writer
         errors: dict[bytes, ResponseError] = {}
         touched: set[bytes] = set()
 
         def named_commands() -> Iterator[tuple[bytes, Command]]:
-            for value in read_values(source, keys):
+            for value in read_values(keys):
                 name = value.key.name
                 try:
                     for index, command in enumerate(self._commands(value)):
@@ -227,7 +265,7 @@ class RedisCopy:
         self._delete([UNFINISHED])
 
     def _delete(self, names: list[bytes]) -> None:
-        for reply in self._target.pipeline([(b"UNLINK", name) for name in names]):
+        for reply in self._writer.pipeline([(b"UNLINK", name) for name in names]):
             checked(reply)
 
     def _commands(self, value: Value) -> Iterator[Command]:
@@ -245,7 +283,7 @@ class RedisCopy:
             for elements in (run for page in value.pages() for run in batches(page, size_of)):
                 yield _ADDING[key.type], name, *(word for each in elements for word in each[:2])
                 for field, _, at_ms in filter(_field_expiry_ms, elements):
-                    if not self._target.has_field_expiries:
+                    if not self._writer.has_field_expiries:
                         raise ResponseError("the target cannot expire a hash's fields")
                     yield b"HPEXPIREAT", name, at_ms, b"FIELDS", b"1", field
         # The expiry comes last: if the key expired halfway, its rest would become permanent.
@@ -279,20 +317,38 @@ class RedisCopy:
 
     def _compare_libraries(self) -> None:
         report, wanted = self._report, self._source.libraries()
-        present = self._target.libraries() if wanted or self._is_whole_server else {}
-        for name in wanted | present if self._is_whole_server else wanted:
-            if wanted.get(name) != present.get(name):
-                how = "the code differs" if name in wanted else EXTRA
-                report.differs(f"library {_quoted(name)}", how if name in present else MISSING)
+        if not (wanted or self._is_whole_server):
+            return
+        # A function can be called only at the shards that have it.
+        present = [server.libraries() for server in self._target.servers]
+        others = {name for each in present for name in each} if self._is_whole_server else ()
+        for name in sorted({*wanted, *others}):
+            codes = {each.get(name) for each in present}
+            if name not in wanted:
+                report.differs(f"library {_quoted(name)}", EXTRA)
+            elif codes != {wanted[name]}:
+                how = MISSING if None in codes else "the code differs"
+                report.differs(f"library {_quoted(name)}", how)
 
     def _compare_database(self, number: int) -> None:
         source, target, report = self._source, self._target, self._report
         report.begin(f"comparing database {number}", source.key_counts.get(number, 0))
+        shifted, furthest = 0, _Difference(b"", "")
         for names in source.scan():
-            for name, how in self._differences(names, with_errors=True):
-                report.differs(_subject(number, name), how)
+            for found in self._differences(names, with_errors=True):
+                if found.shift_ms:
+                    shifted += 1
+                    furthest = max(furthest, found, key=lambda each: each.shift_ms)
+                else:
+                    report.differs(_subject(number, found.name), found.how)
             report.advance(keys=len(names))
             report.count(compared=len(names))
+        if shifted:  # A line for each would bury the differences.
+            report.deviates(
+                f"database {number}",
+                f"{shifted:,} of its keys expire at another time; the furthest off is "
+                f"{_quoted(furthest.name)}, where {furthest.how}",
+            )
         report.begin(
             f"looking for other keys in the target's database {self._databases[number]}"
         )
@@ -304,7 +360,7 @@ class RedisCopy:
 
     def _differences(
         self, names: list[bytes], *, with_errors: bool = False
-    ) -> Iterator[tuple[bytes, str]]:
+    ) -> Iterator[_Difference]:
         """Yield the source's keys that differ at the target, and optionally unreadable ones."""
         source, target = self._source, self._target
         # The target is read first, so a key that expires in between does not look lost.
@@ -313,26 +369,27 @@ class RedisCopy:
         for key in describe(source, names):
             if (copy := copies.get(key.name)) is None:
                 if not self._is_past(key.expire_at_ms):
-                    yield key.name, MISSING
+                    yield _Difference(key.name, MISSING)
             elif (unreadable := key.error or copy.error) is not None:
                 if with_errors:
-                    yield key.name, f"cannot be compared: {unreadable}"
+                    yield _Difference(key.name, f"cannot be compared: {unreadable}")
             elif key.type != copy.type:
-                yield key.name, f"a {key.type.decode()} is a {copy.type.decode()} at the target"
-            elif not self._is_same_expiry(key.expire_at_ms, copy.expire_at_ms):
-                yield key.name, "the expiry differs"
+                types = f"a {key.type.decode()} is a {copy.type.decode()} at the target"
+                yield _Difference(key.name, types)
             else:
                 pairs.append((key, copy))
         for batch in batches(pairs, lambda pair: max(pair[0].size_bytes, pair[1].size_bytes)):
-            originals = read_values(source, [key for key, _ in batch])
-            copied = read_values(target, [copy for _, copy in batch])
+            originals = read_values([key for key, _ in batch])
+            copied = read_values([copy for _, copy in batch])
             for value, other in zip(originals, copied, strict=True):
                 try:
                     how = self._value_difference(value, other)
                 except ResponseError as error:
                     how = f"cannot be compared: {error}" if with_errors else None
                 if how and not self._is_past(value.key.expire_at_ms):
-                    yield value.key.name, how
+                    yield _Difference(value.key.name, how)
+                elif found := self._expiry_difference(value.key, other.key):
+                    yield found
             self._report.advance(size_bytes=sum(key.size_bytes for key, _ in batch))
 
     def _value_difference(self, value: Value, copy: Value) -> str | None:
@@ -349,10 +406,18 @@ class RedisCopy:
             return "the stream's groups or counters differ"
         return None
 
-    def _is_same_expiry(self, first_ms: int | None, second_ms: int | None) -> bool:
-        if first_ms is None or second_ms is None or self._are_7_or_later:
-            return first_ms == second_ms
-        return abs(first_ms - second_ms) <= _CLOCK_TOLERANCE_MS
+    def _expiry_difference(self, key: Key, copy: Key) -> _Difference | None:
+        if key.expire_at_ms == copy.expire_at_ms:
+            return None
+        if key.expire_at_ms is None or copy.expire_at_ms is None:
+            side = "target" if key.expire_at_ms is None else "source"
+            return _Difference(key.name, f"the expiry differs: only the {side} has one")
+        shift_ms = abs(copy.expire_at_ms - key.expire_at_ms)
+        if shift_ms <= _CLOCK_TOLERANCE_MS and not self._has_exact_expiries:
+            return None
+        when = "later" if copy.expire_at_ms > key.expire_at_ms else "earlier"
+        how = f"the expiry is {shift_ms / 1000:,.3f} s {when} at the target"
+        return _Difference(key.name, how, shift_ms if shift_ms <= _SHIFT_MS_MAX else 0)
 
     def _is_past(self, at_ms: int | None) -> bool:
         return at_ms is not None and at_ms <= self._source.now_ms() + _CLOCK_TOLERANCE_MS

@@ -7,7 +7,8 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from redis import ResponseError
 
-from anel.cli.copy.redis_server import Command, Server
+from anel.cli.copy.redis_cluster import Shards
+from anel.cli.copy.redis_server import Command, Server, checked
 
 T = TypeVar("T")
 Element: TypeAlias = tuple[bytes, ...]
@@ -116,9 +117,15 @@ def id_after(entries: Sequence[Any], count: int) -> int | None:
     return number if number < _ID_PART**2 else None
 
 
-def describe(server: Server, names: Sequence[bytes]) -> list[Key]:
+def describe(shards: Shards, names: Sequence[bytes]) -> list[Key]:
     """Return the named keys that exist."""
-    verb, base_ms = (b"PEXPIRETIME", 0) if server.is_7_or_later else (b"PTTL", server.now_ms())
+    return [key for server, own in shards.route(names) for key in _describe(server, own)]
+
+
+def _describe(server: Server, names: Sequence[bytes]) -> list[Key]:
+    verb, base_ms = (
+        (b"PEXPIRETIME", 0) if server.has_exact_expiries else (b"PTTL", server.now_ms())
+    )
     # Most keys are strings, and STRLEN tells both that and their size.
     replies = server.pipeline([(each, name) for name in names for each in (b"STRLEN", verb)])
     keys, collections = [], []
@@ -135,6 +142,10 @@ def describe(server: Server, names: Sequence[bytes]) -> list[Key]:
     for key, type_ in zip(collections, types, strict=True):
         if isinstance(type_, ResponseError):
             key.error = type_
+        elif (
+            type_ == b"hash" and server.counts_expiring_fields and not server.field_expiry_verb
+        ):
+            key.error = _hidden_expiries(server)
         elif type_ in _LENGTHS:
             key.type = type_
         elif type_ != b"none":
@@ -156,9 +167,14 @@ def _measure(server: Server, keys: list[Key]) -> None:
             key.length, key.size_bytes = length, stored + length * _ELEMENT_OVERHEAD_BYTES
 
 
-def read_values(server: Server, keys: Sequence[Key]) -> list[Value]:
-    requests = [(key, 0, _count_for(key.length, key.size_bytes)) for key in keys]
-    return list(map(Value, keys, _read_pages(server, requests)))
+def read_values(keys: Sequence[Key]) -> list[Value]:
+    """Read the first page of each key, in one round trip to each of their servers."""
+    pages: dict[bytes, Page | ResponseError] = {}
+    for server in dict.fromkeys(key.server for key in keys):
+        own = [key for key in keys if key.server is server]
+        requests = [(key, 0, _count_for(key.length, key.size_bytes)) for key in own]
+        pages.update(zip((key.name for key in own), _read_pages(server, requests), strict=True))
+    return [Value(key, pages[key.name]) for key in keys]
 
 
 def lacking(key: Key, elements: list[Element]) -> list[Element]:
@@ -172,8 +188,8 @@ def lacking(key: Key, elements: list[Element]) -> list[Element]:
     found: list[Element] = list(
         zip(names, server.call(b"HMGET", key.name, *names), strict=True)
     )
-    if server.has_field_expiries:
-        found = _with_expiries(found, server.call(*_ask_expiries(key, found)))
+    if server.field_expiry_verb:
+        found = _with_expiries(server, found, server.call(*_ask_expiries(key, found)))
     return list(set(elements).difference(found))
 
 
@@ -191,7 +207,7 @@ def _read_pages(
         reply if isinstance(reply, ResponseError) else _parse_page(*request, reply)
         for request, reply in zip(requests, replies, strict=True)
     ]
-    if server.has_field_expiries:
+    if server.field_expiry_verb:
         hashes = [
             (index, key, page)
             for index, ((key, _, _), page) in enumerate(zip(requests, pages, strict=True))
@@ -201,10 +217,11 @@ def _read_pages(
             [_ask_expiries(key, page.elements) for _, key, page in hashes]
         )
         for (index, _, page), reply in zip(hashes, replies, strict=True):
-            if isinstance(reply, ResponseError):
-                pages[index] = reply
-            else:
-                pages[index] = Page(_with_expiries(page.elements, reply), page.next_cursor)
+            try:
+                fields = _with_expiries(server, page.elements, checked(reply))
+                pages[index] = Page(fields, page.next_cursor)
+            except ResponseError as error:
+                pages[index] = error
     return pages
 
 
@@ -250,10 +267,20 @@ def _pairs(words: list[T]) -> Iterator[tuple[T, T]]:
 
 
 def _ask_expiries(key: Key, fields: list[Element]) -> Command:
-    return b"HPEXPIRETIME", key.name, b"FIELDS", b"%d" % len(fields), *(f[0] for f in fields)
+    verb = key.server.field_expiry_verb
+    assert verb is not None
+    return verb, key.name, b"FIELDS", b"%d" % len(fields), *(field[0] for field in fields)
 
 
-def _with_expiries(fields: list[Element], expiries: list[int]) -> list[Element]:
+def _hidden_expiries(server: Server) -> ResponseError:
+    return ResponseError(
+        f"the {server.endpoint.side} has fields that expire, and lacks HPEXPIRETIME to show when"
+    )
+
+
+def _with_expiries(server: Server, fields: list[Element], expiries: list[int]) -> list[Element]:
+    if not server.has_field_expiries and max(expiries) >= 0:
+        raise _hidden_expiries(server)
     return [
         field if at_ms == -1 else (*field, b"%d" % at_ms)
         for field, at_ms in zip(fields, expiries, strict=True)
