@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from anel.doors.kafka.apis.partitions import named_topics, partition_error, topic_with
 from anel.doors.kafka.broker import Call, Handler
 from anel.doors.kafka.codec import Api, Message
@@ -179,8 +181,15 @@ class _Part:
             self.key = topic.log_key(self._asked["index"])
 
     def start(self, call: Call) -> None:
-        if self._command is not None:
-            self.ended = call.broker.appends.append(self.key, self._command, call.client)
+        if (command := self._command) is None:
+            return
+        if self._header.attributes & batches.LOG_APPEND_TIME:
+            # The time is taken as the batch joins the log's queue. Other batches may have
+            # overtaken it while it was checked, or added to its transaction.
+            self._header = self._header._replace(max_timestamp=call.broker.backend.now_ms())
+            batch = batches.build(self._header, command.batch[batches.HEADER_SIZE :])
+            command = replace(command, batch=batch)
+        self.ended = call.broker.appends.append(self.key, command, call.client)
 
     def retry_code(self, call: Call) -> Code:
         return _RETRIABLE if call.cluster().leader(self.key).is_up else _MOVED
@@ -254,7 +263,10 @@ def _response(call: Call, request: Message, response: Message) -> Message | None
 async def _checked(
     call: Call, batch: bytes, rules: BatchRules, validator: Validator
 ) -> tuple[Header, bytes]:
-    """Validate a batch against its topic's rules; return the header and bytes to store."""
+    """Validate a batch against its topic's rules; return the header and bytes to store.
+
+    With LogAppendTime, the caller must still set the header's time and write it into the bytes.
+    """
     header = _checked_header(batch, rules.bytes_max)
     if header.attributes & batches.CODEC_BITS == records.ZSTD and call.version < _ZSTD_SINCE:
         raise KafkaError(Code.UNSUPPORTED_COMPRESSION_TYPE, "zstd needs Produce version 7")
@@ -276,7 +288,7 @@ async def _checked(
     elif greatest_ms not in times:
         raise KafkaError(Code.INVALID_TIMESTAMP, timestamp_problem(greatest_ms, times))
     if rules.uses_append_time:
-        attributes, greatest_ms = attributes | batches.LOG_APPEND_TIME, now_ms
+        return header._replace(attributes=attributes | batches.LOG_APPEND_TIME), batch
     if (attributes, greatest_ms) != (header.attributes, header.max_timestamp):
         header = header._replace(attributes=attributes, max_timestamp=greatest_ms)
         batch = batches.build(header, batch[batches.HEADER_SIZE :])
