@@ -1,8 +1,9 @@
 """Run the commands of the READMEs and of the quick start, each page in a fresh clone.
 
-The commands are read from the pages: the lines of `sh` blocks, whole `python` blocks, and code
-in the text that begins with a program's name. Each must exit with 0 unless a rule below says
-otherwise. All ports are shifted, so that no command reaches a server of this machine.
+The commands are read from the pages: the lines of `sh` blocks, those after a `$` in `console`
+blocks, whole `python` blocks, and code in the text that begins with a program's name. Each must
+exit with 0 unless a rule below says otherwise. All ports are shifted, so that no command reaches a
+server of this machine. The README and the quick start are denied the programs of `UNCOMMON`.
 """
 
 import argparse
@@ -29,6 +30,9 @@ POLL_S = 0.2
 LINES_SHOWN = 30
 ACTIVATE = ". .venv/bin/activate"
 QUICK_START = "docs/quick-start.md"
+FIRST_PAGES = ("README.md", QUICK_START)
+# A newcomer may have only git, make and Python.
+UNCOMMON = re.compile(r"micromamba|uvx?|(redis|valkey)-.*|go|node|nodejs|np[mx]|curl|traefik")
 
 BLOCK_OR_SPAN = re.compile(r"^```(\w*)\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(
@@ -86,6 +90,7 @@ RULES = {
     "FORGETS_NUMBERS=1 .*": Rule(exit_code=1),
     # A name in the text, and no whole command.
     "anel chaos( --exec)?": Rule(".venv/bin/anel chaos --help"),
+    "anel (set|get)": Rule(r".venv/bin/\g<0> --help"),
     "anel copy": Rule("make .venv/.runtime && .venv/bin/anel copy --help"),
 }
 
@@ -93,7 +98,7 @@ RULES = {
 def pages() -> list[str]:
     """List the pages, the README and the quick start last."""
     found = sorted(ROOT.glob("examples/*/README.md"))
-    return [*(str(page.relative_to(ROOT)) for page in found), "README.md", QUICK_START]
+    return [*(str(page.relative_to(ROOT)) for page in found), *FIRST_PAGES]
 
 
 def commands(text: str, elsewhere: set[str]) -> list[str]:
@@ -104,6 +109,8 @@ def commands(text: str, elsewhere: set[str]) -> list[str]:
             found.append(f"python -c {shlex.quote(block)}")
         elif language == "sh":
             found += [re.sub(r"\s+# .*", "", line) for line in block.splitlines() if line]
+        elif language == "console":
+            found += re.findall(r"^\$ (.+)", block, re.MULTILINE)
         elif COMMAND.fullmatch(span) and span not in elsewhere and span not in found:
             found.append(span)
     return found
@@ -131,10 +138,23 @@ def adapted(command: str, offset: int) -> tuple[str, Rule]:
     return command.replace("{offset}", str(offset)), rule
 
 
+def bare_path(path: str, folder: Path) -> str:
+    """Fill a new folder with links to the common programs of a path, and return it as a path."""
+    folder.mkdir()
+    for each in map(Path, path.split(os.pathsep)):
+        for program in each.glob("*"):
+            link = folder / program.name
+            if not (UNCOMMON.fullmatch(program.name) or link.is_symlink()):
+                link.symlink_to(program)
+    return str(folder)
+
+
 class Terminal:
     """A reader's shell in a fresh clone; its servers end when `stack` closes."""
 
-    def __init__(self, folder: Path, offset: int, stack: contextlib.ExitStack) -> None:
+    def __init__(
+        self, folder: Path, offset: int, stack: contextlib.ExitStack, *, is_bare: bool
+    ) -> None:
         self._clone = folder / "anel"
         self._logs = folder
         self._offset = offset
@@ -148,6 +168,8 @@ class Terminal:
         }
         path = (each for each in os.get_exec_path() if not Path(each).is_relative_to(ROOT))
         self._variables["PATH"] = os.pathsep.join(path)
+        if is_bare:
+            self._variables["PATH"] = bare_path(self._variables["PATH"], folder / "bin")
 
     def run(self, command: str) -> str:
         """Run a command; return what is wrong, or an empty string."""
@@ -233,7 +255,9 @@ def main() -> int:
             continue
         print(page, flush=True)
         with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-            terminal = Terminal(Path(folder), options.port_offset, stack)
+            terminal = Terminal(
+                Path(folder), options.port_offset, stack, is_bare=page in FIRST_PAGES
+            )
             for command in found:
                 started = time.monotonic()
                 wrong = terminal.run(command)

@@ -77,10 +77,18 @@ def targets() -> dict[str, str]:
     return dict(pattern.findall((ROOT / "Makefile").read_text()))
 
 
-def test_make_alone_lists_every_target() -> None:
-    shown = subprocess.run(
-        ["make"], cwd=ROOT, capture_output=True, text=True, check=True
-    ).stdout
+def printed_by_make(*target: str) -> str:
+    command = ["make", "--no-print-directory", *target]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
+
+
+def test_make_alone_lists_a_dozen_targets_and_the_way_to_the_rest() -> None:
+    shown = [line.split()[1] for line in printed_by_make().splitlines()]
+    assert (len(shown), shown[0], shown[-1]) == (12, "run", "help-all")
+
+
+def test_make_help_all_lists_every_target() -> None:
+    shown = printed_by_make("help-all")
     for target, words in targets().items():
         assert f"make {target} " in shown
         assert words in shown

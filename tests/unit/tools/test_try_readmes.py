@@ -27,6 +27,10 @@ def test_blocks_and_commands_in_the_text_are_found_once() -> None:
     assert python.startswith("python -c 'print(")
 
 
+def test_a_session_has_its_commands_after_a_dollar() -> None:
+    assert commands("```console\n$ anel get k\nv\n```\n", set()) == ["anel get k"]
+
+
 @pytest.mark.parametrize("pattern", RULES)
 def test_a_rule_is_about_a_command_of_some_page(pattern: str) -> None:
     assert any(re.fullmatch(pattern, command) for command in ALL)
@@ -50,7 +54,8 @@ def test_a_failure_and_a_server_that_ends_are_noticed(
 ) -> None:
     monkeypatch.setitem(RULES, "echo (up|down).*", Rule(ready="up"))
     with ExitStack() as stack:
-        terminal = Terminal(tmp_path, 0, stack)
+        terminal = Terminal(tmp_path, 0, stack, is_bare=True)
+        assert terminal.run("command -v git && ! command -v redis-cli") == ""
         assert terminal.run("test -f Makefile && test ! -e .venv") == ""
         assert terminal.run("echo why; exit 3").splitlines() == [
             "ended with exit code 3: echo why; exit 3",
