@@ -76,6 +76,8 @@ for program; do
         aws) package=awscli=2 ;;
         mc) package=minio-client ;;
         minio) package=minio-server ;;
+        garage) package=garage=2 ;;
+        weed) package=seaweedfs=4 ;;
         tofu) package="opentofu terraform-provider-aws=6.46" ;;
         redis-*) package=redis-server=$REDIS ;;
         valkey-server) package=valkey-server=9 ;;
