@@ -42,15 +42,21 @@ class LargePages:
         self._turns: dict[Call, Timer] = {}
         self._waiting: dict[Call, _Waiter] = {}
 
-    def ask(self, call: Call, go_on: Callable[[bool], None]) -> bool:
-        """Return whether a call has a turn; if not, `go_on` is told later whether it got one."""
+    def ask(self, call: Call, age_ms: int, go_on: Callable[[bool], None]) -> bool:
+        """Return whether a call has a turn; if not, `go_on` is told later whether it got one.
+
+        Args:
+            age_ms: The time since its request arrived. It counts towards the wait, or the waits
+                of a connection's requests would add up.
+        """
         if call in self._turns:
             return True
         if len(self._turns) < self._turns_max:
             self._grant(call)
             return True
-        if self._turns and len(self._waiting) < CQL_LARGE_PAGES_WAITING_MAX:
-            timeout = self._clock.set_timer(CQL_LARGE_PAGE_WAIT_MS, partial(self._refuse, call))
+        wait_ms = CQL_LARGE_PAGE_WAIT_MS - age_ms
+        if wait_ms > 0 and self._turns and len(self._waiting) < CQL_LARGE_PAGES_WAITING_MAX:
+            timeout = self._clock.set_timer(wait_ms, partial(self._refuse, call))
             self._waiting[call] = _Waiter(go_on, timeout)
         else:
             self._clock.post(partial(go_on, False))

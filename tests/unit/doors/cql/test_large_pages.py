@@ -5,14 +5,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from anel.doors.cql import large_pages
+from anel.doors.cql import large_pages, session
 from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.protocol import wire
 from anel.doors.cql.statements.select import select_run
 from anel.limits import CQL_LARGE_PAGE_TURN_MS, CQL_LARGE_PAGE_WAIT_MS, CQL_LARGE_PAGES_MAX, MIB
 from anel.notices import Notice
 from tests.unit.doors.cql.fake_node import FakeConnection
-from tests.unit.doors.cql.statements.rows_node import Client
+from tests.unit.doors.cql.statements.rows_node import Client, literals
 
 ROWS, ROW_BYTES = 20, 1_000
 SHORT = 5  # The rows of a page that has no turn: one more than make it large.
@@ -44,14 +44,18 @@ class Site(Client):
         """Ask for a page through a new connection, whose client may fail to read it."""
         client = FakeConnection(self.node, self.door)
         client.start(4)
-        query = client.query(text, flags=PAGE_SIZE, tail=wire.I32.pack(5000))
-        client.send(client.envelope(wire.QUERY, query))
-        while self.node.posted and not client.written:
+        send_query(client, text)
+        while self.node.posted and not any(client.written):
             self.node.posted.pop(0)()
         if not reads:
             client.session.pause()
         self.node.settle()
         return client
+
+
+def send_query(client, text="SELECT * FROM ks.t WHERE k = 0"):
+    query = client.query(text, flags=PAGE_SIZE, tail=wire.I32.pack(5000))
+    client.send(client.envelope(wire.QUERY, query))
 
 
 def page_of(client):
@@ -82,7 +86,7 @@ def test_pages_wait_in_order_until_an_earlier_one_is_read_or_dropped(site, end):
     slow, first, second = site.ask(reads=False), site.ask(), site.ask()
     assert (page_of(first), page_of(second)) == (None, None)
     getattr(slow.session, end)()
-    while not first.written:
+    while not any(first.written):
         site.node.posted.pop(0)()
     assert (page_of(first), page_of(second)) == ((ROWS, False), None)
     site.node.settle()
@@ -150,3 +154,59 @@ def test_rows_that_repeat_a_static_column_need_a_turn_too(site, monkeypatch):
     _, waiting = [site.ask("SELECT * FROM ks.s WHERE k = 0", reads=r) for r in (False, True)]
     site.fire(CQL_LARGE_PAGE_WAIT_MS)
     assert page_of(waiting) == (SHORT, True)
+
+
+@pytest.mark.parametrize("is_full", [False, True], ids=["started", "left unread"])
+def test_the_wait_is_counted_from_the_arrival_of_each_request(site, monkeypatch, is_full):
+    if is_full:  # The connection starts one request at a time.
+        monkeypatch.setattr(session, "CQL_BYTES_UNDER_WAY_MAX", ROW_BYTES)
+    _, client = site.ask(reads=False), site.ask()
+    for arrival_ms in (0, 300, 700):
+        site.node.clock_ns = arrival_ms * 1_000_000
+        assert not client.session.paused  # Or the request would wait in the socket, undated.
+        send_query(client)
+        site.node.settle()
+    assert client.session.in_flight == (1 if is_full else 4)
+    for now_ms, timer_ms, pages in ((1000, 1000, 2), (1300, 300, 1), (1700, 400, 1)):
+        site.node.clock_ns = now_ms * 1_000_000
+        site.fire(timer_ms)
+        assert [each.body.count(b"x" * ROW_BYTES) for each in client.answers()] == [
+            SHORT
+        ] * pages
+    send_query(client)
+    site.node.settle()
+    assert sorted(site.timers.values()) == [CQL_LARGE_PAGE_WAIT_MS, CQL_LARGE_PAGE_TURN_MS]
+
+
+def test_a_connection_reads_only_a_little_ahead_of_a_waiting_page(site, monkeypatch):
+    monkeypatch.setattr(session, "CQL_BYTES_UNDER_WAY_MAX", ROW_BYTES)
+    _, client = site.ask(reads=False), site.ask()
+    assert not client.session.paused
+    send_query(client, "SELECT * FROM ks.t" + " " * session._READ_AHEAD_BYTES)
+    assert client.session.paused
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "SELECT c, v FROM h WHERE k = 0",
+        "SELECT c, v FROM h WHERE k = 0 ORDER BY c DESC",
+        "SELECT c, v FROM h LIMIT 6",
+        "SELECT c, v FROM h PER PARTITION LIMIT 6",
+        "SELECT JSON c, v FROM h WHERE k = 0",
+        "SELECT c, max(v) FROM h WHERE k = 0 GROUP BY k, c",
+    ],
+)
+@pytest.mark.parametrize("huge_bytes", [2_500, 4_000], ids=["fits alone", "exceeds any page"])
+def test_a_page_ends_before_a_huge_row(monkeypatch, text, huge_bytes):
+    client = Client()
+    client.run("CREATE TABLE h (k int, c int, v text, PRIMARY KEY (k, c))")
+    for at, size in enumerate([300, 300, 300, huge_bytes, 300, 300, 300]):
+        client.run(f"INSERT INTO h (k, c, v) VALUES (0, {at}, '{'x' * size}')")
+    rows = client.rows(text)
+    monkeypatch.setattr(select_run, "CQL_PAGE_BYTES_MAX", 2_000)
+    monkeypatch.setattr(select_run, "CQL_RESULT_BYTES_MAX", 3_000)
+    assert literals(client.call(client.plan(text), page_size=5000)) == rows[:3]
+    assert client.node.notices.counts[Notice.CQL_SHORT_PAGE] == 1
+    assert client.pages(text, 5000) == [rows[:3], rows[3:4], rows[4:]]
+    assert "ask for it in pages" in str(client.call(client.plan(text)))
