@@ -22,7 +22,7 @@ from anel.coordinator.batch_write import BatchWrite, Delivery
 from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.tracing import Exchange
-from anel.coordinator.write import Written
+from anel.coordinator.write import Hidden, Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
 from anel.data.schema.schema import Keyspace
@@ -128,7 +128,11 @@ class UnloggedBatch:
 
 
 class LoggedBatch:
-    """One logged batch, from the client's request until its removal from the batch log."""
+    """One logged batch, from its issue until its removal from the batch log.
+
+    Args:
+        on_hidden: Is told of hidden mutations; None if the client chose the timestamps.
+    """
 
     __slots__ = (
         "_asked",
@@ -146,10 +150,10 @@ class LoggedBatch:
         "_logging",
         "_may_be_kept",
         "_mutations",
+        "_on_hidden",
         "_parts",
         "_refused",
         "_request",
-        "_server_stamped",
         "_services",
         "_undelivered",
         "_value",
@@ -166,7 +170,7 @@ class LoggedBatch:
         level: ConsistencyLevel,
         *,
         done: Written,
-        server_stamped: bool,
+        on_hidden: Hidden | None,
     ) -> None:
         self._services = services
         self._here = here
@@ -175,7 +179,7 @@ class LoggedBatch:
         self._level = level
         self._done = done
         self._logging = Exchange(services.self_id, "Log the batch", "Ack")
-        self._server_stamped = server_stamped
+        self._on_hidden = on_hidden
         # The id is random, since a batch from before a restart may still be in a log.
         self._batch = services.self_id + services.env.random.randbytes(8)
         self._candidates: list[NodeId] = []
@@ -343,7 +347,8 @@ class LoggedBatch:
                 part.keyspace,
                 part.mutation,
                 done,
-                server_stamped=self._server_stamped,
+                server_stamped=self._on_hidden is not None,
+                on_hidden=self._on_hidden,
             ).start()
             return
         BatchWrite(
@@ -353,7 +358,8 @@ class LoggedBatch:
             self._level,
             done=self._mutations.take,
             delivered=self._on_delivery,
-            server_stamped=self._server_stamped,
+            server_stamped=self._on_hidden is not None,
+            on_hidden=self._on_hidden,
         ).start()
 
     def _on_delivery(self, delivery: Delivery) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple, TypeAlias
 
 from anel.coordinator.services import Services
-from anel.coordinator.write import WriteOperation, Written
+from anel.coordinator.write import Hidden, WriteOperation, Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
 from anel.data.schema.schema import Keyspace
@@ -60,10 +60,9 @@ class BatchWrite(WriteOperation):
         done: Written,
         delivered: Delivered,
         server_stamped: bool,
+        on_hidden: Hidden | None = None,
     ) -> None:
-        super().__init__(
-            services, keyspace, mutation, level, done=done, server_stamped=server_stamped
-        )
+        super().__init__(services, keyspace, mutation, level, done, server_stamped, on_hidden)
         self._delivered = delivered
         # True if the replica has it, False if it has a hint.
         self._holders: dict[NodeId, bool] = {}
@@ -90,7 +89,7 @@ class BatchWrite(WriteOperation):
             self._report_delivery()
 
     def _new_round(self) -> None:
-        self._holders = {}  # Earlier acks were for a shadowed timestamp or another ring view.
+        self._holders = {}  # Earlier acks were for another ring view.
         super()._new_round()
 
     def _refuse_unavailable(self, replicas: tuple[NodeId, ...], able: Sequence[NodeId]) -> None:

@@ -5,7 +5,8 @@
     enough replicas alive   send to the live ones, store hints for the dead ones, wait
     too few alive           Unavailable; nothing was sent
     W-th durable ack        reply; if a stored cell shadows a server-stamped write, first resend
-                            it with a higher timestamp, at most REISSUES_MAX times
+                            it with a higher timestamp, at most REISSUES_MAX times; a part of
+                            a batch reports that instead (`anel.coordinator.batch_reissue`)
     broken link, refusal    store a hint; if W can no longer be reached, fail at once
     wrong epoch             resend under the new ring view, and discard all earlier acks
     deadline                store hints for the silent replicas; WriteTimeout if not yet answered
@@ -27,12 +28,14 @@ from anel.data.consistency import ConsistencyLevel, Joint, Quorum
 from anel.data.mutation import restamp, table_of, token_of
 from anel.data.schema.schema import Keyspace, Table
 from anel.env import Callback, NodeId
-from anel.errors import RequestFailed, WriteFailed, WriteTimeout
+from anel.errors import RequestFailed, Unavailable, WriteFailed, WriteTimeout
 from anel.internode.messages import MUTATE_REPLY, NO_DOMINANT, Origin, Status, pack_mutate
 from anel.limits import REISSUES_MAX, WRITE_CREDIT
 
 Written: TypeAlias = Callable[[Failure | None], None]
 """Called once, with None on success or with an error."""
+Hidden: TypeAlias = Callable[[bytes, int], None]
+"""Takes a mutation and the stored timestamp that hides it, in place of the write's own reissue."""
 
 _OK = int(Status.OK)
 _RECOVERING = int(Status.RECOVERING)
@@ -55,6 +58,7 @@ class SingleCopyWrite:
         "_keyspace",
         "_level",
         "_mutation",
+        "_on_hidden",
         "_reissues",
         "_server_stamped",
         "_services",
@@ -68,12 +72,14 @@ class SingleCopyWrite:
         level: ConsistencyLevel,
         done: Written,
         server_stamped: bool,
+        on_hidden: Hidden | None,
     ) -> None:
         self._services = services
         self._keyspace = keyspace
         self._mutation = mutation
         self._level = level
         self._done = done
+        self._on_hidden = on_hidden
         self._server_stamped = server_stamped
         self._reissues = 0
 
@@ -82,6 +88,10 @@ class SingleCopyWrite:
         services = self._services
         if status == _OK:
             if dominant is None or not self._server_stamped or self._reissues == REISSUES_MAX:
+                self._done(None)
+                return
+            if self._on_hidden is not None:
+                self._on_hidden(self._mutation, dominant)
                 self._done(None)
                 return
             self._reissues += 1
@@ -104,9 +114,15 @@ class SingleCopyWrite:
             self._keyspace,
             self._mutation,
             self._level,
-            done=self._done,
+            done=self._on_written,
             server_stamped=self._server_stamped,
+            on_hidden=self._on_hidden,
         ).start()
+
+    def _on_written(self, failure: Failure | None) -> None:
+        if failure is not None and self._reissues:
+            failure = failure_of_reissue(failure, self._level, "SIMPLE")
+        self._done(failure)
 
 
 class WriteOperation:
@@ -126,6 +142,7 @@ class WriteOperation:
         "_keyspace",
         "_level",
         "_mutation",
+        "_on_hidden",
         "_quorum",
         "_refusals",
         "_reissues",
@@ -142,9 +159,9 @@ class WriteOperation:
         keyspace: Keyspace,
         mutation: bytes,
         level: ConsistencyLevel,
-        *,
         done: Written,
         server_stamped: bool,
+        on_hidden: Hidden | None = None,
     ) -> None:
         self._services = services
         self._keyspace = keyspace
@@ -153,6 +170,7 @@ class WriteOperation:
         self._exchange = exchange = Exchange(services.self_id, "Write", "Reply")
         self._done = partial(services.replica.tracer.answer, exchange.recall, done)
         self._server_stamped = server_stamped
+        self._on_hidden = on_hidden
         self._required = 0
         self._quorum: Quorum | Joint | None = None
         self._acked: list[NodeId] = []
@@ -375,13 +393,12 @@ class WriteOperation:
 
     def _check_acks(self) -> None:
         if not self._answered and self._acks + self._counted_hints >= self._required:
-            if (
-                self._server_stamped
-                and self._dominant != NO_DOMINANT
-                and self._reissues < REISSUES_MAX
-            ):
-                self._reissue()
-                return
+            if self._server_stamped and self._dominant != NO_DOMINANT:
+                if self._on_hidden is not None:
+                    self._on_hidden(self._mutation, self._dominant)
+                elif self._reissues < REISSUES_MAX:
+                    self._reissue()
+                    return
             self._answer(None)
         # Under ANY the last ack may not be enough, and the deadline must then answer the client.
         if not self._waiting and self._answered:
@@ -484,3 +501,14 @@ def reissued(services: Services, mutation: bytes, dominant: int) -> bytes:
     services.counters.reissues += 1
     issued = services.clock.now()
     return restamp(mutation, max(issued, dominant + 1), issued)
+
+
+def failure_of_reissue(
+    failure: Failure, level: ConsistencyLevel, write_type: str
+) -> WriteTimeout | WriteFailed:
+    """Return the error for a failed reissue, which must not promise that nothing was done."""
+    if isinstance(failure, WriteTimeout | WriteFailed):
+        failure.write_type = write_type
+        return failure
+    required = failure.required if isinstance(failure, Unavailable) else 1
+    return WriteTimeout(level, required, 0, write_type=write_type)

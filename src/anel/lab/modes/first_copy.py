@@ -20,7 +20,7 @@ Source: the replication of Chord-based stores (DHash, CFS, SOSP 2001, section 4)
 from functools import partial
 
 from anel.coordinator.services import Services, refusal_text
-from anel.coordinator.write import Written, reissued
+from anel.coordinator.write import Hidden, Written, reissued
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import token_of
 from anel.data.schema.schema import Keyspace
@@ -41,6 +41,7 @@ class FirstCopyWrite:
         "_keyspace",
         "_may_be_held",
         "_mutation",
+        "_on_hidden",
         "_others",
         "_refusals",
         "_reissues",
@@ -58,12 +59,14 @@ class FirstCopyWrite:
         done: Written,
         *,
         server_stamped: bool,
+        on_hidden: Hidden | None = None,
     ) -> None:
         self._services = services
         self._keyspace = keyspace
         self._mutation = mutation
         self._done = done
         self._server_stamped = server_stamped
+        self._on_hidden = on_hidden
         self._answered = False
         self._may_be_held = False
         self._candidates: list[NodeId] = []
@@ -148,7 +151,10 @@ class FirstCopyWrite:
             self._fall_back()
 
     def _take_first(self, peer: NodeId, dominant: int) -> None:
-        if self._server_stamped and dominant != NO_DOMINANT and self._reissues < REISSUES_MAX:
+        is_hidden = self._server_stamped and dominant != NO_DOMINANT
+        if is_hidden and self._on_hidden is not None:
+            self._on_hidden(self._mutation, dominant)
+        elif is_hidden and self._reissues < REISSUES_MAX:
             self._reissues += 1
             self._mutation = reissued(self._services, self._mutation, dominant)
             self._new_round()
