@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from anel.coordinator.batch_reissue import ServerStampedBatch
+from anel.coordinator.batches.batch_reissue import ServerStampedBatch
 from anel.coordinator.write import WriteOperation
 from anel.simulation.storms.batch_storm import play_batches
 from tests.process.kit.evidence import by_length

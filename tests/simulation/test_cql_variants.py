@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.coordinator import batch_replay, replica
+from anel.coordinator import replica
+from anel.coordinator.batches import batch_replay
 from anel.data import row
 from anel.doors.cql.statements.modify.assignments import RemoveElements
 from anel.doors.cql.statements.modify.writing import Run

@@ -9,8 +9,8 @@ from functools import partial
 
 import pytest
 
-from anel.coordinator.batch import LoggedBatch
-from anel.coordinator.batch_write import BatchWrite
+from anel.coordinator.batches.batch import LoggedBatch
+from anel.coordinator.batches.batch_write import BatchWrite
 from anel.doors.kit.objects import evaluator
 from anel.doors.kit.objects.commands import Delete
 from anel.repair.hint_replay import HintReplay

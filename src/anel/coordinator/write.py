@@ -6,7 +6,7 @@
     too few alive           Unavailable; nothing was sent
     W-th durable ack        reply; if a stored cell shadows a server-stamped write, first resend
                             it with a higher timestamp, at most REISSUES_MAX times; a part of
-                            a batch reports that instead (`anel.coordinator.batch_reissue`)
+                            a batch reports that instead (`anel.coordinator.batches.batch_reissue`)
     broken link, refusal    store a hint; if W can no longer be reached, fail at once
     wrong epoch             resend under the new ring view, and discard all earlier acks
     deadline                store hints for the silent replicas; WriteTimeout if not yet answered

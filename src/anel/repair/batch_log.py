@@ -2,7 +2,7 @@
 
 A coordinator stores a logged batch on two nodes before it sends any of its mutations, and
 removes it once each is durable on its replicas or hinted. If the coordinator dies in between,
-this node finishes the batch (`anel.coordinator.batch_replay`)::
+this node finishes the batch (`anel.coordinator.batches.batch_replay`)::
 
     name  = "batch/" node(16) drawn(8)          the batch's id: its coordinator and a number
     value = format(1) mutation*                 each prefixed with its size(4)

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.coordinator import batch
-from anel.coordinator.batch_replay import BatchReplay
+from anel.coordinator.batches import batch
+from anel.coordinator.batches.batch_replay import BatchReplay
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS, REDIS_TABLE

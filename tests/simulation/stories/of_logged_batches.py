@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from anel.coordinator.batch import LoggedBatch, UnloggedBatch
+from anel.coordinator.batches.batch import LoggedBatch, UnloggedBatch
 from anel.errors import Overloaded, Unavailable
 from anel.internode.messages import REPLY, MessageType
 from anel.repair.batch_log import BatchLog

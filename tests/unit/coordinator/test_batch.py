@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.coordinator.batch import Part, Slices, UnloggedBatch, holders_for
+from anel.coordinator.batches.batch import Part, Slices, UnloggedBatch, holders_for
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import Overloaded, Unavailable, WriteFailed, WriteTimeout
 from anel.internode.messages import MessageType

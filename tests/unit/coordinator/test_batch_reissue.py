@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.coordinator.batch_reissue import PEER_LEAD_US
+from anel.coordinator.batches.batch_reissue import PEER_LEAD_US
 from anel.data import row
 from anel.errors import WriteTimeout
 from anel.internode.messages import REPLY, MessageType

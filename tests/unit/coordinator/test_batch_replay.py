@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.coordinator.batch_replay import PAUSE_MS, BatchReplay
+from anel.coordinator.batches.batch_replay import PAUSE_MS, BatchReplay
 from anel.data.schema.schema import Keyspace
 from anel.internode.messages import MessageType, pack_batch_store
 from anel.limits import WRITE_TIMEOUT_MS

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from anel.config import Resp
-from anel.coordinator.batch import LoggedBatch
+from anel.coordinator.batches.batch import LoggedBatch
 from anel.data import mutation, row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import TABLE_SIZE

@@ -2,7 +2,7 @@
 
 The changes to one partition form one mutation, so they are atomic in any kind of batch. A
 logged batch over several partitions goes through the batch log on two other nodes, so that
-eventually all of it is applied or none (`anel.coordinator.batch`). An unlogged batch is written
+eventually all of it is applied or none (`anel.coordinator.batches.batch`). An unlogged batch is written
 directly.
 
 A batch arrives either as one statement, or as a BATCH message of many statements with their own

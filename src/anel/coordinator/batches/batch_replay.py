@@ -2,7 +2,7 @@
 
 Once a second it looks for batches that are older than any coordinator's timeouts, oldest first.
 Mutations of dropped or since truncated tables are skipped. A batch is removed once each mutation
-is delivered (`anel.coordinator.batch_write`); otherwise it is retried later.
+is delivered (`anel.coordinator.batches.batch_write`); otherwise it is retried later.
 
 Mutations keep their original timestamps, so a replay is idempotent and cannot overwrite newer
 writes. Source: Cassandra's `BatchlogManager`; CORRECTNESS 5.
@@ -11,7 +11,7 @@ writes. Source: Cassandra's `BatchlogManager`; CORRECTNESS 5.
 import logging
 from typing import Protocol
 
-from anel.coordinator.batch_write import BatchWrite, Delivery
+from anel.coordinator.batches.batch_write import BatchWrite, Delivery
 from anel.coordinator.permits import Permit
 from anel.coordinator.services import Services
 from anel.data.consistency import ConsistencyLevel

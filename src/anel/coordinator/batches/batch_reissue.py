@@ -16,7 +16,7 @@ Source: CORRECTNESS 9; decision 0182.
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
-from anel.coordinator.batch import Part, Slices
+from anel.coordinator.batches.batch import Part, Slices
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.write import Hidden, Written, failure_of_reissue
 from anel.data.consistency import ConsistencyLevel

@@ -18,7 +18,7 @@ An unlogged batch is only a set of writes with one reply. Source: Cassandra's at
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from anel.coordinator.batch_write import BatchWrite, Delivery
+from anel.coordinator.batches.batch_write import BatchWrite, Delivery
 from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Failure, Services
 from anel.coordinator.tracing import Exchange
