@@ -56,6 +56,23 @@ async def test_concurrent_additions_all_count_and_one_conditional_write_wins(rin
         assert succeeded(results[number(seen[0], "by")])
 
 
+async def test_a_table_that_is_created_again_is_new_at_every_node(ring):
+    table = Table(ring)
+
+    def put_everywhere(s):
+        return together(12, lambda p: outcome(table.PutItem(Item=item(p=p, s=s))))
+
+    for s in range(3):
+        results = await together(4, lambda _: outcome(table.create()))
+        assert [each for each in results if each is not table] == ["ResourceInUseException"] * 3
+        assert codes(await put_everywhere(s)) == ["OK"] * 12
+        streamed = [each["dynamodb"]["Keys"] for each in await all_records(table)]
+        for found in (await table.items(), streamed):
+            assert sorted(map(key_of, found)) == [(p, s) for p in range(12)]
+        await table.DeleteTable()
+        assert codes(await put_everywhere(9)) == ["ResourceNotFoundException"] * 12
+
+
 async def test_no_read_shows_a_write_of_a_cancelled_transaction(ring):
     table, cancelled = await Table(ring).create(has_indexes=True), []
     await table.write_batch([item(p=p, s=0, g=0, r=0) for p in range(6)])
