@@ -35,12 +35,16 @@ def test_no_cache_is_stale_after_a_storm():
         assert storm.counts["compared"] > 40
 
 
+async def reports_without_asking_the_leader(expiries, key, ends_ms):
+    expiries._report(key, ends_ms)
+
+
 @pytest.mark.parametrize(
     ("owner", "name", "bug"),
     [
         (Registration, "_compare", lambda *_: None),
         (Expiries, "scan", lambda _: None),
-        (Expiries, "_check", Expiries._explain_absence),
+        (Expiries, "_check", reports_without_asking_the_leader),
         (OtherWriters, "_on_schema", lambda _: None),
         (RespSession, "_invalidate", lambda it, message, _: it._push(message, in_turn=True)),
     ],
