@@ -103,9 +103,8 @@ _BATCHES_AND_TIMESTAMPS = (
     Guarantee(
         "They also have one timestamp if the node chooses it.",
         DML,
-        difference=Difference(
-            "A partition with a cell from the future gets its own.", NO_TIMESTAMP
-        ),
+        _simulated("batch_storms", "one_of_concurrent_batches_wins_in_all_partitions"),
+        Difference("A partition with a cell from the future gets its own.", NO_TIMESTAMP),
     ),
     Guarantee(
         "The node's timestamp is the time at which the statement starts.",

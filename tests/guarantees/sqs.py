@@ -139,7 +139,7 @@ SECTIONS = (
                 _sns_guide("fifo-message-grouping"),
                 difference=Difference(
                     "Concurrent publishes may arrive in different orders, and each node numbers its own.",
-                    "sqs.md#differences-from-aws-1",
+                    "sqs.md#topics",
                 ),
             ),
             Guarantee(
