@@ -108,9 +108,11 @@ function warningsBanner(peers) {
   return lines.length ? h("div.banner.warn.warnings", lines) : h("div", { hidden: true }); // Keeps the place.
 }
 
-// Each node counts the hints that it keeps and the Raft groups that it leads.
+// Each node counts its own hints and the Raft groups that it leads. The others' reports may be
+// some seconds old, so they count only while they wait for a node that is down.
 function lackingWrites(peers) {
-  return ofAllNodes(peers, "debt").reduce((sum, debt) => sum + debt.writes, 0);
+  const [own, ...others] = ofAllNodes(peers, "debt");
+  return others.filter((debt) => debt.waits_for.length).reduce((sum, debt) => sum + debt.writes, own.writes);
 }
 
 function ringCard(peers) {
@@ -276,7 +278,7 @@ function upkeepCard(peers) {
 
 function lastBackup() {
   const { backup } = cluster.status;
-  if (!backup) return h("p.note", withCode("No backup is scheduled; see the setting `backup.target`."));
+  if (!backup) return h("p.note", "No backup is scheduled.");
   const age = backup.age_seconds == null ? "none yet" : `${duration(backup.age_seconds)} ago`;
   return facts([
     ["Last good backup", h("span", { class: backup.is_overdue && "bad" }, age)],
