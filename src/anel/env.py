@@ -46,6 +46,9 @@ class Env(Protocol):
     def now_ns(self) -> int:
         """Return the monotonic time in nanoseconds: good for intervals, meaningless as a date."""
 
+    def uptime_ns(self) -> int:
+        """Return a monotonic time that goes on while the machine is suspended."""
+
     def wall_us(self) -> int:
         """Return the wall clock in microseconds since the Unix epoch; it may jump."""
 
@@ -58,6 +61,9 @@ class Env(Protocol):
             False when nothing was queued: there is no link, or its queue is full. True does not
             guarantee delivery.
         """
+
+    def is_linked(self, peer: NodeId) -> bool:
+        """Return whether a link to a peer is open; it may be one whose packets are lost."""
 
     def flush(self) -> None:
         """Send the queued messages now, because the tick will not end soon."""

@@ -40,6 +40,7 @@ class Membership:
     Attributes:
         when_up: Called with a node that was dead and is back, or that has restarted.
         when_down: Called with a node that is declared dead.
+        when_refuted: Called when this node has refuted the news that it is suspect or dead.
         when_changed: Called with a node and the names of its states that changed.
         when_outlived: Called with this node's new generation once two peers (or the only peer)
             report a later run of this node than this process. That means that its data folder is an
@@ -89,6 +90,7 @@ class Membership:
         self.detector = Detector(env, requests, self, timing)
         self.when_up: list[Callable[[NodeId], None]] = []
         self.when_down: list[Callable[[NodeId], None]] = []
+        self.when_refuted: list[Callable[[], None]] = []
         self.when_changed: list[Callable[[NodeId, list[str]], None]] = []
         self.when_outlived: list[Callable[[int], None]] = []
         self.stalled: list[NodeId] = []
@@ -444,6 +446,9 @@ class Membership:
             return
         self._rumours.spread(own.news())
         self._send(peer, Gossip(LAST_TURN, [], [], [own.news()]))
+        if news.standing is not Standing.ALIVE:
+            for listener in self.when_refuted:
+                listener()
 
     def _regenerate(self, generation: int) -> None:
         # The generation counter was lost or is an old copy: peers remember a later generation.

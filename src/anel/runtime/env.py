@@ -33,8 +33,8 @@ class RuntimeEnv:
     Attributes:
         random: Seeded with random bytes from the machine.
         skew_us: Added to the wall clock, to test clock skew.
-        now_ns, send: Bound directly to the machine's clock and to the transport's `send`, which
-            saves a call on each use.
+        now_ns, uptime_ns, send: Bound directly to the machine's clocks and to the transport's
+            `send`, which saves a call on each use.
     """
 
     def __init__(
@@ -53,6 +53,7 @@ class RuntimeEnv:
         self._is_closed = False
         self.skew_us = 0
         self.now_ns = machine.now_ns
+        self.uptime_ns = machine.uptime_ns
         self.send = transport.send
 
     @property
@@ -67,6 +68,9 @@ class RuntimeEnv:
     def wall_ms(self) -> int:
         """Return the wall clock in milliseconds; doors call this for every command."""
         return (self._wall_ns() // 1000 + self.skew_us) // 1000
+
+    def is_linked(self, peer: NodeId) -> bool:
+        return self._transport.is_up(peer)
 
     def flush(self) -> None:
         """Send the queued messages now."""

@@ -400,6 +400,8 @@ class SimEnv:
         """Return the world's monotonic time."""
         return self.world.now_ns
 
+    uptime_ns = now_ns
+
     def wall_us(self) -> int:
         """Return the node's wall clock, including its skew."""
         return EPOCH_US + self.world.now_ns // 1000 + self.skew_us
@@ -419,6 +421,9 @@ class SimEnv:
             return False
         self.world.transmit(self, peer, message)
         return True
+
+    def is_linked(self, peer: NodeId) -> bool:
+        return peer in self.links
 
     def flush(self) -> None:
         """Do nothing: messages are not buffered."""

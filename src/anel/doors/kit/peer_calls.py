@@ -31,6 +31,10 @@ class DoorCalls(Protocol):
         """What each door does when a peer is alive again or has a new link, by the door's name."""
 
     @property
+    def when_news_was_missed(self) -> list[Callback]:
+        """What the doors do when this node has been away, such as emptying their caches."""
+
+    @property
     def timeout_ms(self) -> int:
         """How long `ask` waits."""
 

@@ -6,7 +6,8 @@ example, after a quorum is reached), and those that wait for the commit log's bu
 together at the end of the turn. No Task or Future is created per request.
 
 Back-pressure works both ways: a session that is `paused` gets no input, and a client that does
-not read its replies pauses its session.
+not read its replies pauses its session. While a node that was away catches up, each connection keeps
+the one read that has shown it so, and reads no more.
 """
 
 import asyncio
@@ -14,7 +15,7 @@ import logging
 import socket
 from collections.abc import Callable
 from ipaddress import IPv6Address
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from anel.complaints import Complaints
 from anel.doors.kit.door import OpenDoor, Session
@@ -26,6 +27,9 @@ from anel.runtime.net.tls_link import Entrance, Guard, TlsLink
 from anel.security.roles import Principal
 from anel.storage.log_buffer import LogBuffer
 from anel.system.sockets import has_peer_closed
+
+if TYPE_CHECKING:
+    from anel.node.absence import Absence
 
 _log = logging.getLogger("anel.listener")
 
@@ -43,6 +47,8 @@ class Connection(asyncio.Protocol):
     __slots__ = (
         "_farewell",
         "_has_ended",
+        "_held",
+        "_is_end_held",
         "_is_feeding",
         "_is_reading",
         "_is_uploading",
@@ -62,6 +68,8 @@ class Connection(asyncio.Protocol):
         self._output: list[bytes] = []
         self._farewell: asyncio.TimerHandle | None = None
         self._has_ended = False  # Whether the client has closed its side.
+        self._held: list[bytes] = []  # Input that waits until the node has caught up.
+        self._is_end_held = False  # Whether the client has closed its side behind that input.
         self._is_feeding = False
         self._is_reading = True
         self.is_stalled = False
@@ -161,6 +169,16 @@ class Connection(asyncio.Protocol):
             return
         self.beat = self._listener.beat
         self.is_heard = True
+        # After a suspension, sockets may be served before timers, so each input reads the clock.
+        absence = self._listener.absence
+        if self._held or (
+            absence is not None
+            and absence.uptime_ns() > absence.present_until_ns
+            and absence.postpones(self._feed_held)
+        ):
+            self._held.append(data)
+            self._regulate()
+            return
         self._listener.traffic.input_bytes += len(data)
         self._is_feeding = True
         session.receive(data)
@@ -180,8 +198,21 @@ class Connection(asyncio.Protocol):
                 self._listener.quota.read_later(self, self._listener.loop)
                 self._regulate()
 
+    def _feed_held(self) -> None:
+        held, self._held = self._held, []
+        is_ended, self._is_end_held = self._is_end_held, False
+        if self._transport is None:
+            return
+        self.data_received(b"".join(held))
+        if is_ended and not self.eof_received():
+            self.hang_up()
+        self._regulate()
+
     def eof_received(self) -> bool:
         """Handle the client's half-close; return True to stay open for pending replies."""
+        if self._held:  # TLS reports it together with the last input.
+            self._is_end_held = True
+            return True
         session = self.session
         if (
             not self._listener.serves_half_closed
@@ -300,6 +331,7 @@ class Connection(asyncio.Protocol):
         wanted = session is None or not (
             (self.is_stalled and not self._listener.door.reads_ahead)
             or self._is_uploading
+            or self._held
             or self._listener.is_paused
             or session.paused
         )
@@ -357,6 +389,7 @@ class Listener:
         name: The door's name, for the log.
         quota: The limits shared with the node's other doors.
         log_buffer: The commit log's buffer, which is written out before any reply is sent.
+        absence: Says when input must wait, because the node may have missed changes.
 
     Attributes:
         beat: A coarse clock that ticks twice per idle timeout (`idle_s_max`). Each connection
@@ -370,7 +403,9 @@ class Listener:
         door: OpenDoor,
         quota: ClientQuota | None = None,
         log_buffer: LogBuffer | None = None,
+        absence: "Absence | None" = None,
     ) -> None:
+        self.absence = absence
         self.log_buffer = log_buffer
         self.loop = loop
         self._name = name

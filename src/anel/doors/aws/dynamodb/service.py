@@ -21,15 +21,20 @@ from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
+from anel.errors import UnknownTable
 
-OPERATIONS: dict[str, Operation] = {
-    **tables.OPERATIONS,
-    **table_details.OPERATIONS,
+# These raise `UnknownTable` only if no part of them has taken effect, so they can be run again.
+_ON_ITEMS: dict[str, Operation] = {
     **items.OPERATIONS,
     **batches.OPERATIONS,
     **queries.OPERATIONS,
     **transactions.OPERATIONS,
     **partiql.OPERATIONS,
+}
+OPERATIONS: dict[str, Operation] = {
+    **tables.OPERATIONS,
+    **table_details.OPERATIONS,
+    **_ON_ITEMS,
     **time_to_live.OPERATIONS,
 }
 
@@ -59,7 +64,9 @@ class DynamoDb:
         context = Context(self._ring, self.catalog, self._statistics, self._relay, caller)
         try:
             return await known.run(context, request)
-        except UnknownHereError:
-            # Another node may have said that the table exists (CORRECTNESS 13).
-            await self._ring.catch_up()
+        except (UnknownHereError, UnknownTable) as error:
+            if isinstance(error, UnknownTable) and operation not in _ON_ITEMS:
+                raise
+        # Another node may have created the table, or made it anew (CORRECTNESS 13).
+        await self._ring.catch_up()
         return await known.run(context, request)

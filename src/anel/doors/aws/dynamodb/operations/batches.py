@@ -24,7 +24,7 @@ from anel.doors.aws.dynamodb.table import ItemTable
 from anel.doors.aws.dynamodb.values import Item, parse_item, without_members
 from anel.doors.aws.errors import NOT_APPLIED, ValidationError
 from anel.doors.aws.shapes import Json, ListOf, MapOf, Structure
-from anel.errors import AnelError
+from anel.errors import AnelError, UnknownTable
 from anel.limits import (
     AWS_BODY_BYTES_MAX,
     DYNAMODB_BATCH_READS_MAX,
@@ -32,6 +32,9 @@ from anel.limits import (
 )
 from anel.programs.program import Program
 from anel.security.permissions import Permission
+
+# The table may have been made anew, and the batch cannot be run again if a part of it is done.
+_UNPROCESSED = (*NOT_APPLIED, UnknownTable)
 
 
 class _Entry(NamedTuple):
@@ -151,7 +154,7 @@ async def _run(context: Context, entries: Sequence[_Entry]) -> list[ItemResult |
     )
     errors = [answer for answer in answers if isinstance(answer, AnelError)]
     for error in errors:  # First, since another entry's error may say that nothing was done.
-        if entries[0].program.writes and not isinstance(error, NOT_APPLIED):
+        if entries[0].program.writes and not isinstance(error, _UNPROCESSED):
             raise error
     if len(errors) == len(answers):
         raise errors[0]

@@ -22,7 +22,7 @@ from anel.doors.aws.shapes import (
     Structure,
     Text,
 )
-from anel.errors import AnelError
+from anel.errors import AnelError, Overloaded, UnknownTable
 from anel.limits import (
     DYNAMODB_BATCH_WRITES_MAX,
     DYNAMODB_STATEMENT_CHARS_MAX,
@@ -79,7 +79,12 @@ async def batch_execute_statement(context: Context, request: Json) -> Json:
     answers = await context.ring.run_all(programs)
     for (entry, response, each), answer in zip(prepared, answers, strict=True):
         if isinstance(answer, AnelError):
-            response["Error"] = _batch_error(from_ring_error(answer))
+            # The table may have been made anew, which the client's retry finds out.
+            is_gone = isinstance(answer, UnknownTable)
+            failure = (
+                Overloaded("the table has just been deleted: retry") if is_gone else answer
+            )
+            response["Error"] = _batch_error(from_ring_error(failure))
             continue
         result = decode_result(answer)
         ran.append((entry, each, result))
