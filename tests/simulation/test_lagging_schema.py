@@ -15,6 +15,7 @@ from anel.doors.http.files.listing import list_files
 from anel.doors.http.files.naming import Change
 from anel.doors.http.files.store import FileStore
 from anel.doors.kafka.apis.acls import delete_acls
+from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.apis.topics import CREATE_TOPICS, DELETE_TOPICS
 from anel.doors.kafka.errors import Code
 from anel.doors.kit.objects.store import ObjectStore
@@ -22,7 +23,9 @@ from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
-from anel.limits import LOG_QUEUE_MAX
+from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, LOG_QUEUE_MAX
+from anel.node.absence import Absence
+from anel.raft.groups import Groups
 from anel.security import changes
 from anel.security.audit import Origin
 from anel.security.permissions import Kind
@@ -64,9 +67,9 @@ class Town(Doors):
         self.cut_off(LATE)
         assert self.world.run(60_000, lambda: self._links() == [1, 1, 0])
 
-    def come_back(self):
+    def come_back(self, *also_lost):
         """Connect the node again, but let it hear of no change unless it reads the log."""
-        self.loses = lambda _, peer, message: peer == LATE and message[0] in _NEWS
+        self.loses = lambda _, peer, message: peer == LATE and message[0] in _NEWS + also_lost
         assert self.world.run(60_000, lambda: self._links() == [2, 2, 2])
         late, other = self.node(LATE), self.node(0)
         assert (late.schema.digest, list(late.roles)) != (
@@ -265,6 +268,120 @@ def test_dynamodb_creates_a_table_whose_deletion_its_node_has_missed(town):
     town.aws(0, "DeleteTable", TableName="orders")
     town.come_back()
     assert "TableDescription" in town.aws(LATE, "CreateTable", **definition("orders"))
+
+
+def _item(name):
+    return {"p": {"S": str(name)}}
+
+
+def _put(name, table="orders"):
+    return {"TableName": table, "Item": _item(name)}
+
+
+def _names(town, table="orders"):
+    found = town.aws(0, "Scan", TableName=table, ConsistentRead=True)["Items"]
+    return sorted(item["p"]["S"] for item in found)
+
+
+def _miss_a_table_made_anew(town):
+    """Leave the node LATE with the earlier table, which no node takes for outdated."""
+    for table in ("orders", "steady"):
+        town.aws(0, "CreateTable", **definition(table))
+    for name in range(12):  # Every node has then routed programs of the table.
+        town.aws(LATE, "PutItem", **_put(f"old {name}"))
+    town.leave()
+    town.aws(0, "DeleteTable", TableName="orders")
+    town.aws(0, "CreateTable", **definition("orders"))
+    town.aws(0, "PutItem", **_put("lock"))
+    town.come_back(
+        MessageType.GROUP_TIMEOUT_NOW
+    )  # The leaders stay with nodes that know better.
+    town.world.run(50)
+
+
+def _insert(table):
+    return {"Statement": f"INSERT INTO {table} VALUE {{'p': 'new'}}"}
+
+
+WRITES = {
+    "PutItem": _put("new"),
+    "BatchWriteItem": {"RequestItems": {"orders": [{"PutRequest": {"Item": _item("new")}}]}},
+    "TransactWriteItems": {
+        "TransactItems": [{"Put": _put("new", table)} for table in ("steady", "orders")],
+        "ClientRequestToken": "once",
+    },
+    "ExecuteStatement": _insert("orders"),
+}
+
+
+@pytest.mark.parametrize("operation", WRITES)
+def test_a_write_reaches_a_table_that_was_made_anew_without_its_node(town, operation):
+    _miss_a_table_made_anew(town)
+    assert not isinstance(town.aws(LATE, operation, **WRITES[operation]), AwsError)
+    assert _names(town) == ["lock", "new"]
+
+
+def test_a_read_finds_a_table_that_was_made_anew_without_its_node(town):
+    _miss_a_table_made_anew(town)
+    found = town.aws(LATE, "GetItem", TableName="orders", Key=_item("lock"))
+    assert "Item" in found
+
+
+def test_groups_that_serve_a_dropped_table_are_caught(monkeypatch):
+    monkeypatch.setattr(Groups, "follow_schema", lambda _: None)
+    _miss_a_table_made_anew(town := Town())
+    assert town.aws(LATE, "PutItem", **_put("new")) == {}
+    assert _names(town) == ["lock"]
+
+
+def test_a_batch_that_meets_a_dropped_table_is_not_run_again(town):
+    _miss_a_table_made_anew(town)
+    put = [{"PutRequest": {"Item": _item("new")}}]
+    answer = town.aws(LATE, "BatchWriteItem", RequestItems={"steady": put, "orders": put})
+    assert answer["UnprocessedItems"] == {"orders": put}
+    assert (_names(town, "steady"), _names(town)) == (["new"], ["lock"])
+    town.aws(LATE, "BatchWriteItem", RequestItems=answer["UnprocessedItems"])
+    assert _names(town) == ["lock", "new"]
+
+
+def test_a_batch_of_statements_does_not_call_a_table_missing_that_was_made_anew(town):
+    _miss_a_table_made_anew(town)
+    statements = [_insert("steady"), _insert("orders")]
+    done, gone = town.aws(LATE, "BatchExecuteStatement", Statements=statements)["Responses"]
+    assert ("Error" in done, gone["Error"]["Code"]) == (False, "ThrottlingError")
+
+
+def test_a_broker_that_stood_still_forgets_the_topics_that_it_had_read(town):
+    topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
+    assert not error_in(town.kafka(0, CREATE_TOPICS, topics=[topic]))
+    Absence(town.node(LATE))
+    assert not error_in(town.kafka(LATE, METADATA, topics=[{"name": "orders"}]))
+    catalog = town.wire._doors[town.node(LATE).env].shared.topics
+    assert catalog.cached(["orders"])
+    town.node(LATE).env.stall(ABSENCE_MS * 1_000_000 + 1)
+    town.world.run(ABSENCE_MS + 100)
+    assert not catalog.cached(["orders"])
+
+
+def test_due_rows_wait_until_their_node_has_read_the_log(town):
+    town.aws(0, "CreateTable", **definition("orders"))
+    expiry = {"Enabled": True, "AttributeName": "until"}
+    town.aws(0, "UpdateTimeToLive", TableName="orders", TimeToLiveSpecification=expiry)
+    assert _names(town) == []
+    reads = []
+    for node in map(town.node, range(3)):
+        Absence(node)
+        node.schema.catch_up = reads.append
+        for refuted in node.membership.when_refuted:
+            refuted()
+    until = {"until": {"N": str(town.node(0).env.wall_us() // 10**6 - 10)}}
+    town.aws(0, "PutItem", TableName="orders", Item=_item("due") | until)
+    town.world.run(ABSENCE_HOLD_MS_MAX * 3 // 4)
+    assert _names(town) == ["due"]
+    for done in reads:
+        done(None)
+    town.world.run(100)
+    assert _names(town) == []
 
 
 def test_a_map_has_the_values_of_a_table_that_its_node_has_missed(town):

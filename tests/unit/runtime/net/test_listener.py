@@ -130,6 +130,39 @@ def door(loop: asyncio.AbstractEventLoop) -> Door:
     return door
 
 
+class Away:
+    """An absence that lasts until the test ends it."""
+
+    def __init__(self) -> None:
+        self.present_until_ns = 0
+        self.waiting = []
+
+    def uptime_ns(self) -> int:
+        return 1
+
+    def postpones(self, resume) -> bool:
+        self.waiting.append(resume)
+        return True
+
+
+def test_held_input_and_its_end_are_passed_on_in_their_order(loop, door):
+    async def scenario():
+        door.listener.absence = away = Away()
+        reader, writer = await door.call()
+        writer.write(b"one")
+        await until(lambda: away.waiting)
+        (session,) = door.sessions
+        session.connection.data_received(b" two")  # TLS may have more, and the end too.
+        assert session.connection.eof_received()
+        assert session.received == b""
+        away.present_until_ns = 1
+        (resume,) = away.waiting
+        resume()
+        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two"
+
+    loop.run_until_complete(scenario())
+
+
 @pytest.mark.parametrize("unread", [b"", b"x" * 1_000] if IS_LINUX else [b""], ids=len)
 def test_a_close_is_seen_although_the_socket_is_not_read(loop, door, unread):
     async def scenario():
