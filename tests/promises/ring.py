@@ -162,7 +162,19 @@ class Ring:
             os.kill(pid, signal.SIGKILL)
         wait_until(lambda: not any(self._facts(node)["pid"] for node in nodes))
         assert not any(map(is_running, pids))
+        self._wait_until_dead(*nodes)
 
+    @contextmanager
+    def suspended(self, node: int) -> Iterator[None]:
+        """Suspend a node's process; the block begins once the others have given it up."""
+        os.kill(pid := self._facts(node)["pid"], signal.SIGSTOP)
+        try:
+            self._wait_until_dead(node)
+            yield
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
+    def _wait_until_dead(self, *nodes: int) -> None:
         def knows(node: int) -> bool:
             dead = [
                 each["id"] for each in self.status(node)["nodes"] if each["state"] == "dead"

@@ -22,7 +22,7 @@ SECRET = "s3cr3t"
 
 OPERATIONS = (
     *("restore", "merge", "purge"),
-    *("kill", "lost_disk", "join", "leave", "replace", "heal", "pass"),
+    *("kill", "lost_disk", "join", "leave", "replace", "heal", "pass", "return"),
     *("rights", "requests", "failures", "status"),
     "upgrade",
 )

@@ -1,9 +1,13 @@
 """Every kind of data outlasts crashes, lost disks, changes of the ring, purges and a restore."""
 
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
 import pytest
 
 from tests.promises.life import events
 from tests.promises.life.stage import Start
+from tests.promises.ring import change
 from tests.promises.sample import samples
 
 ALL_SAMPLES = Start(3, has_all=True)
@@ -43,6 +47,31 @@ def test_every_sample_survives_each_event(stage, tmp_path, name):
             if life.ring.members == life.nodes:
                 life.ring.settle()
             check_everywhere(life, chosen)
+
+
+def test_no_change_is_lost_that_waited_at_a_suspended_node_during_a_restore(stage, tmp_path):
+    with stage.life(ALL_SAMPLES, tmp_path) as life, ExitStack() as stack:
+        ring, chosen = life.ring, samples("return")
+        late = ring.members[-1]
+        waiting = [(sample, stack.enter_context(ring.clients(late))) for sample in chosen]
+        # These reads also connect the clients, and fill the node's caches.
+        before = {sample.name: repr(sample.read(clients)) for sample, clients in waiting}
+        life.succeed("backup", "--to", backup := life.folder / "backup")
+
+        threads = stack.enter_context(ThreadPoolExecutor(len(chosen)))
+        with ring.suspended(late):
+            # A built-in keyspace can be replaced only while all nodes are up.
+            keyspaces = "--keyspace", "promises", "--keyspace", "dynamodb"
+            life.succeed("restore", backup, "--replace", *keyspaces)
+            changes = [threads.submit(change, *each) for each in waiting]
+            life.status()  # Meanwhile the requests reach the node's sockets.
+        for each in changes:
+            each.result()
+
+        ring.settle()
+        life.memory.expected |= (after := ring.read(chosen))
+        assert [name for name in before if before[name] == after[name]] == []
+        check_everywhere(life, chosen)
 
 
 def test_a_purge_removes_nothing(stage, tmp_path):
