@@ -24,7 +24,7 @@ from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, LOG_QUEUE_MAX
-from anel.node.absence import Absence
+from anel.node.returning.absence import Absence
 from anel.raft.groups import Groups
 from anel.security import changes
 from anel.security.audit import Origin
@@ -357,6 +357,8 @@ def test_a_broker_that_stood_still_forgets_the_topics_that_it_had_read(town):
     Absence(town.node(LATE))
     assert not error_in(town.kafka(LATE, METADATA, topics=[{"name": "orders"}]))
     catalog = town.wire._doors[town.node(LATE).env].shared.topics
+    town.world.run(100)
+    town.run(catalog.find, ["orders"])
     assert catalog.cached(["orders"])
     town.node(LATE).env.stall(ABSENCE_MS * 1_000_000 + 1)
     town.world.run(ABSENCE_MS + 100)

@@ -7,8 +7,8 @@ import logging
 
 import pytest
 
-from anel.node.absence import Absence
-from anel.node.outdated_programs import OutdatedPrograms
+from anel.node.returning.absence import Absence
+from anel.node.returning.outdated_programs import OutdatedPrograms
 from tests.simulation.return_storm import Away, ReturnStorm
 from tests.simulation.seeds import seeds
 

@@ -29,7 +29,7 @@ from anel.storage.log_buffer import LogBuffer
 from anel.system.sockets import has_peer_closed
 
 if TYPE_CHECKING:
-    from anel.node.absence import Absence
+    from anel.node.returning.absence import Absence
 
 _log = logging.getLogger("anel.listener")
 

@@ -2,7 +2,7 @@
 
 A partition that drops packets keeps a peer's programs in its sockets, and the peer retries them for
 seconds. They were planned by what it knew then, so the Raft groups refuse those that it began before
-its return. What it begins afterwards waits until it has caught up (`anel.node.absence`). The lead of a
+its return. What it begins afterwards waits until it has caught up (`anel.node.returning.absence`). The lead of a
 group may return to that peer meanwhile, so it marks its own programs too when it learns of the change.
 
 Source: CORRECTNESS 13; decision 0180.
@@ -18,7 +18,7 @@ _STILL_AWAY = 1 << 64  # Later than every timestamp.
 
 
 class OutdatedPrograms:
-    """Follows the log and the peers' liveness, and keeps `Groups.outdated_until` up to date."""
+    """Follows the log and the peers' liveness, and keeps `GroupHost.outdated_until` up to date."""
 
     def __init__(self, node: NodeParts) -> None:
         self._node = node

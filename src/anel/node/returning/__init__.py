@@ -1,0 +1,1 @@
+"""What keeps a node that was away from serving by its old schema and roles."""
