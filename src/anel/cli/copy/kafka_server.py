@@ -178,7 +178,9 @@ class Server:
 
     def settings(self, topic: str) -> Settings:
         entries = self._describe("topic", topic)
-        values = {name: entry.value for name, entry in entries.items()}
+        values = {name: each.value for name, each in entries.items() if each.value is not None}
+        if not values.keys() >= {"cleanup.policy", "retention.ms", "retention.bytes"}:
+            raise refusal(f"the {self.endpoint.side} does not show its retention")
         values["cleanup.policy"] = ",".join(
             sorted(each.strip() for each in values["cleanup.policy"].split(","))
         )

@@ -12,7 +12,7 @@ from itertools import chain, islice
 from anel.cli.copy.kafka_matching import Match, match_last_values, match_records
 from anel.cli.copy.kafka_server import Record, Server, refusal
 from anel.cli.copy.kafka_writer import RECORD_BYTES_MAX, Writer
-from anel.cli.copy.report import EXTRA, MISSING, Report
+from anel.cli.copy.report import MISSING, Report
 
 UNFINISHED = str(2**62)  # As `retention.bytes`, it marks a topic that a copy has begun.
 _FOR_EVER = str(2**63 - 1)
@@ -124,12 +124,12 @@ class TopicCopy:
                             -1:
                         ]  # It has read those older records.
                 self._report.note(
-                    f"{subject}: the target keeps {match.leading:,} older records, which the "
-                    "source has deleted"
+                    f"{subject}: the source has deleted the first {match.leading:,} of the "
+                    "target's records"
                 )
             if match.retimed:
                 self._report.note(
-                    f"{subject}: {match.retimed:,} records with the timestamp 0 have another"
+                    f"{subject}: the timestamp 0 is replaced in {match.retimed:,} of the records"
                 )
 
     def _match(
@@ -178,9 +178,14 @@ class TopicCopy:
                 return f"the record at offset {match.missing[0]} is changed or {MISSING}"
             return f"the records from offset {match.missing[0]} on are {MISSING}"
         if surplus > match.surplus:
-            return f"{surplus:,} records are {EXTRA}, from its beginning on"
+            return (
+                f"the source lacks {surplus:,} of the target's records, from its beginning on"
+            )
         if surplus:
-            return f"{surplus:,} records are {EXTRA}, from its offset {match.first_surplus} on"
+            return (
+                f"the source lacks {surplus:,} of the target's records, from its offset "
+                f"{match.first_surplus} on"
+            )
         return None
 
     @property

@@ -1,0 +1,356 @@
+"""Under test: `anel copy` of Kafka's topics between two rings."""
+
+import time
+from contextlib import closing
+from itertools import islice
+from random import Random
+
+import pytest
+from confluent_kafka import Consumer
+
+from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
+from anel.cli.copy.kafka_writer import Writer
+from anel.cli.failures import CommandFailed
+from anel.testing.local_ring import LocalRing
+from tests.clients.copy.kit import kafka_data, processes
+from tests.clients.copy.kit.command import copy, findings
+from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, SETTINGS, Cluster
+from tests.clients.copy.kit.peers import SECRET
+from tests.process.kit.waiting import wait_until
+
+NOW_MS = int(1000 * time.time())
+COMPACTED = {"cleanup.policy": "compact"}
+AT_ONCE = {"max.compaction.lag.ms": "1"}
+
+
+@pytest.fixture(scope="module")
+def rings(patient_nodes):
+    with LocalRing(1, replication=1) as first, LocalRing(3, durability="none") as second:
+        yield first, second
+
+
+@pytest.fixture(scope="module")
+def source(rings):
+    return Cluster(rings[0].nodes[0].address("kafka")[1])
+
+
+@pytest.fixture(scope="module")
+def target(rings):
+    return Cluster(rings[1].nodes[0].address("kafka")[1])
+
+
+@pytest.fixture(autouse=True)
+def _without_topics(source, target, monkeypatch):
+    monkeypatch.setattr(kafka_copy, "_SETTLE_S", 0)
+    source.clear()
+    target.clear()
+
+
+@pytest.fixture
+def move(source, target):
+    return lambda *words, **options: copy(source.url(), target.url(), *words, **options)
+
+
+@pytest.fixture
+def interrupt(move):
+    """Run a copy that ends after it has written so many records."""
+
+    def run(count):
+        def append_some(writer, topic, partition, records):
+            append(writer, topic, partition, islice(records, count))
+            raise CommandFailed("interrupted")
+
+        append = Writer.append
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Writer, "append", append_some)
+            with pytest.raises(CommandFailed, match="interrupted"):
+                move()
+
+    return run
+
+
+def records(text):
+    """Return a record for each word, which is its key and its value, or a tombstone's key."""
+    return [
+        {"key": word[0], "value": word[1:] or None, "timestamp": NOW_MS}
+        for word in text.split()
+    ]
+
+
+def keys(cluster, topic="t"):
+    return b"".join(record[1] for record in cluster.records(topic)).decode()
+
+
+def test_the_hard_cases_move_and_a_second_run_writes_nothing(source, target, move):
+    kafka_data.fill(source)
+    output = move()
+    assert "topic compacted: left out are min.cleanable.dirty.ratio, segment.ms" in output
+    assert target.snapshot() == source.snapshot()
+    assert target.settings("__settings") == SETTINGS
+    assert target.positions("transactions")[0]["among-aborted"] == (5, "")
+    again = move()
+    assert "Copied 0 records" in again
+    assert not findings(again, "applied")
+
+
+def test_each_planted_difference_of_records_is_found_and_left_alone(source, target, move):
+    first, second, third = (each | {"headers": [("h", b"")]} for each in records("a1 b2 c3"))
+    changed, surplus = (
+        "the record at offset 1 is changed",
+        "lacks 1 of the target's records, from its",
+    )
+    planted = {
+        "key": ([first, second | {"key": "B"}, third], changed),
+        "value": ([first, second | {"value": "two"}, third], changed),
+        "tombstone": ([first, second | {"value": None}, third], changed),
+        "header": ([first, second | {"headers": [("h", None)]}, third], changed),
+        "time": ([first, second | {"timestamp": NOW_MS + 1}, third], changed),
+        "hole": ([first, third], changed),
+        "order": ([first, third, second], "offset 2 is changed"),
+        "short": ([first], "the records from offset 1 on are missing"),
+        "late": ([second, third], "offset 0 is changed"),
+        "repeat": ([first, second, second, third], f"{surplus} offset 2"),
+        "longer": ([first, second, third, third], f"{surplus} offset 3"),
+        "earlier": ([third, first, second, third], f"{surplus} beginning"),
+    }
+    for topic, (copies, _) in planted.items():
+        for cluster, content in ((source, [first, second, third]), (target, copies)):
+            cluster.create(topic)
+            cluster.send(topic, content)
+    source.create("partitions", 2)
+    target.create("partitions", 3)
+    target.create("surplus")
+    found = findings(move(exits=1))
+    for topic, (copies, words) in planted.items():
+        assert any(f"topic {topic}," in line and words in line for line in found), topic
+        assert target.end(topic) == len(copies)
+    source.create("absent")
+    found = findings(move("--compare-only", exits=1))
+    assert len(found) == len(planted) + 3
+    assert "topic absent: missing at the target" in found
+    assert "topic surplus: only at the target" in found
+    assert "topic partitions: it has 3 partitions at the target, not 2" in found
+    assert "absent" not in target.topics()
+
+
+def test_other_settings_and_positions_are_told_apart_from_lost_data(source, target, move):
+    source.create("t")
+    source.send("t", records("a1 b2 c3"))
+    for group in ("behind", "ahead", "metadata"):
+        source.commit(group, "t", 1)
+    move()
+    target.change("t", SETTINGS)
+    target.commit("behind", "t", 0)
+    target.commit("metadata", "t", 1, "other")
+    target.commit("surplus", "t", 1)
+    source.commit("absent", "t", 2)
+    output = move("--compare-only", exits=1)
+    assert "No data is missing or changed. Found 14 deviations." in output
+    for name, value in SETTINGS.items():
+        assert f"topic t: {name} is {value} at the target" in output
+    assert [
+        line.replace(", topic t, partition 0", "") for line in findings(output, "deviates")
+    ][10:] == [
+        "group absent: its position is missing at the target, and should be 2",
+        "group behind: it is at offset 0 instead of 1, so it would read records again",
+        "group metadata: its position has other metadata",
+        "group surplus: its position is only at the target",
+    ]
+    target.commit("ahead", "t", 2)
+    output = move(exits=1)
+    assert "No data is missing" not in output
+    (found,) = findings(output)
+    assert "it is at offset 2 instead of 1, so it would skip records" in found
+    assert findings(output, "applied") == ["group absent: its positions in t"]
+    assert target.settings("t") == SETTINGS
+
+
+def test_an_interrupted_copy_is_continued_after_the_source_has_deleted_its_beginning(
+    source, target, move, interrupt
+):
+    source.create("t")
+    source.send("t", records("a1 b2 c3 d4 e5"))
+    source.commit("shop", "t", 1)
+    interrupt(3)
+    assert "topic t: its copy is unfinished" in move("--compare-only", exits=1)
+    assert "only an unfinished copy" in copy(target.url(), source.url(), exits=1)
+    source.trim("t", 1)
+    assert "has deleted the first 1 of the target's records" in move()
+    assert keys(target) == "abcde"
+    assert target.positions("t")[0] == {"shop": (1, "")}
+    target.commit("shop", "t", 0)
+    assert "would read records again" in move(exits=1)
+
+
+def test_equal_records_around_the_sources_new_beginning_are_no_difference(source, move):
+    source.create("t")
+    source.send("t", records("a1 a1 a1 b2"))
+    move()
+    source.trim("t", 2)
+    assert "has deleted the first 2 of" in move("--compare-only")
+
+
+def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
+    source, target, move, interrupt
+):
+    source.create("t")
+    source.send("t", records("a1 b2 c3"))
+    interrupt(1)
+    target.send("t", records("x1"))
+    assert "partition 0 has other records at the target" in move(exits=1)
+    assert keys(target) == "ax"
+
+
+def test_either_side_may_compact_but_each_keys_last_record_counts(
+    source, target, move, interrupt
+):
+    source.create("t", 1, COMPACTED)
+    source.send("t", records("a1 b1 a2 c1 b d1 e1"))
+    source.commit("shop", "t", 3)
+    interrupt(4)
+    source.change("t", AT_ONCE)
+    wait_until(lambda: keys(source) == "acbde")
+    source.change("t", {"max.compaction.lag.ms": str(DAY_MS)})
+    assert "only each key's last record is compared" in move()
+    assert keys(target) == "abacbde"
+    assert target.positions("t")[0] == {"shop": (3, "")}
+
+    source.send("t", records("f1 f2"))
+    target.send("t", records("f2"))
+    move("--compare-only")
+    target.commit("shop", "t", 4)
+    assert "would skip records" in move("--compare-only", exits=1)
+    for planted in (
+        "b1",
+        "b e2",
+        "e",
+    ):  # A deleted key returns, a value changes, a key is lost.
+        target.send("t", records(planted))
+        (found,) = findings(move("--compare-only", exits=1))
+        assert found.startswith("topic t, partition 0")
+
+
+@pytest.mark.parametrize("before", [[], [b"before"]])
+def test_a_refused_record_stops_only_its_topic_and_leaves_no_hole(
+    source, target, move, monkeypatch, before
+):
+    monkeypatch.setitem(kafka_topic._HOLDING, "max.message.bytes", "500000")
+    source.create("large")
+    source.send("large", [*before, Random(0).randbytes(900_000), b"after"])
+    source.create("small")
+    source.send("small", records("a1"))
+    (found,) = findings(move(exits=1), "not copied")
+    assert "topic large: partition 0 is incomplete" in found
+    assert "too large" in found
+    assert target.end("large") == len(before)
+    assert target.snapshot(["small"]) == source.snapshot(["small"])
+
+
+def test_an_open_transaction_is_refused_until_it_ends(source, target, move):
+    source.create("t")
+    producer = source.producer({"transactional.id": "open", "transaction.timeout.ms": 600_000})
+    producer.init_transactions(PATIENCE_S)
+    producer.begin_transaction()
+    producer.list_topics("t", PATIENCE_S)
+    producer.produce("t", "1", "a", partition=0)
+    producer.flush(PATIENCE_S)
+    source.send("t", records("b2"))
+    assert "partition 0 has an open transaction at the source" in move(exits=1)
+    producer.commit_transaction(PATIENCE_S)
+    move()
+    assert keys(target) == "ab"
+
+
+def test_a_group_with_members_is_refused_until_they_leave(source, target, move):
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    source.commit("busy", "t", 1)
+    options = {"group.id": "busy", "enable.auto.commit": False, "session.timeout.ms": 300_000}
+    with closing(Consumer(source.options | options)) as consumer:
+        consumer.subscribe(["t"])
+        assert consumer.poll(PATIENCE_S).key() == b"b"
+        assert "group busy: it has members" in move(exits=1)
+        assert not target.positions("t")
+    move()
+    assert target.positions("t")[0] == {"busy": (1, "")}
+
+
+def test_a_record_that_arrives_after_the_comparison_keeps_the_copy_unfinished(
+    source, target, move
+):
+    def compare_and_produce(*words):
+        compare(*words)
+        source.send("t", records("b2"))
+
+    source.create("t")
+    source.send("t", records("a1"))
+    compare = kafka_topic.TopicCopy.compare
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(kafka_topic.TopicCopy, "compare", compare_and_produce)
+        assert "stop its producers" in move(exits=1)
+    move()
+    assert keys(target) == "ab"
+
+
+def test_a_retention_that_might_delete_copied_records_is_withheld(
+    source, target, move, monkeypatch
+):
+    source.create("aged", 1, {"retention.ms": str(DAY_MS)})
+    source.send("aged", [{"value": b"old", "timestamp": NOW_MS - 30 * DAY_MS}])
+    source.create("full", 1, {"retention.bytes": "100000"})
+    source.send("full", [b"x" * 200_000])  # It fits only compressed.
+    (found,) = findings(move(exits=1), "not copied")
+    assert "topic full, retention.bytes=100000" in found
+    assert target.settings("full")["retention.bytes"] == "-1"
+    assert target.settings("aged")["retention.ms"] == str(DAY_MS)
+
+    monkeypatch.setattr(kafka_server.Server, "_is_anel", lambda *_: False)
+    assert "retention.ms=86400000" in copy(source.url("aged"), target.url("kafka"), exits=1)
+    assert target.settings("kafka")["retention.ms"] == "-1"
+
+
+def test_one_topic_moves_into_an_unused_one_of_another_name(source, target):
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    source.commit("shop", "t", 1)
+    source.create("other")
+    target.create("new", 1, {"retention.ms": "5"})
+    output = copy(source.url("t"), target.url("new"))
+    assert findings(output, "removing") == ["topic t: the target's retention.ms=5"]
+    assert list(target.snapshot().values()) == list(source.snapshot(["t"]).values())
+    assert "Unknown topic" in copy(source.url("absent"), target.url(), exits=1)
+    assert "absent" not in source.topics() | target.topics()
+
+
+def test_one_cluster_under_two_names_does_not_agree_with_itself(rings, target):
+    target.create("t")
+    other = "kafka://{}:{}".format(*rings[1].nodes[1].address("kafka"))
+    with pytest.raises(CommandFailed, match="the same cluster"):
+        copy(target.url(), other)
+
+
+def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    source.commit("shop", "t", 1)
+    with processes.ring(tmp_path, is_secured=True, nodes=1) as up:
+        ring = Cluster(up.port(0, "kafka"), ca := processes.authority(up))
+        processes.add_role(up, "ana")
+        url = f"kafkas://ana@{ring.address}?ca={ca}"
+        login = {"ANEL_TARGET_PASSWORD": SECRET}
+        for wrong, variables, words in (
+            (url, {"ANEL_TARGET_PASSWORD": "wrong"}, "SASL authentication error"),
+            (url, {}, "needs both USER@ in its URL and ANEL_TARGET_PASSWORD"),
+            (f"{url}&mechanism=GSSAPI", login, "must be PLAIN or"),
+            (url.partition("?")[0], login, "certificate verify failed"),
+        ):
+            with pytest.raises(CommandFailed, match=words):
+                copy(source.url(), wrong, **variables)
+        assert "lacks CREATE" in copy(source.url(), url, exits=1, **login)
+        for permission in ("create", "select", "modify", "alter_configs"):
+            processes.role(up, "grant", "ana", permission, "--on", "kafka-topic:t")
+        processes.role(up, "grant", "ana", "select", "--on", "group:shop")
+        copy(source.url(), url, **login)
+        assert ring.snapshot() == source.snapshot()
+        output = copy(url, source.url(), "--compare-only", ANEL_SOURCE_PASSWORD=SECRET)
+        assert "only the topics and groups that its user may see" in output
