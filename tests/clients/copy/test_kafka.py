@@ -1,9 +1,11 @@
 """Under test: `anel copy` of Kafka's topics between two rings."""
 
+import json
 import time
 from contextlib import closing
 from itertools import islice
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer
@@ -11,11 +13,15 @@ from confluent_kafka import Consumer
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
 from anel.cli.copy.kafka_writer import Writer
 from anel.cli.failures import CommandFailed
+from anel.doors.kafka.logs import batches
+from anel.doors.kafka.logs.records import Record, pack
+from anel.testing.free_ports import FreePorts
 from anel.testing.local_ring import LocalRing
 from tests.clients.copy.kit import kafka_data, processes
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, SETTINGS, Cluster
 from tests.clients.copy.kit.peers import SECRET
+from tests.kit.kafka import Wire, checked
 from tests.process.kit.waiting import wait_until
 
 NOW_MS = int(1000 * time.time())
@@ -201,6 +207,52 @@ def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
     assert keys(target) == "ax"
 
 
+def test_a_late_batch_of_a_killed_run_is_not_sent_again(
+    source, target, move, interrupt, monkeypatch
+):
+    source.create("t")
+    source.send("t", records("a1 b2 c3"))
+    interrupt(1)
+    late = ["", "b2"]
+    clock = SimpleNamespace(
+        monotonic=time.monotonic, sleep=lambda _: target.send("t", records(late.pop()))
+    )
+    monkeypatch.setattr(kafka_copy, "time", clock)
+    assert "Copied 1 record " in move()
+    assert keys(target) == "abc"
+
+
+def test_what_the_library_cannot_carry_is_named(rings, source, move):
+    odd = {
+        "epoch": Record(0, 0, b"k", b"v"),
+        "header": Record(0, NOW_MS, b"k", b"v", b"\x02\x02\xff\x01"),  # Its name is 0xFF.
+    }
+    with Wire(rings[0].nodes[0].address("kafka")) as wire:
+        for topic, record in odd.items():
+            source.create(topic)
+            checked(wire.produce(topic, pack(batches.Header(last_offset_delta=0), [record])))
+    output = move(exits=1)
+    assert "topic epoch, partition 0: the timestamp 0 is replaced in 1 of" in output
+    assert not findings(output)
+    (found,) = findings(output, "not copied")
+    assert found.startswith("topic header: ")
+    assert "has a header whose name is not UTF-8" in found
+
+
+def test_mirror_makers_own_topics_are_left_out(source, target, move):
+    source.create("mm2-offsets.anel.internal")
+    for topic in ("kafka.checkpoints.internal", "heartbeats"):
+        target.create(topic)
+    assert move().count("is MirrorMaker's own, and is left out") == 2
+    assert len(target.topics()) == 2
+
+
+def test_a_cluster_that_does_not_listen_is_named(source, monkeypatch):
+    monkeypatch.setattr(kafka_server, "CONNECT_TIMEOUT_S", 0)
+    with closing(FreePorts()) as free, pytest.raises(CommandFailed, match=r"source .* refused"):
+        copy(f"kafka://127.0.0.1:{free.take()}", source.url())
+
+
 def test_either_side_may_compact_but_each_keys_last_record_counts(
     source, target, move, interrupt
 ):
@@ -352,5 +404,8 @@ def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source
         processes.role(up, "grant", "ana", "select", "--on", "group:shop")
         copy(source.url(), url, **login)
         assert ring.snapshot() == source.snapshot()
-        output = copy(url, source.url(), "--compare-only", ANEL_SOURCE_PASSWORD=SECRET)
+        key = json.loads(processes.role(up, "add-key", "ana", "--json"))
+        url = url.replace("ana@", f"{key['access_key_id']}@") + "&mechanism=SCRAM-SHA-512"
+        login = {"ANEL_SOURCE_PASSWORD": key["secret_access_key"]}
+        output = copy(url, source.url(), "--compare-only", **login)
         assert "only the topics and groups that its user may see" in output

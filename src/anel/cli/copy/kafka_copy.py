@@ -60,7 +60,7 @@ class KafkaCopy:
         self._for_each(TopicCopy.check_source_is_still)
         if self._writes:
             self._commit(wanted)
-            self._for_each(lambda topic: topic.agrees and topic.finish(), only_unfinished=True)
+            self._for_each(TopicCopy.finish_if_agreed, only_unfinished=True)
         self._for_each(TopicCopy.compare_settings)
         present = self._positions(self._target)
         for topic in self._topics:
@@ -118,7 +118,10 @@ class KafkaCopy:
             names = {part: target.endpoint.part}
         else:
             names = {name: name for name in self._of_users(source, source.topic_names())}
-            for name in self._of_users(target, sorted(present - names.keys())):
+            surplus = present - names.keys()
+            if any(map(_OF_MIRROR_MAKER.fullmatch, present)):
+                surplus.discard("heartbeats")  # It creates this one even if it sends none.
+            for name in self._of_users(target, sorted(surplus)):
                 report.differs(f"topic {name}", EXTRA)
             if not names:
                 report.note("the source has no topics")

@@ -8,6 +8,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent import futures
+from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
 
 from confluent_kafka import (
@@ -54,7 +55,7 @@ _READER = {
     "isolation.level": "read_committed",
     "check.crcs": True,
     "auto.offset.reset": "error",  # Otherwise it would skip what retention has just deleted.
-    "queued.min.messages": 10 * _PAGE_RECORDS,
+    "queued.min.messages": 5 * _PAGE_RECORDS,
     "queued.max.messages.kbytes": 16 << 10,
     # The defaults would pause for a second whenever the queue is full, or a partition ends.
     "fetch.queue.backoff.ms": 10,
@@ -71,6 +72,9 @@ _PASSING_ERRORS = {
     KafkaError.COORDINATOR_NOT_AVAILABLE,
     KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
 }
+# If it cannot decode a header's name, the library sets an error and still returns a value. A plain
+# call may not check for that, and the error would be raised somewhere else.
+_headers_of = methodcaller("headers")
 
 
 def refusal(reason: str) -> KafkaException:
@@ -328,8 +332,8 @@ def _client_options(endpoint: Endpoint) -> dict[str, Any]:
 
 def _content(message: Any) -> Content:
     try:
-        return message.key(), message.value(), message.headers(), message.timestamp()[1]
-    except (UnicodeError, SystemError):  # The library raises the one or the other.
+        return message.key(), message.value(), _headers_of(message), message.timestamp()[1]
+    except (UnicodeError, SystemError):
         raise refusal(
             f"the record at offset {message.offset()} of partition {message.partition()} has a "
             "header whose name is not UTF-8"

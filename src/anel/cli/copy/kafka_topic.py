@@ -203,7 +203,7 @@ class TopicCopy:
         self._report.begin(f"{step} {self.subject}", sum(map(len, self._offsets)))
 
     def _originals(self, number: int, *, measures: bool = False) -> Iterator[Record]:
-        """Read the source, show the progress, and optionally keep what `finish` needs to know."""
+        """Read the source, show the progress, and optionally measure its age and size."""
         offsets = self._offsets[number]
         self._sizes_bytes[number], position = 0, offsets.start
         for page in self._source.pages(self.name, number, offsets):
@@ -221,8 +221,10 @@ class TopicCopy:
             self._target.pages(self.target_name, number, present[number])
         )
 
-    def finish(self) -> None:
+    def finish_if_agreed(self) -> None:
         """Give the topic its own settings, but no retention that would delete what was copied."""
+        if not self.agrees:
+            return
         settings = dict(self._wanted)
         needed = {"retention.bytes": float(max(self._sizes_bytes))}
         if not self._target.is_anel:  # Anel counts a record's age from its arrival.

@@ -1,5 +1,6 @@
 """Appends records to a partition in their order, and leaves no hole after an error."""
 
+import logging
 from collections.abc import Iterable
 from typing import Any
 
@@ -9,7 +10,10 @@ from anel.cli.copy.endpoint import REPLY_TIMEOUT_S
 from anel.cli.copy.kafka_server import POLL_S, Record, Server, refusal
 
 RECORD_BYTES_MAX = 64 << 20  # Far above what brokers are usually set to accept.
+_LOG = logging.getLogger("librdkafka")  # It would repeat a fatal error on standard error.
+_LOG.addHandler(logging.NullHandler())
 _WRITER = {
+    "logger": _LOG,
     "enable.idempotence": True,
     "enable.gapless.guarantee": True,  # No batch is sent after one that has failed.
     "compression.type": "lz4",  # Some records fit a broker's limit only compressed.
@@ -17,7 +21,7 @@ _WRITER = {
     "linger.ms": 20,
     "message.max.bytes": RECORD_BYTES_MAX,
     "queue.buffering.max.kbytes": RECORD_BYTES_MAX >> 10,
-    "queue.buffering.max.messages": 20_000,  # Enough to keep five batches in flight.
+    "queue.buffering.max.messages": 10_000,  # Enough to keep five batches in flight.
     "message.timeout.ms": 1000 * REPLY_TIMEOUT_S,
     "delivery.report.only.error": True,
 }

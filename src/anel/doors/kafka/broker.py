@@ -61,6 +61,7 @@ class Broker:
     def __init__(self, host: Host) -> None:
         self.backend = backend = host.backend
         self.draw = host.draw
+        self.release = host.release
         self.config = host.config.kafka
         self.security_protocol = "SASL_" * (backend.logins.without_login(DOOR) is None) + (
             "SSL" if host.config.tls.for_clients == "required" else "PLAINTEXT"

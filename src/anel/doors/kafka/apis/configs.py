@@ -6,7 +6,6 @@ A topic's settings can be changed. A broker's are read-only, and are those that 
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from anel import __version__
 from anel.doors.kafka.apis.differences import note_settings
 from anel.doors.kafka.apis.metadata import may_see_topics
 from anel.doors.kafka.broker import Call, Handler
@@ -214,7 +213,7 @@ def _broker_settings(call: Call, name: str) -> list[Message]:
     new_topic = call.broker.topics.draft("", 0, {})
     values = {
         "advertised.listeners": (Kind.STRING, listener),
-        "anel.version": (Kind.STRING, __version__),
+        "anel.version": (Kind.STRING, call.broker.release),
         "auto.create.topics.enable": (Kind.BOOLEAN, str(config.auto_create_topics).lower()),
         "broker.id": (Kind.INT, name),
         "default.replication.factor": (Kind.INT, len(cluster.replicas(b"").all)),
