@@ -132,3 +132,17 @@ def test_a_python_that_is_too_new_is_named_and_not_taken(machine: Machine) -> No
     assert (answer.returncode, answer.stdout) == (1, "")
     assert f"only Python 3.{sys.version_info.minor}" in answer.stderr
     assert "micromamba" in answer.stderr
+
+
+def test_make_completes_an_environment_that_was_interrupted_before_its_last_file(
+    tmp_path: Path,
+) -> None:
+    (tmp_path / "tools").mkdir()
+    (tmp_path / "tools/find_python.sh").write_text(f"echo '{sys.executable}'\n")
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (python := tmp_path / ".venv/bin/python").write_text("#!/bin/sh\n")  # Its pip answers.
+    python.chmod(0o755)
+    subprocess.run(
+        ["make", "-f", SCRIPT.parents[1] / "Makefile", ".venv/.made"], cwd=tmp_path, check=True
+    )
+    assert (tmp_path / ".venv/bin/activate").exists()

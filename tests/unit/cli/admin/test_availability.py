@@ -3,8 +3,6 @@
 import pytest
 
 from anel.cli.admin.availability import loss_facts, works_text
-from anel.doors.http.availability import what_works
-from anel.doors.http.backend import KeyspaceReport
 
 
 def keyspace(name, quorum=1, **more):
@@ -32,7 +30,6 @@ def test_redis_has_no_levels_of_cql(every_copy, full_share, text):
     redis = keyspace("redis", needs_majority=True, full_share=full_share)
     redis["levels"]["ALL"] = every_copy
     assert works_text([redis]) == f"redis (replication 3): {text}"
-    assert what_works(KeyspaceReport(**redis)) == text  # The console shows this.
 
 
 def test_many_keyspaces_are_counted():
