@@ -87,17 +87,29 @@ def test_the_independent_comparison_sees_each_planted_difference(source, target)
 
 def test_shifted_expiries_are_told_apart_and_hide_no_changed_value(source, target):
     copy(source, target)
-    send(target, f"PEXPIREAT session {LATER_MS + 1}; PEXPIREAT list {LATER_MS - 60_000}")
+    send(target, f"PEXPIREAT session {LATER_MS - 1}; PEXPIREAT list {LATER_MS + 60_000}")
     output = copy(source, target, "--compare-only", exits=1)
     assert "No data is missing or changed" in output
     (found,) = findings(output, "deviates")
     assert "2 of its keys" in found
-    assert "'list', where the expiry is 60.000 s earlier" in found
+    assert "'list', where the expiry is 60.000 s later" in found
     send(target, "SET session 2 KEEPTTL")
     output = copy(source, target, "--compare-only", exits=1)
     assert findings(output) == ["database 0, key 'session': the value differs"]
     copy(source, target, "--replace")
     assert snapshot(source) == snapshot(target)
+
+
+def test_a_key_of_the_target_deviates_only_if_it_is_about_to_expire(
+    source, target, monkeypatch
+):
+    copy(source, target)
+    send(source, "DEL list session")
+    send(target, f"PEXPIREAT list {LATER_MS + 1}")
+    monkeypatch.setattr(Server, "now_ms", lambda _: LATER_MS - 60_000)
+    output = copy(source, target, "--compare-only", exits=1)
+    assert findings(output) == ["database 0, key 'list': only at the target"]
+    assert "'session', where only the target has" in findings(output, "deviates")[0]
 
 
 def test_streams_keep_their_counters_if_a_command_for_expiries_is_renamed(target):

@@ -70,8 +70,10 @@ def test_each_planted_difference_is_found_with_the_cluster_at_either_side(origin
     for name, script in PLANTED:
         if "SELECT" not in script:
             send(shard_of(shards, name.split("'")[1].encode()), script)
-            # As a source, the cluster has a library if any shard has it.
-            for pair in sides[:1] if "library" in name else sides:
+            # As a source, the cluster has a library if any shard has it. And an expiry that is
+            # too early in one direction only deviates in the other.
+            is_one_way = "library" in name or script.startswith("PEXPIREAT session")
+            for pair in sides[:1] if is_one_way else sides:
                 (found,) = findings(copy(*pair, "--compare-only", exits=1))
                 assert name in found
             refill(original, shards)

@@ -184,4 +184,5 @@ class S3Target:
 
 
 def _one_line(error: Exception) -> str:
-    return " ".join(str(error).split())
+    # botocore counts only its own retries, which are turned off.
+    return " ".join(str(error).split()).replace(" (reached max retries: 0)", "")

@@ -33,8 +33,8 @@ from anel.cli.failures import CommandFailed
 UNFINISHED = b"anel-copy:unfinished"
 # How far two clocks may differ, and two readings of an expiry before Redis 7.
 _CLOCK_TOLERANCE_MS = 1000
-# A tool that sends relative expiries shifts them by the time that they spend in its queue. A greater
-# difference is taken for a write that was lost.
+# A tool that sends relative expiries delays them by the time that they spend in its queue. A greater
+# delay, or an earlier expiry than the clocks explain, is taken for a write that was lost.
 _SHIFT_MS_MAX = 60_000
 _LIBRARIES = "the libraries of functions"
 _ADDING = {b"list": b"RPUSH", b"set": b"SADD", b"hash": b"HSET", b"zset": b"ZADD"}
@@ -331,31 +331,40 @@ class RedisCopy:
                 report.differs(f"library {_quoted(name)}", how)
 
     def _compare_database(self, number: int) -> None:
-        source, target, report = self._source, self._target, self._report
-        report.begin(f"comparing database {number}", source.key_counts.get(number, 0))
         shifted, furthest = 0, _Difference(b"", "")
-        for names in source.scan():
-            for found in self._differences(names, with_errors=True):
-                if found.shift_ms:
-                    shifted += 1
-                    furthest = max(furthest, found, key=lambda each: each.shift_ms)
-                else:
-                    report.differs(_subject(number, found.name), found.how)
-            report.advance(keys=len(names))
-            report.count(compared=len(names))
+        for found in self._all_differences(number):
+            if found.shift_ms:
+                shifted += 1
+                furthest = max(furthest, found, key=lambda each: each.shift_ms)
+            else:
+                self._report.differs(_subject(number, found.name), found.how)
         if shifted:  # A line for each would bury the differences.
-            report.deviates(
+            self._report.deviates(
                 f"database {number}",
                 f"{shifted:,} of its keys expire at another time; the furthest off is "
                 f"{_quoted(furthest.name)}, where {furthest.how}",
             )
+
+    def _all_differences(self, number: int) -> Iterator[_Difference]:
+        source, target, report = self._source, self._target, self._report
+        report.begin(f"comparing database {number}", source.key_counts.get(number, 0))
+        for names in source.scan():
+            yield from self._differences(names, with_errors=True)
+            report.advance(keys=len(names))
+            report.count(compared=len(names))
         report.begin(
             f"looking for other keys in the target's database {self._databases[number]}"
         )
         for names in target.scan():
             for key in describe(target, source.absent(names, on_error=True)):
-                if not self._is_past(key.expire_at_ms):
-                    report.differs(_subject(number, key.name), EXTRA)
+                left_ms = (
+                    None if key.expire_at_ms is None else key.expire_at_ms - source.now_ms()
+                )
+                if left_ms is None or left_ms > _SHIFT_MS_MAX:
+                    yield _Difference(key.name, EXTRA)
+                elif left_ms > _CLOCK_TOLERANCE_MS:  # It may just have expired at the source.
+                    how = f"only the target has the key, for another {left_ms / 1000:.0f} s"
+                    yield _Difference(key.name, how, left_ms)
             report.advance(keys=len(names))
 
     def _differences(
@@ -415,9 +424,10 @@ class RedisCopy:
         shift_ms = abs(copy.expire_at_ms - key.expire_at_ms)
         if shift_ms <= _CLOCK_TOLERANCE_MS and not self._has_exact_expiries:
             return None
-        when = "later" if copy.expire_at_ms > key.expire_at_ms else "earlier"
-        how = f"the expiry is {shift_ms / 1000:,.3f} s {when} at the target"
-        return _Difference(key.name, how, shift_ms if shift_ms <= _SHIFT_MS_MAX else 0)
+        is_later = copy.expire_at_ms > key.expire_at_ms
+        how = f"the expiry is {shift_ms / 1000:,.3f} s {'later' if is_later else 'earlier'} at the target"
+        is_small = shift_ms <= (_SHIFT_MS_MAX if is_later else _CLOCK_TOLERANCE_MS)
+        return _Difference(key.name, how, shift_ms if is_small else 0)
 
     def _is_past(self, at_ms: int | None) -> bool:
         return at_ms is not None and at_ms <= self._source.now_ms() + _CLOCK_TOLERANCE_MS

@@ -16,6 +16,7 @@ PLANTED = [
     ("'long'", "SETRANGE long 4999 y"),
     ("'session'", "PERSIST session"),
     ("'session'", f"PEXPIREAT session {LATER_MS + 60_001}"),
+    ("'session'", f"PEXPIREAT session {LATER_MS - 1_001}"),
     ("'list'", "LMOVE list list LEFT RIGHT"),
     ("'list'", "RPUSH list 29"),
     ("'set'", "SREM set 7; SADD set other"),
