@@ -398,6 +398,15 @@ def move_in_and_out(reader: Reader) -> None:
             old.rpush("moved", start)
             reader.run(start, {"redis.example:6379": f"{HOST}:{port}"})
         assert returned.llen("moved") == 2
+        returned.flushdb()
+        # The recipe's check, after a move that has shifted an expiry as RedisShake does.
+        old.pexpire("moved", 3_600_000)
+        reader.shell(f"anel copy --replace redis://{HOST}:{port} redis://{HOST}:6379")
+        reader.shell(f"redis-cli PEXPIREAT moved {old.pexpiretime('moved') + 12}")
+        output = reader.run(
+            "anel copy --compare-only", {"redis.example:6379": f"{HOST}:{port}"}, exits=1
+        )
+        assert "No data is missing or changed. Found 1 deviation." in output
     with closing(aws.connect(minio.url("aws"), "s3")) as s3:
         s3.create_bucket(Bucket="photos")
         s3.put_object(Bucket="photos", Key="lamp", Body=b"lit")
