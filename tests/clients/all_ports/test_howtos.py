@@ -113,7 +113,11 @@ NOT_RUN = [
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
-    ("come-from-kafka", "clusters = ", "it needs Apache Kafka and MirrorMaker"),
+    (
+        "come-from-kafka",
+        "clusters = |anel copy ",
+        "it needs Apache Kafka: `make moves` runs it",
+    ),
     ("come-from-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
 ]
 STORIES: dict[str, Callable[[Reader], None]] = {}
