@@ -234,20 +234,17 @@ def check_settings(reader: Reader, placeholder: str) -> None:
     assert all(check in said for check in ("config", "clock", "disk", "network")), said
 
 
-def copy_schema(reader: Reader) -> dict[str, str]:
-    """Copy a keyspace from a second ring, which stands in for Cassandra; return its address."""
+def old_cassandra(reader: Reader) -> dict[str, str]:
+    """Fill a second ring, which stands in for Cassandra; return its address."""
     port = reader.stack.enter_context(testing.cluster(1)).nodes[0].address("cql")[1]
     reader.own_ports.add(port)
     reader.shell(
         f'cqlsh {HOST} {port} -e "CREATE KEYSPACE shop WITH replication = '
         "{'class': 'SimpleStrategy', 'replication_factor': 1};"
-        "CREATE TABLE shop.orders (id int PRIMARY KEY, note text, price double);"
-        'INSERT INTO shop.orders (id, price) VALUES (1, 0.123456789012345)"'
+        "CREATE TABLE shop.orders (id int PRIMARY KEY, note text, placed timestamp, price float);"
+        'INSERT INTO shop.orders (id, price) VALUES (1, 1234567.9)"'
     )
-    cassandra = {"cqlsh cassandra": f"cqlsh {HOST} {port}"}
-    reader.run("cqlsh cassandra", cassandra)
-    reader.run("cqlsh 127.0.0.1 9042 -f")
-    return cassandra
+    return {"cql://cassandra": f"cql://{HOST}:{port}"}
 
 
 def curl(reader: Reader, start: str, instead: dict[str, str] | None = None) -> bytes:
@@ -330,11 +327,15 @@ def come_from_cassandra(reader: Reader) -> None:
     reader.run("cqlsh 127.0.0.1 9042")
     reader.run_all("CREATE")
     assert reader.run("from cassandra").endswith("True\n")
-    reader.run("cqlsh cassandra", copy_schema(reader))
+    cassandra = old_cassandra(reader)
+    for command in ("anel copy cql:", "anel copy --compare-only"):
+        assert "The source and the target agree" in reader.run(command, cassandra)
+    reader.write("orders.csv", "id,note,placed\n2,,2025-04-29T03:55:08.964Z\n")
     reader.run_all()
     read = "SELECT JSON * FROM shop.orders; DROP KEYSPACE shop"
     copied = reader.shell(f'cqlsh {HOST} 9042 -e "{read}"')
-    assert '"note": null, "price": 0.123456789012345' in copied
+    assert '"note": null, "placed": null, "price": 1234567.9' in copied
+    assert '"note": "", "placed": "2025-04-29 03:55:08.964Z"' in copied
     reader.shell("anel ring; anel lookup lamp")
 
 
