@@ -172,6 +172,18 @@ _VALUES_AND_SCHEMA = (
         DDL,
         _on_five_nodes("a_dropped_column_or_table_is_gone_at_once_and_its_data_never_returns"),
     ),
+    Guarantee(
+        "Changes of the schema and of rights also bind a node that was away.",
+        DDL,
+        _simulated(
+            "return_storms", "a_node_that_returns_serves_by_the_present_schema_and_rights"
+        ),
+        Difference(
+            "While it stays cut off, it serves weak levels by the old ones.",
+            "../howto/survive-a-node.md#what-an-absent-node-misses",
+        ),
+        is_confirmed=False,
+    ),
 )
 
 _PROTOCOL = (

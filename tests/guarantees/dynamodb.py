@@ -36,6 +36,19 @@ SECTIONS = (
                 test=_STORMS,
             ),
             Guarantee(
+                "A recreated table has no old item, and loses no new one.",
+                _api("DeleteTable"),
+                test=f"{_OWN}test_a_table_that_is_created_again_is_new_at_every_node",
+                is_confirmed=False,
+            ),
+            Guarantee(
+                "That also holds for a write through a node that has missed the change.",
+                _api("DeleteTable"),
+                test="tests/simulation/test_lagging_schema.py::"
+                "test_a_write_reaches_a_table_that_was_made_anew_without_its_node",
+                is_confirmed=False,
+            ),
+            Guarantee(
                 "Concurrent additions all count, and one of racing conditional writes wins.",
                 _guide("WorkingWithItems"),
                 test=f"{_OWN}test_concurrent_additions_all_count_and_one_conditional_write_wins",
