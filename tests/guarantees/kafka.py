@@ -161,6 +161,13 @@ SECTIONS = (
                 is_confirmed=False,
             ),
             Guarantee(
+                "A broker that resumes applies a topic's present settings.",
+                _SETTINGS,
+                test="tests/simulation/test_lagging_schema.py::"
+                "test_a_broker_that_stood_still_forgets_the_topics_that_it_had_read",
+                is_confirmed=False,
+            ),
+            Guarantee(
                 "A cursor leads through all partitions.",
                 _kip(966),
                 test=f"{_OWN}test_a_cursor_leads_through_all_partitions_while_listed_topics_are_deleted",
