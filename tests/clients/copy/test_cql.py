@@ -1,5 +1,7 @@
 """Under test: `anel copy` between the keyspaces of two rings."""
 
+import gc
+import weakref
 from itertools import count
 
 import pytest
@@ -312,6 +314,25 @@ def test_a_source_that_hides_the_times_of_collections_is_copied_with_a_note(
     (row,) = send(target, "SELECT l, ttl(l) AS ttls, writetime(a) AS written FROM t")
     assert (row["l"], row["written"]) == ([1, 2], 10)
     assert all(row["ttls"])
+
+
+def test_no_request_waits_for_the_garbage_collector(source, target, monkeypatch):
+    """It counts objects, not bytes, so large rows would pile up between its runs."""
+    fill(source, SMALL + ROW.format(0))
+    send_request, futures = cql_server.Server.send, weakref.WeakSet()
+
+    def send_and_watch(*arguments):
+        futures.add(future := send_request(*arguments))
+        return future
+
+    monkeypatch.setattr(cql_server.Server, "send", send_and_watch)
+    gc.disable()
+    try:
+        copy(source, target)
+        # The driver may still hold each side's last one.
+        wait_until(lambda: len(futures) <= 2)
+    finally:
+        gc.enable()
 
 
 def test_a_copy_that_cannot_be_right_is_refused(other, source, target):

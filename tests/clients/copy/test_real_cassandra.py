@@ -151,6 +151,7 @@ def test_a_role_that_sees_masked_values_gets_no_agreement(cassandra, up, mask, r
     )
     as_reader = source.replace("//cassandra", f"//{name}")
     assert "grant it UNMASK" in copy(as_reader, target, exits=1)
+    assert send(as_reader, "SELECT a FROM t") != [{"a": "clear"}]
     send(source, f"GRANT UNMASK ON KEYSPACE {name} TO {name}")
     # Cassandra lists that permission now, but its cache lacks it for an hour.
     assert "UNMASK" in copy(as_reader, target, exits=1)

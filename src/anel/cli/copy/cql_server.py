@@ -216,7 +216,10 @@ class Server:
 
     def result(self, future: Any) -> Any:
         with self._translating_errors():
-            return future.result()
+            result = future.result()
+        # It refers back to the future, so only a full garbage collection would free the rows.
+        future._timer = None
+        return result
 
     def may_unmask(self, table: str) -> bool:
         """Return whether the server shows this role the clear values of a table."""
