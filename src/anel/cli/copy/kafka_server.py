@@ -11,6 +11,7 @@ from concurrent import futures
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
 
+import confluent_kafka.admin
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
@@ -22,20 +23,13 @@ from confluent_kafka import (
     TopicCollection,
     TopicPartition,
 )
-from confluent_kafka.admin import (
-    AdminClient,
-    AlterConfigOpType,
-    ConfigEntry,
-    ConfigResource,
-    ConfigSource,
-    NewTopic,
-    OffsetSpec,
-)
 
 from anel.cli.copy.endpoint import CONNECT_TIMEOUT_S, REPLY_TIMEOUT_S, Endpoint
 from anel.cli.copy.report import interruption
 from anel.cli.failures import CommandFailed
 from anel.env import address_text
+
+admin: Any = confluent_kafka.admin  # It declares the types of only some of its names.
 
 Content: TypeAlias = tuple[Any, Any, Any, int]
 """A record's key, value, headers and timestamp."""
@@ -105,7 +99,7 @@ class Server:
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
         try:
-            self._admin: Any = AdminClient(self.options | {"error_cb": self._keep_error})
+            self._admin = admin.AdminClient(self.options | {"error_cb": self._keep_error})
             cluster = self._connect()
         except KafkaException as error:
             raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
@@ -170,7 +164,7 @@ class Server:
         return str(found.topic_id) if has_id else "", len(found.partitions)
 
     def create(self, topic: str, partitions: int, settings: Mapping[str, str]) -> None:
-        new = NewTopic(topic, partitions, config=dict(settings))
+        new = admin.NewTopic(topic, partitions, config=dict(settings))
         try:
             self._patiently(lambda: _only(self._admin.create_topics([new])))
         except KafkaException as error:
@@ -188,20 +182,20 @@ class Server:
         values["cleanup.policy"] = ",".join(
             sorted(each.strip() for each in values["cleanup.policy"].split(","))
         )
-        on_topic = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
+        on_topic = admin.ConfigSource.DYNAMIC_TOPIC_CONFIG.value
         return Settings(values, [name for name in entries if entries[name].source == on_topic])
 
     def _describe(self, kind: str, name: str) -> Any:
-        resources = [ConfigResource(kind, name)]
+        resources = [admin.ConfigResource(kind, name)]
         return self._patiently(lambda: _only(self._admin.describe_configs(resources)), name)
 
     def change(self, topic: str, settings: Mapping[str, str]) -> None:
         """Set some of a topic's settings, and wait until the cluster shows them."""
         entries = [
-            ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+            admin.ConfigEntry(name, value, incremental_operation=admin.AlterConfigOpType.SET)
             for name, value in settings.items()
         ]
-        resources = [ConfigResource("topic", topic, incremental_configs=entries)]
+        resources = [admin.ConfigResource("topic", topic, incremental_configs=entries)]
         self._patiently(lambda: _only(self._admin.incremental_alter_configs(resources)))
         deadline_s = time.monotonic() + REPLY_TIMEOUT_S
         while not settings.items() <= self.settings(topic).values.items():
@@ -217,10 +211,10 @@ class Server:
             answers = self._admin.list_offsets(asked, isolation_level=level)
             return [answers[each].result().offset for each in asked]
 
-        starts = self._patiently(lambda: listed(OffsetSpec.earliest()), topic)
-        ends = self._patiently(lambda: listed(OffsetSpec.latest()), topic)
+        starts = self._patiently(lambda: listed(admin.OffsetSpec.earliest()), topic)
+        ends = self._patiently(lambda: listed(admin.OffsetSpec.latest()), topic)
         stable_ends = self._patiently(
-            lambda: listed(OffsetSpec.latest(), IsolationLevel.READ_COMMITTED), topic
+            lambda: listed(admin.OffsetSpec.latest(), IsolationLevel.READ_COMMITTED), topic
         )
         for number, (end, stable_end) in enumerate(zip(ends, stable_ends, strict=True)):
             if stable_end < end:  # A reader would be told that the partition ends there.
@@ -230,7 +224,7 @@ class Server:
         return list(map(range, starts, ends))
 
     def start(self, topic: str, partition: int) -> int:
-        asked = {TopicPartition(topic, partition): OffsetSpec.earliest()}
+        asked = {TopicPartition(topic, partition): admin.OffsetSpec.earliest()}
         return int(self._patiently(lambda: _only(self._admin.list_offsets(asked))).offset)
 
     def pages(self, topic: str, partition: int, offsets: range) -> Iterator[list[Record]]:
