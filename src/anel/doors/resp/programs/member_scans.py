@@ -5,9 +5,10 @@ or is still to come, as Redis's SCAN guarantees. A collection that is written an
 So the cursor has a mark of the collection's life, and the scan restarts when it finds another. Each
 restart makes its pages longer, so that it outruns the rewrites::
 
-    cursor = mark(18 bits) restarts(3) place(32)      below 2**53, for JavaScript and PHP
+    cursor = 2**32 + (place * 8 + restarts) * 262,140 + mark
 
-Release 0.12 gives only the place, which reads as a cursor without a mark.
+That is below 2**53, for JavaScript and PHP. Up to 47 million members it also has at most 14 digits,
+which is all that Lua's `tostring` keeps. A cursor below 2**32 is a mere place, as in release 0.12.
 
 Source: decision 0181.
 """
@@ -43,11 +44,15 @@ class _Cursor(NamedTuple):
 
     @classmethod
     def decode(cls, number: int) -> Self:
-        rest, place = divmod(number, _PLACES)
-        return cls(*divmod(rest, _RESTARTS_MAX + 1), place)
+        if number < _PLACES:
+            return cls(_UNMARKED, 0, number)
+        rest, mark = divmod(number - _PLACES, _MARKS + 1)
+        place, restarts = divmod(rest, _RESTARTS_MAX + 1)
+        return cls(mark, restarts, place)
 
     def encode(self) -> int:
-        return (self.mark * (_RESTARTS_MAX + 1) + self.restarts) * _PLACES + self.place
+        rest = self.place * (_RESTARTS_MAX + 1) + self.restarts
+        return _PLACES + rest * (_MARKS + 1) + self.mark
 
     def resumed(self, mark: int, length: int) -> "_Cursor":
         """Return where the scan goes on in a collection that now has this mark and length."""

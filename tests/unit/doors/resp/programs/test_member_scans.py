@@ -69,6 +69,24 @@ def test_a_scan_that_nothing_disturbs_returns_each_member_once():
     assert sorted(word for _, words in pages(ring) for word in words) == sorted(NAMES)
 
 
+def test_a_script_can_write_a_cursor_as_a_number():
+    """Lua's `tostring`, `..` and `cjson.encode` keep 14 digits."""
+    ring = Doors()
+    for _ in range(3):
+        rewrite(ring)
+        assert all(f"{cursor:.14g}" == str(cursor) for cursor, _ in pages(ring, count=20))
+
+
+@pytest.mark.parametrize(
+    ("place", "bound"), [(1, 10**14), (47_000_000, 10**14), (2**32 - 1, 2**53)]
+)
+def test_a_cursor_grows_with_its_place_and_keeps_all_its_parts(place, bound):
+    for mark, restarts in (0, 0), (member_scans._MARKS, member_scans._RESTARTS_MAX):
+        cursor = member_scans._Cursor(mark, restarts, place)
+        assert cursor.encode() < bound
+        assert member_scans._Cursor.decode(cursor.encode()) == cursor
+
+
 def test_longer_pages_are_bounded_and_the_scan_still_ends(monkeypatch):
     monkeypatch.setattr(member_scans, "RESP_SCAN_BYTES_MAX", 200)
     ring = Doors()
