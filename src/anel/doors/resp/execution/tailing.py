@@ -97,8 +97,7 @@ def _plan_reads(client: Client, keys: Iterable[bytes]) -> list[Plan]:
     by_group: dict[int | bytes, list[bytes]] = {}
     for key in keys:
         prefix = prefix_of_tag(client.table.id, database.tag_of(key))
-        group = backend.transactions.group_of(
-            prefix
-        )  # Without it, each hash tag is read alone.
+        # A hash tag whose group is unknown is read alone.
+        group = backend.transactions.group_of(prefix)
         by_group.setdefault(prefix if group is None else group, []).append(key)
     return [read([_LAST_IDS, *some], some) for some in by_group.values()]
