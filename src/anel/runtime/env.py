@@ -23,6 +23,25 @@ class _NoTimer:
         """Do nothing, since a node that has stopped sets no timer."""
 
 
+class _Timer:
+    """A timer that can still be cancelled after it became due while its node was paused."""
+
+    __slots__ = ("callback", "handle")
+    callback: Callback | None
+    handle: asyncio.TimerHandle
+
+    def fire(self) -> None:
+        callback, self.callback = self.callback, None
+        del self.handle  # It refers to this timer, and a cycle would wait for the collector.
+        if callback is not None:
+            callback()
+
+    def cancel(self) -> None:
+        if self.callback is not None:
+            self.callback = None
+            self.handle.cancel()
+
+
 class RuntimeEnv:
     """Implements `anel.env.Env`.
 
@@ -92,7 +111,10 @@ class RuntimeEnv:
         """Run a callback once, `delay_ms` from now."""
         if self._is_closed:  # As in `post`.
             return _NoTimer()
-        return self._loop.call_later(delay_ms / 1000, self._run, callback)
+        timer = _Timer()
+        timer.callback = callback
+        timer.handle = self._loop.call_later(delay_ms / 1000, self._run, timer.fire)
+        return timer
 
     def post(self, callback: Callback) -> None:
         """Run a callback soon, after the current one has returned."""

@@ -56,6 +56,24 @@ def test_a_paused_node_runs_its_callbacks_later_in_order(
     loop.run_until_complete(story())
 
 
+def test_a_timer_that_became_due_during_a_pause_can_still_be_cancelled(
+    loop: asyncio.AbstractEventLoop,
+) -> None:
+    async def story() -> None:
+        env = Peer(loop, 1).env
+        ran: list[str] = []
+        env.pause()
+        timer = env.set_timer(1, lambda: ran.append("never"))
+        await until(lambda: env.held == [ANY])
+        env.resume()
+        timer.cancel()
+        env.post(lambda: ran.append("last"))
+        await until(lambda: "last" in ran)
+        assert ran == ["last"]
+
+    loop.run_until_complete(story())
+
+
 def test_a_closed_world_runs_nothing_any_more(loop: asyncio.AbstractEventLoop) -> None:
     async def story() -> None:
         env = Peer(loop, 1).env
