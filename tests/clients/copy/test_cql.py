@@ -3,11 +3,12 @@
 import gc
 import weakref
 from itertools import count
+from random import Random
 
 import pytest
 
 from anel import testing
-from anel.cli.copy import cql_compare, cql_server, cql_table
+from anel.cli.copy import cql_compare, cql_server, cql_table, cql_writer
 from anel.cli.copy.cql_schema import Definition
 from anel.errors import CommandFailed
 from tests.clients.copy.kit import cql_data
@@ -314,6 +315,14 @@ def test_a_source_that_hides_the_times_of_collections_is_copied_with_a_note(
     (row,) = send(target, "SELECT l, ttl(l) AS ttls, writetime(a) AS written FROM t")
     assert (row["l"], row["written"]) == ([1, 2], 10)
     assert all(row["ttls"])
+
+
+def test_writes_wait_while_the_socket_to_the_target_is_full(source, target, monkeypatch):
+    fill(source, "CREATE TABLE t (k int PRIMARY KEY, l list<blob>)")
+    rows = [(k, [Random(k).randbytes(2 << 20)]) for k in range(12)]
+    cql_data.load(source, "INSERT INTO t (k, l) VALUES (?, ?)", rows, 1)
+    monkeypatch.setattr(cql_writer, "_IN_FLIGHT_BYTES_MAX", 32 << 20)
+    assert "Copied 12 rows" in copy(source, target)
 
 
 def test_no_request_waits_for_the_garbage_collector(source, target, monkeypatch):

@@ -80,6 +80,15 @@ class _RawHandler(protocol._ProtocolHandler):  # type: ignore[misc]
     }
 
 
+class _Connection(Cluster.connection_class):  # type: ignore[misc]
+    """Queues requests while its socket is full, where the driver would fail them.
+
+    The copy bounds its requests in flight itself.
+    """
+
+    _socket_writable = property(lambda _: True, lambda _, __: None)
+
+
 class _Login(PlainTextAuthenticator, AuthProvider):  # type: ignore[misc]
     """Notes whether the server asks for it."""
 
@@ -122,6 +131,7 @@ class Server:
             ],  # TLS needs the host's name.
             port=endpoint.port or 9042,  # Of peers that do not tell theirs.
             protocol_version=4,
+            connection_class=_Connection,
             auth_provider=self._login,
             ssl_context=_tls_context(endpoint) if endpoint.has_tls else None,
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},

@@ -147,9 +147,9 @@ def fill(url, statements):
     send(url, statements)
 
 
-def load(url, text, rows):
+def load(url, text, rows, concurrency=32):
     with connect(url) as session:
-        execute_concurrent_with_args(session, session.prepare(text), rows, 32)
+        execute_concurrent_with_args(session, session.prepare(text), rows, concurrency)
 
 
 def fill_large(url, size_bytes):
@@ -159,6 +159,7 @@ def fill_large(url, size_bytes):
         url,
         "INSERT INTO large (k, b) VALUES (?, ?)",
         enumerate(map(Random(1).randbytes, sizes)),
+        1,
     )
     thirds = ([set(range(start, start + 1000))] for start in (0, 1000, 2000))
     load(url, "UPDATE large SET s = s + ? WHERE k = 100", thirds)
