@@ -40,12 +40,18 @@ class Clock:
     """Moves only when the target pauses."""
 
     now_s = 0.0
+    suspension_s = 0.0  # In each pause, the machine sleeps for so long.
+    _suspended_s = 0.0
 
     def monotonic(self):
         return self.now_s
 
+    def time(self):
+        return self.now_s + self._suspended_s
+
     def sleep(self, seconds):
         self.now_s += seconds
+        self._suspended_s += self.suspension_s
 
 
 @pytest.fixture(autouse=True)
@@ -114,16 +120,22 @@ def test_a_request_is_repeated_for_a_minute_and_the_next_one_is_not(
         with pytest.raises(CommandFailed, match="s3://backups/shop cannot be"):
             REQUESTS[request_](target)
         assert 60 < clock.now_s < 70
-    assert capsys.readouterr().err.count("is tried again") == 1
+    # A schedule logs only the lines that begin so.
+    assert capsys.readouterr().err.count("warning: s3://backups/shop fails") == 1
     answers[:] = [DONE] + [failure] * 9 + [page("chunks/a", is_last=True)]
     target.read("a")
     REQUESTS[request_](target)
     assert not answers
 
 
-def test_a_deletion_ends_within_the_half_of_its_lease_that_is_left():
-    attempt_s = s3_target._CONFIG.connect_timeout + s3_target._CONFIG.read_timeout
-    assert attempt_s + s3_target._OUTAGE_S + attempt_s < PRUNE_LEASE_S / 2
+def test_a_deletion_is_not_repeated_once_the_lease_of_its_prune_may_have_expired(
+    target, answers, clock
+):
+    answers += [DROPPED, DONE]
+    clock.suspension_s = PRUNE_LEASE_S / 2
+    with pytest.raises(CommandFailed, match="stopped deleting"):
+        target.delete(["chunks/a"])
+    assert answers == [DONE]
 
 
 def test_a_bucket_that_is_busy_from_the_start_is_waited_for(target, answers):

@@ -19,6 +19,7 @@ from anel.backup.targets.s3_replies import code_of, is_passing, pages
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.config import S3_SCHEME
 from anel.errors import CommandFailed
+from anel.limits import PRUNE_LEASE_S
 
 T = TypeVar("T")
 
@@ -30,9 +31,9 @@ _CONFIG = Config(
     request_checksum_calculation="when_required",
     response_checksum_validation="when_required",
 )
-# A request is repeated for so long after its first failure. Together with the timeouts of its first
-# and last attempts, this must stay below half of PRUNE_LEASE_S, or a deletion could outlive its lease.
-_OUTAGE_S = 65.0
+_OUTAGE_S = 65.0  # A request is repeated for so long after its first failure.
+# A prune begins a deletion with half of its lease left, and the last attempt must end within that.
+_LAST_DELETION_S = PRUNE_LEASE_S / 2 - _CONFIG.connect_timeout - _CONFIG.read_timeout
 _QUICK_ATTEMPTS = 3  # At an endpoint that may be wrong, or has just used up that time.
 _FIRST_PAUSE_S, _PAUSE_S_MAX = 0.1, 5.0
 _ARCHIVES = ("GLACIER", "DEEP_ARCHIVE")  # Objects of GLACIER_IR can be read at once.
@@ -106,9 +107,7 @@ class S3Target:
         with self._failing_as("written"):
             for name in names:
                 try:
-                    done = self._request(
-                        "delete_object", Bucket=self._bucket, Key=self._prefix + name
-                    )
+                    done = self._with_retries(partial(self._delete, name, time.time()))
                 except ClientError as error:
                     # For a missing object AWS answers 204, but Google Cloud Storage 404.
                     if code_of(error) not in ("NoSuchKey", "404"):
@@ -154,7 +153,19 @@ class S3Target:
     def _warn(self, error: Exception) -> None:
         if time.monotonic() >= self._next_warning_s:
             self._next_warning_s = time.monotonic() + _OUTAGE_S
-            tell(f"{self._url} fails, and is tried again for a minute: {_one_line(error)}")
+            tell(
+                f"warning: {self._url} fails, and is tried again for a minute: {_one_line(error)}"
+            )
+
+    def _delete(self, name: str, begun_s: float) -> Any:
+        """Delete an object, unless a backup may have begun to use it since `begun_s`."""
+        # Wall time, because a monotonic clock stands still while a laptop sleeps.
+        if (gap_s := abs(time.time() - begun_s)) > _LAST_DELETION_S:
+            raise CommandFailed(
+                f"this command stalled for {gap_s:.0f} s, or the clock stepped by that much, so "
+                f"it has stopped deleting in {self._url}; run it again"
+            )
+        return self._client.delete_object(Bucket=self._bucket, Key=self._prefix + name)
 
     def _download(self, name: str) -> bytes | None:
         try:
