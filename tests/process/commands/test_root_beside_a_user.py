@@ -147,6 +147,17 @@ def test_the_first_backup_below_a_shared_folder_warns_unless_root_runs_the_ring(
     assert (f"`chown -R USER {shared}/new`" in capsys.readouterr().err) == bool(runner)
 
 
+@pytest.mark.parametrize("owner", [NOBODY, 0])
+def test_the_advice_of_a_warning_covers_the_new_folders_above_the_target(folder, capsys, owner):
+    os.chown(folder, owner, owner)
+    folder.chmod(0o1777)
+    opened(target := folder / "backups" / "shop", lambda _: False).write(CHUNK, b"data")
+    advice = capsys.readouterr().err.split("`")[1]
+    subprocess.run(advice.replace("USER", str(NOBODY)).split(), check=True)
+    with acting_as(Owner(NOBODY, NOBODY), [folder]):
+        assert FolderTarget(target).read(CHUNK) == b"data"
+
+
 @pytest.mark.only_if(IS_LINUX, reason="only Linux opens a folder that may not be listed")
 def test_a_target_may_lie_below_a_folder_that_cannot_be_listed(top):
     (above := top / "above").mkdir(0o711)

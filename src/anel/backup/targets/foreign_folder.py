@@ -74,22 +74,20 @@ def _lockout_warning(
     target: FolderTarget, real: Path, owner: int, runs_ring: RunsRing | None
 ) -> str:
     """Say whose schedule root's private files may stop; "" if nothing points to another user."""
-    private, path = (
-        f"warning: the new files in {target} stay private to root",
-        shlex.quote(str(real)),
-    )
-    makers = owners_of_backups(real)
+    private = f"warning: the new files in {target} stay private to root"
+    existing, makers = nearest_existing(real), owners_of_backups(real)
+    # Any new folders on the way to the target are private too.
+    top = existing.joinpath(*real.relative_to(existing).parts[:1])
+    path = shlex.quote(str(top))
     if owner and runs_ring:
         user, why = owner, "is not known to run this ring"
     elif user := max(makers, default=0):
         why = "has not made all its backups" if user == owner else "does not own that folder"
-    elif (
-        runs_ring
-        and not makers
-        and may_others_write(nearest_existing(real))
-        and not runs_ring(0)
-    ):
-        return f"{private}. If the node's user backs up there too, run `chown -R USER {path}` afterwards"
+    elif runs_ring and not makers and may_others_write(existing) and not runs_ring(0):
+        return (
+            f"{private}. If the node's user backs up there too, run `chown -R USER {path}` "
+            "afterwards"
+        )
     else:
         return ""
     return (
