@@ -20,6 +20,7 @@ import pytest
 from anel.cli.backup.backup_commands import backup, restore
 from anel.limits import DISK_HEADROOM_BYTES, DISK_HEADROOM_SHARE, KIB, MIB
 from anel.storage.folder import size_of
+from anel.storage.layout.file_names import DATABASE
 from anel.storage.space import reserve
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit import cql_target
@@ -40,6 +41,7 @@ from tests.promises.samples.aws import client
 
 LOG_BYTES = DISK_HEADROOM_BYTES // 2
 SLACK_BYTES = MIB  # For what an empty store takes, and for the rounding in messages.
+UNCOMPACTED_BYTES = 16 * MIB  # What a node may hold beyond its rows just after a restore.
 KIND_BYTES = 6 * MIB
 
 
@@ -239,6 +241,11 @@ class SharedDisk:
                 used_bytes += sum(size_of(Path(folder, name)) for name in names)
         return max(0, int(self.size_bytes) - used_bytes)
 
+    def free_bytes_beside_full_logs(self):
+        """Return what would be free if each commit log were at its largest, as it may soon be."""
+        logs = [log for folder in self._folders for log in folder.rglob(f"{DATABASE}/*.log")]
+        return self.free_bytes() + sum(map(size_of, logs)) - len(self._folders) * LOG_BYTES
+
     def has_grown_reserves(self):
         """Return whether every reserve has its final size, or can take no more."""
         for node, folder in zip(self._ring.nodes, self._folders, strict=True):
@@ -290,7 +297,11 @@ def test_the_disk_that_a_refusal_asks_for_suffices_for_nearly_empty_nodes(
         assert asked
         run(restore, *words)
         wait_until(disk.has_grown_reserves)
-        tell(f"{disk.free_bytes() / MIB:.0f} of {disk.size_bytes / MIB:.0f} MiB stay free")
+        left_bytes = disk.free_bytes_beside_full_logs()
+        tell(
+            f"{left_bytes / MIB:.0f} of {disk.size_bytes / MIB:.0f} MiB stay free beside full logs"
+        )
         assert disk.free_bytes() > DISK_HEADROOM_BYTES
+        assert left_bytes > DISK_HEADROOM_BYTES - nodes * UNCOMPACTED_BYTES
         with redis_client(ring.nodes[0].address("resp")) as keys:
             assert keys.set("new", "value")
