@@ -10,6 +10,7 @@ from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.redis_cluster import SLOTS, shard_of, spread, three_shards
 from tests.clients.copy.kit.redis_data import LIBRARY, PLANTED, connect, fill, send, snapshot
 from tests.clients.kit.redis_server import RedisServer
+from tests.process.kit.waiting import wait_until
 
 pytestmark = pytest.mark.redis_server
 EMPTY = "FLUSHALL; FUNCTION FLUSH"
@@ -98,6 +99,16 @@ def test_the_shards_libraries_are_united_unless_they_disagree(shards, target):
     with connect(shards[1]) as client:
         client.function_load(LIBRARY.replace("return 1", "return 2"))
     assert "different code for the library 'shop'" in copy(shards[0], target, exits=1)
+
+
+def test_an_address_that_leads_to_another_cluster_stops_the_copy(shards, target):
+    with three_shards() as ours:
+        send(ours[1], f"CONFIG SET cluster-announce-port {shards[1].rpartition(':')[2]}")
+        listed = shards[1].removeprefix("redis://").encode() + b"@"
+        wait_until(lambda: listed in send(ours[0], "CLUSTER NODES"))
+        with pytest.raises(CommandFailed, match="not the node that the cluster lists"):
+            copy(ours[0], target)
+    assert not send(target, "DBSIZE")
 
 
 def test_a_slot_that_is_being_moved_stops_the_copy(shards, target):

@@ -57,6 +57,11 @@ class Shards:
                 address = (host or b"").decode() or self.endpoint.host or "", port
                 server = Server(self.endpoint, address)
                 primaries[node_id] = stack.enter_context(closing(server))
+                if not server.is_in_cluster or _claim_of(server).node_id != node_id:
+                    raise CommandFailed(
+                        f"{server} is not the node that the cluster lists at this address: "
+                        "run the copy where the cluster's own addresses reach its nodes"
+                    )
         return list(primaries.values())
 
     def _map_slots(self) -> dict[int, Server]:
