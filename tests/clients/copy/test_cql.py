@@ -6,6 +6,7 @@ from itertools import count
 from random import Random
 
 import pytest
+from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
 
 from anel import testing
 from anel.cli.copy import cql_compare, cql_server, cql_table, cql_writer
@@ -36,6 +37,10 @@ PLANTED = [
     ("row ({p}, 1): its column m", "UPDATE t SET m[1] = 2 WHERE {row}"),
     ("row ({p}, 1): its column m", "UPDATE t SET m = {{2: 1}} WHERE {row}"),
     ("row ({p}, 1): its column u", "UPDATE t SET u.street = '' WHERE {row}"),
+    (
+        "row ({p}, 1): its column m expires earlier at the target",
+        "UPDATE t USING TIMESTAMP 10 AND TTL 9000 SET m[1] = 1 WHERE {row}",
+    ),
     ("row ({p}, 1): missing at the target", "DELETE FROM t WHERE {row}"),
     ("row ({p}, 0): only at the target", "INSERT INTO t (p, c) VALUES ({p}, 0)"),
 ]
@@ -125,19 +130,21 @@ def test_each_planted_difference_is_found_and_only_replace_mends_it(source, targ
             "UPDATE t USING TIMESTAMP 11 SET e = e + {1} WHERE p = 0 AND c = 1",
         ),
         (
-            "other expiries in row (1, 1)",
+            "later or no expiries in row (1, 1)",
             "UPDATE t USING TIMESTAMP 10 AND TTL 9000 SET a = 0 WHERE p = 1 AND c = 1",
         ),
         (
-            "other expiries in row (0, 1)",
-            "UPDATE t USING TIMESTAMP 10 AND TTL 9000 SET m[1] = 1 WHERE p = 0 AND c = 1",
+            "later or no expiries in row (1, 1)",
+            "TRUNCATE t\n"
+            + ROW.format(0)
+            + "INSERT INTO t (p, c, a) VALUES (1, 1, 0) USING TIMESTAMP 10",
         ),
         (
             "default_time_to_live is 5 instead of 0",
             "ALTER TABLE t WITH default_time_to_live = 5",
         ),
     ],
-    ids=["write time", "later expiry", "new expiry", "option"],
+    ids=["write time", "later expiry", "no expiry", "option"],
 )
 def test_other_times_and_options_are_told_apart_from_changed_data(
     source, target, words, change
@@ -342,6 +349,22 @@ def test_no_request_waits_for_the_garbage_collector(source, target, monkeypatch)
         wait_until(lambda: len(futures) <= 2)
     finally:
         gc.enable()
+
+
+def test_a_peers_address_that_leads_to_the_other_side_is_not_used(other, ring, monkeypatch):
+    source, target = url_of(other, "tunnelled"), url_of(ring, "tunnelled")
+    fill(source, SMALL + ROW.format(0))
+    copy(source, target)
+    send(target, "UPDATE n SET n = n + 1 WHERE k = 1\nDELETE a FROM t WHERE p = 0 AND c = 1")
+    with (
+        monkeypatch.context() as tunnel
+    ):  # The target's peers are listed at the source's address.
+        address = DefaultEndPoint(*other.nodes[0].address("cql"))
+        tunnel.setattr(DefaultEndPointFactory, "create", lambda *_: address)
+        assert len(findings(copy("--compare-only", source, target, exits=1))) == 2
+        copy("--replace", source, target)
+    assert send(source, "SELECT n FROM n") == [{"n": 5}]
+    assert_same(source, target)
 
 
 def test_a_copy_that_cannot_be_right_is_refused(other, source, target):

@@ -1,5 +1,6 @@
 """Compares the rows of two tables: their values, and each cell's write time and expiry."""
 
+import math
 import time
 from collections import Counter, deque
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ class Remark(Enum):
     """What is said once for a table, about rows whose values agree."""
 
     WRITE_TIMES = "other write times"
-    EXPIRIES = "other expiries"
+    EXPIRIES = "later or no expiries"
     SPELLING = "another spelling of an equal key, such as 19.9 for 19.90,"
     KEY_ONLY = "only a key, and so no write time or expiry that can be read,"
 
@@ -98,6 +99,9 @@ class Comparison:
                 if found is None:
                     yield f"its column {self._first_column(ours, theirs)}"
                     return
+                if Remark.EXPIRIES in found and _end_s(theirs[0]) < _end_s(ours[0]):
+                    yield f"its column {ours[0].column.name} expires earlier at the target"
+                    return
                 remarks |= found
                 ours.popleft()
                 theirs.popleft()
@@ -128,6 +132,10 @@ class Comparison:
     def _first_column(*remaining: deque[Cell]) -> str:
         columns = [cells[0].column for cells in remaining if cells]
         return min(columns, key=lambda column: (column.kind == "undeclared", column.name)).name
+
+
+def _end_s(cell: Cell) -> float:
+    return math.inf if cell.expires_s is None else cell.expires_s
 
 
 def _is_expiring(cell: Cell, row: Row) -> bool:

@@ -8,7 +8,7 @@ import ssl
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Self, TypeVar
 
 import cassandra
@@ -104,6 +104,18 @@ class _Login(PlainTextAuthenticator, AuthProvider):  # type: ignore[misc]
         return super().initial_response()
 
 
+class _VerifiedNodes(TokenAwarePolicy):  # type: ignore[misc]
+    """Sends requests only to the addresses in `verified`, which begins with the URL's."""
+
+    def __init__(self, named: Any) -> None:
+        super().__init__(DCAwareRoundRobinPolicy())
+        self.verified = {named}
+
+    def make_query_plan(self, working_keyspace: Any = None, query: Any = None) -> Iterator[Any]:
+        plan = super().make_query_plan(working_keyspace, query)
+        return (host for host in plan if host.endpoint in self.verified)
+
+
 class Server:
     """Reads and writes at QUORUM. The driver repeats no request by itself.
 
@@ -118,17 +130,17 @@ class Server:
             endpoint.user, endpoint.password or endpoint.secret("PASSWORD") or ""
         )
         self._prepared: dict[str, Any] = {}  # A table needs about one for each column.
+        named = DefaultEndPoint(endpoint.host, endpoint.port or 9042)  # TLS needs the name.
+        self._nodes = _VerifiedNodes(named)
         profile = ExecutionProfile(
-            TokenAwarePolicy(DCAwareRoundRobinPolicy()),
+            self._nodes,
             FallthroughRetryPolicy(),
             consistency_level=ConsistencyLevel.QUORUM,
             request_timeout=REPLY_TIMEOUT_S,
             row_factory=lambda _, rows: rows,
         )
         self._cluster = Cluster(
-            [
-                DefaultEndPoint(endpoint.host, endpoint.port or 9042)
-            ],  # TLS needs the host's name.
+            [named],
             port=endpoint.port or 9042,  # Of peers that do not tell theirs.
             protocol_version=4,
             connection_class=_Connection,
@@ -143,6 +155,7 @@ class Server:
         )
         try:
             self._connect()
+            self._verify_peers()
             self._inspect()
         except BaseException:
             self.close()
@@ -150,7 +163,8 @@ class Server:
 
     def _connect(self) -> None:
         try:
-            self._decoding, self._raw = self._cluster.connect(), self._cluster.connect()
+            self._decoding = self._cluster.connect(wait_for_all_pools=True)
+            self._raw = self._cluster.connect()
         except _OUTAGES as error:
             message = f"cannot connect to {self.endpoint}: {_reason(error)}"
             if self._login.was_demanded:
@@ -158,6 +172,19 @@ class Server:
                 message += f". Check the user in its URL and {place}"
             raise CommandFailed(message) from error
         self._raw.client_protocol_handler = _RawHandler
+
+    def _verify_peers(self) -> None:
+        """Use each peer that answers with the id under which the URL's node lists it.
+
+        Through a tunnel or a published port, a listed address may lead to another cluster, even
+        to the other side of the copy. The driver does not notice that.
+        """
+        query = "SELECT host_id FROM system.local"
+        for host in self._cluster.metadata.all_hosts():
+            with suppress(*_OUTAGES):  # The others coordinate in its place.
+                rows = self._decoding.execute(query, host=host, timeout=CONNECT_TIMEOUT_S)
+                if list(rows) == [(host.host_id,)]:
+                    self._nodes.verified.add(host.endpoint)
 
     def _inspect(self) -> None:
         ((partitioner, release),) = self.ask(
