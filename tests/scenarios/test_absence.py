@@ -89,14 +89,36 @@ def test_a_node_that_cannot_read_the_log_serves_after_a_bounded_wait(scene):
 def test_neither_a_read_nor_a_deadline_from_before_a_second_pause_ends_the_wait(scene):
     reads = scene.hold_up_reads()
     scene.pause()
-    answer = scene.write()
     scene.run(AT_ONCE_MS)
     early = reads[-1]
     scene.pause(ABSENCE_HOLD_MS_MAX + 1)
+    answer = scene.write()
+    scene.run(AT_ONCE_MS)
     early(None)
     assert not scene.is_done_within(ABSENCE_HOLD_MS_MAX // 4, answer)
     reads[-1](None)
     assert scene.is_done_within(AT_ONCE_MS, answer)
+
+
+def test_input_does_not_wait_for_a_stall_that_came_after_it(scene):
+    reads = scene.hold_up_reads()
+    scene.pause()
+    answer = scene.write()
+    scene.run(AT_ONCE_MS)
+    early = reads[-1]
+    scene.pause()
+    early(None)
+    assert scene.is_done_within(AT_ONCE_MS, answer)
+
+
+def test_a_node_that_stalls_again_and_again_serves_without_the_log(scene):
+    scene.hold_up_reads()
+    scene.pause()
+    answer = scene.write()
+    for _ in range(5):
+        scene.run(ABSENCE_HOLD_MS_MAX // 4)
+        scene.pause()
+    assert answer.is_done
 
 
 def test_a_node_that_knows_that_it_lacks_a_majority_serves_weak_levels_at_once(scene):

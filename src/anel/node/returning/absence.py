@@ -10,6 +10,9 @@ So a node holds back its clients' input and its due rows after each sign of such
 The wait ends when a read of the log that began after the latest sign is complete, or after
 ABSENCE_HOLD_MS_MAX. A node that takes a majority of the voters for dead holds nothing back.
 
+Each stall begins that wait anew, and an overloaded node may stall again and again. But a request need
+not see changes made after it arrived, so it waits only for the signs that came before it.
+
 Source: CORRECTNESS 13; decision 0180.
 """
 
@@ -27,6 +30,8 @@ _NS = 1_000_000
 _LOOK_MS = ABSENCE_MS // 4  # So a node that is late by less than 750 ms counts as present.
 # After a wait in vain, flapping links cause no other for this long, so that weak levels go on.
 _RESPITE_MS = 10_000
+# If the log cannot be read, a stall ends the waits that have outlasted this many further signs.
+_LATER_SIGNS_MAX = 4
 
 
 class Absence:
@@ -46,7 +51,7 @@ class Absence:
         self._signs = self._holds = 0  # They number the reads of the log, and the deadlines.
         self._deadline: Timer | None = None  # Set exactly while work is held back.
         self._respite_ends_ns = 0
-        self._waiting: dict[Callback, None] = {}
+        self._waiting: dict[Callback, int] = {}  # With the latest sign before each.
         self._is_watching = False
         node.sweeper.is_postponed = self.postpones
         node.when_ready(self._watch)
@@ -57,7 +62,7 @@ class Absence:
             self._look()
         if self._deadline is None:
             return False
-        self._waiting[resume] = None
+        self._waiting[resume] = self._signs
         return True
 
     # ------------------------------------------------------------------ signs of an absence
@@ -87,6 +92,7 @@ class Absence:
             self._respite_ends_ns = 0
             self._cancel_deadline()  # The node has had no use of that time.
             self._catch_up()
+            self._release(self._signs - _LATER_SIGNS_MAX)
         elif self._deadline is None:
             self.present_until_ns = self._look_due_ns
 
@@ -129,11 +135,14 @@ class Absence:
         if self._reaches_voters:  # Otherwise their return is the next sign.
             node.schema.catch_up(partial(self._on_read, self._signs))
 
-    def _on_read(self, signs: int, _: AnelError | None) -> None:
+    def _on_read(self, signs: int, error: AnelError | None) -> None:
         """End the wait, also after a failure: the log has already retried what may pass."""
         self._look()
-        if signs == self._signs:  # Otherwise the read may have begun before the latest absence.
+        if signs == self._signs:
             self._end_wait()
+        elif error is None:  # The read may have begun before the latest absence.
+            self._forget_news()
+            self._release(signs)
 
     def _on_deadline(self, hold: int) -> None:
         self._look()
@@ -143,15 +152,22 @@ class Absence:
             self._end_wait()
 
     def _end_wait(self) -> None:
+        self._forget_news()
+        self._serve()
+
+    def _forget_news(self) -> None:
         for callback in self._node.door_calls.when_news_was_missed:
             callback()
-        self._serve()
 
     def _serve(self) -> None:
         self._cancel_deadline()
         self.present_until_ns = self._look_due_ns
-        waiting, self._waiting = self._waiting, {}
-        for resume in waiting:
+        self._release(self._signs)
+
+    def _release(self, signs: int) -> None:
+        """Resume the work that arrived before any later sign."""
+        for resume in [each for each, since in self._waiting.items() if since <= signs]:
+            del self._waiting[resume]
             self._env.post(resume)
 
     def _cancel_deadline(self) -> None:

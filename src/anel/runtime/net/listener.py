@@ -162,8 +162,8 @@ class Connection(asyncio.Protocol):
         transport.set_write_buffer_limits(OUTPUT_BYTES_HIGH)
         self._listener.opened(self, transport)
 
-    def data_received(self, data: bytes) -> None:
-        """Feed the session, and send its immediate replies."""
+    def data_received(self, data: bytes, *, has_waited: bool = False) -> None:
+        """Feed the session, and send its immediate replies. Input is held back only once."""
         session = self.session
         if session is None:
             return
@@ -174,6 +174,7 @@ class Connection(asyncio.Protocol):
         if self._held or (
             absence is not None
             and absence.uptime_ns() > absence.present_until_ns
+            and not has_waited
             and absence.postpones(self._feed_held)
         ):
             self._held.append(data)
@@ -203,7 +204,7 @@ class Connection(asyncio.Protocol):
         is_ended, self._is_end_held = self._is_end_held, False
         if self._transport is None:
             return
-        self.data_received(b"".join(held))
+        self.data_received(b"".join(held), has_waited=True)
         if is_ended and not self.eof_received():
             self.hang_up()
         self._regulate()

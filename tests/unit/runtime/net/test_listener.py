@@ -155,9 +155,8 @@ def test_held_input_and_its_end_are_passed_on_in_their_order(loop, door):
         session.connection.data_received(b" two")  # TLS may have more, and the end too.
         assert session.connection.eof_received()
         assert session.received == b""
-        away.present_until_ns = 1
         (resume,) = away.waiting
-        resume()
+        resume()  # The node has stalled again meanwhile.
         assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two"
 
     loop.run_until_complete(scenario())
