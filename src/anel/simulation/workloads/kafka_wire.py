@@ -7,6 +7,7 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any, cast
 
+from anel import __version__
 from anel.config import Kafka, NodeConfig
 from anel.doors.kafka.cluster import DOOR
 from anel.doors.kafka.codec import Api, Message
@@ -163,7 +164,12 @@ def _open(machine: Machine, env: SimEnv) -> OpenDoor:
     )
     addresses = {DOOR: (f"node{machine.index}", 9092)}
     host = SimpleNamespace(
-        backend=backend, draw=draw, config=_CONFIG, addresses=addresses, activity=activity
+        backend=backend,
+        draw=draw,
+        config=_CONFIG,
+        addresses=addresses,
+        activity=activity,
+        release=__version__,
     )
     return open_door(cast("Host", host))
 
