@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer
+from confluent_kafka.admin import NewPartitions
 
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
 from anel.cli.copy.kafka_writer import Writer
@@ -188,19 +189,22 @@ def test_an_interrupted_copy_is_continued_after_the_source_has_deleted_its_begin
     assert "would read records again" in move(exits=1)
 
 
-def test_equal_records_around_the_sources_new_beginning_are_no_difference(source, move):
-    source.create("t")
-    source.send("t", records("a1 a1 a1 b2"))
-    move()
-    source.trim("t", 2)
-    assert "has deleted the first 2 of" in move("--compare-only")
-
-
-def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
-    source, target, move, interrupt
+def test_a_repeated_beginning_is_not_taken_for_records_that_the_source_has_deleted(
+    source, target, move
 ):
-    source.create("t")
-    source.send("t", records("a1 b2 c3"))
+    for cluster, text in ((source, "x1 y1 a1 b2 c3"), (target, "a1 b2 a1 b2 c3")):
+        cluster.create("t")
+        cluster.send("t", records(text))
+    source.trim("t", 2)
+    assert "lacks 2 of the target's records" in move("--compare-only", exits=1)
+
+
+@pytest.mark.parametrize("settings", [{}, COMPACTED], ids=["plain", "compacted"])
+def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
+    source, target, move, interrupt, settings
+):
+    source.create("t", 1, settings)
+    source.send("t", records("a1 b2 x3"))
     interrupt(1)
     target.send("t", records("x1"))
     assert "partition 0 has other records at the target" in move(exits=1)
@@ -342,6 +346,21 @@ def test_a_record_that_arrives_after_the_comparison_keeps_the_copy_unfinished(
         assert "stop its producers" in move(exits=1)
     move()
     assert keys(target) == "ab"
+
+
+def test_a_topic_or_partition_that_appears_during_the_copy_is_named(source, move, monkeypatch):
+    def compare_and_grow(*words):
+        compare(*words)
+        source.create("new")
+        source.admin.create_partitions([NewPartitions("t", 2)])["t"].result(PATIENCE_S)
+
+    source.create("t")
+    compare = kafka_topic.TopicCopy.compare
+    monkeypatch.setattr(kafka_topic.TopicCopy, "compare", compare_and_grow)
+    assert findings(move(exits=1), "not copied") == [
+        "topic t: the source has replaced it or added partitions during the copy",
+        "topic new: the source has got it during the copy",
+    ]
 
 
 def test_a_retention_that_might_delete_copied_records_is_withheld(

@@ -43,7 +43,8 @@ class KafkaCopy:
 
     def run(self) -> None:
         self._check_servers()
-        self._open_topics()
+        names = self._source.topic_names()
+        self._open_topics(names)
         if self._writes:
             if any(topic.is_unfinished and not topic.is_new for topic in self._topics):
                 self._await_earlier_writes()
@@ -58,6 +59,7 @@ class KafkaCopy:
         )
         self._report.begin("checking groups and settings")
         self._for_each(TopicCopy.check_source_is_still)
+        self._check_for_new_topics(names)
         if self._writes:
             self._commit(wanted)
             self._for_each(TopicCopy.finish_if_agreed, only_unfinished=True)
@@ -111,13 +113,13 @@ class KafkaCopy:
             if target.is_anel:
                 report.note("the target counts retention from the time of the copy")
 
-    def _open_topics(self) -> None:
+    def _open_topics(self, at_source: list[str]) -> None:
         source, target, report = self._source, self._target, self._report
         present = set(target.topic_names())
         if part := source.endpoint.part:
             names = {part: target.endpoint.part}
         else:
-            names = {name: name for name in self._of_users(source, source.topic_names())}
+            names = {name: name for name in self._of_users(source, at_source)}
             surplus = present - names.keys()
             if any(map(_OF_MIRROR_MAKER.fullmatch, present)):
                 surplus.discard("heartbeats")  # It creates this one even if it sends none.
@@ -135,6 +137,12 @@ class KafkaCopy:
                     topic.create()
                 topic.inspect_target()
                 self._topics.append(topic)
+
+    def _check_for_new_topics(self, earlier: list[str]) -> None:
+        source = self._source
+        if not source.endpoint.part:
+            for name in self._of_users(source, sorted({*source.topic_names()} - {*earlier})):
+                self._give_up(f"topic {name}", "the source has got it during the copy")
 
     def _of_users(self, server: Server, names: list[str]) -> Iterator[str]:
         for name in names:

@@ -168,9 +168,8 @@ class Server:
         try:
             self._patiently(lambda: _only(self._admin.create_topics([new])))
         except KafkaException as error:
-            if (
-                error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS
-            ):  # By an earlier attempt.
+            # An earlier attempt may have created it.
+            if error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
                 raise
         self._created.add(topic)
 

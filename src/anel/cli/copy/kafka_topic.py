@@ -7,7 +7,7 @@ refuses nothing. Only such a topic is written to, and it gets its own settings o
 import time
 from collections.abc import Iterable, Iterator
 from functools import partial
-from itertools import chain, islice
+from itertools import chain
 
 from anel.cli.copy.kafka_matching import Match, match_last_values, match_records
 from anel.cli.copy.kafka_server import Record, Server, refusal
@@ -95,11 +95,18 @@ class TopicCopy:
         for number in range(self._partitions):
             originals = self._originals(number)
             match = match_records(originals, self._copies(number, present), (), 0)
-            if "compact" not in self._policies and self._surplus_of(number, match):
+            if self._has_foreign_records(number, match):
                 raise refusal(f"partition {number} has other records at the target")
             if match.missing is not None:
                 rest = chain([match.missing], originals)
                 self._report.count(copied=writer.append(self.target_name, number, rest))
+
+    def _has_foreign_records(self, number: int, match: Match) -> bool:
+        if "compact" not in self._policies:
+            return self._surplus_of(number, match) > 0
+        # The source may have compacted some away, but each had an offset before the next to copy.
+        reached = self._offsets[number].stop if match.missing is None else match.missing[0]
+        return match.leading + match.found + match.surplus > reached
 
     def compare(self, offsets: Iterable[tuple[int, int]]) -> None:
         """Compare the records, and translate these pairs of a partition and an offset."""
@@ -120,9 +127,8 @@ class TopicCopy:
             if match.leading:
                 for offset, right in match.translated.items():
                     if right.start == 0 and offset >= self._offsets[number].start:
-                        match.translated[offset] = right[
-                            -1:
-                        ]  # It has read those older records.
+                        # The group has read those older records.
+                        match.translated[offset] = right[-1:]
                 self._report.note(
                     f"{subject}: the source has deleted the first {match.leading:,} of the "
                     "target's records"
@@ -138,18 +144,11 @@ class TopicCopy:
         originals = partial(self._originals, number, measures=True)
         copies, end = partial(self._copies, number, present), present[number].stop
         match = match_records(originals(), copies(), wanted, end)
-        more = match.leading + match.surplus
         if "compact" not in self._policies:
-            if match.missing is None and match.surplus and more <= self._deleted_max(number):
-                # The source's first records may equal some that it has deleted.
-                again = match_records(originals(), islice(copies(), more, None), wanted, end)
-                if again.missing is None:
-                    again.leading += more
-                    return again
             return match
         if match.missing is not None and self.is_unfinished:
             return match  # The target has not compacted anything yet.
-        if match.missing is None and not more:
+        if match.missing is None and not match.leading + match.surplus:
             return match
         self._report.note(
             f"{subject}: the two sides are compacted differently, so only each key's last "
@@ -193,9 +192,10 @@ class TopicCopy:
         return len(self.translated) == self._partitions
 
     def check_source_is_still(self) -> None:
+        if self._source.describe(self.name) != (self._id, self._partitions):
+            raise refusal("the source has replaced it or added partitions during the copy")
         now = self._source.offsets(self.name, self._partitions)
         if [each.stop for each in now] != [each.stop for each in self._offsets]:
-            self.translated = {}
             raise refusal("the source has got further records: stop its producers")
 
     def _begin(self, step: str) -> None:

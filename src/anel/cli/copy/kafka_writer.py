@@ -72,9 +72,8 @@ class Writer:
                 self._check()
 
     def _flush(self) -> None:
-        while self._producer.flush(
-            POLL_S
-        ):  # Without a limit it would hang after a fatal error.
+        # Without a limit it would hang after a fatal error.
+        while self._producer.flush(POLL_S):
             self._check()
         self._check()
 
