@@ -9,7 +9,7 @@ from anel.backup.targets import s3_target
 from anel.backup.targets.stored import UnreadableError
 from anel.backup.targets.target import open_target
 from anel.cli.failures import CommandFailed
-from anel.limits import PRUNE_LEASE_S
+from anel.limits import BACKUP_LEASE_S, PRUNE_LEASE_S
 from tests.kit.s3 import VARIABLES
 
 
@@ -128,13 +128,16 @@ def test_a_request_is_repeated_for_a_minute_and_the_next_one_is_not(
     assert not answers
 
 
-def test_a_deletion_is_not_repeated_once_the_lease_of_its_prune_may_have_expired(
-    target, answers, clock
+@pytest.mark.parametrize(
+    ("request_", "lease_s"), [("delete", PRUNE_LEASE_S), ("write", BACKUP_LEASE_S)]
+)
+def test_a_change_is_not_repeated_once_its_lease_may_have_expired(
+    target, answers, clock, request_, lease_s
 ):
     answers += [DROPPED, DONE]
-    clock.suspension_s = PRUNE_LEASE_S / 2
-    with pytest.raises(CommandFailed, match="stopped deleting"):
-        target.delete(["chunks/a"])
+    clock.suspension_s = lease_s / 2
+    with pytest.raises(CommandFailed, match="may have expired"):
+        REQUESTS[request_](target)
     assert answers == [DONE]
 
 

@@ -19,7 +19,7 @@ from anel.backup.targets.s3_replies import code_of, is_passing, pages
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.config import S3_SCHEME
 from anel.errors import CommandFailed
-from anel.limits import PRUNE_LEASE_S
+from anel.limits import BACKUP_LEASE_S, PRUNE_LEASE_S
 
 T = TypeVar("T")
 
@@ -32,8 +32,7 @@ _CONFIG = Config(
     response_checksum_validation="when_required",
 )
 _OUTAGE_S = 65.0  # A request is repeated for so long after its first failure.
-# A prune begins a deletion with half of its lease left, and the last attempt must end within that.
-_LAST_DELETION_S = PRUNE_LEASE_S / 2 - _CONFIG.connect_timeout - _CONFIG.read_timeout
+_ATTEMPT_S = _CONFIG.connect_timeout + _CONFIG.read_timeout
 _QUICK_ATTEMPTS = 3  # At an endpoint that may be wrong, or has just used up that time.
 _FIRST_PAUSE_S, _PAUSE_S_MAX = 0.1, 5.0
 _ARCHIVES = ("GLACIER", "DEEP_ARCHIVE")  # Objects of GLACIER_IR can be read at once.
@@ -74,13 +73,7 @@ class S3Target:
     def write(self, name: str, data: bytes) -> None:
         checksum = b64encode(md5(data, usedforsecurity=False).digest()).decode()
         with self._failing_as("written"):
-            self._request(
-                "put_object",
-                Bucket=self._bucket,
-                Key=self._prefix + name,
-                Body=data,
-                ContentMD5=checksum,
-            )
+            self._change("put_object", name, BACKUP_LEASE_S, Body=data, ContentMD5=checksum)
 
     def read(self, name: str) -> bytes | None:
         with self._failing_as("read"):
@@ -107,7 +100,7 @@ class S3Target:
         with self._failing_as("written"):
             for name in names:
                 try:
-                    done = self._with_retries(partial(self._delete, name, time.time()))
+                    done = self._change("delete_object", name, PRUNE_LEASE_S)
                 except ClientError as error:
                     # For a missing object AWS answers 204, but Google Cloud Storage 404.
                     if code_of(error) not in ("NoSuchKey", "404"):
@@ -120,6 +113,25 @@ class S3Target:
 
     def _request(self, operation: str, **parameters: Any) -> Any:
         return self._with_retries(lambda: getattr(self._client, operation)(**parameters))
+
+    def _change(self, operation: str, name: str, lease_s: float, **parameters: Any) -> Any:
+        """Write or delete an object, in no attempt that could outlast the caller's lease.
+
+        The caller has half of its lease left. Once that has expired, a backup may use the chunk
+        that is to be deleted, and a prune may delete the chunks of the entry that is to be written.
+        """
+        begun_s = time.time()  # A monotonic clock stands still while a laptop sleeps.
+
+        def attempt() -> Any:
+            if (gap_s := abs(time.time() - begun_s)) > lease_s / 2 - _ATTEMPT_S:
+                raise CommandFailed(
+                    f"this command stalled for {gap_s:.0f} s, or the clock stepped by that much, so "
+                    f"its lease in {self._url} may have expired; run it again"
+                )
+            request = getattr(self._client, operation)
+            return request(Bucket=self._bucket, Key=self._prefix + name, **parameters)
+
+        return self._with_retries(attempt)
 
     def _with_retries(self, request: Callable[[], T]) -> T:
         """Repeat a request while its errors may pass, for at most `_OUTAGE_S`."""
@@ -156,16 +168,6 @@ class S3Target:
             tell(
                 f"warning: {self._url} fails, and is tried again for a minute: {_one_line(error)}"
             )
-
-    def _delete(self, name: str, begun_s: float) -> Any:
-        """Delete an object, unless a backup may have begun to use it since `begun_s`."""
-        # Wall time, because a monotonic clock stands still while a laptop sleeps.
-        if (gap_s := abs(time.time() - begun_s)) > _LAST_DELETION_S:
-            raise CommandFailed(
-                f"this command stalled for {gap_s:.0f} s, or the clock stepped by that much, so "
-                f"it has stopped deleting in {self._url}; run it again"
-            )
-        return self._client.delete_object(Bucket=self._bucket, Key=self._prefix + name)
 
     def _download(self, name: str) -> bytes | None:
         try:
