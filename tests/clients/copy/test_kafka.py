@@ -363,6 +363,26 @@ def test_a_topic_or_partition_that_appears_during_the_copy_is_named(source, move
     ]
 
 
+def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(source, monkeypatch):
+    def copy_and_stop(*words):
+        copy_topic(*words)
+        ring.nodes[2].stop()
+
+    copy_topic = kafka_topic.TopicCopy.copy
+    monkeypatch.setattr(kafka_topic.TopicCopy, "copy", copy_and_stop)
+    monkeypatch.setattr(kafka_server, "_LISTING_S", 5)
+    monkeypatch.setattr("anel.doors.kafka.cluster.KAFKA_DEAD_BROKER_LISTED_MS", 2_000)
+    positions = {f"group-{number}": (1, "") for number in range(12)}
+    with LocalRing(3, durability="none") as ring:
+        failing = Cluster(ring.nodes[0].address("kafka")[1])
+        failing.create("t")
+        failing.send("t", records("a1 b2"))
+        for group in positions:
+            failing.commit(group, "t", 1)
+        copy(failing.url(), source.url())
+    assert source.positions("t")[0] == positions
+
+
 def test_a_retention_that_might_delete_copied_records_is_withheld(
     source, target, move, monkeypatch
 ):

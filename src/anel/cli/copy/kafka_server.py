@@ -40,6 +40,7 @@ Positions: TypeAlias = dict[tuple[int, str], tuple[int, str]]
 
 POLL_S = 0.01
 _RETRY_S = 0.1
+_LISTING_S = 15  # So long a listing of groups waits for a broker, which may just have died.
 _PAGE_RECORDS = 1000
 _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _READER = {
@@ -259,7 +260,9 @@ class Server:
         """Return the consumer groups, and whether each has members."""
 
         def listed() -> Any:
-            answer = self._admin.list_consumer_groups().result()
+            # The library asks every broker that it knows. This makes it forget the dead ones.
+            self._admin.list_topics(timeout=REPLY_TIMEOUT_S)
+            answer = self._admin.list_consumer_groups(request_timeout=_LISTING_S).result()
             if answer.errors:  # The groups of a broker that does not answer would be missed.
                 raise KafkaException(answer.errors[0])
             return answer.valid
