@@ -121,6 +121,18 @@ def test_a_node_that_stalls_again_and_again_serves_without_the_log(scene):
     assert answer.is_done
 
 
+def test_only_stalls_count_towards_the_four_that_end_a_wait(scene):
+    scene.hold_up_reads()
+    scene.pause()
+    answer = scene.write()
+    for _ in range(4):
+        assert not scene.is_done_within(AT_ONCE_MS, answer)
+        for refuted in scene.server.node.membership.when_refuted:
+            refuted()
+        scene.pause()
+    assert scene.is_done_within(AT_ONCE_MS, answer)
+
+
 def test_a_node_that_knows_that_it_lacks_a_majority_serves_weak_levels_at_once(scene):
     scene.cut_off()
     assert scene.is_done_within(AT_ONCE_MS, scene.write())

@@ -17,6 +17,7 @@ Source: CORRECTNESS 13; decision 0180.
 """
 
 import logging
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 
@@ -30,8 +31,8 @@ _NS = 1_000_000
 _LOOK_MS = ABSENCE_MS // 4  # So a node that is late by less than 750 ms counts as present.
 # After a wait in vain, flapping links cause no other for this long, so that weak levels go on.
 _RESPITE_MS = 10_000
-# If the log cannot be read, a stall ends the waits that have outlasted this many further signs.
-_LATER_SIGNS_MAX = 4
+# If the log cannot be read, a stall ends the waits that have outlasted this many further stalls.
+_LATER_STALLS_MAX = 4
 
 
 class Absence:
@@ -52,6 +53,7 @@ class Absence:
         self._deadline: Timer | None = None  # Set exactly while work is held back.
         self._respite_ends_ns = 0
         self._waiting: dict[Callback, int] = {}  # With the latest sign before each.
+        self._signs_before_stalls = deque([0], maxlen=_LATER_STALLS_MAX)
         self._is_watching = False
         node.sweeper.is_postponed = self.postpones
         node.when_ready(self._watch)
@@ -91,8 +93,9 @@ class Absence:
         if now_ns > due_ns:
             self._respite_ends_ns = 0
             self._cancel_deadline()  # The node has had no use of that time.
+            self._signs_before_stalls.append(self._signs)
             self._catch_up()
-            self._release(self._signs - _LATER_SIGNS_MAX)
+            self._release(self._signs_before_stalls[0])
         elif self._deadline is None:
             self.present_until_ns = self._look_due_ns
 
