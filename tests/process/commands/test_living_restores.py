@@ -246,6 +246,8 @@ def test_replace_counts_only_the_space_that_it_frees(tmp_path, monkeypatch):
 
         # The headroom and three logs take 160 MiB, which leaves less than one more copy.
         monkeypatch.setattr(RocksStore, "free_bytes", lambda _: 165 * MIB)
+        # The reserves grow at their own pace, which `test_planned_room.py` covers.
+        monkeypatch.setattr("anel.backup.restoring.room.reserve_bytes_for", lambda _: 0)
         wait_until(lambda: not refusal())  # The nodes drop their checkpoints.
         assert "other tables keep theirs" in refusal("--keyspace", "anel_s3")
         parts = f"{ring.nodes[2].config.data}/store/live/parts"

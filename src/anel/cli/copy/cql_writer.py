@@ -1,7 +1,7 @@
 """Writes rows into a table with their cells' write times and expiries, and without tombstones.
 
 A row arrives wholly or not at all, so a later run need only write the rows that are missing.
-That adds to each counter, and appends to each list, exactly once.
+That adds to each counter, and appends to each list, once, unless a killed run's write arrives late.
 """
 
 import time
