@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer
-from confluent_kafka.admin import NewPartitions
+from confluent_kafka.admin import AdminClient, NewPartitions
 
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
 from anel.cli.copy.kafka_writer import Writer
@@ -379,6 +379,26 @@ def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(source, m
         failing.send("t", records("a1 b2"))
         for group in positions:
             failing.commit(group, "t", 1)
+        copy(failing.url(), source.url())
+    assert source.positions("t")[0] == positions
+
+
+def test_all_groups_are_found_while_a_node_of_the_source_returns(source, monkeypatch):
+    def restore_and_list(client, **options):
+        ring.restore()  # The others leave groups to a node of which the client has not heard.
+        return list_groups(client, **options)
+
+    list_groups = AdminClient.list_consumer_groups
+    monkeypatch.setattr("anel.doors.kafka.cluster.KAFKA_DEAD_BROKER_LISTED_MS", 0)
+    positions = {f"group-{number}": (1, "") for number in range(12)}
+    with LocalRing(3, durability="none") as ring, monkeypatch.context() as patch:
+        failing = Cluster(ring.nodes[0].address("kafka")[1])
+        failing.create("t")
+        failing.send("t", records("a1 b2"))
+        for group in positions:
+            failing.commit(group, "t", 1)
+        ring.nodes[2].stop()
+        patch.setattr(AdminClient, "list_consumer_groups", restore_and_list)
         copy(failing.url(), source.url())
     assert source.positions("t")[0] == positions
 

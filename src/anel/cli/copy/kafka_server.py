@@ -27,6 +27,7 @@ from confluent_kafka import (
 from anel.cli.copy.endpoint import CONNECT_TIMEOUT_S, REPLY_TIMEOUT_S, Endpoint
 from anel.cli.copy.report import interruption
 from anel.cli.failures import CommandFailed
+from anel.doors.kafka.cluster import COPY_CLIENT_ID
 from anel.env import address_text
 
 admin: Any = confluent_kafka.admin  # It declares the types of only some of its names.
@@ -296,7 +297,7 @@ def _client_options(endpoint: Endpoint) -> dict[str, Any]:
     assert endpoint.host is not None
     options: dict[str, Any] = {
         "bootstrap.servers": address_text((endpoint.host, endpoint.port or 9092)),
-        "client.id": "anel-copy",
+        "client.id": COPY_CLIENT_ID,
         "security.protocol": "SSL" if endpoint.has_tls else "PLAINTEXT",
         "allow.auto.create.topics": False,
         "log_level": 0,

@@ -24,6 +24,7 @@ from anel.env import Address, NodeId
 from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 
 DOOR = "kafka"
+COPY_CLIENT_ID = "anel-copy"
 _HASHED_IDS = 1 << 29  # Ids from here on stand for nodes without a unique number.
 
 
