@@ -189,7 +189,7 @@ class ForeignFolder(FolderTarget):
             yield stack.enter_context(reopened(descriptor))
 
     def _adopt(self, folder: int, parent: int) -> None:
-        """Give a new folder to the heir, and make it durable."""
+        """Make the heir the owner of a new folder, and make it durable."""
         with reopened(folder) as created, reopened(parent) as above:
             # The owner may have renamed an older folder of root's to this name.
             if not os.listdir(created):

@@ -230,7 +230,7 @@ class Server:
             self._decoding.execute(text)
 
     def route_by_token(self) -> None:
-        """Let the driver learn the keyspace's replicas, so that it sends each write to one."""
+        """Load the keyspace's replicas into the driver, so that it sends each write to one."""
         with self._translating_errors():
             self._cluster.refresh_keyspace_metadata(self.keyspace, max_schema_agreement_wait=0)
 

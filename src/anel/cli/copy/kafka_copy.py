@@ -155,7 +155,7 @@ class KafkaCopy:
                 yield name
 
     def _await_earlier_writes(self) -> None:
-        """Let the batches of a killed run arrive, since this run would send them again."""
+        """Wait for the batches of a killed run, since this run would send them again."""
         deadline_s = time.monotonic() + REPLY_TIMEOUT_S
         before = None
         while (offsets := self._unfinished_offsets()) != before:

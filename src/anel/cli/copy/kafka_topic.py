@@ -222,7 +222,7 @@ class TopicCopy:
         )
 
     def finish_if_agreed(self) -> None:
-        """Give the topic its own settings, but no retention that would delete what was copied."""
+        """Apply the topic's own settings, but no retention that would delete what was copied."""
         if not self.agrees:
             return
         settings = dict(self._wanted)

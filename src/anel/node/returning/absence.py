@@ -27,7 +27,7 @@ from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS
 from anel.node.node import Node
 
 _log = logging.getLogger("anel.node")
-_NS = 1_000_000
+_NS_PER_MS = 1_000_000
 _LOOK_MS = ABSENCE_MS // 4  # So a node that is late by less than 750 ms counts as present.
 # After a wait in vain, flapping links cause no other for this long, so that weak levels go on.
 _RESPITE_MS = 10_000
@@ -76,7 +76,7 @@ class Absence:
             listeners.append(self._follow_voters)
         node.log.listeners.append(self._follow_voters)
         membership.when_refuted.append(self._catch_up)
-        self._look_due_ns = self.uptime_ns() + ABSENCE_MS * _NS
+        self._look_due_ns = self.uptime_ns() + ABSENCE_MS * _NS_PER_MS
         self._reaches_voters = self._has_majority(self._is_reachable)
         self._on_timer()
         if node.settings.generation > 1:
@@ -89,7 +89,7 @@ class Absence:
     def _look(self) -> None:
         """Note that the node runs, and catch up if it has stood still."""
         now_ns, due_ns = self.uptime_ns(), self._look_due_ns
-        self._look_due_ns = now_ns + ABSENCE_MS * _NS
+        self._look_due_ns = now_ns + ABSENCE_MS * _NS_PER_MS
         if now_ns > due_ns:
             self._respite_ends_ns = 0
             self._cancel_deadline()  # The node has had no use of that time.
@@ -151,7 +151,7 @@ class Absence:
         self._look()
         if self._deadline is not None and hold == self._holds:
             _log.info("the ring's log was not read in time; serving by the schema known here")
-            self._respite_ends_ns = self.uptime_ns() + _RESPITE_MS * _NS
+            self._respite_ends_ns = self.uptime_ns() + _RESPITE_MS * _NS_PER_MS
             self._end_wait()
 
     def _end_wait(self) -> None:
