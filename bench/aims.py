@@ -4,7 +4,16 @@ from collections.abc import Iterator
 from statistics import median
 from typing import Any, TypeAlias
 
-from bench.report import CQL_WORDS, FIVE_NODES, IDLE, ONE_NODE, PEER, by_load, thousands
+from bench.report import (
+    CQL_WORDS,
+    FIVE_NODES,
+    IDLE,
+    ONE_NODE,
+    PEER,
+    by_load,
+    is_lone,
+    thousands,
+)
 
 FRESH = "resident a node, fresh (the largest)"
 LOADED = "resident a node, after load on 20,000 keys (the largest)"
@@ -56,7 +65,7 @@ Aim: TypeAlias = tuple[str, str, str, bool]
 def aims(run: dict[str, Any]) -> Iterator[Aim]:
     """Yield the aims of all parts that were measured."""
     for each in run.get("peers", []):
-        if peer := each["peer"]:
+        if (peer := each["peer"]) and not is_lone(each):
             least = PEER_RATIOS[each["copies"], each["operation"]]
             ratio = peer["cpu_us"] / each["cpu_us"]
             what = f"{each['operation']}, RF {each['copies']}: to {peer['name']}"

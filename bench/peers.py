@@ -12,6 +12,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -32,6 +33,7 @@ from bench.servers import (
 )
 
 KEYS = 100_000
+CONNECTIONS = {1: (64,), 3: (64, 1)}  # By copies.
 # These figures are published with their range, of which three turns would show little.
 TURNS_A_ROUND = 3
 _HEALTH = b"GET /health HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
@@ -98,22 +100,29 @@ def peers(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]
         ):
             for server in filter(None, (ours, redis)):
                 fill(server, KEYS)
-            for operation in OPERATIONS:
-                work = Workload([], operation, options.seconds, keys=KEYS)
+            for connections, operation in product(CONNECTIONS[copies], OPERATIONS):
+                work = Workload([], operation, options.seconds, connections, keys=KEYS)
                 theirs = replace(work, protocol="etcd") if start is etcd else work
                 turns: dict[str, list[dict[str, float]]] = defaultdict(list)
-                for _ in range(TURNS_A_ROUND * options.rounds):
+                for turn in range(TURNS_A_ROUND * options.rounds):
                     for server, load in ((ours, work), (peer, theirs), (redis, work)):
                         if server:
-                            turns[server.name].append(measure(server, load))
+                            turns[server.name].append(measure(rotated(server, turn), load))
                 yield {
                     "copies": copies,
                     "durability": durability,
+                    "connections": connections,
                     "operation": operation,
                     **summarised(turns[ours.name]),
                     "peer": peer and _named(peer.name, turns),
                     "in_memory": redis and _named(redis.name, turns),
                 }
+
+
+def rotated(server: Server, turn: int) -> Server:
+    """Put another node first in each turn, so that a lone client is not always at the leader."""
+    first = turn % len(server.addresses)
+    return replace(server, addresses=server.addresses[first:] + server.addresses[:first])
 
 
 def summarised(turns: list[dict[str, float]]) -> dict[str, Any]:
@@ -131,6 +140,6 @@ def peers_line(result: dict[str, Any]) -> str:
     peer = result["peer"]
     ratio = f", {peer['cpu_us'] / result['cpu_us']:.2f} of {peer['name']}" if peer else ""
     return (
-        f"{ring_name(result):15}{result['operation']}"
+        f"{ring_name(result):15}{result['operation']}{result['connections']:3} in flight"
         f"{result['ops_per_s']:9,.0f} ops/s  {result['cpu_us']:6.1f} us CPU an operation{ratio}"
     )

@@ -12,6 +12,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+import anel
+
 ROOT = Path(__file__).resolve().parent.parent
 HISTORY = ROOT / "bench" / "history.jsonl"
 PAGE = ROOT / "bench" / "README.md"
@@ -54,6 +56,7 @@ def processor() -> str:
 def setting(cpus: int | None) -> dict[str, Any]:
     """Describe where and on what a run was made."""
     return {
+        "release": anel.__version__.rpartition(".")[0],
         "commit": git("rev-parse", "--short=12", "HEAD"),
         "changed": bool(git("status", "--porcelain", "--untracked-files=no", "--", "src")),
         "at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
@@ -106,6 +109,10 @@ def ring_name(load: dict[str, Any]) -> str:
     return f"RF {load['copies']}, {load['durability']}"
 
 
+def is_lone(result: dict[str, Any]) -> bool:
+    return bool(result["connections"] == 1)
+
+
 def beside_peer(result: dict[str, Any]) -> str:
     """Write the ratio to a result's peer, and the peer's CPU, from which it follows."""
     peer = result["peer"]
@@ -135,7 +142,7 @@ def summary_table(results: list[dict[str, Any]]) -> str:
     """Write what SET and GET cost beside the peers that promise the same; three copies first."""
     rows = [
         [
-            f"{each['operation']}, {ring_name(each)}",
+            f"{each['operation']}, {ring_name(each)}" + ", a lone client" * is_lone(each),
             thousands(each["ops_per_s"]),
             f"{each['p50_us'] / 1000:.1f}",
             f"{each['cpu_us']:.0f}",
@@ -149,22 +156,24 @@ def summary_table(results: list[dict[str, Any]]) -> str:
 
 
 def headline_table(results: list[dict[str, Any]]) -> str:
-    """Write the default ring's rate and cost beside those of etcd and of redis-server."""
+    """Write the default ring's figures beside those of etcd and of redis-server."""
     head = ["", "Anel, three nodes", "etcd, three members", "redis-server, in memory"]
-    forms = {"ops_per_s": ("`{}`s a second", ""), "cpu_us": ("Server CPU for a `{}`", " µs")}
-    rows = [
-        [
-            label.format(each["operation"]),
-            *(
-                with_range(server[name], server["turns"][name], unit=unit) if server else "-"
-                for server in (each, each["peer"], each["in_memory"])
-            ),
-        ]
-        for name, (label, unit) in forms.items()
-        for each in results
-        if each["copies"] == 3
+    busy = [each for each in results if each["copies"] == 3 and not is_lone(each)]
+    lone = [each for each in results if is_lone(each)]
+    rows = [_headline_row(each, "`{}`s a second", "ops_per_s") for each in busy]
+    rows += [_headline_row(each, "Server CPU for a `{}`", "cpu_us", " µs") for each in busy]
+    rows += [
+        _headline_row(each, "A lone client's `{}` takes", "p50_us", " µs") for each in lone
     ]
     return table(head, rows)
+
+
+def _headline_row(result: dict[str, Any], label: str, figure: str, unit: str = "") -> list[str]:
+    cells = [
+        with_range(server[figure], server["turns"][figure], unit=unit) if server else "-"
+        for server in (result, result["peer"], result["in_memory"])
+    ]
+    return [label.format(result["operation"]), *cells]
 
 
 def headline_queues_table(results: list[dict[str, Any]]) -> str:
@@ -660,21 +669,17 @@ def made(where: dict[str, Any]) -> str:
     """Tell on what a part was measured, and where."""
     commit = where["commit"] + (" with changes" if where["changed"] else "")
     return (
-        f"Measured on commit {commit}, {where['at'][:10]}, with CPython {where['python']} on "
-        f"{where['cpus']} CPUs of {where['processor']}."
+        f"Measured on release {where['release']} (commit {commit}), {where['at'][:10]}, with "
+        f"CPython {where['python']} on {where['cpus']} CPUs of {where['processor']}."
     )
 
 
 def tables(run: dict[str, Any]) -> str:
-    """Write the tables of all parts; each names its setting if that differs from the last said."""
+    """Write the tables of all parts; each with the release and the machine that it measured."""
     found: list[str] = []
-    said = ""
     for part, (title, write) in TABLES.items():
         if part in run:
-            found.append(f"### {title}")
-            if (setting := made(run["made"][part])) != said:
-                found.append(said := setting)
-            found.append(write(run[part]))
+            found += [f"### {title}", made(run["made"][part]), write(run[part])]
     return "\n\n".join(found)
 
 

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from bench import aims, peers, report
+from bench.servers import Server
 
 
 def load(copies: int, durability: str, operation: str, cpu_us: float) -> dict[str, Any]:
@@ -36,6 +37,7 @@ def run() -> dict[str, Any]:
     size = {"keys": 1000, "SET": loads[0], "GET": loads[1], "resident_mb": 41.0}
     return {
         "setting": {
+            "release": "0.1",
             "commit": "c0ffee",
             "changed": False,
             "at": "2026-11-23T18:00:00Z",
@@ -173,13 +175,13 @@ def test_the_page_keeps_its_words_and_gets_new_tables(run: dict[str, Any], page:
 @pytest.mark.usefixtures("page")
 def test_a_run_of_one_part_leaves_the_others_as_they_were(run: dict[str, Any]) -> None:
     report.keep(run)
-    later = run["setting"] | {"commit": "deed"}
+    later = run["setting"] | {"release": "0.2", "commit": "deed"}
     found = kept({"setting": later, "load_average": 0.1, "cql": run["cql"][:1]})
     assert len(found["cql"]) == 1
     assert found["redis"] == run["redis"]
     text = report.tables(found)
-    assert text.count("c0ffee") == 2  # Before the part measured anew, and after it.
-    assert text.count("deed") == 1
+    assert text.count("release 0.1 (commit c0ffee)") == text.count("###") - 1 == 4
+    assert text.count("release 0.2 (commit deed)") == 1
 
 
 @pytest.mark.usefixtures("page")
@@ -193,9 +195,7 @@ def turns(*figures):
     return peers.summarised([{"ops_per_s": rate, "cpu_us": cpu} for rate, cpu in figures])
 
 
-def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
-    run, page, monkeypatch
-):
+def test_the_summary_has_a_page_of_its_own(run, page, monkeypatch):
     for name in ("SUMMARY_PAGE", "HEADLINE_PAGE"):
         monkeypatch.setattr(report, name, page.with_name(name))
         page.with_name(name).write_text(report.SUMMARY_BEGIN + report.SUMMARY_END)
@@ -204,13 +204,12 @@ def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
     run["peers"] = [load(3, "group", "SET", 0) | ours | {"peer": peer, "in_memory": None}]
     report.keep(run)
     report.write_page(report.latest(["peers", *report.TABLES]))
-    summary, rest = report.SUMMARY_PAGE.read_text(), page.read_text()
+    summary = report.SUMMARY_PAGE.read_text()
     assert (
         "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 (1.10\N{EN DASH}2.00) |"
         in summary
     )
     assert "c0ffee" in summary
-    assert rest.count("c0ffee") == 1
     headline = report.HEADLINE_PAGE.read_text("utf-8")
     assert (
         "| `SET`s a second | 10,000 (9,000\N{EN DASH}12,000) | 4,000 (3,000\N{EN DASH}5,000) | - |"
@@ -220,8 +219,27 @@ def test_the_summary_has_a_page_of_its_own_and_each_names_the_setting_once(
         "| Server CPU for a `SET` | 300 µs (250\N{EN DASH}400) | 447 µs (440\N{EN DASH}600) | - |"
         in headline
     )
-    assert "Medians of 3 turns, and their range. Measured on commit c0ffee" in headline
+    assert "Medians of 3 turns, and their range. Measured on release 0.1" in headline
     assert missed(run) == ["SET, RF 3: to etcd"]
+
+
+def test_a_lone_client_gets_rows_of_its_own_and_no_aim():
+    def server(*times_us):
+        figures = {"ops_per_s": 1, "cpu_us": 900}
+        return peers.summarised([figures | {"p50_us": each} for each in times_us])
+
+    lone = load(3, "group", "GET", 0) | server(700, 200, 800) | {"connections": 1}
+    lone |= {"peer": {"name": "etcd"} | server(300, 300, 400), "in_memory": None}
+    assert report.headline_table([lone]).splitlines()[2:] == [
+        "| A lone client's `GET` takes | 700 µs (200\N{EN DASH}800) | 300 µs (300\N{EN DASH}400) | - |"
+    ]
+    assert "| GET, RF 3, group, a lone client |" in report.summary_table([lone])
+    assert list(aims.aims({"peers": [lone]})) == []
+
+
+def test_a_lone_client_asks_each_node_equally_often():
+    ring = Server("Anel", ["a", "b", "c"], [], 0)
+    assert [peers.rotated(ring, turn).addresses[0] for turn in range(6)] == list("abcabc")
 
 
 def test_the_page_on_task_queues_gets_the_jobs_that_a_core_serves(run, page, monkeypatch):
@@ -231,7 +249,7 @@ def test_the_page_on_task_queues_gets_the_jobs_that_a_core_serves(run, page, mon
     run["applications"] = [{"what": what} | costs for what in ("an RQ job", "INCR")]
     report.write_page(kept(run))
     assert "| an RQ job | 16 | 3,000 | 12,345 | - |" in page.read_text()
-    assert "| RQ | 16 | 330 | 81 | - |\n\nMeasured on commit c0ffee" in queues.read_text()
+    assert "| RQ | 16 | 330 | 81 | - |\n\nMeasured on release 0.1" in queues.read_text()
 
 
 def test_the_readme_gets_the_jobs_too_and_names_their_commit_if_it_is_another(
