@@ -84,7 +84,9 @@ def scan(
         options, show = others, None
     count, matches = scan_options(options)
     cursor = _Cursor.decode(number).resumed(_mark_of(view, found), found.length)
-    chosen, place = _page(found, cursor, count, matches, show)
+    # Rows that have yet to be fetched have no size, so nothing would bound a longer page of them.
+    steps = 1 if view.fetches_rows else _GROWTH**cursor.restarts
+    chosen, place = _page(found, cursor.place, count, steps, matches, show)
     # Release 0.12 takes a marked cursor for a new scan, so a scan through both might never end.
     is_marked = place and view.all_nodes_support("RELEASE_0_13")
     number = cursor._replace(place=place).encode() if is_marked else place
@@ -99,13 +101,14 @@ def _mark_of(view: KeyView, found: Members) -> int:
 
 def _page(
     found: Members,
-    cursor: _Cursor,
+    place: int,
     count: int,
+    steps: int,
     matches: Matcher | None,
     show: Callable[[bytes], bytes] | None,
 ) -> tuple[list[bytes], int]:
-    """Read `count` places, or more after a restart; return the reply's words and the next place."""
-    place, end = cursor.place, max(cursor.place - count * _GROWTH**cursor.restarts, 0)
+    """Read up to `steps` times `count` places; return the reply's words and the next place."""
+    end = max(place - count * steps, 0)
     chosen: list[bytes] = []
     size_bytes = 0
     while place > end and size_bytes < RESP_SCAN_BYTES_MAX:

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp.programs import member_scans
+from anel.doors.resp.programs import fetching, member_scans
 from anel.node.own_states import Feature
 from anel.node.ring_history import RingHistory
 from tests.kit.redis_doors import Doors
@@ -61,6 +61,24 @@ def test_so_does_one_in_transactions_with_locks():
         if turn == 3:
             rewrite(ring)
     assert seen == set(NAMES)
+
+
+def test_a_restart_fetches_no_more_than_a_transaction_may(monkeypatch):
+    ring, names = Doors(copies=1), [f"user{number}" for number in range(400)]
+    rewrite(ring, "HSCAN", names)
+    monkeypatch.setattr(member_scans, "RESP_SCAN_BYTES_MAX", 2_000)
+
+    def with_other_groups(command):
+        return ["MULTI", command, "SUNION a b c d e f", "EXEC"]
+
+    seen = set()
+    for turn, (_, words) in enumerate(pages(ring, "HSCAN", 10, with_other_groups)):
+        seen.update(words)
+        if turn < 2:
+            rewrite(ring, "HSCAN", names)
+        if turn == 1:
+            monkeypatch.setattr(fetching, "RESP_FETCHED_BYTES_MAX", 20_000)
+    assert seen >= set(names)
 
 
 def test_a_scan_that_nothing_disturbs_returns_each_member_once():
