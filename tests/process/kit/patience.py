@@ -10,7 +10,7 @@ from anel.config import Limits, NodeConfig
 from anel.coordinator import fence, truncate
 from anel.testing import local_ring
 
-TIMEOUT_MS = 9_000  # Less than any client has here: the node's answer comes first.
+TIMEOUT_MS = 9_000  # Less than any client has here, until a busy machine stretches it.
 
 
 @contextmanager

@@ -44,7 +44,10 @@ def kafka_python(action, brokers, topic, values):
             topic, bootstrap_servers=brokers, group_id=topic, **RELAYING
         )
         consumer.partitions_for_topic(topic)
-        producer = kafka.KafkaProducer(bootstrap_servers=brokers, transactional_id=topic)
+        # A timeout ends its transaction, and on a busy machine the tests' nodes wait for 36 s.
+        producer = kafka.KafkaProducer(
+            bootstrap_servers=brokers, transactional_id=topic, request_timeout_ms=60_000
+        )
         producer.init_transactions()
         for record in consumer:
             producer.begin_transaction()
