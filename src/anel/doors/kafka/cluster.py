@@ -3,7 +3,7 @@
 Every node serves every request, so a leader is only advice. It is the living replica that the
 partition's Raft group prefers, and a wrong guess costs one hop between nodes. If most of the replicas
 seem dead, it is the first of those: they may be serving behind a network partition, and nobody else
-can. A broker that sends its clients away (`anel.node.health.detour`) leads nothing.
+can.
 
 A broker that dies leads nothing from then on, but producers and consumers are still told of it.
 librdkafka drops a broker that is not listed, and a transactional producer that knows it as a group's
@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from anel.data.schema.schema import KAFKA
 from anel.data.token import murmur3_token
-from anel.doors.kit.backend import Backend, NodePlace
+from anel.doors.kit.backend import Backend
 from anel.env import Address, NodeId
 from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 
@@ -34,11 +34,6 @@ class BrokerPlace(NamedTuple):
     port: int
     is_up: bool
     down_ms: int = 0
-    is_detoured: bool = False
-
-    @property
-    def serves(self) -> bool:
-        return self.is_up and not self.is_detoured
 
 
 class Replicas(NamedTuple):
@@ -52,16 +47,6 @@ class Replicas(NamedTuple):
     in_sync: list[BrokerPlace]
 
 
-def _detoured(backend: Backend, places: list[NodePlace]) -> set[NodeId]:
-    """Return the live brokers that send their clients away, if another one can take those."""
-    live = [place for place in places if place.is_up]
-    found = {place.node for place in live if place.is_detoured}
-    # Earlier releases would name other coordinators, and so some groups would be listed by nobody.
-    if 0 < len(found) < len(live) and backend.all_nodes_support("RELEASE_0_13"):
-        return found
-    return set()
-
-
 class Cluster:
     """A snapshot of the nodes whose Kafka port is open; take a new one for each request.
 
@@ -69,7 +54,7 @@ class Cluster:
         told: Replaces `own_address`, the advertised one, for a client that came another way.
 
     Attributes:
-        brokers: The brokers that serve, in order of id.
+        brokers: The live brokers, in order of id.
         own: This node.
         lookups: How often `replicas` was called.
     """
@@ -85,18 +70,17 @@ class Cluster:
         self._by_node: dict[NodeId, BrokerPlace] = {}
         # A node that is joining or leaving owns no tokens, but it still answers its clients.
         self.own = BrokerPlace(2 * _HASHED_IDS, *(told or own_address), is_up=True)
-        detoured = _detoured(backend, places)
         for place in places:
             number = place.number
             if number is None or numbers[number] > 1:
                 number = _HASHED_IDS + murmur3_token(place.node) % _HASHED_IDS
             address = told if told and place.is_self else place.address
             self._by_node[place.node] = BrokerPlace(
-                number, *address, place.is_up, place.down_ms, place.node in detoured
+                number, *address, place.is_up, place.down_ms
             )
             if place.is_self:
                 self.own = self._by_node[place.node]
-        self.brokers = sorted(each for each in self._by_node.values() if each.serves) or [
+        self.brokers = sorted(each for each in self._by_node.values() if each.is_up) or [
             self.own
         ]
 
@@ -111,18 +95,13 @@ class Cluster:
         return self._are_most_down(self._is_up)
 
     @property
-    def sends_clients_away(self) -> bool:
-        return self.is_cut_off or self.own.is_detoured
-
-    @property
     def fingerprint(self) -> bytes:
         """A hash of all inputs to the choice of leaders; equal hashes mean equal leaders."""
         backend = self._backend
         keyspace = backend.schema.keyspace(KAFKA)
         ids = sorted((node, broker.id) for node, broker in self._by_node.items())
         placement = backend.ring_id, backend.ring_epoch, keyspace and keyspace.replication
-        detoured = sorted(node for node, broker in self._by_node.items() if broker.is_detoured)
-        facts = repr((placement, ids, sorted(self._is_up.items()), *detoured))
+        facts = repr((placement, ids, sorted(self._is_up.items())))
         return blake2b(facts.encode(), digest_size=16).digest()
 
     @property
@@ -168,9 +147,9 @@ class Cluster:
             beyond := [each for each in found if not each.is_up]
         ):
             return Replicas(found, beyond)
-        if not any(each.serves for each in found):
+        if not any(each.is_up for each in found):
             found.append(self.brokers[token % len(self.brokers)])
-        return Replicas(found, [each for each in found if each.serves])
+        return Replicas(found, [each for each in found if each.is_up])
 
     def leader(self, key: bytes) -> BrokerPlace:
         """Return the leader of a log, or the coordinator of a group or a transaction."""

@@ -304,7 +304,7 @@ async def _run(handler: Handler, call: Call, request: Message) -> Message | None
             response = handler.refuse(call, request, error)
     if code in (handler.retriable, Code.NOT_LEADER_OR_FOLLOWER):
         # A client keeps asking the broker that it is connected to for the way to the others.
-        call.client.must_close |= call.cluster().sends_clients_away
+        call.client.must_close |= call.cluster().is_cut_off
     measured.is_waiting = call.is_waiting
     measured.end("" if code in _ROUTINE else f"{Code(code).name} {message or ''}".rstrip())
     return response

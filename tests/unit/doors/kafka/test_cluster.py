@@ -10,15 +10,12 @@ from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 from tests.kit.nodes import address_of, node_id
 
 
-def cluster_of(
-    down, down_ms=KAFKA_DEAD_BROKER_LISTED_MS, nodes=3, closed=(), ring_epoch=1, detoured=()
-):
+def cluster_of(down, down_ms=KAFKA_DEAD_BROKER_LISTED_MS, nodes=3, closed=(), ring_epoch=1):
     """Return node 0's view; nodes 1, 2 and 0 hold every partition, and `closed` are no brokers."""
     places = [
         NodePlace(node_id(n), address_of(n), 0, n not in down, n == 0, n, down_ms * (n in down))
         for n in range(nodes)
     ]
-    places = [each._replace(is_detoured=each.number in detoured) for each in places]
     backend = SimpleNamespace(
         places=lambda door: [each for each in places if each.number not in closed],
         out_places=lambda door: [],
@@ -26,7 +23,6 @@ def cluster_of(
         schema=SimpleNamespace(keyspace=lambda name: SimpleNamespace(replication=3)),
         leaders=lambda keyspace, token: [node_id(n) for n in (1, 2, 0)],
         replicas=lambda keyspace, token: [node_id(n) for n in (2, 0, 1)],
-        all_nodes_support=lambda feature: True,
         ring_id=b"ring",
         ring_epoch=ring_epoch,
     )
@@ -49,17 +45,6 @@ def test_a_node_that_is_cut_off_sends_clients_to_the_others():
     assert cluster.leader(b"group").id == cluster.controller.id == 1
 
 
-def test_a_broker_that_sends_its_clients_away_leads_nothing_if_another_serves():
-    cluster = cluster_of((), detoured={0, 1})
-    assert cluster.sends_clients_away
-    assert not cluster.is_cut_off
-    assert [broker.id for broker in cluster.listed] == [2]
-    assert cluster.leader(b"group").id == cluster.controller.id == 2
-    without_refuge = cluster_of((), detoured={0, 1}, closed={2})
-    assert not without_refuge.sends_clients_away
-    assert without_refuge.leader(b"group").id == 1
-
-
 def test_nodes_without_the_port_count_towards_a_majority():
     assert cluster_of({1, 2}, closed={1}).leader(b"group").id == 2
     assert cluster_of({1}, closed={2}).leader(b"group").id == 0
@@ -77,7 +62,6 @@ def test_the_fingerprint_changes_with_whatever_can_move_a_leader():
         cluster_of({1}),
         cluster_of((), closed={1}),
         cluster_of((), ring_epoch=2),
-        cluster_of((), detoured={1}),
     ]
     assert len({each.fingerprint for each in views}) == len(views)
     assert cluster_of({1}, 0).fingerprint == cluster_of({1}).fingerprint

@@ -192,9 +192,7 @@ class _Part:
         self.ended = call.broker.appends.append(self.key, command, call.client)
 
     def retry_code(self, call: Call) -> Code:
-        cluster = call.cluster()
-        is_moved = cluster.own.is_detoured or not cluster.leader(self.key).is_up
-        return _MOVED if is_moved else _RETRIABLE
+        return _RETRIABLE if call.cluster().leader(self.key).is_up else _MOVED
 
     def finish(self, call: Call, reply: Reply | AnelError, *, adds: bool) -> None:
         if isinstance(reply, AnelError):
@@ -246,7 +244,7 @@ def expect_again(call: Call, request: Message) -> None:
 def _refuse(call: Call, request: Message, error: KafkaError) -> Message | None:
     if error.code in RETRIABLE_CODES:  # The refusal may have come before `produce` noted them.
         expect_again(call, request)
-    is_moved = error.code == _RETRIABLE and call.cluster().sends_clients_away
+    is_moved = error.code == _RETRIABLE and call.cluster().is_cut_off
     code = _MOVED if is_moved else error.code
     return _response(call, request, PRODUCE.refusal(request, code, error.message))
 
