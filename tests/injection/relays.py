@@ -87,7 +87,8 @@ class _Bucket(_HttpRelay):
                 for it in sorted((file / query["prefix"][0]).rglob("*"))
                 if it.is_file()
             )
-            return 200, {}, f"<ListBucketResult>{rows}</ListBucketResult>".encode()
+            page = f"<IsTruncated>false</IsTruncated>{rows}"
+            return 200, {}, f"<ListBucketResult>{page}</ListBucketResult>".encode()
         if self.command == "PUT":
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_bytes(data)
