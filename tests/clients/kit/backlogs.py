@@ -13,9 +13,11 @@ from django.core.cache.backends.redis import RedisCache
 from redis import Redis
 
 from tests.clients.kit.redis_client import redis_client
-from tests.process.kit.evidence import IS_LONG, tell
+from tests.kit.kafka import Wire
+from tests.process.kit.evidence import tell
 from tests.process.kit.live_ring import addresses, metric
 from tests.process.kit.up_process import UpProcess
+from tests.process.kit.waiting import wait_until
 
 _AT_ONCE = 2_000
 _STORE_JOBS = """
@@ -39,9 +41,19 @@ end
 """
 
 
+def _await_preferred_leader(up: UpProcess) -> None:
+    """Wait out the election by which a new ring's first leader hands over.
+
+    A ring of three has one group, and Kafka's port names the member that it prefers.
+    """
+    with Wire(("127.0.0.1", up.port(0, "kafka"))) as wire:
+        partitions = wait_until(lambda: wire.describe("probe", creates=True)["partitions"])
+    wait_until(lambda: metric(up, partitions[0]["leader_id"], "anel_groups_led"))
+
+
 @contextmanager
 def beside_a_writer(up: UpProcess, name: str) -> Iterator[None]:
-    """Check that writes of other keys of database 0 succeed; in a long run, with no election."""
+    """Check that no election happens, and that no write of other keys of database 0 fails."""
 
     def count_elections() -> float:
         return sum(metric(up, node, "anel_group_elections_total") for node in range(3))
@@ -56,6 +68,7 @@ def beside_a_writer(up: UpProcess, name: str) -> Iterator[None]:
 
     writers, is_over = [redis_client(each) for each in addresses(up)], Event()
     writers[0].set("other", 0)  # The first write may cause the first election.
+    _await_preferred_leader(up)
     elections, began_s = count_elections(), time.monotonic()
     with ThreadPoolExecutor(1) as pool:
         longest = pool.submit(write)
@@ -67,8 +80,7 @@ def beside_a_writer(up: UpProcess, name: str) -> Iterator[None]:
     tell(
         f"{name}: {took_s:.1f} s, and the other client waited {longest.result():.2f} s at most"
     )
-    # A short run begins while the first leader of its new ring may still be handing over.
-    assert count_elections() == elections or not IS_LONG
+    assert count_elections() == elections
     for writer in writers:
         writer.close()
 
