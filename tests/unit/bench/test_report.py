@@ -204,12 +204,13 @@ def test_the_summary_has_a_page_of_its_own(run, page, monkeypatch):
     run["peers"] = [load(3, "group", "SET", 0) | ours | {"peer": peer, "in_memory": None}]
     report.keep(run)
     report.write_page(report.latest(["peers", *report.TABLES]))
-    summary = report.SUMMARY_PAGE.read_text()
+    summary, rest = report.SUMMARY_PAGE.read_text(), page.read_text()
     assert (
         "| SET, RF 3, group | 10,000 | 0.5 | 300 | etcd: 447 | 1.49 (1.10\N{EN DASH}2.00) |"
         in summary
     )
     assert "c0ffee" in summary
+    assert rest.count("c0ffee") == rest.count("###") == 5
     headline = report.HEADLINE_PAGE.read_text("utf-8")
     assert (
         "| `SET`s a second | 10,000 (9,000\N{EN DASH}12,000) | 4,000 (3,000\N{EN DASH}5,000) | - |"
@@ -219,7 +220,10 @@ def test_the_summary_has_a_page_of_its_own(run, page, monkeypatch):
         "| Server CPU for a `SET` | 300 µs (250\N{EN DASH}400) | 447 µs (440\N{EN DASH}600) | - |"
         in headline
     )
-    assert "Medians of 3 turns, and their range. Measured on release 0.1" in headline
+    assert (
+        "Medians of 3 turns, and their range. Measured on release 0.1 (commit c0ffee)"
+        in headline
+    )
     assert missed(run) == ["SET, RF 3: to etcd"]
 
 
@@ -249,7 +253,10 @@ def test_the_page_on_task_queues_gets_the_jobs_that_a_core_serves(run, page, mon
     run["applications"] = [{"what": what} | costs for what in ("an RQ job", "INCR")]
     report.write_page(kept(run))
     assert "| an RQ job | 16 | 3,000 | 12,345 | - |" in page.read_text()
-    assert "| RQ | 16 | 330 | 81 | - |\n\nMeasured on release 0.1" in queues.read_text()
+    assert (
+        "| RQ | 16 | 330 | 81 | - |\n\nMeasured on release 0.1 (commit c0ffee)"
+        in queues.read_text()
+    )
 
 
 def test_the_readme_gets_the_jobs_too_and_names_their_commit_if_it_is_another(
