@@ -157,8 +157,6 @@ def exchange(
     replies = zip(*(_answers(server, pipeline) for server in (theirs, ours)), strict=True)
     # Each command reaches one later than the other; how much later, a stall decides.
     seconds = time.monotonic() - began + 2
-    if is_brief(pipeline[-1].words):
-        time.sleep(0.01)
     return [
         Answered(said, expected, got, same(said.words, expected, got, seconds=seconds))
         for said, (expected, got) in zip(pipeline, replies, strict=True)
@@ -187,6 +185,8 @@ def pipelines(commands: Iterable[Said], depth: float = math.inf) -> Iterator[lis
 
 def _answers(server: Server, pipeline: list[Said]) -> list[bytes]:
     *replies, last = server.answers(pipeline)
+    if is_brief(pipeline[-1].words):  # Else the server's speed decides what is found next.
+        time.sleep(0.01)
     return [*replies, _completed(server, pipeline[-1], last)]
 
 

@@ -29,7 +29,7 @@ WRONG_AMOUNTS = (b"x", b"-0", b"1e5000", b"", b"1 ", b"nan", b"0x1p3")
 WRONG_SECONDS = (b"0", b"-1", b"x", b"9223372036854775807", b"1.5")
 INSTANTS = (b"4000000000", b"4000000500")
 WRONG_INSTANTS = (b"1000", b"0", b"-1", b"x")
-BRIEF_MS = b"3"  # After a command with this time both servers are left alone for longer.
+BRIEF_MS = b"3"  # After a command with this time its server is left alone for longer.
 ON_KEY = (
     *(b"GET", b"GET", b"STRLEN", b"TYPE", b"TTL", b"PTTL", b"EXPIRETIME", b"PEXPIRETIME"),
     *(b"PERSIST", b"get", b"GetDel"),

@@ -11,11 +11,12 @@ from tests.clients.kit.redis_collections import GROUPS, CollectionGenerator
 from tests.clients.kit.redis_compare import (
     Connections,
     InMemory,
+    answer,
     compare,
     empty,
     reference,
 )
-from tests.clients.kit.redis_fuzz import CommandGenerator, Said
+from tests.clients.kit.redis_fuzz import BRIEF_MS, CommandGenerator, Said
 
 pytestmark = pytest.mark.redis_server
 
@@ -57,6 +58,12 @@ def test_commands_on_collections_answer_as_redis_does(theirs: Connections, group
         answers += compared.answers
         telling += compared.telling
     assert telling > answers / 2
+
+
+def test_a_brief_key_has_expired_before_the_next_command(theirs: Connections) -> None:
+    for server in (theirs, InMemory()):
+        assert answer(server, Said(0, [b"PSETEX", b"key", BRIEF_MS, b"x"])) == b"+OK\r\n"
+        assert answer(server, Said(0, [b"EXISTS", b"key"])) == b":0\r\n"
 
 
 def test_a_wrong_answer_is_noticed(theirs: Connections) -> None:
