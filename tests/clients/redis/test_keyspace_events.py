@@ -9,7 +9,7 @@ import redis
 from anel import testing
 from tests.clients.kit.redis_client import SECONDS_MAX, redis_client
 from tests.clients.kit.redis_compare import Connections, answer
-from tests.clients.kit.redis_fuzz import CommandGenerator, Said
+from tests.clients.kit.redis_fuzz import CommandGenerator, Said, is_brief
 from tests.clients.kit.redis_server import RedisServer
 
 SEED = 1
@@ -137,11 +137,17 @@ def test_random_commands_tell_the_events_of_redis() -> None:
         ours = Overheard([node.address("resp") for node in ring.nodes[:2]])
         differing = []
         telling = 0
+        lapsed: set[bytes] = set()  # Keys that have expired, and were not written since.
         for said in CommandGenerator(SEED).commands(COUNT):
             expected, got = theirs.events(said), ours.events(said)
             telling += bool(expected)
             if said.words[0].upper() == b"FLUSHDB":  # Anel sends `del` for each key.
                 got = [event for event in got if event[0] != b"del"]
+            lapsed -= {key for _, key in expected}
+            # After an election, as on a new ring, deleting a key that has just expired is told.
+            got = [(name, key) for name, key in got if name != b"del" or key not in lapsed]
+            if is_brief(said.words):
+                lapsed |= {key for _, key in expected}
             if expected != got:
                 differing.append((said, expected, got))
         theirs.close()
