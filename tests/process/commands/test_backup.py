@@ -2,12 +2,14 @@
 
 import json
 import shutil
+import time
 from pathlib import Path
 
 import pytest
 import redis
 from cassandra.cluster import Session
 
+from anel.limits import CLOCK_DRIFT_MS_MAX
 from tests.process.faults.test_damaged_folders import (
     AT_ONCE,
     IN_ORDER,
@@ -146,6 +148,7 @@ def test_a_redis_key_is_restored_whole_or_kept_whole(tmp_path: Path) -> None:
         door.delete("list", "hash", "set", "zset", "stream")  # The elements stay on disk.
         door.pexpire("string", 1)
         wait_until(lambda: not door.exists("string"))
+        time.sleep(CLOCK_DRIFT_MS_MAX / 1000)  # Until it has expired by every possible clock.
         counts = restore()
         assert collections(door) == before
         assert not door.sismember("set", "added later")

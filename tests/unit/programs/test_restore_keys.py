@@ -23,9 +23,9 @@ def string(value: bytes, timestamp: int) -> bytes:
     return row.encode([row.cell(TYPE, b"\0", timestamp), row.cell(VALUE, value, timestamp)])
 
 
-def restore(present: bytes) -> tuple[RestoredKeys, dict[bytes, bytes]]:
+def restore(present: bytes, moment: Moment = NOW) -> tuple[RestoredKeys, dict[bytes, bytes]]:
     payload = msgspec.msgpack.encode(Keys([(HEAD, string(b"old", 1))], life=1))
-    outcome = evaluate(payload, {HEAD: present}, NOW)
+    outcome = evaluate(payload, {HEAD: present}, moment)
     return msgspec.msgpack.decode(outcome.answer, type=RestoredKeys), dict(outcome.records)
 
 
@@ -41,6 +41,13 @@ def test_restoring_twice_writes_once() -> None:
 
 def test_a_key_that_exists_is_kept() -> None:
     assert restore(string(b"new", 5)) == (RestoredKeys(kept=1, kept_keys=1), {})
+
+
+@pytest.mark.parametrize(("now_ms", "kept"), [(504, 1), (505, 0)])
+def test_a_key_is_kept_until_it_has_expired_by_every_clock(now_ms, kept) -> None:
+    present = layout.head_row(layout.Head(layout.KeyType.STRING, b"new", 1, expire_at_ms=5))
+    counts, _ = restore(present, Moment(timestamp=now_ms * 1000, now_ms=now_ms, skew_ms=500))
+    assert counts == RestoredKeys(written=1 - kept, kept=kept, kept_keys=kept)
 
 
 def test_a_malformed_payload_is_refused() -> None:
