@@ -259,6 +259,12 @@ def test_listeners_hear_of_a_key_that_is_deleted_before_their_clock_lets_it_expi
     assert listener.take().endswith(b"del\r\n")
 
 
+def test_deleting_a_key_whose_expiry_is_in_doubt_is_a_change_for_watch():
+    ring = Inherited()
+    replies = ring.send("WATCH k3", "DEL k3", "MULTI", "SET k3 2", "EXEC").replies()
+    assert replies[-4:] == ["0", "OK", "QUEUED", None]
+
+
 def test_a_leader_that_never_holds_is_caught(monkeypatch):
     monkeypatch.setattr(ExpiryWaits, "should_hold", lambda *_: False)
     assert "keep expiring" in str(Inherited().send(*multi("INCR k{}")).reply())

@@ -141,13 +141,15 @@ def test_random_commands_tell_the_events_of_redis() -> None:
         for said in CommandGenerator(SEED).commands(COUNT):
             expected, got = theirs.events(said), ours.events(said)
             telling += bool(expected)
-            if said.words[0].upper() == b"FLUSHDB":  # Anel sends `del` for each key.
+            name = said.words[0].upper()
+            if name == b"FLUSHDB":  # Anel sends `del` for each key.
                 got = [event for event in got if event[0] != b"del"]
-            lapsed -= {key for _, key in expected}
-            # After an election, as on a new ring, deleting a key that has just expired is told.
-            got = [(name, key) for name, key in got if name != b"del" or key not in lapsed]
-            if is_brief(said.words):
-                lapsed |= {key for _, key in expected}
+            elif name in (b"DEL", b"UNLINK", b"EXEC"):
+                # After an election, as on a new ring, a key that has just expired causes `del`.
+                allowed = {(b"del", key) for key in lapsed} - set(expected)
+                got = [event for event in got if event not in allowed]
+            changed = {key for _, key in expected}
+            lapsed = lapsed | changed if is_brief(said.words) else lapsed - changed
             if expected != got:
                 differing.append((said, expected, got))
         theirs.close()
