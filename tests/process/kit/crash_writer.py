@@ -68,8 +68,9 @@ class Writer:
     def run(self, blocking: Callable[[], None], done: Done) -> None:
         """Be the store's syncer."""
         if self._early:
+            # The sync is queued after the acknowledgement, so that it cannot overtake it.
             self._ended.put(lambda: done(None))
-            self._jobs.put((blocking, lambda _: None))
+            self._ended.put(lambda: self._jobs.put((blocking, lambda _: None)))
         else:
             self._jobs.put((blocking, done))
 
