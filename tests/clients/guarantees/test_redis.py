@@ -416,6 +416,22 @@ def test_a_scan_of_a_changing_collection_returns_every_member_that_stays(nodes, 
     assert set(map(int, members)) >= set(range(first_that_stays, 30))
 
 
+def test_a_scan_that_starts_again_gives_a_script_pages_that_it_can_unpack(nodes):
+    key = new_key()
+    script = (
+        "local page = redis.call('ZSCAN', KEYS[1], ARGV[1], 'COUNT', 1000) "
+        "return {page[1], {unpack(page[2])}}"
+    )
+    nodes[0](f"ZADD {key} {spaced(f'{n} {n}' for n in range(4_500))}")
+
+    def rewrite_once(page):
+        if page == 0:
+            nodes[3](f"ZUNIONSTORE {key} 1 {key}")
+
+    command = f'EVAL "{script}" 1 {key} '.replace("{", "{{").replace("}", "}}") + "{}"
+    assert set(map(int, scan(nodes, command, rewrite_once))) == set(range(4_500))
+
+
 # Publish/subscribe.
 
 

@@ -84,8 +84,9 @@ def scan(
         options, show = others, None
     count, matches = scan_options(options)
     cursor = _Cursor.decode(number).resumed(_mark_of(view, found), found.length)
-    # Rows that have yet to be fetched have no size, so nothing would bound a longer page of them.
-    steps = 1 if view.fetches_rows else _GROWTH**cursor.restarts
+    # A script may pass its page to `unpack`, which takes fewer than 8,000 values. And rows that have
+    # yet to be fetched have no size, so nothing would bound a longer page of them.
+    steps = 1 if view.is_in_script or view.fetches_rows else _GROWTH**cursor.restarts
     chosen, place = _page(found, cursor.place, count, steps, matches, show)
     # Release 0.12 takes a marked cursor for a new scan, so a scan through both might never end.
     is_marked = place and view.all_nodes_support("RELEASE_0_13")
