@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
 from anel.cli.copy.kafka_writer import Writer
 from anel.cli.failures import CommandFailed
+from anel.doors.kafka.cluster import BrokerPlace
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.logs.records import Record, pack
 from anel.testing.free_ports import FreePorts
@@ -325,10 +326,31 @@ def test_a_group_with_members_is_refused_until_they_leave(source, target, move):
     with closing(Consumer(source.options | options)) as consumer:
         consumer.subscribe(["t"])
         assert consumer.poll(PATIENCE_S).key() == b"b"
-        assert "group busy: it has members" in move(exits=1)
+        assert findings(move(exits=1), "not copied") == [
+            "group busy: it has members: stop its consumers"
+        ]
         assert not target.positions("t")
     move()
     assert target.positions("t")[0] == {"busy": (1, "")}
+
+
+@pytest.mark.parametrize("group", ["shop", "new"])
+def test_a_position_that_moves_during_the_comparison_keeps_the_copy_unfinished(
+    source, target, move, group
+):
+    def commit_and_compare(*words):
+        source.commit(group, "t", 2)
+        compare(*words)
+
+    source.create("t")
+    source.send("t", records("a1 b2 c3"))
+    source.commit("shop", "t", 1)
+    compare = kafka_topic.TopicCopy.compare
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(kafka_topic.TopicCopy, "compare", commit_and_compare)
+        assert "topic t: its groups' positions have changed" in move(exits=1)
+    move()
+    assert target.positions("t")[0] == {"shop": (1, "")} | {group: (2, "")}
 
 
 def test_a_record_that_arrives_after_the_comparison_keeps_the_copy_unfinished(
@@ -438,6 +460,26 @@ def test_one_cluster_under_two_names_does_not_agree_with_itself(rings, target):
     other = "kafka://{}:{}".format(*rings[1].nodes[1].address("kafka"))
     with pytest.raises(CommandFailed, match="the same cluster"):
         copy(target.url(), other)
+
+
+@pytest.mark.parametrize("side", ["source", "target"])
+@pytest.mark.parametrize("tunnelled", [{0, 1, 2}, {2}], ids=["all brokers", "one broker"])
+def test_an_advertised_address_that_leads_to_another_cluster_stops_the_copy(
+    rings, source, target, monkeypatch, side, tunnelled
+):
+    def advertised(number, host, port, *rest, **named):
+        return BrokerPlace(number, host, third_port if port in ports else port, *rest, **named)
+
+    ports = {rings[1].nodes[number].address("kafka")[1] for number in tunnelled}
+    origin, destination = (target, source) if side == "source" else (source, target)
+    origin.create("t")
+    origin.send("t", records("a1"))
+    with LocalRing(1, replication=1, durability="none") as ring, monkeypatch.context() as patch:
+        third_port = ring.nodes[0].address("kafka")[1]
+        patch.setattr("anel.doors.kafka.cluster.BrokerPlace", advertised)
+        with pytest.raises(CommandFailed, match="leads to another cluster"):
+            copy(origin.url(), destination.url())
+        assert not Cluster(third_port).topics()
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from confluent_kafka import KafkaException, TopicPartition
 
 from anel.cli.copy.endpoint import REPLY_TIMEOUT_S, Endpoint
-from anel.cli.copy.kafka_server import Positions, Server, reason_of
+from anel.cli.copy.kafka_server import Positions, Server, reason_of, refusal
 from anel.cli.copy.kafka_topic import TopicCopy
 from anel.cli.copy.kafka_writer import Writer
 from anel.cli.copy.report import EXTRA, MISSING, Report
@@ -40,6 +40,7 @@ class KafkaCopy:
         self._writes = writes
         self._topics: list[TopicCopy] = []  # One that fails takes no part in the later steps.
         self._active_groups: set[str] = set()
+        self._given_up: set[tuple[str, str]] = set()  # Each side's groups are read twice.
 
     def run(self) -> None:
         self._check_servers()
@@ -57,6 +58,7 @@ class KafkaCopy:
                 (number, offset) for (number, _), (offset, _) in wanted[topic.name].items()
             )
         )
+        self._check_positions_are_still(wanted)
         self._report.begin("checking groups and settings")
         self._for_each(TopicCopy.check_source_is_still)
         self._check_for_new_topics(names)
@@ -76,6 +78,9 @@ class KafkaCopy:
             self._give_up(subject, reason_of(error))
 
     def _give_up(self, subject: str, reason: str) -> None:
+        if (subject, reason) in self._given_up:
+            return
+        self._given_up.add((subject, reason))
         if self._writes:
             self._report.not_copied(subject, reason)
         else:
@@ -137,6 +142,16 @@ class KafkaCopy:
                     topic.create()
                 topic.inspect_target()
                 self._topics.append(topic)
+
+    def _check_positions_are_still(self, earlier: dict[str, Positions]) -> None:
+        """Leave a topic unfinished if its positions move, so that the next run may set them."""
+        present = self._positions(self._source)
+
+        def check(topic: TopicCopy) -> None:
+            if present[topic.name] != earlier[topic.name]:
+                raise refusal("its groups' positions have changed: stop its consumers")
+
+        self._for_each(check)
 
     def _check_for_new_topics(self, earlier: list[str]) -> None:
         source = self._source

@@ -60,6 +60,7 @@ _READER = {
 _PASSING_ERRORS = {
     KafkaError._TRANSPORT,
     KafkaError._TIMED_OUT,
+    KafkaError._DESTROY_BROKER,  # It has left the cluster.
     KafkaError.REQUEST_TIMED_OUT,
     KafkaError.LEADER_NOT_AVAILABLE,
     KafkaError.NOT_LEADER_FOR_PARTITION,
@@ -88,6 +89,19 @@ class Settings(NamedTuple):
     own: list[str]
 
 
+class _Warnings:
+    """The library's logger, which alone learns that two brokers have different cluster ids.
+
+    The library asks each broker for its id when it connects.
+    """
+
+    def __init__(self) -> None:
+        self.has_met_another_cluster = False
+
+    def log(self, _level: int, _format: str, facility: str, *_words: str) -> None:
+        self.has_met_another_cluster |= facility == "CLUSTERID"
+
+
 class Server:
     """Repeats a request while its error may pass. All of these requests are idempotent.
 
@@ -100,8 +114,10 @@ class Server:
         self.endpoint, self.options = endpoint, _client_options(endpoint)
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
+        self._warnings = _Warnings()
+        watching = {"error_cb": self._keep_error, "logger": self._warnings, "log_level": 4}
         try:
-            self._admin = admin.AdminClient(self.options | {"error_cb": self._keep_error})
+            self._admin = admin.AdminClient(self.options | watching)
             cluster = self._connect()
         except KafkaException as error:
             raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
@@ -149,7 +165,18 @@ class Server:
                     raise
                 if time.monotonic() > deadline_s:
                     raise self.silence(reason_of(error)) from error
+            finally:
+                self._check_is_one_cluster()
             time.sleep(_RETRY_S)
+
+    def _check_is_one_cluster(self) -> None:
+        """Through a tunnel, an advertised address may reach a broker of some other cluster."""
+        self._admin.poll(0)
+        if self._warnings.has_met_another_cluster:
+            raise CommandFailed(
+                f"an address that {self.endpoint} advertises leads to another cluster: "
+                "run the copy where the cluster's own addresses reach its brokers"
+            )
 
     def silence(self, reason: str) -> CommandFailed:
         return interruption(f"{self.endpoint} does not answer: {reason}")
