@@ -432,6 +432,26 @@ def test_a_scan_that_starts_again_gives_a_script_pages_that_it_can_unpack(nodes)
     assert set(map(int, scan(nodes, command, rewrite_once))) == set(range(4_500))
 
 
+def test_a_script_can_scan_a_set_that_it_has_just_created(nodes):
+    key = new_key()
+    create = "for n = 1, 60 do redis.call('SADD', KEYS[1], n) end"
+    scan_all = (
+        "local cursor, count = '0', 0 repeat "
+        "local page = redis.call('SSCAN', KEYS[1], cursor) "
+        "cursor, count = page[1], count + #page[2] until cursor == '0' return count"
+    )
+    assert nodes[0](f'EVAL "{create} {scan_all}" 1 {new_key()}') == 60
+
+    cursor, found = nodes[0](
+        f"EVAL \"{create} return redis.call('SSCAN', KEYS[1], 0)\" 1 {key}"
+    )
+    nodes[1].multi(f"DEL {key}", f"SADD {key} {spaced(range(60, 0, -1))}")
+    while cursor != "0":
+        cursor, some = nodes[2](f"SSCAN {key} {cursor}")
+        found += some
+    assert set(map(int, found)) == set(range(1, 61))
+
+
 # Publish/subscribe.
 
 

@@ -31,7 +31,10 @@ _PLACES = 1 << 32  # Redis's collections have fewer members too.
 _RESTARTS_MAX = 7  # Then the scan goes on from its place, so that it ends.
 _GROWTH = 8  # Of a page's length with each restart: five take COUNT 10 past the bound on bytes.
 _MARKS = 262_139  # The greatest prime below 2**18, so that round times give different marks.
-_UNMARKED = 0
+_UNMARKED = -1  # A cursor of release 0.12.
+_NEW = (
+    0  # The mark of a life that the running program began, and whose places it may yet change.
+)
 _MEMBER_OVERHEAD_BYTES = 64  # So that a long page also ends among tiny members.
 
 
@@ -54,11 +57,13 @@ class _Cursor(NamedTuple):
         rest = self.place * (_RESTARTS_MAX + 1) + self.restarts
         return _PLACES + rest * (_MARKS + 1) + self.mark
 
-    def resumed(self, mark: int, length: int) -> "_Cursor":
+    def resumed(self, mark: int, length: int, *, is_in_script: bool) -> "_Cursor":
         """Return where the scan goes on in a collection that now has this mark and length."""
         if not self.place:
             return _Cursor(mark, 0, length)
-        if self.mark in (_UNMARKED, mark) or self.restarts == _RESTARTS_MAX:
+        # Only a script can pass a cursor on within one program.
+        is_same_life = self.mark == mark and (mark != _NEW or is_in_script)
+        if is_same_life or self.mark == _UNMARKED or self.restarts == _RESTARTS_MAX:
             return _Cursor(mark, self.restarts, min(self.place, length))
         return _Cursor(mark, self.restarts + 1, length)
 
@@ -83,7 +88,8 @@ def scan(
     if found.TYPE == KeyType.HASH and (others := _without(b"NOVALUES", options)) != options:
         options, show = others, None
     count, matches = scan_options(options)
-    cursor = _Cursor.decode(number).resumed(_mark_of(view, found), found.length)
+    mark = _mark_of(view, found)
+    cursor = _Cursor.decode(number).resumed(mark, found.length, is_in_script=view.is_in_script)
     # A script may pass its page to `unpack`, which takes fewer than 8,000 values. And rows that have
     # yet to be fetched have no size, so nothing would bound a longer page of them.
     steps = 1 if view.is_in_script or view.fetches_rows else _GROWTH**cursor.restarts
@@ -96,8 +102,8 @@ def scan(
 
 def _mark_of(view: KeyView, found: Members) -> int:
     life = found.elements.life
-    # A script's commands must get the same replies when they are replayed, in another new life.
-    return _UNMARKED if view.is_in_script and life == view.new_life else life % _MARKS + 1
+    # One mark for all new lives also gives a script the same replies when it is replayed.
+    return _NEW if life == view.new_life else life % _MARKS + 1
 
 
 def _page(

@@ -49,6 +49,24 @@ def test_a_scan_of_a_rewritten_collection_ends_and_misses_no_member(scan, rewrit
     assert seen >= set(NAMES)
 
 
+@pytest.mark.parametrize("turns", [1, 2, 100])
+def test_so_does_one_whose_pages_are_read_between_two_rewrites_of_one_transaction(turns):
+    ring, seen, cursor = Doors(), set(), 0
+    before = [FILLS["SSCAN"]("{k}new", NAMES), "RENAME {k}new k"]
+    after = [FILLS["SSCAN"]("{k}new", NAMES[::-1]), "RENAME {k}new k"]
+    for turn in range(100):
+        scan = f"SSCAN k {cursor} COUNT 20"
+        if turn < turns:
+            cursor, words = ring.ask(0, "MULTI", *before, scan, *after, "EXEC")[2]
+            before, after = after, before
+        else:
+            cursor, words = ring.ask(0, scan)
+        seen.update(words)
+        if cursor == "0":
+            break
+    assert (cursor, seen) == ("0", set(NAMES))
+
+
 def test_so_does_one_in_transactions_with_locks():
     ring, seen = Doors(copies=1), set()
     rewrite(ring)
