@@ -163,7 +163,7 @@ _KEYS = (
             "a_scan_of_a_rewritten_collection_ends_and_misses_no_member",
         ),
         Difference(
-            "Members can be missed after eight rewrites, or if one `MULTI` removes and adds them.",
+            "Members can be missed after several rewrites, or if one `MULTI` removes and adds them.",
             "resp.md#scans-of-collections",
         ),
         is_confirmed=False,
