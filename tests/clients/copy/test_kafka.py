@@ -480,6 +480,7 @@ def test_an_advertised_address_that_leads_to_another_cluster_stops_the_copy(
         with pytest.raises(CommandFailed, match="leads to another cluster"):
             copy(origin.url(), destination.url())
         assert not Cluster(third_port).topics()
+    assert not destination.topics()
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

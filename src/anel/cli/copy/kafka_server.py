@@ -8,6 +8,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent import futures
+from contextlib import suppress
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
 
@@ -90,16 +91,14 @@ class Settings(NamedTuple):
 
 
 class _Warnings:
-    """The library's logger, which alone learns that two brokers have different cluster ids.
-
-    The library asks each broker for its id when it connects.
-    """
+    """The library's logger, which alone learns that one client has been told two cluster ids."""
 
     def __init__(self) -> None:
         self.has_met_another_cluster = False
 
     def log(self, _level: int, _format: str, facility: str, *_words: str) -> None:
-        self.has_met_another_cluster |= facility == "CLUSTERID"
+        if facility == "CLUSTERID":
+            self.has_met_another_cluster = True
 
 
 class Server:
@@ -115,14 +114,15 @@ class Server:
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
         self._warnings = _Warnings()
-        watching = {"error_cb": self._keep_error, "logger": self._warnings, "log_level": 4}
+        self._watched = self.options | {"logger": self._warnings, "log_level": 4}
         try:
-            self._admin = admin.AdminClient(self.options | watching)
+            self._admin = admin.AdminClient(self._watched | {"error_cb": self._keep_error})
             cluster = self._connect()
         except KafkaException as error:
             raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
         self.cluster_id: str | None = cluster.cluster_id
         self.brokers = {address_text((node.host, node.port)) for node in cluster.nodes}
+        self._verify_brokers()
         self.is_anel = bool(cluster.nodes) and self._is_anel(cluster.nodes[0].id)
         self._consumer: Any = Consumer(self.options | _READER)
 
@@ -142,6 +142,20 @@ class Server:
             ):
                 raise KafkaException(error)
         return answer.result()
+
+    def _verify_brokers(self) -> None:
+        """Ask each advertised address for its cluster, before any client of the copy uses it."""
+
+        def verify(address: str) -> None:
+            client = admin.AdminClient(self._watched | {"bootstrap.servers": address})
+            with suppress(KafkaException):  # A ring still lists a node that has just died.
+                if client.list_topics(timeout=CONNECT_TIMEOUT_S).cluster_id != self.cluster_id:
+                    self._warnings.has_met_another_cluster = True
+            client.poll(0)
+
+        with futures.ThreadPoolExecutor() as pool:
+            list(pool.map(verify, self.brokers))
+        self._check_is_one_cluster()
 
     def _is_anel(self, broker: int) -> bool:
         try:
