@@ -2,10 +2,13 @@
 
 import gc
 import weakref
+from contextlib import suppress
 from itertools import count
 from random import Random
 
 import pytest
+from cassandra import DriverException
+from cassandra.cluster import NoHostAvailable
 from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
 
 from anel import testing
@@ -365,6 +368,59 @@ def test_a_peers_address_that_leads_to_the_other_side_is_not_used(other, ring, m
         copy("--replace", source, target)
     assert send(source, "SELECT n FROM n") == [{"n": 5}]
     assert_same(source, target)
+
+
+def test_nodes_behind_one_address_are_all_counted(source, ring, monkeypatch):
+    target = url_of(ring, "balanced")
+    fill(source, SMALL)
+    address = DefaultEndPoint(*ring.nodes[0].address("cql"))
+    create = DefaultEndPointFactory.create
+    ports = {node.address("cql")[1] for node in ring.nodes}
+    monkeypatch.setattr(
+        DefaultEndPointFactory,
+        "create",
+        lambda *words: address if create(*words).port in ports else create(*words),
+    )
+    assert findings(copy(source, target), "applied")[0].endswith(": 3}")
+
+
+def test_a_node_that_lacks_a_table_stops_the_copy_until_it_has_caught_up(target, monkeypatch):
+    monkeypatch.setattr(cql_server, "RETRY_PAUSES_S", ())
+    with testing.cluster(3) as ring:
+        source = url_of(ring, "behind")
+        fill(source, SMALL)
+        with cql_data.connect(source) as session:
+            session.cluster.max_schema_agreement_wait = 0
+            hosts = {host.endpoint.port: host for host in session.cluster.metadata.all_hosts()}
+            ring.partition([0, 1], [2])
+            statement = "CREATE TABLE IF NOT EXISTS late (k int PRIMARY KEY)"
+
+            def is_created():
+                with suppress(DriverException, NoHostAvailable):  # The leader may be cut off.
+                    session.execute(statement, host=hosts[ring.nodes[0].address("cql")[1]])
+                    return True
+
+            wait_until(is_created)
+        with pytest.raises(CommandFailed, match="have different schemas"):
+            copy(source, target)
+        ring.heal()
+        monkeypatch.setattr(cql_server, "RETRY_PAUSES_S", (0.5,) * 200)
+        copy(source, target)
+    assert send(target, "SELECT * FROM late") == []
+
+
+def test_a_table_that_appears_during_the_copy_is_named(source, target, monkeypatch):
+    def print_and_create(comparison):
+        print_faults(comparison)
+        send(source, "CREATE TABLE IF NOT EXISTS late (k int PRIMARY KEY)")
+
+    fill(source, SMALL)
+    print_faults = cql_compare.Comparison.print
+    monkeypatch.setattr(cql_compare.Comparison, "print", print_and_create)
+    assert findings(copy(source, target, exits=1)) == [
+        "table late: the source has changed its definition during the copy"
+    ]
+    copy(source, target)
 
 
 def test_a_copy_that_cannot_be_right_is_refused(other, source, target):

@@ -102,6 +102,7 @@ class KeyspaceCopy:
                 self._name_what_is_not_compared(source, target)
                 self._report.begin(f"comparing {source}")
                 Comparison(source, target, self._report).print()
+        self._schemas.check_source_is_still()
 
     def _name_what_is_not_compared(self, source: Table, target: Table) -> None:
         if target.is_serial and not target.has_counters:

@@ -214,6 +214,14 @@ class Schemas:
         tables = [wanted for wanted in self._agreeing() if wanted.kind == "table"]
         return [(wanted, self._present["table", wanted.name]) for wanted in tables]
 
+    def check_source_is_still(self) -> None:
+        present = _describe(self._source, self._target.keyspace) or {}
+        for key, definition in (self._wanted | present).items():
+            if self._wanted.get(key) != present.get(key):
+                self._report.differs(
+                    str(definition), "the source has changed its definition during the copy"
+                )
+
     def compare(self) -> None:
         report = self._report
         if not self._has_keyspace:

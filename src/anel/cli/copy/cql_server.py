@@ -155,7 +155,7 @@ class Server:
         )
         try:
             self._connect()
-            self._verify_peers()
+            with_retries(self._verify_peers)
             self._inspect()
         except BaseException:
             self.close()
@@ -178,13 +178,23 @@ class Server:
 
         Through a tunnel or a published port, a listed address may lead to another cluster, even
         to the other side of the copy. The driver does not notice that.
+
+        Any of these nodes may describe the keyspace, so all must have the same schema.
         """
-        query = "SELECT host_id FROM system.local"
+        query = "SELECT host_id, schema_version FROM system.local"
+        schema_versions = set()
         for host in self._cluster.metadata.all_hosts():
             with suppress(*_OUTAGES):  # The others coordinate in its place.
                 rows = self._decoding.execute(query, host=host, timeout=CONNECT_TIMEOUT_S)
-                if list(rows) == [(host.host_id,)]:
-                    self._nodes.verified.add(host.endpoint)
+                for host_id, schema_version in rows:
+                    if host_id == host.host_id:
+                        self._nodes.verified.add(host.endpoint)
+                        schema_versions.add(schema_version)
+        if len(schema_versions) > 1:
+            raise Unanswered(
+                f"the nodes of {self.endpoint} have different schemas: let them catch up, "
+                "or stop one that is cut off"
+            )
 
     def _inspect(self) -> None:
         ((partitioner, release),) = self.ask(
@@ -196,9 +206,11 @@ class Server:
             )
         self.shows_element_times = int(release.partition(".")[0]) >= 5
         self.is_anel = any(row[0] == "anel_views" for row in self.ask("DESCRIBE KEYSPACES"))
-        hosts = self._cluster.metadata.all_hosts()
-        self.host_ids = {host.host_id for host in hosts}
-        self.datacenters = Counter(host.datacenter for host in hosts)
+        # The driver takes nodes that share an address, as behind a load balancer, for one.
+        nodes = self.ask("SELECT host_id, data_center FROM system.local")
+        nodes += self.ask("SELECT host_id, data_center FROM system.peers_v2")
+        self.host_ids = {host_id for host_id, _ in nodes if host_id}
+        self.datacenters = Counter(datacenter for _, datacenter in nodes if datacenter)
 
     def close(self) -> None:
         self._cluster.shutdown()
