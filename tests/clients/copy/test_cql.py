@@ -423,6 +423,15 @@ def test_a_table_that_appears_during_the_copy_is_named(source, target, monkeypat
     copy(source, target)
 
 
+def test_two_nodes_of_one_ring_are_the_same_server():
+    with testing.cluster(2, replication=2) as ring:
+        first, second = ("cql://{}:{}/own".format(*node.address("cql")) for node in ring.nodes)
+        fill(first, SMALL)
+        for words in (first, second), (second, first):
+            with pytest.raises(CommandFailed, match="the same server"):
+                copy("--replace", *words)
+
+
 def test_a_copy_that_cannot_be_right_is_refused(other, source, target):
     with pytest.raises(CommandFailed, match="has no keyspace"):
         copy(source, target)

@@ -206,11 +206,23 @@ class Server:
             )
         self.shows_element_times = int(release.partition(".")[0]) >= 5
         self.is_anel = any(row[0] == "anel_views" for row in self.ask("DESCRIBE KEYSPACES"))
-        # The driver takes nodes that share an address, as behind a load balancer, for one.
-        nodes = self.ask("SELECT host_id, data_center FROM system.local")
-        nodes += self.ask("SELECT host_id, data_center FROM system.peers_v2")
-        self.host_ids = {host_id for host_id, _ in nodes if host_id}
+        nodes = with_retries(self._list_nodes)
         self.datacenters = Counter(datacenter for _, datacenter in nodes if datacenter)
+        self.host_ids = {host_id for host_id, _ in nodes if host_id}
+        self.host_ids |= {host.host_id for host in self._cluster.metadata.all_hosts()}
+
+    def _list_nodes(self) -> list[Any]:
+        """Return the id and the datacenter of one node, and of each of that node's peers.
+
+        The driver's own list has only one of the nodes behind a load balancer's address.
+        """
+        host = next(self._nodes.make_query_plan(), None)
+        nodes = []
+        with self._translating_errors():
+            for table in ("local", "peers_v2"):
+                query = f"SELECT host_id, data_center FROM system.{table}"
+                nodes.extend(self._decoding.execute(query, host=host))
+        return nodes
 
     def close(self) -> None:
         self._cluster.shutdown()
