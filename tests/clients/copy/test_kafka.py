@@ -12,6 +12,7 @@ from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
+from anel.cli.copy.endpoint import Endpoint
 from anel.cli.copy.kafka_writer import Writer
 from anel.cli.failures import CommandFailed
 from anel.doors.kafka.cluster import BrokerPlace
@@ -481,6 +482,42 @@ def test_an_advertised_address_that_leads_to_another_cluster_stops_the_copy(
             copy(origin.url(), destination.url())
         assert not Cluster(third_port).topics()
     assert not destination.topics()
+
+
+def test_a_reader_that_is_led_to_another_cluster_later_gives_no_record(
+    rings, source, target, monkeypatch
+):
+    def advertised(number, host, _, *rest, **named):
+        return BrokerPlace(number, host, rings[1].nodes[0].address("kafka")[1], *rest, **named)
+
+    for cluster, text in (source, "a1"), (target, "b2"):
+        cluster.create("t")
+        cluster.send("t", records(text))
+    with closing(kafka_server.Server(Endpoint("source", source.url()))) as server:
+        monkeypatch.setattr("anel.doors.kafka.cluster.BrokerPlace", advertised)
+        with pytest.raises(CommandFailed, match="leads to another cluster"):
+            next(server.pages("t", 0, range(1)))
+
+
+def test_a_copy_can_begin_just_after_the_first_broker_has_died(source, monkeypatch):
+    def connect_and_stop(server):
+        described = connect(server)
+        described.nodes.sort(key=lambda node: node.port != port)
+        if server.endpoint.side == "source":
+            ring.nodes[2].stop()
+        return described
+
+    connect = kafka_server.Server._connect
+    with LocalRing(3, durability="none") as ring:
+        failing, port = (
+            Cluster(ring.nodes[0].address("kafka")[1]),
+            ring.nodes[2].address("kafka")[1],
+        )
+        failing.create("t")
+        failing.send("t", records("a1 b2"))
+        monkeypatch.setattr(kafka_server.Server, "_connect", connect_and_stop)
+        copy(failing.url(), source.url())
+    assert keys(source) == "ab"
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

@@ -8,7 +8,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent import futures
-from contextlib import suppress
+from itertools import compress
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
 
@@ -91,7 +91,7 @@ class Settings(NamedTuple):
 
 
 class _Warnings:
-    """The library's logger, which alone learns that one client has been told two cluster ids."""
+    """The library's logger. It prints nothing, but notes if a client is told two cluster ids."""
 
     def __init__(self) -> None:
         self.has_met_another_cluster = False
@@ -110,20 +110,19 @@ class Server:
     """
 
     def __init__(self, endpoint: Endpoint) -> None:
-        self.endpoint, self.options = endpoint, _client_options(endpoint)
+        self.endpoint, self._warnings = endpoint, _Warnings()
+        self.options = _client_options(endpoint) | {"logger": self._warnings}
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
-        self._warnings = _Warnings()
-        self._watched = self.options | {"logger": self._warnings, "log_level": 4}
         try:
-            self._admin = admin.AdminClient(self._watched | {"error_cb": self._keep_error})
+            self._admin = admin.AdminClient(self.options | {"error_cb": self._keep_error})
             cluster = self._connect()
         except KafkaException as error:
             raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
         self.cluster_id: str | None = cluster.cluster_id
         self.brokers = {address_text((node.host, node.port)) for node in cluster.nodes}
-        self._verify_brokers()
-        self.is_anel = bool(cluster.nodes) and self._is_anel(cluster.nodes[0].id)
+        living = self._verified(cluster.nodes) or cluster.nodes
+        self.is_anel = bool(living) and self._is_anel(living[0].id)
         self._consumer: Any = Consumer(self.options | _READER)
 
     def _keep_error(self, error: KafkaError) -> None:
@@ -141,21 +140,28 @@ class Server:
                 or time.monotonic() > deadline_s
             ):
                 raise KafkaException(error)
+        self._check_is_one_cluster()  # If it is not, the library may have dropped the request.
         return answer.result()
 
-    def _verify_brokers(self) -> None:
-        """Ask each advertised address for its cluster, before any client of the copy uses it."""
+    def _verified(self, nodes: list[Any]) -> list[Any]:
+        """Ask each broker's address for its cluster, and return the brokers that answer."""
 
-        def verify(address: str) -> None:
-            client = admin.AdminClient(self._watched | {"bootstrap.servers": address})
-            with suppress(KafkaException):  # A ring still lists a node that has just died.
+        def answers(node: Any) -> bool:
+            address = address_text((node.host, node.port))
+            client = admin.AdminClient(self.options | {"bootstrap.servers": address})
+            try:
                 if client.list_topics(timeout=CONNECT_TIMEOUT_S).cluster_id != self.cluster_id:
                     self._warnings.has_met_another_cluster = True
-            client.poll(0)
+            except KafkaException:  # A ring still lists a node that has just died.
+                return False
+            finally:
+                client.poll(0)
+            return True
 
         with futures.ThreadPoolExecutor() as pool:
-            list(pool.map(verify, self.brokers))
+            answering = list(compress(nodes, pool.map(answers, nodes)))
         self._check_is_one_cluster()
+        return answering
 
     def _is_anel(self, broker: int) -> bool:
         try:
@@ -291,6 +297,7 @@ class Server:
                     has_ended = offset >= offsets.stop
                 elif error.code() != KafkaError.GROUP_AUTHORIZATION_FAILED:
                     raise refusal(f"reading the {self.endpoint.side} failed: {error.str()}")
+            self._check_is_one_cluster()
             if page:
                 yield page
                 deadline_s = time.monotonic() + REPLY_TIMEOUT_S
@@ -341,7 +348,7 @@ def _client_options(endpoint: Endpoint) -> dict[str, Any]:
         "client.id": COPY_CLIENT_ID,
         "security.protocol": "SSL" if endpoint.has_tls else "PLAINTEXT",
         "allow.auto.create.topics": False,
-        "log_level": 0,
+        "log_level": 4,  # Warnings.
     }
     if endpoint.has_tls:
         files = {

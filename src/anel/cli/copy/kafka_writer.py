@@ -1,6 +1,5 @@
 """Appends records to a partition in their order, and leaves no hole after an error."""
 
-import logging
 from collections.abc import Iterable
 from typing import Any
 
@@ -10,10 +9,7 @@ from anel.cli.copy.endpoint import REPLY_TIMEOUT_S
 from anel.cli.copy.kafka_server import POLL_S, Record, Server, refusal
 
 RECORD_BYTES_MAX = 64 << 20  # Far above what brokers are usually set to accept.
-_LOG = logging.getLogger("librdkafka")  # It would repeat a fatal error on standard error.
-_LOG.addHandler(logging.NullHandler())
 _WRITER = {
-    "logger": _LOG,
     "enable.idempotence": True,
     "enable.gapless.guarantee": True,  # No batch is sent after one that has failed.
     "compression.type": "lz4",  # Some records fit a broker's limit only compressed.
