@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 from cassandra import DriverException
-from cassandra.cluster import NoHostAvailable
+from cassandra.cluster import NoHostAvailable, Session
 from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
 
 from anel import testing
@@ -421,6 +421,19 @@ def test_a_table_that_appears_during_the_copy_is_named(source, target, monkeypat
         "table late: the source has changed its definition during the copy"
     ]
     copy(source, target)
+
+
+def test_a_server_that_has_only_the_older_table_of_peers_is_copied(source, target, monkeypatch):
+    def execute_without_it(session, query, *words, **options):
+        if isinstance(query, str):
+            query = query.replace("peers_v2", "absent")
+        return execute(session, query, *words, **options)
+
+    fill(source, SMALL)
+    execute = Session.execute
+    monkeypatch.setattr(Session, "execute", execute_without_it)
+    copy(source, target)
+    assert_same(source, target)
 
 
 def test_two_nodes_of_one_ring_are_the_same_server():

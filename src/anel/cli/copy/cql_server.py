@@ -217,12 +217,17 @@ class Server:
         The driver's own list has only one of the nodes behind a load balancer's address.
         """
         host = next(self._nodes.make_query_plan(), None)
-        nodes = []
-        with self._translating_errors():
-            for table in ("local", "peers_v2"):
-                query = f"SELECT host_id, data_center FROM system.{table}"
-                nodes.extend(self._decoding.execute(query, host=host))
-        return nodes
+
+        def read(table: str) -> list[Any]:
+            query = f"SELECT host_id, data_center FROM system.{table}"
+            with self._translating_errors():
+                return list(self._decoding.execute(query, host=host))
+
+        try:
+            peers = read("peers_v2")
+        except Refused:  # The older table has only one row for each IP address.
+            peers = read("peers")
+        return read("local") + peers
 
     def close(self) -> None:
         self._cluster.shutdown()
