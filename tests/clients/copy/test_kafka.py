@@ -537,6 +537,8 @@ def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source
         ):
             with pytest.raises(CommandFailed, match=words):
                 copy(source.url(), wrong, **variables)
+        # Only a process of its own shows that the library lets it exit.
+        assert processes.run_copy(source.url(), url, ANEL_TARGET_PASSWORD="wrong").status == 1
         assert "lacks CREATE" in copy(source.url(), url, exits=1, **login)
         for permission in ("create", "select", "modify", "alter_configs"):
             processes.role(up, "grant", "ana", permission, "--on", "kafka-topic:t")

@@ -114,16 +114,24 @@ class Server:
         self.options = _client_options(endpoint) | {"logger": self._warnings}
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
+        self._consumer: Any = None
+        try:
+            self._open()
+        except BaseException:
+            self.close()
+            raise
+
+    def _open(self) -> None:
         try:
             self._admin = admin.AdminClient(self.options | {"error_cb": self._keep_error})
             cluster = self._connect()
         except KafkaException as error:
-            raise CommandFailed(f"cannot use {endpoint}: {reason_of(error)}") from error
+            raise CommandFailed(f"cannot use {self.endpoint}: {reason_of(error)}") from error
         self.cluster_id: str | None = cluster.cluster_id
         self.brokers = {address_text((node.host, node.port)) for node in cluster.nodes}
         living = self._verified(cluster.nodes) or cluster.nodes
         self.is_anel = bool(living) and self._is_anel(living[0].id)
-        self._consumer: Any = Consumer(self.options | _READER)
+        self._consumer = Consumer(self.options | _READER)
 
     def _keep_error(self, error: KafkaError) -> None:
         if error.code() != KafkaError._ALL_BROKERS_DOWN:  # It follows the one that says why.
@@ -170,7 +178,9 @@ class Server:
             return False
 
     def close(self) -> None:
-        self._consumer.close()
+        self._admin = None  # With a request pending, it would keep Python from exiting.
+        if self._consumer is not None:
+            self._consumer.close()
 
     def _patiently(self, request: Callable[[], Any], topic: str = "") -> Any:
         deadline_s = time.monotonic() + REPLY_TIMEOUT_S
