@@ -1,14 +1,17 @@
 """Under test: `anel copy` of Kafka's topics between two rings."""
 
 import json
+import os
+import signal
 import time
 from contextlib import closing
 from itertools import islice
 from random import Random
+from threading import Timer
 from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 
 from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
@@ -518,6 +521,34 @@ def test_a_copy_can_begin_just_after_the_first_broker_has_died(source, monkeypat
         monkeypatch.setattr(kafka_server.Server, "_connect", connect_and_stop)
         copy(failing.url(), source.url())
     assert keys(source) == "ab"
+
+
+def test_closing_ends_the_admin_client_although_an_exception_still_refers_to_it(source):
+    with closing(kafka_server.Server(Endpoint("source", source.url()))) as server:
+        client = server._admin
+    # If it lived on with a request pending, Python could not exit.
+    with pytest.raises(RuntimeError, match="closed"):
+        client.list_topics(timeout=PATIENCE_S)
+
+
+def test_requests_about_groups_outlast_a_stalled_broker(tmp_path, monkeypatch):
+    def stall():
+        os.kill(up.pid(0), signal.SIGSTOP)
+        Timer(2.5, os.kill, (up.pid(0), signal.SIGCONT)).start()
+
+    options = kafka_server._client_options
+    impatient = {"socket.timeout.ms": 1_000}  # The default is a minute.
+    monkeypatch.setattr(kafka_server, "_client_options", lambda each: options(each) | impatient)
+    with processes.ring(tmp_path, nodes=1) as up:
+        stalling = Cluster(up.port(0, "kafka"))
+        stalling.create("t")
+        with closing(kafka_server.Server(Endpoint("source", stalling.url()))) as server:
+            stall()
+            server.commit("shop", [TopicPartition("t", 0, 0)])
+            stall()
+            assert server.positions("shop") == {"t": {(0, "shop"): (0, "")}}
+            stall()
+            assert not server._has_members("shop")
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

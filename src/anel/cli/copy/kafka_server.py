@@ -8,6 +8,8 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from concurrent import futures
+from contextlib import ExitStack
+from functools import partial
 from itertools import compress
 from operator import methodcaller
 from typing import Any, NamedTuple, TypeAlias
@@ -114,7 +116,7 @@ class Server:
         self.options = _client_options(endpoint) | {"logger": self._warnings}
         self._last_error: KafkaError | None = None
         self._created: set[str] = set()
-        self._consumer: Any = None
+        self._clients = ExitStack()
         try:
             self._open()
         except BaseException:
@@ -123,7 +125,10 @@ class Server:
 
     def _open(self) -> None:
         try:
-            self._admin = admin.AdminClient(self.options | {"error_cb": self._keep_error})
+            # Left open with a request pending, it would keep Python from exiting.
+            self._admin = self._clients.enter_context(
+                admin.AdminClient(self.options | {"error_cb": self._keep_error})
+            )
             cluster = self._connect()
         except KafkaException as error:
             raise CommandFailed(f"cannot use {self.endpoint}: {reason_of(error)}") from error
@@ -131,7 +136,7 @@ class Server:
         self.brokers = {address_text((node.host, node.port)) for node in cluster.nodes}
         living = self._verified(cluster.nodes) or cluster.nodes
         self.is_anel = bool(living) and self._is_anel(living[0].id)
-        self._consumer = Consumer(self.options | _READER)
+        self._consumer: Any = self._clients.enter_context(Consumer(self.options | _READER))
 
     def _keep_error(self, error: KafkaError) -> None:
         if error.code() != KafkaError._ALL_BROKERS_DOWN:  # It follows the one that says why.
@@ -178,9 +183,7 @@ class Server:
             return False
 
     def close(self) -> None:
-        self._admin = None  # With a request pending, it would keep Python from exiting.
-        if self._consumer is not None:
-            self._consumer.close()
+        self._clients.close()
 
     def _patiently(self, request: Callable[[], Any], topic: str = "") -> Any:
         deadline_s = time.monotonic() + REPLY_TIMEOUT_S
@@ -333,22 +336,24 @@ class Server:
         }
 
     def _has_members(self, group: str) -> bool:
-        found = self._patiently(lambda: _only(self._admin.describe_consumer_groups([group])))
+        describe = self._admin.describe_consumer_groups
+        found = self._patiently(lambda: _only(_ask_coordinator(describe, group)))
         return bool(found.members)
 
     def positions(self, group: str) -> dict[str, Positions]:
         """Return a group's positions, by topic."""
-        request = [ConsumerGroupTopicPartitions(group)]
-        fetch = self._admin.list_consumer_group_offsets
+        request = ConsumerGroupTopicPartitions(group)
+        fetch = partial(self._admin.list_consumer_group_offsets, require_stable=True)
         found: dict[str, Positions] = defaultdict(dict)
-        for each in self._patiently(lambda: _partitions(fetch(request, require_stable=True))):
+        for each in self._patiently(lambda: _partitions(_ask_coordinator(fetch, request))):
             if each.offset >= 0:
                 found[each.topic][each.partition, group] = each.offset, each.metadata or ""
         return found
 
     def commit(self, group: str, positions: list[TopicPartition]) -> None:
-        request = [ConsumerGroupTopicPartitions(group, positions)]
-        self._patiently(lambda: _partitions(self._admin.alter_consumer_group_offsets(request)))
+        request = ConsumerGroupTopicPartitions(group, positions)
+        alter = self._admin.alter_consumer_group_offsets
+        self._patiently(lambda: _partitions(_ask_coordinator(alter, request)))
 
 
 def _client_options(endpoint: Endpoint) -> dict[str, Any]:
@@ -393,6 +398,15 @@ def _content(message: Any) -> Content:
             f"the record at offset {message.offset()} of partition {message.partition()} has a "
             "header whose name is not UTF-8"
         ) from None
+
+
+def _ask_coordinator(method: Callable[..., Any], request: Any) -> Any:
+    """Send a request about one group, and let it wait until the copy gives up on the cluster.
+
+    librdkafka can abort the process if a broker answers after such a request has timed out
+    (https://github.com/confluentinc/librdkafka/issues/4605).
+    """
+    return method([request], request_timeout=REPLY_TIMEOUT_S)
 
 
 def _only(answers: Mapping[Any, Any]) -> Any:
