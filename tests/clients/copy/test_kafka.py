@@ -523,6 +523,12 @@ def test_a_copy_can_begin_just_after_the_first_broker_has_died(source, monkeypat
     assert keys(source) == "ab"
 
 
+def test_a_library_that_cannot_close_its_admin_client_is_refused(move, monkeypatch):
+    monkeypatch.setattr(kafka_server.admin, "AdminClient", object)
+    with pytest.raises(CommandFailed, match=r"needs confluent-kafka 2\.13 or later"):
+        move()
+
+
 def test_closing_ends_the_admin_client_although_an_exception_still_refers_to_it(source):
     with closing(kafka_server.Server(Endpoint("source", source.url()))) as server:
         client = server._admin
@@ -533,8 +539,8 @@ def test_closing_ends_the_admin_client_although_an_exception_still_refers_to_it(
 
 def test_requests_about_groups_outlast_a_stalled_broker(tmp_path, monkeypatch):
     def stall():
-        os.kill(up.pid(0), signal.SIGSTOP)
-        Timer(2.5, os.kill, (up.pid(0), signal.SIGCONT)).start()
+        pid = up.signal(0, signal.SIGSTOP)
+        Timer(2.5, os.kill, (pid, signal.SIGCONT)).start()
 
     options = kafka_server._client_options
     impatient = {"socket.timeout.ms": 1_000}  # The default is a minute.

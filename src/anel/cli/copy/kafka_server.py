@@ -32,6 +32,7 @@ from anel.cli.copy.report import interruption
 from anel.cli.failures import CommandFailed
 from anel.doors.kafka.cluster import COPY_CLIENT_ID
 from anel.env import address_text
+from anel.system.installing import install_advice
 
 admin: Any = confluent_kafka.admin  # It declares the types of only some of its names.
 
@@ -124,6 +125,9 @@ class Server:
             raise
 
     def _open(self) -> None:
+        if not hasattr(admin.AdminClient, "__exit__"):
+            advice = install_advice('"confluent-kafka>=2.13"', "kafka")
+            raise CommandFailed(f"this copy needs confluent-kafka 2.13 or later: {advice}")
         try:
             # Left open with a request pending, it would keep Python from exiting.
             self._admin = self._clients.enter_context(
@@ -401,9 +405,9 @@ def _content(message: Any) -> Content:
 
 
 def _ask_coordinator(method: Callable[..., Any], request: Any) -> Any:
-    """Send a request about one group, and let it wait until the copy gives up on the cluster.
+    """Send a request about one group, with a longer timeout than the socket's.
 
-    librdkafka can abort the process if a broker answers after such a request has timed out
+    By default the two are equal, and librdkafka can abort the process once the call's has passed
     (https://github.com/confluentinc/librdkafka/issues/4605).
     """
     return method([request], request_timeout=REPLY_TIMEOUT_S)
