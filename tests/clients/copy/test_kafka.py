@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import time
+from concurrent.futures import Future
 from contextlib import closing
 from itertools import islice
 from random import Random
@@ -545,6 +546,7 @@ def test_requests_about_groups_outlast_a_stalled_broker(tmp_path, monkeypatch):
     options = kafka_server._client_options
     impatient = {"socket.timeout.ms": 1_000}  # The default is a minute.
     monkeypatch.setattr(kafka_server, "_client_options", lambda each: options(each) | impatient)
+    monkeypatch.setattr(kafka_server, "_COORDINATOR_S", 2)
     with processes.ring(tmp_path, nodes=1) as up:
         stalling = Cluster(up.port(0, "kafka"))
         stalling.create("t")
@@ -555,6 +557,22 @@ def test_requests_about_groups_outlast_a_stalled_broker(tmp_path, monkeypatch):
             assert server.positions("shop") == {"t": {(0, "shop"): (0, "")}}
             stall()
             assert not server._has_members("shop")
+
+
+def test_a_request_about_a_group_that_the_library_never_answers_is_repeated(
+    source, monkeypatch
+):
+    def lose_once(*words, **options):
+        return lost.pop() if lost else fetch(*words, **options)
+
+    source.create("t")
+    source.commit("shop", "t", 0)
+    fetch, lost = AdminClient.list_consumer_group_offsets, [{"shop": Future()}]
+    monkeypatch.setattr(AdminClient, "list_consumer_group_offsets", lose_once)
+    monkeypatch.setattr(kafka_server, "_COORDINATOR_S", 2)
+    with closing(kafka_server.Server(Endpoint("source", source.url()))) as server:
+        assert server.positions("shop") == {"t": {(0, "shop"): (0, "")}}
+    assert not lost
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

@@ -46,8 +46,12 @@ Positions: TypeAlias = dict[tuple[int, str], tuple[int, str]]
 POLL_S = 0.01
 _RETRY_S = 0.1
 _LISTING_S = 15  # So long a listing of groups waits for a broker, which may just have died.
+_COORDINATOR_S = 15
+_LIBRARY_TIMEOUT_MAX_S = 3600
 _PAGE_RECORDS = 1000
 _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+# After bootstrapping again, the library would wait for a connection that it has discarded.
+_ADMIN = {"metadata.recovery.strategy": "none"}
 _READER = {
     "group.id": "anel-copy",  # The library demands one. It is never joined.
     "enable.auto.commit": False,
@@ -131,7 +135,7 @@ class Server:
         try:
             # Left open with a request pending, it would keep Python from exiting.
             self._admin = self._clients.enter_context(
-                admin.AdminClient(self.options | {"error_cb": self._keep_error})
+                admin.AdminClient(self.options | _ADMIN | {"error_cb": self._keep_error})
             )
             cluster = self._connect()
         except KafkaException as error:
@@ -405,12 +409,18 @@ def _content(message: Any) -> Content:
 
 
 def _ask_coordinator(method: Callable[..., Any], request: Any) -> Any:
-    """Send a request about one group, with a longer timeout than the socket's.
+    """Send a request about one group, and abandon it if no answer comes soon.
 
-    By default the two are equal, and librdkafka can abort the process once the call's has passed
+    librdkafka may never send it if its search for the coordinator fails. Its own timeout is no
+    remedy, since it can then abort the process
     (https://github.com/confluentinc/librdkafka/issues/4605).
     """
-    return method([request], request_timeout=REPLY_TIMEOUT_S)
+    answers = method([request], request_timeout=_LIBRARY_TIMEOUT_MAX_S)
+    if futures.wait(answers.values(), _COORDINATOR_S).not_done:
+        raise KafkaException(
+            KafkaError(KafkaError._TIMED_OUT, "a group's coordinator is silent")
+        )
+    return answers
 
 
 def _only(answers: Mapping[Any, Any]) -> Any:
