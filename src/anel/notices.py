@@ -47,12 +47,6 @@ class Notice(Enum):
         "If it must be atomic, name fewer keys",
         "docs/reference/resp.md#what-is-not-atomic",
     )
-    REDIS_TAG_BY_TAG = (
-        "a MULTI or a command on several keys was not atomic, because this ring uses Paxos rounds "
-        "or has turned that off",
-        "Switch it to Raft groups, and set `resp.atomic_pipelines`",
-        "docs/reference/resp.md#what-is-not-atomic",
-    )
     REDIS_UNORDERED_PIPELINE = (
         "the writes of a pipeline went to several Raft groups at once, and so kept no order",
         "Set `resp.ordered_pipelines`: to true if the order matters, and otherwise to false",

@@ -8,7 +8,7 @@ restart makes its pages longer, so that it outruns the rewrites::
     cursor = 2**32 + (place * 8 + restarts) * 262,140 + mark
 
 That is below 2**53, for JavaScript and PHP. Up to 47 million members it also has at most 14 digits,
-which is all that Lua's `tostring` keeps. A cursor below 2**32 is a mere place, as in release 0.12.
+which is all that Lua's `tostring` keeps. Any cursor below 2**32 begins a scan, as 0 does.
 
 Source: decision 0181.
 """
@@ -31,10 +31,8 @@ _PLACES = 1 << 32  # Redis's collections have fewer members too.
 _RESTARTS_MAX = 7  # Then the scan goes on from its place, so that it ends.
 _GROWTH = 8  # Of a page's length with each restart: five take COUNT 10 past the bound on bytes.
 _MARKS = 262_139  # The greatest prime below 2**18, so that round times give different marks.
-_UNMARKED = -1  # A cursor of release 0.12.
-_NEW = (
-    0  # The mark of a life that the running program began, and whose places it may yet change.
-)
+# The mark of a life that the running program began, and whose places it may yet change.
+_NEW = 0
 _MEMBER_OVERHEAD_BYTES = 64  # So that a long page also ends among tiny members.
 
 
@@ -48,7 +46,7 @@ class _Cursor(NamedTuple):
     @classmethod
     def decode(cls, number: int) -> Self:
         if number < _PLACES:
-            return cls(_UNMARKED, 0, number)
+            return cls(_NEW, 0, 0)
         rest, mark = divmod(number - _PLACES, _MARKS + 1)
         place, restarts = divmod(rest, _RESTARTS_MAX + 1)
         return cls(mark, restarts, place)
@@ -63,7 +61,7 @@ class _Cursor(NamedTuple):
             return _Cursor(mark, 0, length)
         # Only a script can pass a cursor on within one program.
         is_same_life = self.mark == mark and (mark != _NEW or is_in_script)
-        if is_same_life or self.mark == _UNMARKED or self.restarts == _RESTARTS_MAX:
+        if is_same_life or self.restarts == _RESTARTS_MAX:
             return _Cursor(mark, self.restarts, min(self.place, length))
         return _Cursor(mark, self.restarts + 1, length)
 
@@ -94,9 +92,7 @@ def scan(
     # yet to be fetched have no size, so nothing would bound a longer page of them.
     steps = 1 if view.is_in_script or view.fetches_rows else _GROWTH**cursor.restarts
     chosen, place = _page(found, cursor.place, count, steps, matches, show)
-    # Release 0.12 takes a marked cursor for a new scan, so a scan through both might never end.
-    is_marked = place and view.all_nodes_support("RELEASE_0_13")
-    number = cursor._replace(place=place).encode() if is_marked else place
+    number = cursor._replace(place=place).encode() if place else 0
     return array([bulk(b"%d" % number), bulks(chosen)])
 
 

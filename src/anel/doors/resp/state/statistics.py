@@ -51,9 +51,7 @@ class Statistics:
         self.hits = self.misses = self.connections = self.command_count = 0
         self.protocol_errors = self.slow_subscribers = self.expired_fields = 0
         self.denials = Counter[str]()
-        self.non_atomic = dict.fromkeys(
-            ("pipeline", "too_large", "old_ring", "weak_read", "blocking_pop"), 0
-        )
+        self.non_atomic = dict.fromkeys(("too_large", "weak_read", "blocking_pop"), 0)
 
     def count_read(self, name: str, reply: bytes) -> None:
         """Count a read as a keyspace hit or miss.
