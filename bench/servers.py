@@ -107,7 +107,6 @@ def ring(
     *,
     replication: int,
     durability: Durability = "group",
-    agreement: str = "groups",
     options: Sequence[str] = (),
     checkout: Path | None = None,
     variables: Mapping[str, str] | None = None,
@@ -121,11 +120,11 @@ def ring(
         is_kept: Start on the data of the last such ring, and leave it for the next.
     """
     offset = free_offset(nodes)
-    data = folder / f"ring-{nodes}-{replication}-{durability}-{agreement}"
+    data = folder / f"ring-{nodes}-{replication}-{durability}"
     if not is_kept:
         shutil.rmtree(data, ignore_errors=True)
     command = [anel(), "up", "--json", "--nodes", str(nodes), "--replication", str(replication)]
-    command += ["--agreement", agreement, *options]
+    command += options
     command += ["--durability", durability, "--data", str(data), "--port-offset", str(offset)]
     if checkout is not None:
         command = ["env", f"PYTHONPATH={checkout / 'src'}", *command]

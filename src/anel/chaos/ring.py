@@ -15,12 +15,10 @@ class Ring(Protocol):
 
     Attributes:
         replication: The replication factor of the Redis, AWS and Kafka data.
-        has_groups: Whether the ring was created with Raft groups.
     """
 
     folder: DataFolder
     replication: int
-    has_groups: bool
 
     @property
     def names(self) -> list[str]:

@@ -55,8 +55,6 @@ class Run:
         for kind in WORKLOADS:
             if not ring.has_door(kind.door):
                 self._skipped[kind.name] = "its port is closed"
-            elif kind.needs_groups and not ring.has_groups:
-                self._skipped[kind.name] = "the ring was not created with Raft groups"
             else:
                 site = Site(ring.addresses(kind.door), name, seed, replication)
                 self._workloads.append(kind(site))

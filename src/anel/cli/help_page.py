@@ -1,5 +1,7 @@
 """The layout of `anel --help`, which groups the commands by task, and shell completion."""
 
+from typing import Any
+
 import click
 from click.shell_completion import get_completion_class
 
@@ -75,6 +77,16 @@ GROUPS = {
     },
 }
 
+# The upgrade step for each removed option, by its command and its name.
+REMOVED_OPTIONS = {
+    ("up", "--agreement"): "omit it, since every ring uses Raft groups",
+    ("sim", "--agreement"): "omit it, since every ring uses Raft groups",
+    (
+        "ring",
+        "--use-groups",
+    ): "drop this command, since a ring switches to Raft groups by itself",
+}
+
 
 class Commands(click.Group):
     """The top-level click group, whose help lists the commands by task.
@@ -93,6 +105,15 @@ class Commands(click.Group):
             for each in command.commands.values():  # Click would cut their summaries short.
                 each.short_help = each.short_help or _first_paragraph(each)
         return command
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except click.NoSuchOption as error:
+            name = error.option_name
+            if step := REMOVED_OPTIONS.get((ctx.invoked_subcommand or "", name)):
+                raise click.UsageError(f"{name} was removed: {step}", error.ctx) from None
+            raise
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         width = max(map(len, self.commands))

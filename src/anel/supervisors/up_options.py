@@ -10,8 +10,6 @@ DATA_DEFAULT = "./data"
 SETTINGS_FILE = "settings.toml"  # In the data folder: the default of --config.
 DURABILITIES = ("group", "periodic", "none")
 ROUTINGS = ("one-hop", "chord")
-AGREEMENTS = ("rounds", "groups")
-AGREEMENT_DEFAULT = "groups"
 GROUP_LAYOUTS = ("per-set", "per-primary")
 REDIS_DATABASE_0 = ("spread", "single")
 REDIS_GROUPS = ("many", "one")
@@ -25,7 +23,6 @@ class UpOptions:
     """The options of `anel up`; None for those that were not given."""
 
     __slots__ = (
-        "agreement",
         "bits",
         "capacity",
         "config",
@@ -54,7 +51,6 @@ class UpOptions:
 
     def __init__(self) -> None:
         self.nodes: int | None = None
-        self.agreement: str | None = None
         self.group_layout: str | None = None
         self.redis_database_0: str | None = None
         self.redis_groups: str | None = None
@@ -91,7 +87,6 @@ _FLAGS = {
 }
 _VALUES = {
     "--nodes": "nodes",
-    "--agreement": "agreement",
     "--group-layout": "group_layout",
     "--redis-database-0": "redis_database_0",
     "--redis-groups": "redis_groups",
@@ -110,7 +105,6 @@ _VALUES = {
     "--functions": "functions",
 }
 _CHOICES = {
-    "agreement": AGREEMENTS,
     "group_layout": GROUP_LAYOUTS,
     "redis_database_0": REDIS_DATABASE_0,
     "redis_groups": REDIS_GROUPS,

@@ -12,10 +12,13 @@ anel.testing.aws. The node's code is not imported until a ring is started.
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Literal
 
+from anel.testing.removed import refuses_removed
+
 if TYPE_CHECKING:
     from anel.testing.local_ring import LocalRing
 
 
+@refuses_removed
 def cluster(
     nodes: int = 3,
     *,
@@ -24,7 +27,6 @@ def cluster(
     replication: int | None = None,
     places: Sequence[tuple[str, str]] = (),
     routing: Literal["one-hop", "chord"] = "one-hop",
-    agreement: Literal["rounds", "groups"] = "groups",
     redis_database_0: Literal["spread", "single"] = "spread",
     group_layout: Literal["per-set", "per-primary"] = "per-set",
     bundles: bool = True,
@@ -45,10 +47,8 @@ def cluster(
         replication: The replication factor of keyspace redis; by default min(3, nodes).
         places: Each node's datacenter and rack; by default all are in datacenter1, rack1.
         routing: How requests find the replicas of a key.
-        agreement: How replicas agree on Redis keys. Lists, hashes, sets, sorted sets and
-            streams need `groups`, or a replication factor of 1.
         redis_database_0: `single` keeps all keys of database 0 in one partition, so that
-            transactions and scripts can use any of them. Needs `groups`.
+            transactions and scripts can use any of them.
         group_layout: `per-set` has one Raft group for each set of replicas, so one of three
             nodes leads everything. With `per-primary` each node leads a share.
         redis_groups: `one` keeps Redis in one Raft group, however many nodes there are.
@@ -69,7 +69,6 @@ def cluster(
         replication=replication or min(3, nodes),
         places=places,
         routing=routing,
-        agreement=agreement,
         redis_database_0=redis_database_0,
         group_layout=group_layout,
         redis_groups=redis_groups,

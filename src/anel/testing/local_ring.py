@@ -12,7 +12,6 @@ from typing import Any, Literal, Self, TypeAlias, TypedDict, TypeVar, Unpack
 import msgspec
 
 from anel.config import (
-    Agreement,
     Aws,
     GroupLayout,
     InitialMember,
@@ -45,6 +44,7 @@ from anel.testing.collector import collector
 from anel.testing.free_ports import HOST, FreePorts
 from anel.testing.local_node import CHANGE_SECONDS_MAX, LocalNode
 from anel.testing.recording import Recording
+from anel.testing.removed import refuses_removed
 from anel.testing.rules import Doing, Key, Rule, Rules
 from anel.testing.verdict import Judge, Verdict
 
@@ -87,6 +87,7 @@ class LocalRing:
         nodes: The nodes, by index.
     """
 
+    @refuses_removed
     def __init__(
         self,
         nodes: int,
@@ -96,7 +97,6 @@ class LocalRing:
         replication: int = 3,
         places: Sequence[tuple[str, str]] = (),
         routing: Routing = "one-hop",
-        agreement: Agreement = "groups",
         redis_database_0: RedisDatabase0 = "spread",
         group_layout: GroupLayout = "per-set",
         bundles: bool = True,
@@ -136,7 +136,6 @@ class LocalRing:
                 changed = msgspec.structs.replace(
                     config,
                     routing=routing,
-                    agreement=agreement,
                     redis_database_0=redis_database_0,
                     group_layout=group_layout,
                     redis_groups=redis_groups,
@@ -594,6 +593,7 @@ def _configs(
             listen=listen,
             aws=Aws(accept_unenforced_settings=True),
             initial_ring=members,
+            agreement="groups",  # So that a ring in several datacenters is born with its groups.
         )
         for index, (member, listen) in enumerate(zip(members, listens, strict=True))
     ]

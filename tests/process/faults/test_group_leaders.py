@@ -67,7 +67,7 @@ def be_killed(up: UpProcess, node: int) -> None:
 def test_no_count_is_lost_with_its_leader(
     tmp_path: Path, happens: Callable[[UpProcess, int], None]
 ) -> None:
-    with started(tmp_path / "data", NODES, "--agreement", "groups") as up:
+    with started(tmp_path / "data", NODES) as up:
         wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
         doors = addresses(up)
         counted = dict.fromkeys((f"key{number}" for number in range(KEYS)), (0, 0))

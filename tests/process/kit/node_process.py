@@ -17,7 +17,6 @@ SOURCES = Path(__file__).parents[3] / "src"
 SETTINGS = """\
 cluster_name = "process"
 data = "node"
-agreement = "groups"
 node_id = "{node:032x}"
 [listen]
 resp = "127.0.0.1:0"

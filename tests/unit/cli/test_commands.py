@@ -54,7 +54,7 @@ def test_config_writes_the_default_file() -> None:
     assert CliRunner().invoke(commands.cli, ["config"]).output == default_text()
 
 
-@pytest.mark.parametrize("other", ["--accept-loss", "--use-groups", "--begin-log-anew"])
+@pytest.mark.parametrize("other", ["--accept-loss", "--spread", "--begin-log-anew"])
 def test_of_two_orders_to_the_ring_none_is_carried_out(
     monkeypatch: pytest.MonkeyPatch, other: str
 ) -> None:

@@ -20,7 +20,7 @@ def test_every_option_is_read_in_both_forms() -> None:
     numbers += ["--datacenters", "2", "--racks=3", "--bits", "5"]
     texts = ["--data=here", "--durability", "none", "--node-ids=1,4,9,11,14", "--capacity=1,2"]
     texts += ["--redis-groups", "one", "--console-writes"]
-    texts += ["--routing", "chord", "--agreement", "groups", "--group-layout", "per-primary"]
+    texts += ["--routing", "chord", "--group-layout", "per-primary"]
     texts += [
         "--redis-database-0=single",
         "--functions",
@@ -43,7 +43,6 @@ def test_every_option_is_read_in_both_forms() -> None:
         "data": "here",
         "durability": "none",
         "routing": "chord",
-        "agreement": "groups",
         "group_layout": "per-primary",
         "redis_database_0": "single",
         "redis_groups": "one",
@@ -75,7 +74,7 @@ def test_every_option_is_read_in_both_forms() -> None:
         ["--nodes", "\N{ARABIC-INDIC DIGIT THREE}"],
         ["--durability", "fast"],
         ["--routing", "fast"],
-        ["--agreement", "fast"],
+        ["--agreement", "groups"],
         ["--data", ""],
         ["--detach=yes"],
         ["3"],

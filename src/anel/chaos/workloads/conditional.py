@@ -55,7 +55,6 @@ class Conditional(Registers):
     name = "conditional"
     door = "resp"
     turns_per_s = 40
-    needs_groups = False
 
     def __init__(self, site: Site) -> None:
         super().__init__(site)

@@ -23,7 +23,6 @@ class CqlWorkload(Workload):
     """A workload of plain writes, in a keyspace of its own."""
 
     door = "cql"
-    needs_groups = False
 
     def __init__(self, site: Site) -> None:
         super().__init__(site)

@@ -95,14 +95,12 @@ class Workload(ABC):
     Attributes:
         turns_per_s: The maximum rate of all its clients together, which share two cores with
             the nodes.
-        needs_groups: Whether it uses features that rings with Paxos rounds do not offer.
         acknowledged: The number of acknowledged writes.
     """
 
     name: ClassVar[str]
     door: ClassVar[str]
     turns_per_s: ClassVar[int]
-    needs_groups: ClassVar[bool] = True
 
     def __init__(self, site: Site) -> None:
         self.site = site

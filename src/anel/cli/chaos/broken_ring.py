@@ -52,7 +52,6 @@ class BrokenRing:
     Attributes:
         nodes: The ring.json entry of each node. An index into this list is called a place.
         replication: The replication factor of the Redis, AWS and Kafka data.
-        has_groups: Whether the ring was created with Raft groups.
     """
 
     def __init__(self, folder: DataFolder) -> None:
@@ -60,7 +59,6 @@ class BrokenRing:
         ring = folder.running()
         self.nodes: list[dict[str, Any]] = ring["nodes"]
         self.replication: int = ring["replication"]
-        self.has_groups: bool = ring.get("agreement") == "groups"
         self._addresses: dict[str, list[Address]] = {}
         self._floods: dict[int, Flood] = {}
 

@@ -20,7 +20,6 @@ from anel.supervisors.up_options import UpOptions
 
 # Settings of the whole ring that are also options of the command.
 _OPTIONS = (
-    "agreement",
     "durability",
     "faults",
     "group_layout",
@@ -41,7 +40,15 @@ _CHOSEN = {
     "replaces": "use `anel replace`",
     "tokens": "use --bits and --node-ids",
     **dict.fromkeys(
-        ("cluster_name", "has_served", "initial_ring", "node_id", "number", "seeds"),
+        (
+            "agreement",
+            "cluster_name",
+            "has_served",
+            "initial_ring",
+            "node_id",
+            "number",
+            "seeds",
+        ),
         "remove it, or run `anel node`",
     ),
 }
@@ -60,6 +67,7 @@ def fill_in(options: UpOptions, path: Path) -> None:
         for key, table in tables.items()
     ):
         raise ConfigurationError(f"{path}: node: expected tables such as [node.0]")
+    given.pop("agreement", None)  # It is part of the ring's id, so ring.json decides it.
     # Ignore default values, so that the file can start from the output of `anel config`.
     defaults = tomllib.loads(default_text())
     for name in (*_OPTIONS, *_CHOSEN, "advertise"):
