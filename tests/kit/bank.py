@@ -86,7 +86,7 @@ class Bank(WholeRing):
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, nodes: int = 3, **options) -> None:
         monkeypatch.setitem(DOORS, BANK, DOOR)
-        super().__init__(nodes, rows=0, agreement="groups", **options)
+        super().__init__(nodes, rows=0, **options)
         self.node(0).schema.found_tables(BANK, TABLES)
         self.world.run(200)
         self.accounts = self.node(0).schema.table(BANK, "accounts")

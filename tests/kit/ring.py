@@ -1,10 +1,10 @@
 """Whole nodes in simulated time: a test writes, reads, kills, cuts, joins and asks."""
 
 from collections.abc import Callable
+from typing import Any
 
 import pytest
 
-from anel.config import Agreement
 from anel.data.consistency import ConsistencyLevel
 from anel.data.replication import Replication
 from anel.env import NodeId
@@ -55,7 +55,7 @@ class WholeRing(Links):
         seed: Decides delays, syncs and what a crash leaves.
         replication: Of its keyspaces.
         rows: How many are written at first, to `ring.plain_table`.
-        agreement: Of a new ring.
+        settings: The `NodeSettings` in which all nodes differ from the defaults.
         view: A first view of the ring, instead of one with `nodes` members.
         parts: Planted bugs.
         settle_ms: How long the nodes gossip before the test begins.
@@ -72,20 +72,16 @@ class WholeRing(Links):
         seed: int = 11,
         replication: int = 3,
         rows: int = 60,
-        agreement: Agreement = "groups",
+        settings: dict[str, Any] | None = None,
         view: RingView | None = None,
         parts: Parts | None = None,
         settle_ms: int = 1_500,
     ) -> None:
         super().__init__(World(seed))
         self.ring = SimulatedRing(
-            self.world,
-            nodes,
-            replication=replication,
-            view=view,
-            parts=parts,
-            agreement=agreement,
+            self.world, nodes, replication=replication, view=view, parts=parts
         )
+        self.ring.own_settings = lambda _: settings or {}
         self.ring.start_all()
         self.world.run(settle_ms)
         self.clients = Clients(self.ring)

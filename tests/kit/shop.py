@@ -1,4 +1,4 @@
-"""A ring that is asked in CQL, and by default agrees by groups."""
+"""A simulated ring with a CQL client."""
 
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.cql.call import Outcome, Rows
@@ -14,14 +14,11 @@ from anel.simulation.world import World
 class Shop:
     """The ring, and a client."""
 
-    def __init__(self, nodes: int = 3, *, uses_rounds: bool = False) -> None:
+    def __init__(self, nodes: int = 3) -> None:
         self.world = World(7)
-        agreement = "rounds" if uses_rounds else "groups"
-        self.ring = SimulatedRing(
-            self.world, nodes, replication=min(nodes, 3), agreement=agreement
-        )
+        self.ring = SimulatedRing(self.world, nodes, replication=min(nodes, 3))
         self.ring.start_all()
-        assert uses_rounds or self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
+        assert self.world.run(5_000, lambda: self.numbers() == {0: LEAVES})
         self._clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)
 
     def ask(

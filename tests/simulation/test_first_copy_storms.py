@@ -6,6 +6,7 @@ import pytest
 
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import AnelError
+from anel.simulation.ring import PLAIN
 from anel.simulation.storm import Storm, draw_options
 from tests.process.kit.evidence import by_length
 
@@ -22,9 +23,7 @@ class FirstCopyStorm(Storm):
         node = self.ring.machines[0].node
         assert node is not None
         answers: list[AnelError | None] = []
-        node.schema.alter_keyspace(
-            self.ring.plain_keyspace, first_copy=True, done=answers.append
-        )
+        node.schema.alter_keyspace(PLAIN, first_copy=True, done=answers.append)
         assert self.world.run(SCHEMA_MS, lambda: bool(answers))
         assert answers == [None]
         self.world.run(LINKS_MS)

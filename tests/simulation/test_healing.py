@@ -16,7 +16,7 @@ from anel.repair.leftovers import Leftovers
 from anel.ring.obstacle import Cause
 from anel.ring.ring_view import Location
 from anel.simulation.checkers.sequential import Add
-from anel.simulation.ring import Parts, view_of
+from anel.simulation.ring import PLAIN, Parts, view_of
 from anel.simulation.workloads.conditional_clients import (
     ConditionalClients,
     Result,
@@ -87,7 +87,7 @@ class HealingRing(WholeRing):
         self.counts()
         assert self.has_all()
         for key in self.keys:
-            replicas = self.ring.replicas(key, self.ring.plain_keyspace)
+            replicas = self.ring.replicas(key, PLAIN)
             assert [each.serves for each in replicas] == [True] * 3
         assert self.world.run(WAIT_MS, lambda: not self.ring.hints())
 
@@ -159,9 +159,8 @@ def test_a_node_that_was_cut_off_hands_over_what_it_alone_has_and_blames_nobody(
     town.ring.start(4)
     town.world.run(2_000)
     town.cut(*((4, each) for each in range(4)), *((each, 4) for each in range(4)))
-    plain = town.ring.plain_keyspace
     for key in town.keys:
-        if town.ring.machines[4] in town.ring.replicas(key, plain):
+        if town.ring.machines[4] in town.ring.replicas(key, PLAIN):
             town.write(key, ConsistencyLevel.ONE, through=4)
     assert town.world.run(WAIT_MS, lambda: town.node(0).ring.view.out == (town.ids[4],))
     assert not town.has_all()
@@ -330,7 +329,6 @@ def test_one_copy_in_each_site_heals_only_without_local_writes():
     town.ask(lambda done: town.first.change_requests.place("redis", everywhere, done))
     town.becomes(*range(6))
     town.ring.crash(5)
-    plain = town.ring.plain_keyspace
     town.has_out(5)
     town.is_whole()
     town.ask(lambda done: town.first.change_requests.place(plain, everywhere, done))

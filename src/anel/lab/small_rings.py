@@ -100,7 +100,6 @@ class ImaginedRing:
             replication=replication,
             parts=Parts(prepare=_register),
             view=view_of(self.world, size, VNODES),
-            agreement="rounds",  # Raft's heartbeats would distort the message counts.
         )
         self.ring.start_all()
         self.world.run(3000)

@@ -16,7 +16,7 @@ from enum import StrEnum
 from random import Random
 from typing import TypeVar
 
-from anel.config import Agreement, Routing
+from anel.config import Routing
 from anel.data.consistency import ConsistencyLevel
 from anel.ring.ring_view import Location
 from anel.simulation.storm import Options, draw_options
@@ -75,7 +75,6 @@ class Kind(StrEnum):
     PLACE = "place"
     REGROUP = "change the layout of groups"
     CONVERT = "change the layout of tokens"
-    SWITCH = "have the ring agree by groups"
 
 
 TROUBLE: dict[Fault, tuple[Kind, ...]] = {
@@ -158,7 +157,6 @@ class Step:
             f"{self.amount / 1000:+g} s for {self.ms} ms",
             Kind.CONVERT: "an operator changes the token layout",
             Kind.REGROUP: "an operator changes the layout of the Raft groups",
-            Kind.SWITCH: "an operator switches the ring to Raft groups",
             Kind.PLACE: "an operator changes the replication",
             Kind.REPLACE: "an operator replaces a node",
             Kind.REMOVE: "an operator removes a node",
@@ -201,8 +199,6 @@ class Script:
         racks: The number of racks per datacenter.
         is_placed: ALTER KEYSPACE statements move replicas between datacenters.
         buckets: Clients use buckets.
-        agreement: How replicas agree on conditional writes.
-        switches: The ring switches from rounds to Raft groups during the run.
     """
 
     seed: int
@@ -221,8 +217,6 @@ class Script:
     racks: int = 1
     is_placed: bool = False
     buckets: bool = False
-    agreement: Agreement = "groups"
-    switches: bool = False
 
     def locations(self) -> list[Location]:
         """Return all locations that a node may have; joining nodes pick any of them."""
@@ -266,10 +260,6 @@ class Script:
             parts.append(f"{self.datacenters} datacenters of {self.racks} racks{copies}")
         if self.purges:
             parts.append("purges")
-        if self.switches:
-            parts.append("the ring switches from rounds to groups")
-        elif self.agreement == "rounds":
-            parts.append("replicas agree by rounds")
         return "; ".join(parts)
 
 
@@ -281,7 +271,6 @@ def draw_script(
     duration_ms: int | None = None,
     faults: tuple[Fault, ...] | None = None,
     level: ConsistencyLevel | None = None,
-    agreement: Agreement = "groups",
 ) -> Script:
     """Draw a run from its seed; arguments that are given override the random choices.
 
@@ -328,7 +317,6 @@ def draw_script(
         first_copy and level is ConsistencyLevel.ONE,
         cql,
         tuple(sorted(steps, key=lambda step: (step.at_ms, step.number))),
-        agreement=agreement,
     )
 
 

@@ -18,7 +18,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.errors import AnelError, DiskFailed, StorageError, Unconfirmed
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.promises import Promises
-from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of
+from anel.simulation.ring import PLAIN, Machine, Parts, SimulatedRing, view_of
 from anel.simulation.script import CHANGES, WAN_MS, Kind, Script, Step
 from anel.simulation.storm import Storm, Verdict
 from anel.simulation.storms.cql_storm import CqlStorm
@@ -29,7 +29,6 @@ from anel.simulation.world import CALM, MS, uncollected
 DDL_MS_MAX = 20_000
 RETRY_MS = 1_000
 RESTART_MS = 50
-SWITCH_AGAIN_MS = 500
 # Between sites 162 ms apart, about three ranges move per second.
 CHANGING_CALM_MS_MAX = 900_000
 QUIET_MS = 15_000  # Longer than the timeout of any request.
@@ -74,7 +73,6 @@ class Scripted(Storm):
         self.began_ns = 0
         self.calm_ns = 0
         self.ring.routing = script.routing
-        self.ring.agreement = script.agreement
         self._changing = Changing(
             self.ring,
             script.options.replication,
@@ -104,7 +102,6 @@ class Scripted(Storm):
             Kind.READ_OUTAGE: self._fail_reads,
             Kind.CLOCK_JUMP: self._jump,
             Kind.CLOCK_STEP: self._step_clocks,
-            Kind.SWITCH: self._switch,
         }
 
     def _ring_view(self) -> RingView | None:
@@ -170,9 +167,7 @@ class Scripted(Storm):
         answers: list[AnelError | None] = []
         node = self.ring.machines[0].node
         assert node is not None
-        node.schema.alter_keyspace(
-            self.ring.plain_keyspace, first_copy=True, done=answers.append
-        )
+        node.schema.alter_keyspace(PLAIN, first_copy=True, done=answers.append)
         assert self.world.run(DDL_MS_MAX, lambda: bool(answers) and self.ring.has_one_schema())
         # The answer is Unconfirmed if a node was not known yet; all nodes have the change by
         # now.
@@ -368,19 +363,6 @@ class Scripted(Storm):
             ms = step.ms * self._random.uniform(1, 1.5)
             self._later(ms, partial(self.ring.skew, machine.index, 0))
 
-    def _switch(self, _: Step) -> None:
-        """Keep asking random nodes to switch, until the ring uses Raft groups."""
-        nodes = [machine.node for machine in self.ring.living() if machine.node is not None]
-        if any(node.groups.is_on for node in nodes):
-            return
-        if nodes:
-            self._random.choice(nodes).switch_to_groups(lambda _: None)
-        self.world.schedule(SWITCH_AGAIN_MS * MS, lambda: self._switch(_))
-
-    def _has_switched(self) -> bool:
-        nodes = [machine.node for machine in self.ring.present if machine.node is not None]
-        return all(node.groups.is_on and not node.ring.view.is_switching for node in nodes)
-
     # ------------------------------------------------------------------ the calm
 
     def _calm(self) -> float:
@@ -412,7 +394,6 @@ class Scripted(Storm):
         is_delivered = self.world.now_ns > self._held_until_ns
         is_changed = self._changing.is_done and not self.ring.lost_voters()
         is_tidy = is_changed and not self._has_leftovers()
-        is_tidy = is_tidy and (not self.script.switches or self._has_switched())
         return is_delivered and is_tidy and super()._is_healed() and not self._strangers()
 
     def _has_leftovers(self) -> bool:

@@ -12,7 +12,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.inspection import asked, leftovers, strangers, strays, toiling
-from anel.simulation.ring import Machine, Parts, SimulatedRing
+from anel.simulation.ring import PLAIN, Machine, Parts, SimulatedRing
 from anel.simulation.workloads.clients import Clients
 from anel.simulation.world import CALM, MS, Weather, World
 
@@ -361,10 +361,9 @@ class Storm:
         if not self.ring.living():
             return []
         complaints = []
-        keyspace = self.ring.plain_keyspace
         held: dict[bytes, bytes | None] = {}
         for key in keys:
-            replicas = [m for m in self.ring.replicas(key, keyspace) if m.node is not None]
+            replicas = [m for m in self.ring.replicas(key, PLAIN) if m.node is not None]
             values = [self.ring.held(machine, key) for machine in replicas]
             held[key] = values[0]
             if any(value != values[0] for value in values):

@@ -10,6 +10,7 @@ from ast import literal_eval
 from collections.abc import Iterator
 
 from anel.simulation.checkers.history import History, Read, Write
+from anel.simulation.ring import PLAIN
 from anel.simulation.scripted import Scripted, ScriptedCql
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.conditional_storm import ScriptedConditional
@@ -135,7 +136,7 @@ def _held(run: Scripted, keys: list[bytes]) -> Iterator[str]:
     for key in keys:
         held = [
             f"node {machine.index} holds {_value(run.ring.held(machine, key))}"
-            for machine in run.ring.replicas(key, run.ring.plain_keyspace)
+            for machine in run.ring.replicas(key, PLAIN)
         ]
         yield f"of {_name(key)}: {', '.join(held)}"
 

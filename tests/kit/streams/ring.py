@@ -66,7 +66,6 @@ class StreamRing:
             cluster_name=f"streams {self.seed}",
             node_id=members[index].node_id,
             initial_ring=members,
-            agreement="groups",
             listen={
                 **{name: f"{machine.host}:{DOORS[name].port}" for name in ("resp", "cql")},
                 INTERNODE: members[index].address,

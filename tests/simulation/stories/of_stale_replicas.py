@@ -10,6 +10,7 @@ from anel.repair import leaves, refill
 from anel.repair.hint_replay import HintReplay
 from anel.repair.hint_store import Hint, HintStore
 from anel.repair.refill import Refill
+from anel.simulation.ring import PLAIN
 from anel.simulation.workloads.clients import PAGE_RECORDS
 from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
@@ -95,7 +96,7 @@ def the_first_replay_of_a_hint_is_lost(_):
 def with_a_write_that_is_only_a_hint():
     """Return a ring, and the only replica of `KEY`, which is down."""
     ring = PlainRing(replication=1)
-    [machine] = ring.ring.replicas(KEY, ring.ring.plain_keyspace)
+    [machine] = ring.ring.replicas(KEY, PLAIN)
     ring.lose_power(machine.index)
     ring.write(level=ANY, through=ring.ring.living()[0].index)
     return ring, machine.index

@@ -8,6 +8,7 @@ from anel.doors.cql.door import CqlDoor
 from anel.doors.cql.protocol import wire
 from anel.errors import Overloaded
 from anel.runtime.host.cql_backend import CqlNode
+from anel.simulation.ring import PLAIN
 from anel.simulation.world import Weather
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import WholeRing
@@ -18,7 +19,7 @@ def create_tables(ring, count):
     """Create plain tables in a simulated ring, and return them."""
     ring.create_plain_table()
     node, names = ring.living()[0].node, [f"t{number}" for number in range(count)]
-    keyspace, definition = ring.plain_keyspace, TableDefinition(ring.plain_table(node).columns)
+    keyspace, definition = PLAIN, TableDefinition(ring.plain_table(node).columns)
 
     def create(schema, stamp):
         for name in names:

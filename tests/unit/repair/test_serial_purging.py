@@ -7,7 +7,7 @@ from anel.data.schema.schema import REDIS
 from anel.internode.messages import Origin, Status
 from anel.repair.purging import Phase, PurgeProgress
 from anel.repair.serial_purging import META
-from anel.simulation.ring import COLUMN, suffix_of, table_of
+from anel.simulation.ring import COLUMN, PLAIN, suffix_of, table_of
 from tests.kit.passing import PassingRing
 
 
@@ -45,7 +45,7 @@ def test_its_fence_refuses_old_serial_rows_and_takes_old_plain_ones(restarts):
         ring.stop(1)
         ring.start(1)
     assert late_write(ring, REDIS, before) is Status.TOO_OLD
-    assert late_write(ring, ring.ring.plain_keyspace, before) is Status.OK
+    assert late_write(ring, PLAIN, before) is Status.OK
 
 
 def test_a_new_disk_learns_its_fence_with_the_other():

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 import click
 
 from anel.cli.failures import EXIT_FAILED, EXIT_USAGE
-from anel.config import Agreement, Routing
+from anel.config import Routing
 from anel.data.consistency import ConsistencyLevel
 from anel.simulation.script import (
     Fault,
@@ -53,7 +53,6 @@ class SimOptions:
     cql: bool = False
     conditional: bool = False
     collections: bool = False
-    agreement: Agreement = "groups"
     changes: bool = False
     routing: Routing = "one-hop"
     purges: bool = False
@@ -98,8 +97,6 @@ class SimOptions:
         words += [f"--{flag}" for flag in flags if getattr(self, flag)]
         if self.clock_steps:
             words.append("--clock-steps")
-        if self.agreement != "groups":
-            words.append(f"--agreement {self.agreement}")
         if self.routing != "one-hop":
             words.append(f"--routing {self.routing}")
         if steps is not None:
@@ -135,7 +132,6 @@ class SimOptions:
                 faults=self.faults,
                 workloads=tuple(COLLECTIONS) if self.collections else None,
                 cql=self.cql,
-                agreement=self.agreement,
             )
         return draw_script(
             self.seed,
@@ -144,7 +140,6 @@ class SimOptions:
             duration_ms=duration_ms,
             faults=self.faults,
             level=self.level,
-            agreement=self.agreement,
         )
 
 
@@ -210,24 +205,15 @@ def _conflict(options: SimOptions) -> str:
         )
     if options.conditional and options.level is not None:
         return "--conditional always uses SERIAL: omit --level"
-    is_redis_on_groups = (
-        options.conditional and options.agreement == "groups" and not options.cql
-    )
-    if options.collections and not is_redis_on_groups:
-        return "--collections needs --conditional, without --cql or --agreement rounds"
+    if options.collections and (options.cql or not options.conditional):
+        return "--collections needs --conditional, without --cql"
     if options.buckets and (options.cql or options.conditional or options.level is not None):
         return "--buckets cannot be combined with --cql, --conditional or --level"
     has_other_clients = options.cql or options.conditional or options.buckets
     if options.services and (
-        has_other_clients
-        or len(options.services) > 1
-        or options.level is not None
-        or options.agreement != "groups"
+        has_other_clients or len(options.services) > 1 or options.level is not None
     ):
-        return (
-            f"--{options.services[0]} cannot be combined with another kind of clients, --level "
-            "or --agreement rounds"
-        )
+        return f"--{options.services[0]} cannot be combined with another kind of clients or --level"
     return ""
 
 

@@ -66,13 +66,6 @@ def _steps(_context: object, _option: object, text: str | None) -> tuple[int, ..
     help="Clients use conditional writes, whose results are checked for linearizability.",
 )
 @click.option(
-    "--agreement",
-    type=click.Choice(("rounds", "groups")),
-    default="groups",
-    show_default=True,
-    help="How replicas agree on conditional writes: Paxos rounds or Raft groups.",
-)
-@click.option(
     "--collections",
     is_flag=True,
     help="The conditional writes are on Redis's lists, sorted sets and streams.",

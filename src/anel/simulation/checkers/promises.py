@@ -15,7 +15,7 @@ from anel.data.replication import Replication
 from anel.env import NodeId
 from anel.node.node import Node
 from anel.ring.token_map import TokenMap
-from anel.simulation.ring import SimulatedRing
+from anel.simulation.ring import PLAIN, SimulatedRing
 
 TOKEN = slice(mutation.TABLE_SIZE, mutation.TABLE_SIZE + 8)
 
@@ -61,7 +61,7 @@ class Promises:
 
     def _ring_changed(self, node: Node) -> None:
         view = node.ring.view
-        if view.epoch <= self._epoch or node.schema.keyspace(self._ring.plain_keyspace) is None:
+        if view.epoch <= self._epoch or node.schema.keyspace(PLAIN) is None:
             return  # A node that lost its disk may learn the ring before the schema.
         self._epoch = view.epoch
         self._latest = node.ring.token_map, self._replication(node)
@@ -75,7 +75,7 @@ class Promises:
 
     def _replication(self, node: Node) -> Replication:
         """Return the replication according to the ring's view; the schema may lag behind it."""
-        keyspace = node.schema.keyspace(self._ring.plain_keyspace)
+        keyspace = node.schema.keyspace(PLAIN)
         assert keyspace is not None
         return node.schema.placement_of(keyspace)
 

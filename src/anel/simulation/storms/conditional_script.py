@@ -8,7 +8,6 @@ independent of each other, so that a failing run can be shrunk.
 from dataclasses import dataclass, replace
 from random import Random
 
-from anel.config import Agreement
 from anel.data.consistency import ConsistencyLevel
 from anel.simulation.script import TROUBLE, Fault, Kind, Script, Step, draw_step
 from anel.simulation.storm import Options, draw_options
@@ -63,7 +62,6 @@ class ConditionalScript(Script):
             f"faults: {', '.join(self.faults) or 'none'}",
             f"clocks off by {options.skew_ms} ms",
         ]
-        parts.append(f"replicas agree by {self.agreement}")
         if self.duel:
             parts.append("every node proposes")
         return "; ".join(parts)
@@ -77,7 +75,6 @@ def draw_conditional_script(
     faults: tuple[Fault, ...] | None = None,
     workloads: tuple[Workload, ...] | None = None,
     cql: bool = False,
-    agreement: Agreement = "groups",
     copies: int | None = None,
 ) -> ConditionalScript:
     """Draw a run from its seed; arguments that are given override the random choices.
@@ -128,10 +125,8 @@ def draw_conditional_script(
         partitions=tuple(partition_of(*each) for each in enumerate(workloads)),
         duel=random.random() < 0.3,
         home=random.choice((0.0, 0.5, 0.9)),
-        agreement=agreement,
     )
-    has_followers = agreement == "groups" and options.replication > 1
-    if has_followers and Fault.NETWORK in faults and random.random() < STALLED:
+    if options.replication > 1 and Fault.NETWORK in faults and random.random() < STALLED:
         return with_link_stalls(script, script.partitions[0].tag)
     return script
 

@@ -84,8 +84,6 @@ class SwarmScript(Script):
         vnodes: The number of tokens per node.
         is_inspected: The idle nodes are inspected afterwards, which doubles a short storm's cost.
         group_layout: The initial layout of Raft groups.
-        old_nodes: The number of nodes that start with the features of the previous release. A
-            restart upgrades them.
         guesses_wrong: Coordinators assume that all partitions belong to one group, as if ranges
             had just moved.
         is_chain: The ring begins with a chain of tokens.
@@ -99,7 +97,6 @@ class SwarmScript(Script):
     vnodes: int = 1
     is_inspected: bool = False
     group_layout: GroupLayout = "per-set"
-    old_nodes: int = 0
     guesses_wrong: bool = False
     is_chain: bool = False
     machines: tuple[str, ...] = ()
@@ -136,8 +133,6 @@ class SwarmScript(Script):
             parts.append(f"{self.racks} racks")
         if self.guesses_wrong:
             parts.append("wrong guesses about groups")
-        if self.old_nodes:
-            parts.append(f"{self.old_nodes} nodes as in the previous release")
         if self.datacenters > 1:
             parts.append(f"{self.datacenters} datacenters")
         if self.settings:
@@ -210,18 +205,16 @@ def draw_swarm_script(
 
 
 def _with_groups(script: SwarmScript) -> SwarmScript:
-    """Draw the layout of Raft groups, its changes near other steps, and the nodes' releases."""
+    """Draw the layout of Raft groups, and its changes near other steps."""
     random = Random(script.seed ^ 0x6209)
     steps = list(script.steps)
     for number in range(random.choice((0, 0, 0, 0, 1, 2))):
         at_ms = max(random.choice(script.steps).at_ms - 150 * random.random(), 0)
         steps.append(Step(round(at_ms, 3), Kind.REGROUP, _FIRST_REGROUPING + number))
-    is_per_set = random.random() < 0.5
     return replace(
         script,
         steps=tuple(sorted(steps, key=lambda s: (s.at_ms, s.number))),
-        group_layout="per-set" if is_per_set else "per-primary",
-        old_nodes=0 if is_per_set else random.choice((0, 0, 0, 0, 1, 2)),
+        group_layout="per-set" if random.random() < 0.5 else "per-primary",
         guesses_wrong=random.random() < 0.2,
     )
 
@@ -232,15 +225,11 @@ def _with_chain(script: SwarmScript) -> SwarmScript:
     This also draws layout conversions, racks, machines, and nodes that join or leave together.
     """
     random = Random(script.seed ^ 0xC4A1)
-    if random.random() > (0.6 if script.changes or script.old_nodes else 0.15):
+    if random.random() > (0.6 if script.changes else 0.15):
         return script
-    is_chain = not script.old_nodes and random.random() < 0.65
+    is_chain = random.random() < 0.65
     conversions = random.choice((0, 0, 0, 0, 1, 2) if is_chain else (1, 1, 1, 2))
     steps = [Step(_near(random, script), Kind.CONVERT, 0) for _ in range(conversions)]
-    steps += [  # Upgrades, which may or may not happen before a conversion.
-        Step(_near(random, script) / 4, Kind.CRASH, 0, node=node, ms=100)
-        for node in range(script.old_nodes)
-    ]
     if script.reshaping is Reshaping.AT_RANDOM:
         together = (step for step in script.steps if step.kind in (Kind.JOIN, Kind.SHRINK))
         steps += [step for step in together if random.random() < 0.4]

@@ -12,7 +12,6 @@ from typing import Any, Unpack
 from anel.data.token import leaf_end
 from anel.limits import LEAVES
 from anel.node.node import Node
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.history import HistoryChecker
 from anel.simulation.checkers.inspection import strays
@@ -128,10 +127,7 @@ class SwarmStorm(ServiceStorm):
     def _draw_settings(self, machine: Machine) -> dict[str, Any]:
         random = Random(self.seed << 20 ^ machine.index << 10 ^ machine.generation)
         chosen = (SETTINGS[name] for name in self._drawn.settings if random.random() < 0.5)
-        own = {name: value for settings in chosen for name, value in settings.items()}
-        if machine.index < self._drawn.old_nodes and machine.generation == 1:
-            own["feature_level"] = PREVIOUS_LEVEL
-        return own
+        return {name: value for settings in chosen for name, value in settings.items()}
 
     def _regroup(self, step: Step) -> None:
         """Ask a node once to switch to the other group layout; it may refuse."""

@@ -65,7 +65,7 @@ class CqlCalls:
         return table != "plain" and self._is_varied(through, action)
 
     def _is_varied(self, through: int, action: Action) -> bool:
-        return isinstance(action, Get) and self._ring.agreement == "groups" and through % 2 == 1
+        return isinstance(action, Get) and through % 2 == 1
 
     def ask(
         self,
