@@ -1,10 +1,7 @@
-"""What there is to soak in: courses of storms, each numbered from 0 on without end.
-
-Rings agree by Raft groups, except in the two courses that are named for rounds.
-"""
+"""What there is to soak in: courses of storms, each numbered from 0 on without end."""
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from itertools import count
 
@@ -39,8 +36,7 @@ from tests.simulation.storms.world_storm import world_storm
 from tools.soak_state import Counts
 
 # Mostly small rings: they cost less, and have more of their nodes in trouble.
-SIZES = (5, 5, 6, 5, 8, 5, 12, 5, 7, 20)
-CHANGING_GROUPS_NODES_MAX = 8  # Heartbeats grow with the square of the nodes.
+SIZES = (5, 5, 6, 5, 8, 5, 8, 5, 7, 8)  # At most eight: heartbeats grow with the square.
 # A ring that changes has one more, so that a node can leave.
 GROUP_SIZES = (3, 3, 4, 3, 3, 5, 3)
 GROUP_STORMS = ("conditional writes", "ring changes", "lost disks", "purges")
@@ -83,11 +79,6 @@ def conditional(number: int) -> SimOptions:
     return SimOptions(seed=number, cql=number % 2 == 1, conditional=True)
 
 
-def rounds(number: int) -> SimOptions:
-    """Write conditionally in a ring of Paxos rounds."""
-    return replace(conditional(number), agreement="rounds")
-
-
 def count_conditional(options: SimOptions, _: Scripted, verdict: Verdict) -> Counts:
     """Count requests by their end."""
     assert isinstance(verdict, ConditionalVerdict)
@@ -106,26 +97,8 @@ def count_conditional(options: SimOptions, _: Scripted, verdict: Verdict) -> Cou
     }
 
 
-def count_rounds(options: SimOptions, run: Scripted, verdict: Verdict) -> Counts:
-    """Count requests by their end, and what happened in the rounds."""
-    assert isinstance(verdict, ConditionalVerdict)
-    return count_conditional(options, run, verdict) | {
-        "rounds": verdict.counts.get("accepts", 0),
-        "taken over": verdict.counts.get("finished_others", 0),
-        "found again": verdict.counts.get("found_again", 0),
-    }
-
-
 def changing(number: int) -> SimOptions:
     """Change a ring of 5 to 8 nodes for 15 seconds, under each kind of clients in turn."""
-    options = changing_rounds(number)
-    assert options.nodes is not None
-    nodes = min(options.nodes, CHANGING_GROUPS_NODES_MAX)
-    return replace(options, nodes=nodes, minutes=0.25, agreement="groups")
-
-
-def changing_rounds(number: int) -> SimOptions:
-    """Change a ring of rounds, of 5 to 20 nodes, under each kind of clients in turn."""
     seed, kind = divmod(number, 6)
     return SimOptions(
         seed=seed,
@@ -135,7 +108,7 @@ def changing_rounds(number: int) -> SimOptions:
         purges=kind == 4,
         routing="chord" if kind == 5 else "one-hop",
         changes=True,
-        agreement="rounds",
+        minutes=0.25,
     )
 
 
@@ -305,6 +278,4 @@ COURSES = {
     "restores": Course(SimOptions, count_backups, restore_storm),
     "versions": Course(SimOptions, count_backups, version_storm),
     "world": Course(SimOptions, count_plain, world_storm),
-    "rounds": Course(rounds, count_rounds),
-    "changing-rounds": Course(changing_rounds, count_changing),
 }

@@ -32,7 +32,6 @@ class Stage(StreamRing):
             node_id=f"{index + 1:032x}",
             initial_ring=members,
             seeds=[] if members else [f"{self.machines[0].host}:{INTERNODE_PORT}"],
-            agreement="groups",
             group_layout=self.plan.groups,
             purge_interval_s=self.plan.purge_s,
             listen={door: f"{machine.host}:{port}" for door, port in ports.items()},

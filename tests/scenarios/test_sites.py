@@ -7,9 +7,8 @@ import pytest
 from anel.data.replication import by_datacenter, simple
 from anel.data.schema.schema import KAFKA, REDIS, S3
 from anel.metadata import change_draft
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.placement import grown
-from anel.ring.ring_view import PASSING_FORMAT, Location, Member, encode, ring_view
+from anel.ring.ring_view import Location, Member, ring_view
 from anel.runtime.admin.sites import datacenter_warnings, survivals
 from tests.kit.ring import WAIT_MS, WholeRing
 
@@ -112,11 +111,6 @@ def test_the_main_site_gets_its_majorities_back_with_its_node():
     assert "the loss of datacenter b" in survivals(ring.node(0), ())
 
 
-def test_a_ring_with_the_previous_release_heals_into_a_view_that_it_can_read():
-    ring = healed_without_a_main_node(feature_level=PREVIOUS_LEVEL)
-    assert encode(ring.node(0).ring.view)[0] == PASSING_FORMAT
-
-
 def test_a_node_that_is_down_leaves_fewer_losses_to_survive():
     ring = Sites("aabc")
     assert survivals(ring.node(0), [ring.ids[3]])[-1].startswith(
@@ -137,11 +131,11 @@ def test_a_replication_that_the_operator_has_set_stays(chosen):
     assert datacenter_warnings(ring.node(0)) == []
 
 
-def test_an_upgraded_ring_is_told_the_command_and_moves_only_then(monkeypatch):
-    with monkeypatch.context() as release_0_5:  # Its copies did not follow new datacenters.
-        release_0_5.setattr(
-            change_draft, "grown", lambda placed, members, _: grown(placed, members)
-        )
+def test_a_ring_with_simple_placement_in_several_sites_is_told_the_command_and_moves_only_then(
+    monkeypatch,
+):
+    with monkeypatch.context() as patch:  # The copies do not follow new datacenters.
+        patch.setattr(change_draft, "grown", lambda placed, members, _: grown(placed, members))
         ring = Sites("aaabc")
     assert ring.placements() == {simple(3)}
     ring.join("b")

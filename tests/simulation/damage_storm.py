@@ -24,7 +24,6 @@ from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError, CorruptData
 from anel.files.rows import PARTS
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.repair.leftovers import LOOK_MS
 from anel.simulation.doors import backend_of
 from anel.simulation.ring import SimulatedRing, table_of
@@ -42,7 +41,7 @@ from tests.simulation.storms.healing_script import weighted
 
 SHAPES = (1, 1), (2, 1), (2, 2), (2, 2), (3, 1), (3, 2), (3, 3), (3, 3), (3, 3), (3, 3), (4, 3)
 """Nodes and copies."""
-FEW, MANY = 8, 104  # Release 0.8 set a store aside at its 101st lost part.
+FEW, MANY = 8, 104  # Even over a hundred lost parts must not set a store aside.
 PART_BYTES = 5_000
 HEAL_S = 6  # Longer than a restart.
 PATIENCE_MS = 150_000
@@ -68,7 +67,6 @@ class Plan(NamedTuple):
     """What a seed draws first; a story sets it.
 
     Attributes:
-        is_mixed: Node 0 runs the previous release until the first change has ended.
         has_lone_keyspace: There is a keyspace of one copy, so no refill ends by itself.
         inline: The index of a machine that keeps its parts in rows, as if it had no inodes.
         loses_a_disk: Another node loses its disk while one is passed.
@@ -80,7 +78,6 @@ class Plan(NamedTuple):
     nodes: int = 2
     copies: int = 2
     parts: int = FEW
-    is_mixed: bool = False
     has_lone_keyspace: bool = False
     inline: int | None = None
     loses_a_disk: bool = False
@@ -95,7 +92,6 @@ def draw_plan(random):
         nodes,
         copies,
         parts=MANY if random.random() < 0.1 else FEW,
-        is_mixed=nodes > 1 and random.random() < 0.15,
         has_lone_keyspace=random.random() < 0.5,
         inline=random.randrange(nodes) if random.random() < 0.25 else None,
         loses_a_disk=random.random() < 0.5,
@@ -116,7 +112,6 @@ class DamageStorm(WholeRing):
     """One storm; the seed draws all that the plan leaves open.
 
     Attributes:
-        is_mixed: Node 0 has yet to be upgraded.
         played: What has happened, in words.
         counts: How often each kind of damage and change was played.
     """
@@ -124,14 +119,14 @@ class DamageStorm(WholeRing):
     def __init__(self, seed, plan=None):
         self._random = Random(f"damage {seed}")
         self.plan = plan = plan or draw_plan(self._random)
-        self._copies, self.is_mixed = plan.copies, plan.is_mixed
+        self._copies = plan.copies
         self._owed = list(range(plan.parts))
         self._failing, self._emptied = [], []  # The indexes of machines.
         self._wanted_us = 0
         self.played, self.counts, self.complaints = [], Counter(), []
         Links.__init__(self, World(seed))  # A `WholeRing` would start without these settings.
         self.ring = SimulatedRing(self.world, plan.nodes, replication=self._copies)
-        self.ring.own_settings = self._own_settings
+        self.ring.own_settings = lambda _: {"heal_after_s": HEAL_S}
         self.ring.preparations.append(self._prepare)
         self._flows, self._redis = ClientFlows(self.ring), ConditionalClients(self.ring)
         self._tell(plan)
@@ -149,10 +144,6 @@ class DamageStorm(WholeRing):
         node.store.parts.bytes_min = _ALL if index == self.plan.inline else PART_BYTES
         node.disk_space.wanted_purge = lambda: self._wanted_us
         node.newcomer = node.admission._newcomer = node.newcomer._replace(vnodes=2)
-
-    def _own_settings(self, machine):
-        is_old = self.is_mixed and machine.index == 0
-        return {"heal_after_s": HEAL_S, "feature_level": PREVIOUS_LEVEL if is_old else None}
 
     def run(self):
         """Play the storm, and return the complaints about it."""
@@ -326,13 +317,6 @@ class DamageStorm(WholeRing):
         self._change(change)
         self._reach("the change does not end", self._is_stable)
         self.world.weather = CALM
-        if self.is_mixed:
-            self.world.run(3_000)
-            self._check_copies()
-            self._tell("node 0 is upgraded")
-            self.is_mixed = False
-            if not self.ring.machines[0].is_gone:
-                self._restart(0)
         self._reach("errors do not pass", lambda: not self._failing)
         self._settle()
         self._check_copies()

@@ -23,7 +23,7 @@ def test_a_restored_backup_keeps_every_promise(seed):
 
 
 def copy_one_by_one(storm, _):
-    """Back up as release 0.3 did."""
+    """Copy the stores at different moments, without a checkpoint."""
     stores = {}
 
     def copy(machine):

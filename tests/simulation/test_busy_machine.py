@@ -4,10 +4,8 @@ from random import Random
 
 import pytest
 
-from anel.node.own_states import Feature
 from anel.simulation.checkers.sequential import Add
 from tests.kit.groups import GroupRing
-from tests.kit.ring import WholeRing
 
 STALL_MS_MAX = 900  # About 120 ms of work at a load average of 15 on two cores.
 
@@ -53,12 +51,3 @@ def test_a_leader_that_is_cut_off_on_a_busy_machine_is_still_replaced() -> None:
     ring.cut_off(0)
     ring.add(1)
     assert ring.complaints() == []
-
-
-def test_a_new_ring_has_every_feature_before_any_gossip(monkeypatch) -> None:
-    monkeypatch.setattr("anel.membership.membership.Membership.on_gossip", lambda *_: None)
-    node = WholeRing(3, rows=0).node(0)
-    assert [each for each in node.membership.endpoints() if "release" in each.states] == [
-        node.membership.own
-    ]
-    assert all(node.history.all_support(feature) for feature in Feature)

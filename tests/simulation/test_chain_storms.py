@@ -32,7 +32,7 @@ def has(script, kind):
     ("holds", "counted"),
     [
         (lambda s: s.machines and s.racks > 1 and has(s, Kind.JOIN), "chain changes"),
-        (lambda s: not s.is_chain and not s.old_nodes and has(s, Kind.CONVERT), "conversions"),
+        (lambda s: not s.is_chain and has(s, Kind.CONVERT), "conversions"),
     ],
     ids=["machines", "conversion"],
 )

@@ -68,7 +68,6 @@ def a_leaver_waits_for_no_disk(patch):
 
 STORIES = {
     "leave": (Plan(), stubs_are_taken_for_proof, "last sound copies"),
-    "mixed releases": (Plan(is_mixed=True), stubs_are_taken_for_proof, "last sound copies"),
     "fewer copies": (
         Plan(episodes=((Damage.ROT, Change.COPIES),)),
         stubs_are_taken_for_proof,
@@ -120,33 +119,33 @@ def test_a_story_passes_and_catches_its_planted_bug(story, monkeypatch):
 
 
 def readings_in(storm, patch):
-    """Play a storm, and return how often a replica was asked to read its files in each release."""
-    reconcile, readings = Exchange.reconcile, {"mixed": 0, "upgraded": 0}
+    """Play a storm, and return how often a replica was asked to read its files."""
+    reconcile, readings = Exchange.reconcile, []
 
     def count(self, *spans):
-        readings["mixed" if storm.is_mixed else "upgraded"] += self._reads_files
+        readings.append(self._reads_files)
         return reconcile(self, *spans)
 
     patch.setattr(Exchange, "reconcile", count)
     storm.run()
-    return readings
+    return sum(readings)
 
 
 def test_no_file_is_read_again_where_the_number_of_copies_stays(monkeypatch):
     storm = DamageStorm(0, Plan(3, 2, episodes=((Damage.ROT, Change.JOIN),)))
-    assert readings_in(storm, monkeypatch) == {"mixed": 0, "upgraded": 0}
+    assert readings_in(storm, monkeypatch) == 0
 
 
 def test_a_node_that_is_short_of_space_waits_for_no_reading(monkeypatch):
     storm = DamageStorm(0, Plan(episodes=((Damage.ROT, Change.COPIES),)))
     storm.ring.preparations.append(lambda it: setattr(it.leftovers, "_is_short", lambda: True))
-    assert readings_in(storm, monkeypatch) == {"mixed": 0, "upgraded": 0}
+    assert readings_in(storm, monkeypatch) == 0
 
 
-def test_files_are_read_and_then_deleted_beside_the_previous_release_too(monkeypatch):
-    storm = DamageStorm(0, Plan(is_mixed=True, episodes=((Damage.ROT, Change.COPIES),)))
+def test_files_are_read_and_then_deleted_where_copies_become_fewer(monkeypatch):
+    storm = DamageStorm(0, Plan(episodes=((Damage.ROT, Change.COPIES),)))
     readings = readings_in(storm, monkeypatch)
-    assert (readings["mixed"] > 0, storm.complaints) == (True, [])
+    assert (readings > 0, storm.complaints) == (True, [])
     assert sum(each.store.parts.count for each in storm.ring.machines) == storm.plan.parts
 
 

@@ -11,8 +11,6 @@ from anel.data.replication import by_datacenter
 from anel.env import short
 from anel.limits import MIB
 from anel.node.disk_space import DiskSpace, Space
-from anel.node.own_states import PREVIOUS_LEVEL, Feature
-from anel.repair.leftovers import Leftovers
 from anel.ring.obstacle import Cause
 from anel.ring.ring_view import Location
 from anel.simulation.checkers.sequential import Add
@@ -286,7 +284,6 @@ def test_a_return_makes_room_for_a_dead_node_that_could_not_go():
         (5, {"replication": 1}, [4], "keyspace"),
         (5, {}, [3, 4], "more than a third of the machines are down"),
         (6, {}, [4, 5], "keyspace"),
-        (5, {"agreement": "rounds"}, [4], "anel ring --use-groups"),
         (5, {"settings": {"heal_after_s": 0}}, [4], "healing is turned off"),
         (6, {"layout": in_sites("aabbcc")}, [4, 5], "all nodes of datacenter c are down"),
         (
@@ -426,19 +423,3 @@ def test_a_node_that_is_out_takes_no_share_for_which_it_has_no_room(monkeypatch)
     town.ring.start(4)
     assert town.world.run(WAIT_MS, lambda: "has room for" in town.node(4).healing.obstacle)
     assert town.first.ring.view.out == (town.ids[4],)
-
-
-def test_a_leaver_of_the_previous_release_holds_new_forms_back_until_it_has_left(monkeypatch):
-    town = HealingRing(4)
-    town.ring.own_settings = lambda machine: {"feature_level": PREVIOUS_LEVEL}
-    town.ring.crash(3)
-    town.ring.start(3)
-    town.world.run(3_000)
-    monkeypatch.setattr(Leftovers, "is_clean", False)
-    town.leave(3)
-    assert town.world.run(WAIT_MS, lambda: not town.first.ring.view.member(town.ids[3]).tokens)
-    town.world.run(3_000)
-    assert not town.first.history.all_support(max(Feature))
-    monkeypatch.undo()
-    town.becomes(0, 1, 2)
-    assert town.first.history.all_support(max(Feature))

@@ -44,7 +44,7 @@ def test_a_troubled_healing_ends_or_is_rolled_back(seed):
 def aimed(seed, *troubles):
     """Return the verdict on some troubles in a ring of four, whose dead node stays away."""
     script = ending_script(seed)
-    plain = {"round_trip_ms": 30, "old_nodes": 0, "returns": False, "waits_in_full": False}
+    plain = {"round_trip_ms": 30, "returns": False, "waits_in_full": False}
     options = replace(script.options, nodes=4, anti_entropy=True)
     script = replace(script, options=options, layout=(4,), troubles=troubles, **plain)
     return EndingStorm(script).run()

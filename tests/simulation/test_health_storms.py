@@ -28,7 +28,7 @@ def test_verdicts_follow_what_clients_meet(seed):
 
 
 def has_nothing_to_do(node):
-    """The status of release 0.5: all nodes are up, and none of its known causes applies."""
+    """A status without measurements: all nodes are up, and no known cause applies."""
     members = node.membership.endpoints()
     evidence = causes.Evidence(node, members, {}, (), ())
     are_up = all(

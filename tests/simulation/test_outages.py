@@ -36,7 +36,7 @@ def test_no_live_row_is_dropped_too_early_and_every_key_is_served_again(seed):
 class Story(OutageStorm):
     """A storm's ring, clients and checkers, with faults that the test chooses."""
 
-    def __init__(self, nodes, plot=Plot.OVERLAP, *, has_old_judges=False, **settings):
+    def __init__(self, nodes, plot=Plot.OVERLAP, *, has_careless_judges=False, **settings):
         script, self.settings = outage_script(0), settings
         super().__init__(
             replace(
@@ -45,7 +45,7 @@ class Story(OutageStorm):
                 plot=plot,
                 is_chain=False,
                 group_layout="per-set",
-                has_old_judges=has_old_judges,
+                has_careless_judges=has_careless_judges,
                 has_wide_keyspace=False,
             )
         )
@@ -103,7 +103,7 @@ class Story(OutageStorm):
         self.until(lambda: len(self.node(0).membership.dead) == 2)
         self._give_up()
 
-    def strand_as_release_0_7_did(self, patch):
+    def strand_two(self, patch):
         """Pass both of those nodes, and end the cut while they cannot take their marks back."""
         patch.setattr(PassedNode, "_may_keep_rows", lambda _: False)
         self.cut_two_off_during_a_return()
@@ -157,7 +157,7 @@ def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
     monkeypatch.setattr(healing_watch, "BLOCKED_S", 5)
     story = Story(5)
     story.cut_two_off_during_a_return()
-    with monkeypatch.context() as patch:  # A node of release 0.7 would begin it.
+    with monkeypatch.context() as patch:  # A stored view may hold such a change.
         patch.setattr(judge, "_stuck_groups", lambda _: None)
         story.until(lambda: story.rules.view.change)
     story.until(lambda: not story.rules.view.change)
@@ -169,7 +169,7 @@ def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
 
 @pytest.mark.parametrize("is_refill", [True, False])
 def test_a_wrongly_passed_node_keeps_one_of_the_last_two_copies(is_refill):
-    story = Story(3, has_old_judges=True)
+    story = Story(3, has_careless_judges=True)
     story.kill_one_during_a_copy(is_refill=is_refill)
     assert story.passes(1)
     story.world.run(2 * OUTAGE_MS)  # The purge goes as far as it can.
@@ -177,7 +177,7 @@ def test_a_wrongly_passed_node_keeps_one_of_the_last_two_copies(is_refill):
 
 
 def test_it_keeps_that_copy_in_a_ring_that_has_once_accepted_a_loss():
-    story = Story(3, has_old_judges=True)
+    story = Story(3, has_careless_judges=True)
     story.node(2).passed_node.accept_loss()
     story.until(lambda: story.rules.view.accepted_losses)
     story.until(lambda: all(story.node(at).groups.is_in_place() for at in range(3)))
@@ -194,16 +194,16 @@ def test_it_keeps_that_copy_in_a_ring_that_has_once_accepted_a_loss():
 
 def test_a_drop_of_one_of_the_last_two_copies_is_caught(monkeypatch):
     monkeypatch.setattr(PassedNode, "_count_witnesses", lambda *_: {})
-    story = Story(3, has_old_judges=True)
+    story = Story(3, has_careless_judges=True)
     story.kill_one_during_a_copy()
     assert story.passes(1)
     assert not story.ends_well()
     assert "passing drops a live row" in story.ring.complaints[0]
 
 
-def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded(monkeypatch):
-    story = Story(5, has_old_judges=True)
-    story.strand_as_release_0_7_did(monkeypatch)
+def test_a_ring_that_wrong_marks_have_left_stuck_serves_again_after_a_restart(monkeypatch):
+    story = Story(5, has_careless_judges=True)
+    story.strand_two(monkeypatch)
     assert not story._serves_all_keys()
     monkeypatch.undo()
     for machine in story.machines:
@@ -212,7 +212,7 @@ def test_a_ring_that_release_0_7_has_left_stuck_serves_again_once_it_is_upgraded
 
 
 def test_a_purge_that_only_some_nodes_could_close_does_not_keep_a_ring_stuck():
-    story = Story(5, has_old_judges=True)
+    story = Story(5, has_careless_judges=True)
     story.cut_two_off_during_a_return()
     assert story.passes(3, 4)
     purge = story.node(0).serial_purging
@@ -221,14 +221,14 @@ def test_a_purge_that_only_some_nodes_could_close_does_not_keep_a_ring_stuck():
     assert story.ends_well()
 
 
-@pytest.mark.parametrize("is_by_release_0_7", [False, True])
+@pytest.mark.parametrize("stays_in_groups", [False, True])
 def test_keys_serve_again_after_the_loss_of_their_last_writes_is_accepted(
-    is_by_release_0_7, monkeypatch
+    stays_in_groups, monkeypatch
 ):
-    story = Story(5, has_old_judges=True)
-    story.strand_as_release_0_7_did(monkeypatch)
+    story = Story(5, has_careless_judges=True)
+    story.strand_two(monkeypatch)
     passed = [story.node(index).passed_node for index in (3, 4)]
-    if is_by_release_0_7:  # Its nodes dropped their logs, and stayed in their groups.
+    if stays_in_groups:  # The nodes drop their logs, but remain members of their groups.
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(PassedNode, "_leave_groups", lambda _: None)
             for each in passed:

@@ -121,7 +121,7 @@ def test_only_the_first_lost_parts_are_named(site, monkeypatch):
 
 def test_lost_parts_return_to_all_replicas_when_one_gets_its_files_back(site):
     table_id = site.node(0).schema.table(S3, PARTS).id
-    site.node(0).store.expect_tombstones(table_id)  # As in every store that release 0.6 began.
+    site.node(0).store.expect_tombstones(table_id)  # A stored table may be marked so.
     stores, whole = (
         [it.store for it in site.ring.machines],
         (table_id, after(table_id), 99, 1 << 30),

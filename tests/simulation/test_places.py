@@ -4,8 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from anel.node.own_states import PREVIOUS_LEVEL
-from anel.ring.ring_view import PASSING_FORMAT, encode
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 from tests.kit.ring import WAIT_MS, WholeRing, hold_up_changes
@@ -232,14 +230,6 @@ def test_a_replaced_node_knows_it_after_its_heir_has_gone():
     node = ring.node(4)
     assert node.ring.adopt(ring.node(0).ring.view) is False  # It learns nothing from the log.
     assert node.place.is_taken
-
-
-def test_a_replacement_beside_the_previous_release_leaves_a_view_that_it_can_read():
-    ring = named_ring(feature_level=PREVIOUS_LEVEL)
-    ring.ring.crash(2)
-    ring.becomes(0, 1, empty_disk(ring, 2))
-    assert encode(ring.node(0).ring.view)[0] == PASSING_FORMAT
-    assert turn_up(ring, 2)
 
 
 def test_a_newcomer_whose_replacement_was_cancelled_has_no_successor(monkeypatch):

@@ -31,7 +31,7 @@ def lone_node(now_ns):
     storm = RestoreStorm(RestoreStorm.draw_script(1, nodes=1, faults=()))
     storm.world.now_ns = now_ns
     storm.ring.start_all()
-    storm.world.run(DDL_MS_MAX, storm._knows_all_releases)
+    storm.world.run(DDL_MS_MAX, storm._knows_all_peers)
     return storm
 
 

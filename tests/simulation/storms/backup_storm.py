@@ -193,7 +193,7 @@ class BackedUp(ServiceStorm):
         other = type(self)(replace(self.script, options=options, datacenters=1, racks=1))
         other.world.now_ns = self.world.now_ns + RESTORED_AFTER_MS * MS
         other.ring.start_all()
-        other.world.run(DDL_MS_MAX, other._knows_all_releases)
+        other.world.run(DDL_MS_MAX, other._knows_all_peers)
         other.backup = backup
         plan = plan_for("backup", self.ring.now_ms())
         restore(backup, plan, SimulatedLink(other.ring, self._chance))

@@ -38,7 +38,6 @@ class EndingScript(ServiceScript):
     Attributes:
         layout: The number of nodes at each site.
         round_trip_ms: Between two sites, or between any two nodes if there is one site.
-        old_nodes: How many nodes run the previous release.
         is_large_serial: The large partitions are those of a serial table.
         returns: The dead nodes come back.
         waits_in_full: The ten minutes at the end are played even if the ring is at rest.
@@ -48,7 +47,6 @@ class EndingScript(ServiceScript):
     round_trip_ms: int = 0
     is_chain: bool = False
     group_layout: GroupLayout = "per-set"
-    old_nodes: int = 0
     troubles: tuple[tuple[Moment, Trouble], ...] = ()
     is_large_serial: bool = False
     returns: bool = True
@@ -73,7 +71,6 @@ def ending_script(seed: int) -> EndingScript:
         round_trip_ms=random.choice((0, 0, 30, 150, 300)),
         is_chain=random.random() < 0.5,
         group_layout=random.choice(("per-set", "per-set", "per-primary")),
-        old_nodes=random.choice((1, 2)) * (random.random() < 0.1),
         returns=random.random() < 0.7,
         waits_in_full=random.random() < 0.01,
         is_large_serial=seed % 2 == 1,

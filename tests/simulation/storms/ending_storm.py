@@ -4,8 +4,8 @@
 
     troubles  ->  a node dies  ->  troubles  ->  calm  ->  it returns  ->  troubles  ->  calm
 
-A calm lasts ten minutes, or until the ring is at rest. `ending_rules` then judges it, unless some
-nodes run the previous release. No acknowledged write may be lost in either case.
+A calm lasts ten minutes, or until the ring is at rest. `ending_rules` then judges it. No
+acknowledged write may be lost.
 
 `python -m tools.soak endings --seeds 100` plays many.
 """
@@ -20,7 +20,6 @@ from anel.data.token import murmur3_token
 from anel.env import NodeId
 from anel.node.disk_space import Level
 from anel.node.node import Node
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.ring.ring_view import Location, RingView
 from anel.simulation.checkers.bank import Result
 from anel.simulation.ring import Machine, view_of
@@ -68,7 +67,6 @@ class EndingStorm(ServiceStorm):
         self._cql = CqlClients(ring, QUORUM)
         ring.group_layout, ring.own_settings = script.group_layout, self._own_settings
         ring.preparations += open_scripts, self._prepare
-        self._old = self._random.sample(ring.machines, script.old_nodes)
         self._disks: dict[bytes, int] = {}  # The size of those that are not large.
         self._filled: list[Machine] = []  # By the storm.
         self._dead: list[Machine] = []
@@ -91,7 +89,6 @@ class EndingStorm(ServiceStorm):
             "replication": None,
             "heal_after_s": HEAL_AFTER_S,
             "disk_headroom_bytes": HEADROOM,
-            "feature_level": PREVIOUS_LEVEL if machine in self._old else None,
         }
 
     def _prepare(self, node: Node) -> None:
@@ -116,7 +113,7 @@ class EndingStorm(ServiceStorm):
     def _begin(self) -> None:
         ring = self.ring
         ring.start_all()
-        self._until(self._knows_all_releases, DDL_MS_MAX)
+        self._until(self._knows_all_peers, DDL_MS_MAX)
         self.rows.create("'class': 'SimpleStrategy', 'replication_factor': 3")
         large = f"CREATE TABLE {KEYSPACE}.large (p text, n int, v text, PRIMARY KEY (p, n))"
         self._ask(large + " WITH serial = true" * self.plan.is_large_serial)
@@ -293,7 +290,7 @@ class EndingStorm(ServiceStorm):
     def _calm_down(self) -> None:
         """Let the ring come to rest, and complain about what is still under way."""
         self._until(self._is_at_rest, CALM_MS, 500)
-        if self.plan.old_nodes or not self.rules.can_decide():
+        if not self.rules.can_decide():
             self._counts["calms not judged"] += 1
             return
         self._counts["calms judged"] += 1
@@ -335,7 +332,7 @@ class EndingStorm(ServiceStorm):
         self.world.run(GOSSIP_MS if self._disks else 1_000)
         victim = self._any()
         lost = victim.settings.node
-        is_lone = not self._dead and rules.view.change is None and not self.plan.old_nodes
+        is_lone = not self._dead and rules.view.change is None
         forecasts, exhausted = rules.forecasts(lost), self._exhausted() - {lost}
         rules.note_survival()
         self._kill_one(victim)
@@ -354,7 +351,7 @@ class EndingStorm(ServiceStorm):
         self._into_healing()
         self._trouble_at(Moment.COMING_IN)
         self._calm_down()
-        if self._dead or self.plan.old_nodes or self.rules.view.change is not None:
+        if self._dead or self.rules.view.change is not None:
             return
         out = [it for it in self.ring.machines if it.settings.node in self.rules.view.out]
         # A node may be too small for its share, and a new one changes what the ring promises.
@@ -363,16 +360,16 @@ class EndingStorm(ServiceStorm):
             self.ring.complaints += self.rules.lost_survival()
 
     def _run(self) -> Verdict:
-        ring, is_judged = self.ring, not self.plan.old_nodes
+        ring = self.ring
         self._begin()
         self._play_loss()
         if self.plan.returns and not ring.complaints:
             self._play_return()
         if self.plan.waits_in_full:
             self.world.run(CALM_MS)
-            if is_judged and self.rules.can_decide():
+            if self.rules.can_decide():
                 self._check_rest()
-        if is_judged and not self._newcomers and not ring.complaints:
+        if not self._newcomers and not ring.complaints:
             self._until(lambda: not self._overfilled(), HANDING_BACK_MS, 500)
             ring.complaints += self._overfilled()
         if not ring.complaints:
@@ -410,7 +407,6 @@ class EndingStorm(ServiceStorm):
     def counts(self) -> dict[str, int]:
         counts = self._counts + self.rules.counts
         counts[f"rings with {len(self.plan.layout)} sites"] = 1
-        counts["rings with old nodes"] = bool(self.plan.old_nodes)
         return {**counts, "writes": self.rows.counts()["inserts"], "reads": 0, "refused": 0}
 
 

@@ -176,7 +176,7 @@ class HealingStorm(ServiceStorm):
             skew_us = self.options.skew_ms * 500
             ring.skew(machine.index, self._random.randint(-skew_us, skew_us))
         ring.start_all()
-        self._until(self._knows_all_releases, DDL_MS_MAX)
+        self._until(self._knows_all_peers, DDL_MS_MAX)
         self.rules.follow(node_of(ring.machines[0]))
         self.rows.create(self._replication())
         self.logs.wait(self.logs.prepare)

@@ -52,12 +52,13 @@ class OutageScript(PassingScript):
     """The plan of an outage storm.
 
     Attributes:
-        has_old_judges: Nodes are marked by the rule of release 0.7, as before or during an upgrade.
+        has_careless_judges: Nodes are passed by the token map alone. Stored ring views may
+            hold such marks.
         has_wide_keyspace: A keyspace has four copies, so that no healing leaves three nodes.
     """
 
     plot: Plot = Plot.OVERLAP
-    has_old_judges: bool = False
+    has_careless_judges: bool = False
     has_wide_keyspace: bool = False
 
 
@@ -74,13 +75,13 @@ def outage_script(seed: int) -> OutageScript:
         backup_at=0,
         absences=(),
         plot=plot,
-        has_old_judges=random.random() < 0.3,
+        has_careless_judges=random.random() < 0.3,
         has_wide_keyspace=nodes > 3 and random.random() < 0.6,
     )
 
 
-def mark_like_release_0_7(node: Node) -> None:
-    """Have a node pass others by the token map alone, whatever groups or sites that strands."""
+def pass_carelessly(node: Node) -> None:
+    """Make a node pass others by the token map alone, whatever groups or sites that strands."""
     membership = node.membership
 
     def may_pass(dead: NodeId) -> bool:
@@ -147,8 +148,8 @@ class OutageStorm(PassingStorm):
 
     def _prepare(self, node: Node) -> None:
         super()._prepare(node)
-        if self._outage.has_old_judges:
-            mark_like_release_0_7(node)
+        if self._outage.has_careless_judges:
+            pass_carelessly(node)
 
     def _begin(self) -> None:
         super()._begin()
@@ -170,7 +171,7 @@ class OutageStorm(PassingStorm):
         if (
             self._outage.plot is Plot.SITE
             and is_site_passed
-            and not self._outage.has_old_judges
+            and not self._outage.has_careless_judges
         ):
             self.ring.complaints.append("all nodes of a site are passed")
 

@@ -126,7 +126,7 @@ class MovingHealing(HealingStorm):
 
 class MovingFlushes(FlushStorm):
     def __init__(self, script: Script) -> None:
-        super().__init__(replace(script, changes=True, agreement="groups"))
+        super().__init__(replace(script, changes=True))
         self.ring.bundles = True
         self._mover = Mover(self, lambda _: self._client())
 
@@ -165,6 +165,5 @@ def redis_groups_storm(seed: int) -> Scripted:
         steps=tuple(steps),
         changes=True,
         purges=False,
-        old_nodes=0,
     )
     return MovingSwarm(script)

@@ -73,7 +73,7 @@ class OperatorStorm(ServiceStorm):
         storm = cls(replace(script, options=replace(script.options, replication=3)))
         storm.world.now_ns = now_ns
         storm.ring.start_all()
-        storm.world.run(DDL_MS_MAX, storm._knows_all_releases)
+        storm.world.run(DDL_MS_MAX, storm._knows_all_peers)
         return storm
 
     def copies(self) -> Copies:

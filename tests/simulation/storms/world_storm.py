@@ -1,4 +1,4 @@
-"""Other storms, played across the world: long round trips, thin links, and nodes of the previous release.
+"""Other storms, played across the world: long round trips and thin links.
 
 In turn by seed: conditional writes to many partitions through Redis and through CQL, a door's
 service, plain writes, and a backup. Three rings in seven change meanwhile.
@@ -9,7 +9,6 @@ from random import Random
 
 from anel.env import NodeId
 from anel.limits import KIB
-from anel.node.own_states import PREVIOUS_LEVEL
 from anel.simulation.script import draw_script, with_changes
 from anel.simulation.scripted import Scripted
 from anel.simulation.storms.conditional_script import CQL, WORKLOADS, draw_conditional_script
@@ -60,11 +59,4 @@ def world_storm(seed: int) -> Scripted:
     storm.world.bulk_bytes_per_s = random.choice(BULK_BYTES_PER_S)
     if random.random() < 0.7:
         storm.ring.group_layout, storm.ring.bundles = "per-set", True
-    if random.random() < 0.25:  # Until its first restart.
-        old = random.randrange(storm.options.nodes)
-        storm.ring.own_settings = lambda machine: (
-            {"feature_level": PREVIOUS_LEVEL}
-            if (machine.index, machine.generation) == (old, 1)
-            else {}
-        )
     return storm

@@ -24,8 +24,6 @@ def played(number: int, *, bad: bool = False) -> Played:
         ("conditional", 9, "anel sim --seed 9 --cql --conditional"),
         ("changes", 10, "anel sim --seed 1 --nodes 5 --minutes 0.25 --cql --changes --purges"),
         ("changes", 5, "anel sim --seed 0 --nodes 5 --minutes 0.25 --changes --routing chord"),
-        ("rounds", 8, "anel sim --seed 8 --conditional --agreement rounds"),
-        ("changing-rounds", 0, "anel sim --seed 0 --nodes 5 --changes --agreement rounds"),
     ],
 )
 def test_a_play_is_counted_and_can_be_played_again(

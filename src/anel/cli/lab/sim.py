@@ -263,10 +263,7 @@ def tell(verdict: Verdict, command: str) -> None:
         f"{verdict.acknowledged} writes acknowledged, {verdict.reads} reads, "
         f"{verdict.refused} refused, healed in {verdict.healed_ms:.0f} ms"
     )
-    if isinstance(verdict, ConditionalVerdict):
-        told = (f"{number} {name.replace('_', ' ')}" for name, number in verdict.counts.items())
-        click.echo(f"requests and rounds: {', '.join(told)}")
-    if isinstance(verdict, ServiceVerdict):
+    if isinstance(verdict, ConditionalVerdict | ServiceVerdict):
         told = (f"{number} {name}" for name, number in verdict.counts.items())
         click.echo(f"requests: {', '.join(told)}")
     for complaint in verdict.complaints:

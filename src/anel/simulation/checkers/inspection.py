@@ -146,10 +146,7 @@ def _attributes(value: object) -> Iterator[tuple[str, Any]]:
 def leftovers(ring: SimulatedRing) -> list[str]:
     """Return complaints about collections that are too large for an idle node."""
     bound = ALLOWANCE + len(ring.present)
-    nodes = [machine.node for machine in ring.present if machine.node is not None]
-    has_groups = any(node.groups.is_on for node in nodes)
-    per_node = EVENTS_PER_NODE + (BEATS_PER_NODE if has_groups else 0)
-    events, events_max = ring.world.waiting, per_node * len(ring.present)
+    events, events_max = ring.world.waiting, EVENTS_PER_NODE * len(ring.present)
     complaints = (
         [f"{events} timers wait after calm, more than {events_max}"]
         if events > events_max

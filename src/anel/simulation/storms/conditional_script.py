@@ -31,7 +31,7 @@ TROUBLE_EVERY_MS = (200, 500, 1_500)
 AFTER_BURST_MS = 40.0
 CQL = tuple(TABLES)
 WORKLOADS = tuple(each for each in Workload if each not in CQL and each not in COLLECTIONS)
-PAUSES_MS = (0, 0, 0, 7_000, 16_000)  # In mid-run, since states are pruned after five seconds.
+PAUSES_MS = (0, 0, 0, 7_000, 16_000)  # In mid-run, so that groups fall idle and purges can run.
 STALLED = 0.5  # Share of storms with network faults that end with `link_stalls`.
 DAMAGE = (Kind.ROT, Kind.ROTTEN_LOG)
 DAMAGE_FROM = 3  # Replicas needed to survive two disk losses in a row.
@@ -43,12 +43,10 @@ class ConditionalScript(Script):
 
     Attributes:
         partitions: The partitions that clients contend for.
-        duel: Every coordinator proposes by itself instead of forwarding the request.
         home: The chance that a client asks the partition's first replica.
     """
 
     partitions: tuple[Partition, ...] = ()
-    duel: bool = False
     home: float = 0.0
 
     def __str__(self) -> str:
@@ -62,8 +60,6 @@ class ConditionalScript(Script):
             f"faults: {', '.join(self.faults) or 'none'}",
             f"clocks off by {options.skew_ms} ms",
         ]
-        if self.duel:
-            parts.append("every node proposes")
         return "; ".join(parts)
 
 
@@ -123,7 +119,6 @@ def draw_conditional_script(
         cql=False,
         steps=tuple(sorted(steps, key=lambda step: (step.at_ms, step.number))),
         partitions=tuple(partition_of(*each) for each in enumerate(workloads)),
-        duel=random.random() < 0.3,
         home=random.choice((0.0, 0.5, 0.9)),
     )
     if options.replication > 1 and Fault.NETWORK in faults and random.random() < STALLED:

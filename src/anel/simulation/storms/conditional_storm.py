@@ -12,15 +12,13 @@ Source: Herlihy and Wing, "Linearizability" (TOPLAS 1990); CORRECTNESS 15 to 19.
 """
 
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Unpack
 
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import StorageError
-from anel.node.node import Node
-from anel.paxos.proposers import Proposers
 from anel.raft.leading.lapses import Lapses
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
@@ -63,7 +61,7 @@ SETUP_TRIES = 5
 FORGIVING_MS = (100, 500, 1_000)  # After each probe of a stall.
 CLOCKS_MS = 3_000  # Long enough to catch up with a clock that was two seconds ahead.
 COMMITS_MS = 2_000  # The last commits have arrived by then.
-REPAIR_MS_MAX = 8_000  # By then, repair has reached replicas that refused a late accept.
+REPAIR_MS_MAX = 8_000  # By then, repair has reached the replicas that lag.
 
 
 @dataclass(slots=True)
@@ -71,8 +69,7 @@ class ConditionalVerdict(Verdict):
     """A verdict with counters.
 
     Attributes:
-        counts: The requests by result, the partitions on which the checker gave up, and the
-            proposers' counters.
+        counts: The requests by result, and the partitions on which the checker gave up.
     """
 
     counts: dict[str, int] = field(default_factory=dict)
@@ -88,16 +85,8 @@ class ScriptedConditional(Scripted):
 
     def __init__(self, script: ConditionalScript, **setup: Unpack[Setup]) -> None:
         super().__init__(script, **setup)
-        self._lives: list[Proposers] = []
         self._undecided = 0
-
-        def prepare(node: Node) -> None:
-            self._lives.append(node.proposers)
-            if script.duel:
-                node.proposers.pass_on = node.proposers.propose  # type: ignore[method-assign]
-            open_scripts(node)
-
-        self.ring.preparations.append(prepare)
+        self.ring.preparations.append(open_scripts)
         self.asked = ConditionalClients(self.ring)
         self.partitions = script.partitions
         self._home_chance = script.home
@@ -279,11 +268,6 @@ class ScriptedConditional(Scripted):
         asked = self.asked
         counts = {result.value: asked.count(result) for result in Result}
         counts["undecided"] = self._undecided
-        for life in self._lives:
-            happened = asdict(life.counters)
-            happened |= {"outbid": life.acceptor.outbid, "pruned": life.acceptor.pruned}
-            for name, value in happened.items():
-                counts[name] = counts.get(name, 0) + value
         return ConditionalVerdict(
             verdict.seed,
             verdict.options,

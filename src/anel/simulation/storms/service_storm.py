@@ -141,12 +141,14 @@ class ServiceStorm(Scripted):
         return view_of(self.world, self.options.nodes, 1, locations=self._locations())
 
     def _begin(self) -> None:
-        self.world.run(DDL_MS_MAX, self._knows_all_releases)
+        self.world.run(DDL_MS_MAX, self._knows_all_peers)
 
-    def _knows_all_releases(self) -> bool:
+    def _knows_all_peers(self) -> bool:
+        """Return whether each node has the gossip that the others sent after their start."""
         ids = [machine.settings.node for machine in self.ring.machines]
         return all(
-            (endpoint := machine.node.membership.endpoint(each)) and "level" in endpoint.states
+            (endpoint := machine.node.membership.endpoint(each))
+            and "release" in endpoint.states
             for machine in self.ring.machines
             if machine.node is not None
             for each in ids

@@ -106,7 +106,7 @@ def test_a_ring_of_one_and_a_calm_are_runs_as_well() -> None:
 def test_conditional_writes_are_counted_and_played_again() -> None:
     code, told = sim("--seed", "3", "--conditional", "--minutes", "0.05", "--faults", "crashes")
     assert code == 0
-    assert "requests and rounds:" in told
+    assert "requests:" in told
     again = told.splitlines()[-1].removeprefix("again: anel sim ")
     assert again == "--seed 3 --minutes 0.05 --faults crashes --conditional"
     assert sim(*again.split()) == (code, told)

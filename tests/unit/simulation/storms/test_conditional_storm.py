@@ -1,9 +1,6 @@
 """A run of conditional writes is judged, counted, told, and never ends without an answer."""
 
-from dataclasses import replace
-
 from anel.node.node import Node
-from anel.paxos.proposer import Proposer
 from anel.simulation.ring import Parts
 from anel.simulation.script import draw_script
 from anel.simulation.storms.conditional_script import (
@@ -31,7 +28,7 @@ def test_a_calm_run_is_good_and_everything_is_answered() -> None:
     assert isinstance(verdict, ConditionalVerdict)
     assert verdict.counts["no answer"] == 0
     assert verdict.counts["answered"] == verdict.acknowledged + verdict.reads
-    assert verdict.counts["programs"] > 0
+    assert verdict.counts["answered"] > 0
 
 
 def test_a_script_says_of_which_kind_its_run_is() -> None:
@@ -39,28 +36,19 @@ def test_a_script_says_of_which_kind_its_run_is() -> None:
     assert not isinstance(any_scripted(draw_script(1)), ScriptedConditional)
 
 
-class Silent(Proposer):
-    def add(self, asked: object) -> None:
-        """Never answer."""
-
-
 def test_a_request_that_is_never_answered_is_complained_of() -> None:
     def silence(node: Node) -> None:
-        node.proposers.proposer = Silent
+        node.groups.run = lambda *_: True  # type: ignore[method-assign]
 
-    run = any_scripted(
-        replace(calm(Workload.COUNT), agreement="rounds"), parts=Parts(prepare=silence)
-    )
+    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=silence))
     assert "after the calm" in " ".join(run.run().complaints)
 
 
 def test_what_a_node_raises_is_a_complaint_with_counts() -> None:
     def broken(node: Node) -> None:
-        node.proposers.proposer = lambda *_: 1 / 0  # type: ignore[assignment]
+        node.groups.run = lambda *_: 1 / 0  # type: ignore[assignment]
 
-    run = any_scripted(
-        replace(calm(Workload.COUNT), agreement="rounds"), parts=Parts(prepare=broken)
-    )
+    run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=broken))
     verdict = run.run()
     assert "ZeroDivisionError" in verdict.complaints[0]
     assert isinstance(verdict, ConditionalVerdict)

@@ -24,10 +24,9 @@ def test_what_was_drawn_before_stays() -> None:
     assert STALLED.steps[-1].at_ms < STALLED.duration_ms
 
 
-def test_only_rings_of_groups_with_network_faults_get_stalls() -> None:
+def test_only_rings_with_network_faults_get_stalls() -> None:
     seeds = range(30)
     assert any(has_stalls(draw_conditional_script(seed)) for seed in seeds)
-    assert not any(has_stalls(draw_conditional_script(s, agreement="rounds")) for s in seeds)
     assert not any(has_stalls(draw_conditional_script(s, faults=())) for s in seeds)
 
 
