@@ -3,9 +3,7 @@
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
-from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -179,21 +177,14 @@ def test_cql_finds_each_field_once_if_the_hash_gets_rows_during_the_read(monkeyp
     assert len(ring.select(f"{OF_TAG} AND key = 0x74 AND element > 0x")) == 2 + len(MANY)
 
 
-@pytest.mark.parametrize("is_mixed", [False, True])
-def test_a_restore_writes_the_form_that_all_nodes_can_read(is_mixed, monkeypatch):
-    """The command may meet a ring of earlier releases, in which a node still runs 0.7."""
-    begun = Restoring._begun
-    monkeypatch.setattr(
-        Restoring, "_begun", lambda *given: replace(begun(*given), runs_0_8=not is_mixed)
-    )
+def test_a_restore_writes_packed_hashes():
     source, ring = Ring().fill(), Ring()
     source.world.run(200)
     assert min(ring.restore(source).tables["redis.data"].values()) >= 0
-    assert ring.packed() == ([] if is_mixed else source.packed())
+    assert ring.packed() == source.packed()
     for key in ("{t}a", "{t}c", "{t}d\0", "other"):
         assert ring.ask(1, f"HGETALL {key}") == source.ask(1, f"HGETALL {key}") != []
     assert int(ring.ask(1, "TTL {t}d\0")) > 0
-    monkeypatch.undo()
     ring.ask(1, "HSET other f changed")
     for report in (ring.restore(source), source.restore(ring)):
         assert [it["names"] for it in report.left_out] == [["Redis key other in database 0"]]

@@ -92,8 +92,8 @@ def test_two_sites_have_all_majorities_in_the_same_one(order, main):
     ]
 
 
-def healed_without_a_main_node(**settings):
-    ring = Sites("aabb", heal_after_s=5, **settings)
+def healed_without_a_main_node():
+    ring = Sites("aabb", heal_after_s=5)
     ring.ring.crash(1)
     assert ring.world.run(WAIT_MS, lambda: bool(ring.node(0).ring.view.out))
     assert ring.placements() == {by_datacenter({"a": 1, "b": 2})}

@@ -5,9 +5,7 @@ from functools import partial
 import pytest
 
 from anel.programs.program import Language
-from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.redis_logs import DAWDLE
-from anel.simulation.world import World
 from tests.kit.passing import HEAL_S, PassingRing
 from tests.kit.redis_doors import Doors
 
@@ -89,17 +87,6 @@ def test_exec_fails_after_a_set_and_a_flush(flush: str, database: int) -> None:
     assert ring.ask(watcher, flush, "WATCH lock", *TRANSACTION) == ["OK"]
 
 
-class RoundDoors(Doors):
-    """A ring that agrees by Paxos rounds, and so has no group to order its nodes by."""
-
-    def __init__(self, copies=3):
-        self.world = World(7)
-        self.ring = SimulatedRing(self.world, 3, replication=copies, agreement="rounds")
-        self.ring.start_all()
-        self.indexes, self._leases, self._options = [0, 1, 2], False, {}
-        self.doors = [self._open(index) for index in self.indexes]
-
-
 one_group = partial(Doors, ring={"group_layout": "per-set", "bundles": True})
 WAYS = {
     "one tag": (Doors, Language.RESP, "SET {lock}x 1"),
@@ -109,9 +96,6 @@ WAYS = {
     "locks": (Doors, Language.TRANSACTION, "SET x 1"),
     "reads of two tags": (Doors, Language.TRANSACTION, "GET x"),
     "across tags": (Doors, Language.TRANSACTION, "MSETNX x 1 y 1"),
-    "rounds": (RoundDoors, Language.RESP, "SET {lock}x 1"),
-    "a read with rounds": (RoundDoors, Language.RESP, "GET {lock}x"),
-    "one copy with rounds": (partial(RoundDoors, copies=1), Language.RESP, "SET {lock}x 1"),
 }
 
 

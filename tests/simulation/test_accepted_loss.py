@@ -1,6 +1,6 @@
 """A ring that lost most copies of some rows for good changes all the same, at a word.
 
-What becomes of agreed values in a ring of groups is in `test_groups_accepted_loss.py`.
+What becomes of agreed values is in `test_groups_accepted_loss.py`.
 """
 
 import logging
@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from anel.config import Agreement
 from anel.env import NodeId
 from anel.errors import InvalidRequest
 from anel.simulation.checkers.sequential import Add
@@ -79,8 +78,7 @@ def test_there_is_nothing_to_accept_while_nobody_is_dead() -> None:
 
 
 def test_counters_count_on_with_one_that_was_given_up_and_came_back() -> None:
-    # It spoke of what had been chosen before, which its new fellow did not know and refused.
-    town = WholeRing(5, replication=2, rows=0, agreement="rounds")
+    town = WholeRing(5, replication=2, rows=0)
     asked = ConditionalClients(town.ring)
     partitions = [partition_of(number, Workload.COUNT) for number in range(100)]
     owners = {each: {m.index for m in town.ring.replicas(each.tag)} for each in partitions}
@@ -92,7 +90,7 @@ def test_counters_count_on_with_one_that_was_given_up_and_came_back() -> None:
         return request.answer
 
     assert count() == 1
-    town.world.run(20_000)  # By then the acceptors keep no more than that it was chosen.
+    town.world.run(20_000)  # By then the group's log is trimmed.
     lost = lose(town, 3, 4)
     town.ask(lambda done: town.node(0).change_requests.remove(lost[1], done))
     town.ask(town.node(0).ring_changes.accept_loss)
@@ -105,7 +103,7 @@ def test_counters_count_on_with_one_that_was_given_up_and_came_back() -> None:
 
 def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> None:
     # They knew of purges that it had forgotten, and all that it had taken since was set aside.
-    town = WholeRing(2, replication=1, rows=5, agreement="rounds")
+    town = WholeRing(2, replication=1, rows=5)
     nodes = [town.node(number) for number in (0, 1)]
     town.world.run(7_000)
     for node in nodes:
@@ -132,12 +130,9 @@ def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> Non
     assert all(town.ring.held(machine, key) for key in own)
 
 
-@pytest.mark.parametrize("agreement", ["groups", "rounds"])
-def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up(
-    agreement: Agreement,
-) -> None:
+def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up() -> None:
     # Its refill waited for the dead one, whose removal waited for the refill.
-    town = WholeRing(4, agreement=agreement)
+    town = WholeRing(4)
     (lost,) = lose(town, 3)
     town.ring.lose_disk(0)
     town.world.run(3_000)
@@ -165,7 +160,7 @@ def test_groups_that_lack_a_dead_node_and_a_lost_disk_go_on_once_both_are_given_
 
 def test_what_another_node_has_as_well_is_not_given_up_with_a_disk() -> None:
     # The node counted at once, without what only it and one other had: a quorum knew nothing.
-    town = WholeRing(3, rows=1, agreement="rounds")
+    town = WholeRing(3, rows=1)
     asked = ConditionalClients(town.ring)
     partition = partition_of(0, Workload.COUNT)
 

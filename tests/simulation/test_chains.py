@@ -2,8 +2,6 @@
 
 from functools import partial
 
-import pytest
-
 from anel.data.replication import simple
 from anel.data.token import leaf_end
 from anel.errors import InvalidRequest, NotReady
@@ -52,9 +50,8 @@ def machines_of_voters(town):
     return sorted(node.ring.view.member(voter).machine for voter in voters)
 
 
-@pytest.mark.parametrize("agreement", ["groups", "rounds"])
-def test_a_machine_joins_and_another_leaves_in_one_change_each(agreement):
-    town = town_of("aabbcc", agreement=agreement)
+def test_a_machine_joins_and_another_leaves_in_one_change_each():
+    town = town_of("aabbcc")
     town.ring.add(machine="d"), town.ring.add(machine="d")
     town.becomes(*range(8))
     town.leave(2, 3)

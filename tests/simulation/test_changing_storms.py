@@ -32,9 +32,7 @@ def cql(seed: int) -> Script:
 
 
 def conditional(seed: int) -> Script:
-    return draw_conditional_script(
-        seed, agreement="rounds"
-    )  # Of groups: `test_group_changes.py`.
+    return draw_conditional_script(seed)
 
 
 def one_copy(seed: int) -> Script:
@@ -57,23 +55,22 @@ KINDS: dict[str, Callable[[int], Script]] = {
     "purged": purged,
     "purged conditional": purged_conditional,
 }
-# Faults under which a ring of rounds has shown a bug; the interleaving may differ (decision 0142).
+# Faults under which a ring has shown a bug; the interleaving may differ (decision 0142).
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",
     ("plain", 63): "a damaged disk waited for a change to end, and the change for the disk",
     ("conditional", 112): "a node that was replaced was waited for when all was judged",
-    ("conditional", 136): "proposers far apart outbid each other for ever",
     ("purged conditional", 5): "a newcomer asked one who did not know, for ever",
     ("cql", 1004): "a former owner took hints for rows that nobody asked it for any more",
 }
-# The same of `python -m tools.soak changing-rounds`, by number.
+# The same for `soaked`, by number.
+SOAKED_SIZES = (5, 5, 6, 5, 8, 5, 12, 5, 7, 20)
 SOAKED = {
     15: "a newcomer that had not heard that it was in was asked for a promise, and broke",
     54: "who had left was kept in mind for ever",
     6881: "a node was taken to toil in vain that served a client's long scan",
     10678: "in a large ring each node compares itself with more others than the judge thought",
-    20666: "an acceptor had refused too late to be told, and the judge did not wait for repair",
     20699: "the judge counted timers that had been cancelled",
 }
 
@@ -81,7 +78,6 @@ SOAKED_APART = {
     3138: "a keyspace had just been placed anew, and the judge looked at its former replicas",
     4890: "pages that were answered at once nested as deep as a client's scan was long",
     20188: "copies moved while a node left, and the judge looked at former replicas",
-    22432: "a datacenter's only replica was never told what was chosen, and held up all purges",
 }
 
 
@@ -96,8 +92,11 @@ def complaints(kind: str, seed: int) -> list[str]:
     return any_scripted(with_changes(KINDS[kind](seed))).run().complaints
 
 
-def complaints_of_rounds(script: Script) -> list[str]:
-    return any_scripted(replace(script, agreement="rounds")).run().complaints
+def soaked(number: int) -> Script:
+    """Return a storm of the soak's course `changes`, at full length and on up to 20 nodes."""
+    options = COURSES["changes"].options(number)
+    nodes = SOAKED_SIZES[options.seed % len(SOAKED_SIZES)]
+    return replace(options, nodes=nodes, minutes=None).script()
 
 
 @pytest.mark.parametrize("seed", [int(CHOSEN)] if CHOSEN else range(SEEDS))
@@ -108,25 +107,24 @@ def test_a_changing_ring_keeps_every_promise(kind: str, seed: int) -> None:
 
 @pytest.mark.parametrize(("kind", "seed"), REGRESSIONS)
 def test_seeds_that_found_something_stay_good(kind: str, seed: int) -> None:
-    script = with_changes(KINDS[kind](seed))
-    assert complaints_of_rounds(script) == [], REGRESSIONS[kind, seed]
+    assert complaints(kind, seed) == [], REGRESSIONS[kind, seed]
 
 
 @pytest.mark.parametrize("number", [*SOAKED, *SOAKED_APART])
 def test_what_a_soak_found_stays_good(number: int) -> None:
-    script = COURSES["changing-rounds"].options(number).script()
+    script = soaked(number)
     assert any_scripted(script).run().complaints == [], {**SOAKED, **SOAKED_APART}[number]
 
 
 def test_a_newcomer_that_restarts_has_not_missed_a_purge() -> None:
     script = with_changes(with_purges(draw_script(1011)))
-    assert complaints_of_rounds(script) == []
+    assert any_scripted(script).run().complaints == []
 
 
 def test_seeds_that_found_something_stand_where_they_did() -> None:
     """Which runs stand in two datacenters was drawn later, and leaves them alone."""
     scripts = [with_changes(KINDS[kind](seed)) for kind, seed in REGRESSIONS]
-    scripts += [COURSES["changing-rounds"].options(number).script() for number in SOAKED]
+    scripts += [soaked(number) for number in SOAKED]
     assert all(script.datacenters == 1 for script in scripts)
 
 

@@ -10,7 +10,6 @@ from dataclasses import replace
 
 import pytest
 
-from anel.config import Agreement
 from anel.simulation.script import Script, draw_script, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
@@ -37,18 +36,17 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def played(kind: str, seed: int, agreement: Agreement = "groups") -> tuple[list[str], int]:
+def played(kind: str, seed: int) -> tuple[list[str], int]:
     """Give what is wrong, and how many look-ups the nodes' last lives made."""
-    run = any_scripted(replace(KINDS[kind](seed), routing="chord", agreement=agreement))
+    run = any_scripted(replace(KINDS[kind](seed), routing="chord"))
     complaints = run.run().complaints
     nodes = [machine.node for machine in run.ring.machines if machine.node is not None]
     return complaints, sum(node.chord.router.lookups for node in nodes)
 
 
-@pytest.mark.parametrize("agreement", ["groups", "rounds"])
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_ring_routed_by_chord_keeps_every_promise(kind: str, agreement: Agreement) -> None:
-    storms = {seed: played(kind, seed, agreement) for seed in range(SEEDS)}
+def test_a_ring_routed_by_chord_keeps_every_promise(kind: str) -> None:
+    storms = {seed: played(kind, seed) for seed in range(SEEDS)}
     assert {seed: bad for seed, (bad, _) in storms.items() if bad} == {}
     assert sum(lookups for _, lookups in storms.values()) > SEEDS
 
@@ -57,4 +55,4 @@ def test_a_range_used_in_another_epoch_would_be_noticed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     a_range_is_used_in_another_epoch(monkeypatch)
-    assert any(played("changing", seed, "rounds")[0] for seed in range(BUG_SEEDS))
+    assert any(played("changing", seed)[0] for seed in range(BUG_SEEDS))

@@ -68,12 +68,8 @@ def cql(seed):
     return draw_script(seed, duration_ms=5_000, cql=True)
 
 
-def groups(seed):
-    return draw_conditional_script(seed, nodes=3, duration_ms=3_000, agreement="groups")
-
-
-def rounds(seed):
-    return draw_conditional_script(seed, nodes=3, duration_ms=3_000, agreement="rounds")
+def conditional(seed):
+    return draw_conditional_script(seed, nodes=3, duration_ms=3_000)
 
 
 def purging(seed):
@@ -81,16 +77,14 @@ def purging(seed):
 
 
 def changing(seed):
-    return with_changes(
-        draw_conditional_script(seed, nodes=4, duration_ms=3_000, agreement="groups")
-    )
+    return with_changes(draw_conditional_script(seed, nodes=4, duration_ms=3_000))
 
 
 def complaints_of(kind, seed):
     return any_scripted(with_clock_steps(kind(seed))).run().complaints
 
 
-@pytest.mark.parametrize("kind", [plain, cql, groups, rounds, purging, changing])
+@pytest.mark.parametrize("kind", [plain, cql, conditional, purging, changing])
 @pytest.mark.parametrize("seed", seeds(SEEDS))
 def test_a_storm_with_clock_steps_breaks_no_promise(kind, seed):
     assert complaints_of(kind, seed) == []
@@ -109,8 +103,8 @@ def test_the_storms_notice_a_planted_bug(monkeypatch, plant):
 
 
 class SteppedRing(WholeRing):
-    def __init__(self, agreement="rounds", rows=0):
-        super().__init__(rows=rows, agreement=agreement)
+    def __init__(self, rows=0):
+        super().__init__(rows=rows)
 
     def step(self, nodes, by_us, ms=3_000):
         """Set some clocks wrong for a while, and give the ring time to recover."""
@@ -194,7 +188,7 @@ def test_a_schedule_catches_a_planted_bug(monkeypatch, schedule, plant):
 
 
 def test_a_new_disk_has_a_later_incarnation_than_one_that_began_while_the_clocks_were_ahead():
-    ring = SteppedRing("groups")
+    ring = SteppedRing()
     incarnations = []
     for skew_us in (DAY_US, 0):
         for index in range(3):

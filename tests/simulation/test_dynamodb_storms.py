@@ -34,7 +34,7 @@ def test_the_command_replays_a_seed_exactly_and_shows_its_requests(capsys):
     assert "again: anel sim --seed 2 --nodes 3 --dynamodb --steps" in first
 
 
-@pytest.mark.parametrize("other", [{"cql": True}, {"buckets": True}, {"agreement": "rounds"}])
+@pytest.mark.parametrize("other", [{"cql": True}, {"buckets": True}])
 def test_other_kinds_of_clients_are_refused(capsys, other):
     assert sim(SimOptions(dynamodb=True, **other)) == EXIT_USAGE
     assert "--dynamodb cannot be combined" in capsys.readouterr().err

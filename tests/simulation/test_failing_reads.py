@@ -41,15 +41,11 @@ def cql(seed):
 
 
 def groups(seed):
-    return draw_conditional_script(seed, nodes=3, duration_ms=5_000, agreement="groups")
+    return draw_conditional_script(seed, nodes=3, duration_ms=5_000)
 
 
 def alone(seed):
-    return draw_conditional_script(seed, nodes=1, duration_ms=5_000, agreement="groups")
-
-
-def rounds(seed):
-    return draw_conditional_script(seed, nodes=3, duration_ms=5_000, agreement="rounds")
+    return draw_conditional_script(seed, nodes=1, duration_ms=5_000)
 
 
 def purging(seed):
@@ -57,16 +53,14 @@ def purging(seed):
 
 
 def changing(seed):
-    return with_changes(
-        draw_conditional_script(seed, nodes=4, duration_ms=5_000, agreement="groups")
-    )
+    return with_changes(draw_conditional_script(seed, nodes=4, duration_ms=5_000))
 
 
 def complaints_of(kind, seed):
     return any_scripted(with_failing_reads(kind(seed))).run().complaints
 
 
-@pytest.mark.parametrize("kind", [plain, cql, groups, alone, rounds, purging, changing])
+@pytest.mark.parametrize("kind", [plain, cql, groups, alone, purging, changing])
 @pytest.mark.parametrize("seed", seeds(SEEDS))
 def test_a_storm_with_failing_reads_breaks_no_promise(kind, seed):
     assert complaints_of(kind, seed) == []

@@ -13,7 +13,6 @@ from collections.abc import Iterator
 import pytest
 
 from anel.cli.lab.sim import SimOptions
-from anel.config import Agreement
 from anel.simulation.scripted import scripted
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
@@ -21,7 +20,7 @@ from tests.simulation.seeds import seeds
 SEEDS = by_length(2, 4)
 DIGESTS = 40
 DIGEST_PARTS = 4
-# By (seed, CQL), faults under which a ring of rounds has shown a bug (decision 0142).
+# By (seed, CQL), faults under which a ring has shown a bug (decision 0142).
 REGRESSIONS = {
     (204, False): "the checker took a copy that a damaged disk lost for one never made",
     (249, False): "a ring whose damaged disk had not been found out was taken for healed",
@@ -49,15 +48,15 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def complaints(seed: int, cql: bool, agreement: Agreement = "groups") -> list[str]:
-    options = SimOptions(seed=seed, cql=cql, agreement=agreement)
+def complaints(seed: int, cql: bool) -> list[str]:
+    options = SimOptions(seed=seed, cql=cql)
     verdict = scripted(options.script()).run()
     return [f"{options.command(None)} --shrink: {each}" for each in verdict.complaints]
 
 
 @pytest.mark.parametrize(("seed", "cql"), sorted(REGRESSIONS))
 def test_what_a_seed_once_found_stays_mended(seed: int, cql: bool) -> None:
-    assert complaints(seed, cql, "rounds") == [], REGRESSIONS[seed, cql]
+    assert complaints(seed, cql) == [], REGRESSIONS[seed, cql]
 
 
 @pytest.mark.parametrize("cql", [False, True])

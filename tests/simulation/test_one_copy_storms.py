@@ -1,4 +1,4 @@
-"""Storms of conditional writes on rings whose partitions have one copy: no round decides them.
+"""Storms of conditional writes on rings whose partitions have one copy.
 
 Whoever holds the copy evaluates programs alone, also for other nodes, is killed, cut off and
 returned, and its disk loses what was not synced; every history must still be linearizable.
@@ -18,12 +18,10 @@ from tests.process.kit.evidence import by_length
 
 
 def with_one_copy(script: ConditionalScript) -> ConditionalScript:
-    """Leave one replica of each key; nobody else may propose, and damage would be a loss."""
+    """Leave one replica of each key; damage to its disk would be a loss, so there is none."""
     return replace(
         script,
         options=replace(script.options, replication=1),
-        duel=False,
-        agreement="rounds",
         steps=tuple(step for step in script.steps if step.kind not in DAMAGE),
     )
 
@@ -34,4 +32,4 @@ def test_one_copy_keeps_every_promise(seed: int, cql: bool) -> None:
     verdict = any_scripted(with_one_copy(draw_conditional_script(seed, cql=cql))).run()
     assert isinstance(verdict, ConditionalVerdict)
     assert verdict.complaints == []
-    assert verdict.counts["applied"] > verdict.counts["accepts"]
+    assert verdict.acknowledged > 0

@@ -5,14 +5,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from anel.data.mutation import prefix_of
-from anel.paxos.proposers import Proposers
 from anel.programs import single_copy
 from anel.raft.evaluation import AppliedRows, OneRow
 from anel.simulation.script import with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
-from tests.kit.ring import WholeRing
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
 from tests.simulation.stories.of_raft import acked_before_the_sync
@@ -78,12 +75,3 @@ def test_a_planted_bug_is_caught(
 ) -> None:
     plant(monkeypatch)
     assert any(complaints(seed) for seed in range(20))
-
-
-def test_a_ring_with_groups_does_not_ask_paxos_whether_a_single_copy_is_free(monkeypatch):
-    asked = []
-    monkeypatch.setattr(Proposers, "is_settled", lambda _, prefix: asked.append(prefix))
-    node = WholeRing(1, rows=0).node(0)
-    table = node.schema.table("redis", "data")
-    assert node.single_copy.is_free(table, prefix_of(table.id, 0, b"key"))
-    assert (asked, node.loaded_rounds) == ([], None)

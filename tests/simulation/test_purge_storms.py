@@ -49,7 +49,7 @@ def test_a_tombstone_dropped_early_is_caught(monkeypatch: pytest.MonkeyPatch) ->
         return True
 
     monkeypatch.setattr(Purging, "_sweep", sweep)
-    assert any(map(complaints_of_rounds, EARLY))
+    assert any(PurgeStorm(seed).run().complaints for seed in EARLY)
 
 
 @pytest.mark.sim
@@ -82,10 +82,3 @@ def test_a_purge_that_gives_covered_rows_a_grace_too_is_caught(
 
 def shows_a_deleted_value(seed: int) -> bool:
     return any("loses to None" in each for each in GraceStorm(seed).run().complaints)
-
-
-def complaints_of_rounds(seed: int) -> list[str]:
-    """Play without Raft, whose heartbeats would triple the time of a hunt."""
-    storm = PurgeStorm(seed)
-    storm.ring.agreement = "rounds"
-    return storm.run().complaints

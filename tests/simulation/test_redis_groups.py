@@ -174,15 +174,12 @@ def test_the_one_group_follows_the_ring_into_new_datacenters():
     assert spread_anew(spread, members) == spread
 
 
-def test_a_move_needs_raft_groups_and_every_node_up():
-    def refusal(ring):
-        return ring.outcome(partial(ring.node(0).change_requests.group_redis, True))
-
-    assert "--use-groups" in refusal(WholeRing(3, rows=0, agreement="rounds")).text
+def test_a_move_needs_every_node_up():
     ring = WholeRing(3, rows=0)
     ring.ring.crash(2)
     assert ring.world.run(WAIT_MS, lambda: bool(ring.node(0).membership.dead))
-    assert isinstance(refusal(ring), NotReady)
+    refusal = ring.outcome(partial(ring.node(0).change_requests.group_redis, True))
+    assert isinstance(refusal, NotReady)
     assert ring.node(0).ring.epoch == 1
 
 

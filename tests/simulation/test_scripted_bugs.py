@@ -58,9 +58,8 @@ def quiet() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-# Hunts ask for rounds: these bugs are not in Raft, whose heartbeats would triple the time.
 def is_caught(seed: int, hunt: Hunt) -> bool:
-    script = draw_script(seed, cql=hunt.cql, faults=hunt.faults, agreement="rounds")
+    script = draw_script(seed, cql=hunt.cql, faults=hunt.faults)
     return bool(scripted(script).run().complaints)
 
 

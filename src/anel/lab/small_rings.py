@@ -2,14 +2,16 @@
 
     ImaginedRing   `anel.simulation.ring`; simulated time advances while a request waits
     RealRing       `anel.testing.local_ring`: real TCP on loopback, real disks, real clocks
-    write, read    build ordinary requests at a consistency level, for `ask`
-    decide, learn  build a conditional write that sets a row, and a read at SERIAL
+    write, read    build ordinary requests to a plain table, for `ask`
+    decide, learn  build a conditional write that sets a row, and a read at SERIAL; these
+                   go through the Raft groups of keyspace redis
 
 Requests go directly to a node's coordinator, bypassing its doors.
 """
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Protocol, TypeVar
 
 from anel.data import mutation, row
@@ -22,8 +24,10 @@ from anel.node.node import Node
 from anel.programs.program import Language, Moment, Outcome, Program
 from anel.simulation.ring import (
     COLUMN,
+    PLAIN,
     Parts,
     SimulatedRing,
+    create_plain_table,
     suffix_of,
     table_of,
     value_of,
@@ -103,6 +107,7 @@ class ImaginedRing:
         )
         self.ring.start_all()
         self.world.run(3000)
+        self.ring.create_plain_table()
 
     @property
     def size(self) -> int:
@@ -131,7 +136,7 @@ class ImaginedRing:
         assert self.world.run(300_000, lambda: not self.ring.differences())
 
     def replicas(self, key: bytes) -> list[int]:
-        return [machine.index for machine in self.ring.replicas(key)]
+        return [machine.index for machine in self.ring.replicas(key, PLAIN)]
 
     def _nodes(self) -> list[Node]:
         nodes = [machine.node for machine in self.ring.machines]
@@ -145,6 +150,8 @@ class RealRing:
         self.ring = LocalRing(size, replication=replication)
         for node in self.ring.nodes:
             self.ring.ask(node.index, _register_then)
+        refusal = self.ring.ask(0, partial(create_plain_table, replication=replication))
+        assert refusal is None, refusal
 
     @property
     def size(self) -> int:
@@ -187,25 +194,19 @@ class RealRing:
         return [node.server.node for node in self.ring.nodes]
 
 
-def write(
-    key: bytes, value: bytes, level: ConsistencyLevel, keyspace: str = REDIS
-) -> Begin[AnelError | None]:
+def write(key: bytes, value: bytes, level: ConsistencyLevel) -> Begin[AnelError | None]:
     """Return a write request for `SmallRing.ask`. Its result is None or an error."""
 
     def begin(node: Node, done: Callable[[AnelError | None], None]) -> None:
         now = node.coordinator.now()
         entry = row.encode([row.cell(COLUMN, value, now)])
-        change = mutation.one_row(now, _prefix(node, key, keyspace), suffix_of(key), entry)
-        node.coordinator.write(
-            table_of(node, keyspace), change, level, done, server_stamped=True
-        )
+        change = mutation.one_row(now, _prefix(node, key, PLAIN), suffix_of(key), entry)
+        node.coordinator.write(table_of(node, PLAIN), change, level, done, server_stamped=True)
 
     return begin
 
 
-def read(
-    key: bytes, level: ConsistencyLevel, keyspace: str = REDIS
-) -> Begin[bytes | AnelError | None]:
+def read(key: bytes, level: ConsistencyLevel) -> Begin[bytes | AnelError | None]:
     """Return a read request for `SmallRing.ask`."""
 
     def begin(node: Node, done: Callable[[bytes | AnelError | None], None]) -> None:
@@ -213,8 +214,8 @@ def read(
             is_row = isinstance(outcome, bytes)
             done(value_of(outcome, node.coordinator.now_ms()) if is_row else outcome)  # type: ignore[arg-type]
 
-        store_key = _prefix(node, key, keyspace) + suffix_of(key)
-        node.coordinator.read_row(table_of(node, keyspace), store_key, level, took)
+        store_key = _prefix(node, key, PLAIN) + suffix_of(key)
+        node.coordinator.read_row(table_of(node, PLAIN), store_key, level, took)
 
     return begin
 
@@ -243,7 +244,7 @@ def _run(
     node: Node, key: bytes, value: bytes, done: Callable[[bytes | AnelError], None]
 ) -> None:
     suffixes, writes = (suffix_of(key),), bool(value)
-    program = Program(Language.RESP, _prefix(node, key), suffixes, value, writes)
+    program = Program(Language.RESP, _prefix(node, key, REDIS), suffixes, value, writes)
     node.programs.run(table_of(node), program, SERIAL, QUORUM, done)
 
 
@@ -264,12 +265,12 @@ def _register_then(node: Node, done: Callable[[None], None]) -> None:
     done(None)
 
 
-def _prefix(node: Node, key: bytes, keyspace: str = REDIS) -> bytes:
+def _prefix(node: Node, key: bytes, keyspace: str) -> bytes:
     return mutation.prefix_of(table_of(node, keyspace).id, murmur3_token(key), key)
 
 
 def _of(node: Node, key: bytes) -> list[NodeId]:
-    keyspace = node.schema.keyspace(REDIS)
+    keyspace = node.schema.keyspace(PLAIN)
     assert keyspace is not None
     return list(node.ring.replicas(murmur3_token(key), keyspace.replication_factor))
 

@@ -3,7 +3,6 @@
 Source: decision 0027.
 """
 
-from dataclasses import replace
 from functools import partial
 
 from anel.data.bucket_rows import stamp_of
@@ -52,14 +51,12 @@ def a_deletion_lies_below_what_it_replaces(patch):
     patch.setattr(buckets, "stamp_of", lambda _: 0)
 
 
-def bucket_storm(seed, agreement="groups"):
-    options = replace(COURSES["buckets"].options(seed), agreement=agreement)
-    return BucketStorm(options.script())
+def bucket_storm(seed):
+    return BucketStorm(COURSES["buckets"].options(seed).script())
 
 
 def storm(seed):
-    """Play with rounds: bugs of buckets are not in Raft, whose heartbeats triple the time."""
-    return bucket_storm(seed, "rounds").run().complaints
+    return bucket_storm(seed).run().complaints
 
 
 BUGS = (

@@ -78,7 +78,7 @@ def a_range_is_used_in_another_epoch(patch):
 
 def chord_storm(seed):
     script = with_changes(draw_script(seed, nodes=8))
-    return any_scripted(replace(script, routing="chord", agreement="rounds")).run().complaints
+    return any_scripted(replace(script, routing="chord")).run().complaints
 
 
 BUGS = (

@@ -169,7 +169,7 @@ def short_storm(seed):
 
 
 def long_storm(seed):
-    return scripted(draw_script(seed, cql=True, agreement="rounds")).run().complaints
+    return scripted(draw_script(seed, cql=True)).run().complaints
 
 
 HALF = "half of a batch"

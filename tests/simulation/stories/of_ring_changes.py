@@ -1,6 +1,5 @@
 """Rows move to new replicas, and no quorum misses an acknowledged write (CORRECTNESS 7 and 21)."""
 
-from dataclasses import replace
 from functools import partial
 
 import msgspec
@@ -178,8 +177,7 @@ def an_emptied_leaf_goes_on_to_count(patch):
 
 
 def changing_storm(seed, *, cql=False):
-    """Play a ring of rounds: these bugs are not in Raft, whose heartbeats triple the time."""
-    script = replace(with_changes(draw_script(seed, cql=cql)), agreement="rounds")
+    script = with_changes(draw_script(seed, cql=cql))
     return any_scripted(script).run().complaints
 
 

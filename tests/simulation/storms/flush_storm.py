@@ -197,8 +197,6 @@ class FlushStorm(ServiceStorm):
         super().__init__(script)
         self.flushing = FlushClients(self.ring)
         self._scopes = [s for step in script.steps for s in FLUSHES.get(step.workload, ())]
-        has_lists = script.agreement == "groups"
-        self._keys = KEYS if has_lists else KEYS | dict.fromkeys("01", ("strings",))
         self._fault: Step  # It strikes when no message is left.
         self._messages_left = self._struck = 0
         self._transmit = self.world.transmit
@@ -220,7 +218,7 @@ class FlushStorm(ServiceStorm):
         if random.random() < 0.2:
             clients.start(partial(clients.flush, random.choice(living), step.workload))
         if step.workload == "FLUSHDB":  # It truncates only while database 1 is empty.
-            add = partial(clients.add, random.choice(living), "1", self._keys["1"][0])
+            add = partial(clients.add, random.choice(living), "1", KEYS["1"][0])
             self._later(random.random() * 100, partial(clients.start, add))
         kind, victim = random.choice(FAULTS), random.choice((through, random.choice(living)))
         if self.options.replication < 3:
@@ -244,9 +242,7 @@ class FlushStorm(ServiceStorm):
             scope = random.choice(self._scopes)
             act = clients.read if random.randrange(2) else clients.add
             clients.start(
-                partial(
-                    act, random.choice(living).index, scope, random.choice(self._keys[scope])
-                )
+                partial(act, random.choice(living).index, scope, random.choice(KEYS[scope]))
             )
 
     def _is_at_rest(self) -> bool:
@@ -263,7 +259,7 @@ class FlushStorm(ServiceStorm):
         unread = [
             f"node {machine.index} cannot read {key} in {scope}"
             for machine in self.ring.living()
-            for scope, keys in self._keys.items()
+            for scope, keys in KEYS.items()
             for key in keys
             if not clients.wait(partial(clients.read, machine.index, scope, key))
         ]
@@ -285,7 +281,7 @@ class FlushStorm(ServiceStorm):
 
 
 def flush_storm(seed: int) -> FlushStorm:
-    """Set up a seed's storm. A fifth of the rings change meanwhile, and a seventh use rounds."""
+    """Set up a seed's storm. A fifth of the rings change meanwhile."""
     random = Random(seed ^ 0xF1054)
     faults = (Fault.CLOCKS, Fault.NETWORK)[: random.randrange(3)]
     script = FlushStorm.draw_script(seed, duration_ms=ROUNDS * ROUND_MS, faults=faults)
@@ -305,5 +301,4 @@ def flush_storm(seed: int) -> FlushStorm:
         Step(at_ms, kind, number, workload=command)
         for number, (at_ms, kind, command) in enumerate(sorted(drawn))
     )
-    script = replace(script, steps=steps, changes=changes)
-    return FlushStorm(replace(script, agreement="rounds") if seed % 7 == 6 else script)
+    return FlushStorm(replace(script, steps=steps, changes=changes))

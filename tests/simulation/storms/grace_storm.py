@@ -50,7 +50,6 @@ def draw_grace_script(seed: int) -> Script:
         nodes=random.choice((3, 3, 4, 5)),
         duration_ms=DURATION_MS,
         faults=tuple(random.sample(list(Fault), 2)),
-        agreement="groups" if seed % 4 == 0 else "rounds",
     )
     script = replace(with_purges(script), sites=1)
     clients = [step for step in script.steps if step.kind is Kind.CLIENT]

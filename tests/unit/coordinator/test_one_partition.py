@@ -193,9 +193,9 @@ def test_joined_ranges_give_the_rows_of_separate_reads_beyond_every_bound(
             assert joined == ring.numbers_in(text, level=ConsistencyLevel.ALL), text
 
 
-def test_two_rows_that_are_too_large_for_one_paxos_round_are_read_as_a_page(monkeypatch):
+def test_two_rows_that_are_too_large_for_one_program_are_read_as_a_page(monkeypatch):
     monkeypatch.setattr(partition_rows, "PROGRAM_ROWS_BYTES_MAX", 1_500)
-    ring = Shop(uses_rounds=True)
+    ring = Shop()
     copies = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
     ring.ask(f"CREATE KEYSPACE k WITH replication = {copies}")
     ring.ask(f"CREATE TABLE k.t (p int, c int, v text, PRIMARY KEY (p, c)) {SERIAL_TABLE}")

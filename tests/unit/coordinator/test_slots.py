@@ -6,11 +6,8 @@ import pytest
 
 from anel.coordinator.slots import Slot, Slots
 from anel.coordinator.tracing import Tracer
-from anel.errors import Overloaded
-from anel.internode.messages import MessageType
 from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PROGRAM_RUNNING_MAX
 from tests.unit.coordinator.cluster import Cluster
-from tests.unit.paxos.toy import cluster, run
 
 
 class Crowd:
@@ -99,19 +96,3 @@ def test_programs_that_end_as_they_begin_do_not_nest() -> None:
         crowd.slots.enter(partial(begin, number))
     crowd.taken[0].leave()
     assert ended == list(range(5_000))
-
-
-def test_a_burst_at_one_node_is_answered_though_its_end_waits_longer_than_a_write_may() -> None:
-    made = cluster()
-    keys = [b"key%d" % number for number in range(4 * PROGRAM_RUNNING_MAX)]
-    for node in made.nodes:
-        node.mute(MessageType.PAXOS_ACCEPT)
-    stuck = [run(made, 0, b"incr", key=key) for key in keys[:PROGRAM_RUNNING_MAX]]
-    late = [run(made, 0, b"incr", key=key) for key in keys[PROGRAM_RUNNING_MAX:]]
-    made.advance(ADMISSION_PLACE_MS - 1)
-    assert not any(late)
-    for node in made.nodes:
-        node.hear(MessageType.PAXOS_ACCEPT)
-    made.advance(10_000)
-    assert all(answers == [b"1"] for answers in late)
-    assert not any(isinstance(answers[0], Overloaded) for answers in stuck)

@@ -190,8 +190,8 @@ def test_a_change_waits_for_raft_groups_to_hand_over_their_ranges(
     town.becomes(0, 1, 2, newcomer)
 
 
-def test_rows_of_keyspace_redis_follow_their_ranges_in_a_ring_of_rounds() -> None:
-    town = WholeRing(3, agreement="rounds")
+def test_rows_follow_their_ranges_when_two_nodes_join_and_two_leave() -> None:
+    town = WholeRing(3)
     town.becomes(0, 1, 2, town.ring.add(), town.ring.add())
     assert town.has_all()
     town.leave(0, 1)

@@ -30,8 +30,7 @@ from anel.storage.summary import after
 
 ALLOWANCE = 12  # For what is always in flight: callbacks, probes and gossip.
 QUESTIONS_PER_S = 10  # Two or three are probes; anti-entropy with each peer comes on top.
-EVENTS_PER_NODE = 20  # Timers, including dead ones, and messages in flight.
-BEATS_PER_NODE = 20  # Raft heartbeats in flight between distant sites.
+EVENTS_PER_NODE = 40  # Half for timers, half for Raft heartbeats between distant sites.
 GROUPS_MAX = 60  # Extra allowance in `node.groups`: each recent ring change leaves groups.
 WALK_MAX = 200_000  # A node has a few hundred objects, and its schema adds more.
 

@@ -34,11 +34,9 @@ def test_requests_are_bounded_and_most_meet_another() -> None:
         assert meet > len(times) / 2
 
 
-def test_seeds_differ_in_who_proposes_and_in_how_many_copies_there_are() -> None:
+def test_seeds_differ_in_how_many_copies_there_are() -> None:
     scripts = [draw_conditional_script(seed) for seed in range(40)]
-    assert {script.duel for script in scripts} == {True, False}
     assert {script.options.replication for script in scripts} == {3, 5}
-    assert "every node proposes" in str(replace(scripts[0], duel=True))
 
 
 def test_steps_can_be_left_out() -> None:

@@ -29,7 +29,7 @@ from anel.errors import AnelError
 from anel.lab.experiment import Bench, Curve, Estimate, Experiment
 from anel.lab.small_rings import ANSWER_MS, QUORUM, read, write
 from anel.node.node import Node
-from anel.simulation.ring import PLAIN, SimulatedRing, view_of
+from anel.simulation.ring import SimulatedRing, view_of
 from anel.simulation.world import World, uncollected
 
 NODES = 8
@@ -87,7 +87,7 @@ class ChurningRing:
         self._tally = Tally()
         outcomes: list[AnelError | None] = []
         for key in KEYS:
-            write(key, key, ConsistencyLevel.ALL, PLAIN)(self._nodes()[0], outcomes.append)
+            write(key, key, ConsistencyLevel.ALL)(self._nodes()[0], outcomes.append)
         world.run(ANSWER_MS, lambda: len(outcomes) == len(KEYS))
         assert outcomes == [None] * len(KEYS), outcomes
 
@@ -112,10 +112,8 @@ class ChurningRing:
         self._tally.requests += 2
         if nodes := self._nodes():
             key, choice = self._random.choice(KEYS), self._random.choice
-            read(key, QUORUM, PLAIN)(choice(nodes), partial(self._count, key))
-            write(b"new-%d" % second, key, QUORUM, PLAIN)(
-                choice(nodes), partial(self._count, None)
-            )
+            read(key, QUORUM)(choice(nodes), partial(self._count, key))
+            write(b"new-%d" % second, key, QUORUM)(choice(nodes), partial(self._count, None))
 
     def _count(self, expected: bytes | None, outcome: bytes | AnelError | None) -> None:
         if not isinstance(outcome, AnelError):
