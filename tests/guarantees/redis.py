@@ -104,7 +104,7 @@ _TRANSACTIONS_AND_SCRIPTS = (
         _guide("scripting", "interact/programmability/eval-intro"),
         _simulated("redis_storms", "storms_keep_every_promise_while_transactions_conflict"),
         Difference(
-            "Rings of several datacenters, and those founded before 0.10, need a setting.",
+            "Rings of several datacenters need a setting.",
             "resp.md#pipelines",
         ),
     ),
