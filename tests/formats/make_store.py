@@ -137,7 +137,6 @@ def main(name: str) -> None:
         for change in changes[12:]:
             store.apply(change)
         write_parts(store)
-        store.raise_format()
         store.put_meta(b"ring", b"view")
         store.when_durable(lambda: None)
         shutil.copytree(folder, made, ignore=shutil.ignore_patterns(*NOT_DATA))

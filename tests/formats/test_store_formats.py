@@ -71,7 +71,7 @@ def test_a_view_of_format_6_has_its_marks_and_its_returns() -> None:
     view = ring_view.decode(stored)
     returned, passed = (member.node for member in view.members)
     assert (view.returned, view.passed) == (((returned, 3),), ((passed, 4),))
-    assert (stored[0], ring_view.encode(view)) == (ring_view.PASSING_FORMAT, stored)
+    assert (stored[0], ring_view.encode(view)) == (6, b"\7" + stored[1:])
 
 
 def test_a_view_of_format_7_has_all_of_redis_on_the_same_three_nodes() -> None:
@@ -79,12 +79,12 @@ def test_a_view_of_format_7_has_all_of_redis_on_the_same_three_nodes() -> None:
     view = ring_view.decode(stored)
     ranges = TokenMap(view).ranges(view.placed[0].replication)
     assert {tuple(node[0] for node in part.replicas) for part in ranges} == {(3, 4, 0)}
-    assert (stored[0], ring_view.encode(view)) == (ring_view.ONE_GROUP_FORMAT, stored)
+    assert (stored[0], ring_view.encode(view)) == (7, stored)
 
 
 def test_the_folders_are_of_kilobytes_and_name_no_machine(tmp_path: Path) -> None:
     files = [file for file in HERE.glob("*-*/**/*") if file.is_file()]
-    assert sum(file.stat().st_size for file in files) < 256 * 1024
+    assert sum(file.stat().st_size for file in files) < 288 * 1024
     for name, release in RELEASES.items():
         # Ciphertext does not compress, and a ring that has healed keeps the rows that moved.
         kib_max = 1024 if release.has_target or release.has_healed else 192

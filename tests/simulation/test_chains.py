@@ -151,7 +151,8 @@ def test_a_conversion_that_is_given_up_leaves_vnodes():
     town.ask(town.node(0).ring_changes.give_up)
     town.becomes(*range(4))
     assert town.node(0).ring.view.members == before
-    assert not town.node(0).ring.view.has_layout
+    assert not town.node(0).ring.view.is_chain
+    assert town.node(0).ring.view.change is None
     assert town.has_all()
 
 

@@ -20,7 +20,6 @@ from anel.simulation.ring import SimulatedRing, view_of
 from anel.simulation.workloads.clients import Clients
 from anel.simulation.workloads.redis_logs import ANNOUNCE
 from anel.simulation.world import World
-from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import QUORUM, WAIT_MS, WholeRing, hold_up_handovers
 from tests.unit.node.test_disk_space import FULL, NOTHING, Disks
@@ -85,10 +84,8 @@ class Ring(Doors):
 def test_scripts_take_no_locks_through_any_node_while_redis_has_one_group():
     ring = Ring()
     assert ring.scripts_with_locks() == 5
-    assert {ring.node(it).store.format for it in ring.all} == {SERVING_FORMAT}
     ring.move(True)
     assert (ring.scripts_with_locks(), len(ring.holders()), ring.has_all_keys()) == (0, 3, True)
-    assert {ring.node(it).store.format for it in ring.all} == {StoreFormat.RELEASE_0_10}
     assert {ring.ask(it, "DBSIZE") for it in ring.all} == {str(len(KEYS) + 8)}
     ring.move(False)
     assert (ring.scripts_with_locks(), len(ring.holders()), ring.has_all_keys()) == (5, 5, True)
@@ -195,7 +192,7 @@ def test_a_move_that_would_not_fit_is_refused_although_most_rows_are_small_ones(
         refusal = ring.begin_move(True, through)
         assert isinstance(refusal, InvalidRequest)
         assert "It would hold all of Redis" in refusal.text
-    assert (ring.node(0).ring.epoch, ring.node(0).store.format) == (1, SERVING_FORMAT)
+    assert ring.node(0).ring.epoch == 1
     ring.leave_free(DISK_HEADROOM_BYTES + 3 * REDIS_BYTES)
     ring.move(True)
 

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from functools import cache, partial
 from typing import Protocol
 
-from anel.data.mutation import STATIC, TIMER_END
+from anel.data.mutation import STATIC
 from anel.data.schema.comparing import changed_tables
 from anel.data.schema.keyspace import Index, Keyspace, Table, View
 from anel.data.schema.table_shape import TableShape, shape_of
@@ -209,8 +209,6 @@ class Indexes:
             title = f"the due index of {table.keyspace}.{table.name}"
             found.append(StoredIndex(table.id, DUE_INDEX_ID, title, due))
             derives += [due.changes, self.locked.changes]
-        if keyspace.name in STATIC_DUE_ROWS:
-            derives.append(self._raise_format_for_timer)
         has_only_due = not (table.indexes or table.views)
         self._store.derive(
             table.id,
@@ -268,15 +266,6 @@ class Indexes:
                 self._env, self._store, self._worker, shape, column, similarity, on_bug=give_up
             )
         return known
-
-    def _raise_format_for_timer(
-        self, key: bytes, before: Sequence[bytes], after: bytes
-    ) -> Changes:
-        """A `Derive` without entries. Each hash with expiring fields has a timer, however it comes."""
-        del before
-        if key.endswith(TIMER_END) and may_be_due(after):
-            self._store.raise_format()
-        return ()
 
     def _sorted(
         self, table: Table, index: bytes, sort_key: SortKey, on_due: Due | None

@@ -18,7 +18,7 @@ from anel.env import Callback, Env, NodeId, short
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
-from anel.ring.ring_view import ONE_GROUP_FORMAT, RingView, decode, encode, format_of
+from anel.ring.ring_view import RingView, decode, encode
 from anel.ring.token_map import Placement, TokenMap
 from anel.storage.store import Store
 
@@ -132,8 +132,6 @@ class Ring:
         if not view.concerns(self.self_id):
             self._leave(view)
             return False
-        if format_of(view) >= ONE_GROUP_FORMAT:
-            self._store.raise_format()
         self._store.put_meta(META, encode(view))
         self._take(view)
         _log.info(

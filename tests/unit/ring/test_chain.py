@@ -12,8 +12,6 @@ from anel.env import NodeId
 from anel.ring.chain import chained
 from anel.ring.layout import moved_share, next_chain, shared_machine, with_vnodes
 from anel.ring.ring_view import (
-    GROUPS_FORMAT,
-    LAYOUT_FORMAT,
     Change,
     Location,
     Member,
@@ -199,14 +197,11 @@ def test_vnodes_keep_machines_apart_only_by_racks():
     assert shared_machine(members, simple(4)) == ""  # There are not enough machines.
 
 
-def test_only_a_chain_or_a_machine_makes_a_view_unreadable_for_release_0_3():
+def test_an_encoded_view_keeps_its_chain_and_its_machines():
     plain = RingView(b"", 1, tuple(nodes(2)), incarnations=())
-    assert encode(plain)[0] == GROUPS_FORMAT
-    assert len(msgspec.msgpack.decode(encode(plain)[1:])[2][0]) == 5  # Fields of a member.
     for view in (
         msgspec.structs.replace(plain, is_chain=True),
         plain.begun(Change("", plain.members, is_chain=True)),
         plain.begun(Change("", (*plain.members, node("a")))),
     ):
-        assert encode(view)[0] == LAYOUT_FORMAT
         assert decode(encode(view)) == view

@@ -63,8 +63,10 @@ def test_a_view_keeps_the_capacities_of_its_members() -> None:
     assert decode(encode(view)) == view
 
 
-def test_a_stable_view_is_written_as_an_earlier_release_reads_it() -> None:
-    assert encode(view_of(2))[0] == 1
+def test_a_view_keeps_whether_it_has_groups_and_whether_it_is_switching() -> None:
+    without = view_of(2)
+    for view in (without, without.by_groups(), without.by_groups().switched()):
+        assert (encode(view)[0], decode(encode(view))) == (7, view)
 
 
 @pytest.mark.parametrize(

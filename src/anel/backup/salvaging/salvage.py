@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from anel.backup.manifest import MANIFEST, SALVAGED, format_in, with_files, write_manifest
+from anel.backup.manifest import MANIFEST, SALVAGED_FORMAT, with_files, write_manifest
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.reading.judging import mend
 from anel.backup.salvaging import lone
@@ -23,7 +23,6 @@ from anel.ring.ring_view import RingView
 from anel.storage.folder import StoreFolder, write_durably
 from anel.storage.integrity.named_states import RING, SCHEMA
 from anel.storage.layout.file_names import DATABASE, REPORT
-from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from anel.storage.opening import create_from_copy
 from anel.storage.store_copy import StoreCopy
 from anel.system.paths import exists
@@ -33,7 +32,6 @@ class Origin(NamedTuple):
     """A node, and the name of its copy in the result.
 
     Attributes:
-        recorded_format: What its folder or its backup says about the format of its store.
         losses: What its store is known to have lacked before this damage.
         may_be_torn: It comes from a backup that was not one instant.
     """
@@ -41,7 +39,6 @@ class Origin(NamedTuple):
     name: str
     node: NodeId
     cluster_name: str
-    recorded_format: StoreFormat
     losses: tuple[str, ...] = ()
     may_be_torn: bool = False
 
@@ -135,7 +132,7 @@ class Salvage(ExitStack):
             f"its {MANIFEST} is damaged, so the end of its commit log cannot be verified"
         )
         node = store.view.everyone[0].node
-        self._stores[Origin(f"node-{short(node)}", node, "unknown", SERVING_FORMAT)] = [store]
+        self._stores[Origin(f"node-{short(node)}", node, "unknown")] = [store]
 
     def _add(self, origin: Origin, open_stores: Callable[[], list[DamagedStore]]) -> None:
         self._stores[origin] = []
@@ -230,12 +227,11 @@ class Salvage(ExitStack):
         for origin, store, folder in self.copies:
             if self._settlement is not None:
                 self._settlement.write(folder)
-            format_ = store.format(origin.recorded_format)
             manifest = with_files(
-                manifest_for(folder, origin.cluster_name, origin.node, format_, now_s), folder
+                manifest_for(folder, origin.cluster_name, origin.node, now_s), folder
             )
             if self._settlement is None:
-                manifest["format"] = SALVAGED[format_]
+                manifest["format"] = SALVAGED_FORMAT
                 manifest |= {"losses": origin.losses, "may_be_torn": origin.may_be_torn}
             elif verdict.losses:
                 manifest["losses"] = [
@@ -247,12 +243,11 @@ class Salvage(ExitStack):
         """Make the completed result a lone node's store; return where its present store is now."""
         (copied,), root = self.copies, self._target / "new-store"
         manifest = json.loads((copied.folder / MANIFEST).read_bytes())
-        format_ = format_in(manifest)
-        create_from_copy(root, copied.folder / DATABASE, manifest["files"], {}, format_)
+        create_from_copy(root, copied.folder / DATABASE, manifest["files"], {})
         self.close()
         live = root / folder.live.name
         write_durably(live / REPORT, (self._target / REPORT).read_text())
-        return folder.replace_with(live, format_)
+        return folder.replace_with(live)
 
 
 def _follows_a_loss(store: DamagedStore, node: NodeId) -> bool:

@@ -52,7 +52,6 @@ from anel.ring.ring import META as RING_META
 from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
 from anel.storage.folder import recorded_format, write_durably
 from anel.storage.layout.file_names import DAMAGED, DATABASE, LIVE, PARTS, STORE
-from anel.storage.layout.formats import format_of
 from anel.storage.parts.copies import damage_text, link_listed, link_parts
 from anel.storage.parts.folder import name_of
 from anel.storage.store_copy import StoreCopy
@@ -291,6 +290,7 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             "from the other replicas, or back up the other nodes one by one with --node K. "
             f"If there are none, {AFTER_DAMAGE}"
         )
+    recorded_format(source / STORE)  # Refuses a store of an unknown format.
     _copy_store(_database(source), target)
     identity = json.loads((source / "node.json").read_bytes())
     with closing(StoreCopy(target / DATABASE)) as store:
@@ -304,7 +304,6 @@ def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Cop
             opened_view(store),
             schema,
             time.time(),
-            store_format=format_of(recorded_format(source / STORE), store.read_state),
             is_recovering=store.is_recovering,
             runs=runs_of(schema, store.records),
         ) | losses_for_manifest(source, node, lacks_parts=store.has_lost_parts)

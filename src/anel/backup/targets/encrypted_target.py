@@ -4,8 +4,8 @@
 
     ciphertext/NAME            a random nonce, then the object NAME under AES-256-GCM
     ciphertext/key/check       the same for no data; it tells a wrong key from a damaged object
-    backups/encrypted.json     a fence, at which release 0.4 stops reading and pruning
-    leases                     a fence: in a folder, release 0.4 cannot begin a backup
+    backups/encrypted.json     a marker that some stored targets have; it is skipped
+    leases                     likewise
 
 An object's name is authenticated with it, so none can take the place of another.
 
@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from pathlib import Path
 
-from anel.backup.targets.entries import FENCE_FORMAT, seal
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import Target
 from anel.errors import CommandFailed, ConfigurationError
@@ -28,10 +27,6 @@ from anel.system.installing import install_advice
 ENCRYPTED = "ciphertext/"
 _KEY, _BACKUPS = "key/", "backups/"
 FENCE = _BACKUPS + "encrypted.json"
-_FENCES = {
-    FENCE: seal("encrypted", FENCE_FORMAT),
-    "leases": b"This target is encrypted. This file keeps release 0.4 from writing to it.\n",
-}
 _NONCE_SIZE = 12  # Random ones are safe for 2**32 objects under one key, which is 4 PiB.
 _TAG_SIZE = 16
 
@@ -73,9 +68,7 @@ class EncryptedTarget:
             raise CommandFailed(text) from error
 
     def prepare(self) -> None:
-        """Write the fences and the key check. Each backup does, in case one was deleted."""
-        for name, content in _FENCES.items():
-            self._outer.write(name, content)
+        """Write the key check. Each backup does, in case it was deleted."""
         self.write(_KEY + "check", b"")
 
     def conceal(self, digest: str) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from anel.backup.losses import losses_in, losses_of, note_loss
-from anel.backup.manifest import format_in, is_instant, read_manifests
+from anel.backup.manifest import is_instant, read_manifests
 from anel.backup.reading.backup_set import BackupSet
 from anel.backup.salvaging.salvage import Origin, Salvage, StandIn, Verdict
 from anel.backup.targets.fetching import local_backup
@@ -126,7 +126,7 @@ def _locked_stores(
         except ConfigurationError as error:
             raise CommandFailed(f"the node in {path} is running: stop it first") from error
         try:
-            format_ = recorded_format(folder.root)
+            recorded_format(folder.root)
         except UnknownFormat as error:
             raise UnknownFormat(
                 f"{folder.root / FORMAT} names no format of this release: use the release that "
@@ -136,7 +136,7 @@ def _locked_stores(
         # With ids, the results of several machines can be collected in one folder.
         own_name = name if data.read() else f"{name}-{short(identity.node)}"
         losses = () if wanted else tuple(losses_in(path))
-        yield Origin(own_name, identity.node, identity.cluster_name, format_, losses), folder
+        yield Origin(own_name, identity.node, identity.cluster_name, losses), folder
     if not names or (wanted and wanted not in names):
         raise CommandFailed(f"no node in {data.path} has a store {wanted or 'to salvage'}")
 
@@ -147,9 +147,7 @@ def _add_copies(job: Salvage, backup: Path) -> None:
     for copy, manifest in manifests.items():
         node, name = NodeId(bytes.fromhex(manifest["node_id"])), manifest["cluster_name"]
         may_be_torn = not is_instant([*manifests.values()])
-        origin = Origin(
-            f"node-{short(node)}", node, name, format_in(manifest), losses, may_be_torn
-        )
+        origin = Origin(f"node-{short(node)}", node, name, losses, may_be_torn)
         job.add_copy(origin, copy, manifest["files"])
     for copy in damaged:
         job.add_unlisted_copy(copy)

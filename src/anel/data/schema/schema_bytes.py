@@ -7,14 +7,12 @@
     format 1    the same with a number instead of a placement, and without what came after:
                 durable_writes, types, options, added and dropped columns, renames
 
-The oldest of the formats 2 to 4 that can hold a schema is written, so that earlier releases read it.
-The bytes are canonical: equal schemas have equal bytes, whatever order things arrived in.
+Only format 4 is written. The bytes are canonical: equal schemas have equal bytes, whatever order
+things arrived in, and whatever format they were read from.
 """
 
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
-from itertools import chain
-from operator import attrgetter
 from typing import Generic, TypeVar
 
 import msgspec
@@ -32,7 +30,6 @@ from anel.errors import CorruptData, UnknownFormat
 V = TypeVar("V")
 
 FORMAT = 4  # On disk and between nodes: never renumber.
-_TABLE_FIELDS = {2: 6, 3: 7}  # How many fields of a `TableState` the older formats have.
 
 
 class _Body(msgspec.Struct, frozen=True, array_like=True):
@@ -92,43 +89,19 @@ class StatesEncoder:
     """Encodes a node's successive schemas, re-encoding only the parts that changed."""
 
     def __init__(self) -> None:
-        self._begin(FORMAT)
-
-    def _begin(self, written: int) -> None:
-        self._format = written
-        self._has_cut_indexes = False
         self._keyspaces = _MapEncoder(self._keyspace)
         self._tables: dict[str, _MapEncoder[TableState]] = {}
 
     def encode(self, states: Mapping[str, KeyspaceState], created_until: int) -> bytes:
         """Encode the keyspaces' states and `created_until` as a schema's canonical bytes."""
-        # In format 2 only a changed table can have an index, and `_table` notices that.
-        has_indexes = not created_until and self._format != 2 and _has_indexes(states)
-        written = FORMAT if created_until else 3 if has_indexes else 2
-        if written != self._format:
-            self._begin(written)
-        encoded = self._keyspaces.encode(states)
-        if self._has_cut_indexes:
-            self._begin(3)
-            return self.encode(states, created_until)
-        body = (encoded, created_until) if created_until else (encoded,)
-        return bytes((written,)) + _encoder.encode(body)
+        body = self._keyspaces.encode(states), created_until
+        return bytes((FORMAT,)) + _encoder.encode(body)
 
     def _keyspace(self, name: str, state: KeyspaceState) -> KeyspaceState:
-        encoder = self._tables.pop(name, None) or _MapEncoder(self._table)
+        encoder = self._tables.pop(name, None) or _MapEncoder(lambda _, table: table)
         if state.tables:
             self._tables[name] = encoder
         return msgspec.structs.replace(state, tables=encoder.encode(state.tables))
-
-    def _table(self, _: str, state: TableState) -> object:
-        if state.indexes and self._format == 2:
-            self._has_cut_indexes = True
-        return msgspec.structs.astuple(state)[: _TABLE_FIELDS.get(self._format)]
-
-
-def _has_indexes(states: Mapping[str, KeyspaceState]) -> bool:
-    tables = chain.from_iterable(each.tables.values() for each in states.values())
-    return any(map(attrgetter("indexes"), tables))
 
 
 def decode_states(data: bytes) -> tuple[dict[str, KeyspaceState], int]:

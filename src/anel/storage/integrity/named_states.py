@@ -72,16 +72,16 @@ NAMED_STATES = (
     NamedState(b"healing-returns", Loss.NOTHING),
     # What a node works out again.
     NamedState(b"clock", Loss.NOTHING),
-    NamedState(b"ring-history", Loss.NOTHING),
     NamedState(b"size limits", Loss.NOTHING),
     NamedState(b"declared", Loss.NOTHING),
     NamedState(b"last-backup", Loss.NOTHING),
-    NamedState(b"forms-of-0.8", Loss.NOTHING),  # A salvage takes it for present.
-    NamedState(b"forms-of-0.10", Loss.NOTHING),  # Likewise.
     NamedState(b"index", Loss.NOTHING, is_prefix=True, is_salvaged=False),
     NamedState(b"checkpoints-taken", Loss.NOTHING, is_salvaged=False),
     NamedState(b"census", Loss.NOTHING, is_salvaged=False),
     NamedState(b"salvaged", Loss.NOTHING),  # Only a backup's copy has it.
+    # Stores before format 5 may have these, which nothing reads.
+    NamedState(b"ring-history", Loss.NOTHING, is_salvaged=False),
+    NamedState(b"forms-of-", Loss.NOTHING, is_prefix=True, is_salvaged=False),
 )
 
 _BY_NAME = {state.name: state for state in NAMED_STATES}

@@ -1,4 +1,4 @@
-"""What both stores know of their own soundness and format."""
+"""What both stores know of their own soundness."""
 
 from abc import abstractmethod
 from collections.abc import Callable
@@ -7,16 +7,10 @@ from anel.storage.commit import GroupCommit
 from anel.storage.integrity.notes import DamageNote
 from anel.storage.integrity.triage import Condition, Triage
 from anel.storage.key_spaces import RECOVERING, KeySpaces
-from anel.storage.layout.formats import (
-    RELEASE_0_10_FLAG,
-    SERVING_FORMAT,
-    StoreFormat,
-    format_of,
-)
 
 
 class WatchedStore(KeySpaces):
-    """The part of `anel.storage.store.Store` that deals with damage and with the format.
+    """The part of `anel.storage.store.Store` that deals with damage.
 
     Attributes:
         commit: The callbacks that wait for syncs.
@@ -28,7 +22,6 @@ class WatchedStore(KeySpaces):
 
     def __init__(self, commit: GroupCommit, triage: Triage) -> None:
         self.commit, self.triage = commit, triage
-        self.format = SERVING_FORMAT
         self.damage = ""
         self.recovering = self.found_corrupt = self.is_halted = False
         triage.attach(self)
@@ -58,17 +51,6 @@ class WatchedStore(KeySpaces):
         if not self.found_corrupt:
             self.damage = ""
 
-    def raise_format(self) -> None:
-        """Make releases before 0.10 refuse the store; see `Store`."""
-        if self.format < StoreFormat.RELEASE_0_10:
-            self._record_format(StoreFormat.RELEASE_0_10)
-            self.put_meta(RELEASE_0_10_FLAG, b"\1")
-            self.format = StoreFormat.RELEASE_0_10
-
-    def _record_format(self, needed: StoreFormat) -> None:
-        """Write the format where other releases look for it, if they can open this store."""
-
     def _load_notes(self) -> None:
-        self.format = format_of(SERVING_FORMAT, self.read_state)
         if (note := self.read_state(RECOVERING)) is not None:
             self.recovering, self.damage = True, note.decode()

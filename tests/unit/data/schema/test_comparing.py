@@ -54,20 +54,8 @@ def schemas(seed):
 
 
 def plainly_encoded(schema):
-    """Return the bytes that earlier releases compute their digests from."""
     encode = msgspec.msgpack.Encoder(order="deterministic").encode
-    if schema.created_until:
-        return b"\4" + encode((schema.states, schema.created_until))
-    tables = [table for state in schema.states.values() for table in state.tables.values()]
-    written, fields = (3, 7) if any(table.indexes for table in tables) else (2, 6)
-    states = {
-        name: msgspec.structs.replace(
-            state,
-            tables={n: msgspec.structs.astuple(t)[:fields] for n, t in state.tables.items()},
-        )
-        for name, state in schema.states.items()
-    }
-    return bytes((written,)) + encode((states,))
+    return b"\4" + encode((schema.states, schema.created_until))
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -1,4 +1,4 @@
-"""A schema's bytes: canonical, and those of the first release are still read."""
+"""A schema's bytes: canonical, and those of earlier formats are read."""
 
 import pytest
 
@@ -16,7 +16,7 @@ from anel.data.schema.schema_state import (
 )
 from anel.errors import CorruptData, UnknownFormat
 
-# Written by release 0.1: keyspaces redis (factor 2, epoch 5), shop (made with factor 3 in
+# Keyspaces redis (factor 2, epoch 5), shop (made with factor 3 in
 # first-copy mode, both altered since) with tables cart (emptied at 77) and gone (dropped), and
 # old, dropped with its table t.
 FORMAT_1 = bytes.fromhex(
@@ -30,9 +30,20 @@ FORMAT_1 = bytes.fromhex(
     "e6e6e6e6e6e6e6e6e6e6e929394a16ba4626c6f62a9706172746974696f6ec294a163a3696e74aa636c757374"
     "6572696e67c394a176a474657874a7726567756c6172c2c24da4676f6e659301c00090"
 )
+# The table k.t, without and with an index.
+FORMAT_2 = bytes.fromhex(
+    "029181a16b9800929201c4016e93929192a001ae53696d706c655374726174656779c2c3c0c081a174960092"
+    "9201c4016e939294a16ba3696e74a9706172746974696f6ec294a176a3696e74a7726567756c6172c2c28000"
+    "80808090c080"
+)
+FORMAT_3 = bytes.fromhex(
+    "039181a16b9800929201c4016e93929192a001ae53696d706c655374726174656779c2c3c0c081a174970092"
+    "9201c4016e939294a16ba3696e74a9706172746974696f6ec294a176a3696e74a7726567756c6172c2c28000"
+    "80808081a7745f765f6964789200929201c4016e94a176a676616c756573a08090c080"
+)
 
 
-def test_the_first_release_is_still_read() -> None:
+def test_format_1_is_read() -> None:
     schema = decode(FORMAT_1)
     assert [keyspace.name for keyspace in schema.keyspaces()] == ["redis", "shop"]
     shop = schema.keyspace("shop")
@@ -52,9 +63,9 @@ def test_the_first_release_is_still_read() -> None:
     assert redis.replication == simple(2)
 
 
-def test_what_the_first_release_wrote_is_written_in_the_present_format() -> None:
+def test_a_schema_of_format_1_is_written_in_the_present_format() -> None:
     schema = decode(FORMAT_1)
-    assert encode(schema)[:1] == b"\x02"
+    assert encode(schema)[:1] == b"\x04"
     assert decode(encode(schema)) == schema
 
 
@@ -87,7 +98,7 @@ def test_everything_that_alter_can_say_is_kept() -> None:
     assert keyspace.replication.copies_in("dc2") == 1
 
 
-def test_earlier_releases_read_a_schema_that_never_had_an_index() -> None:
+def test_the_bytes_of_a_schema_do_not_depend_on_the_format_that_it_was_read_from() -> None:
     stamp = Stamp(1, b"n")
     key = Column("k", "int", "partition")
     schema = (
@@ -95,14 +106,13 @@ def test_earlier_releases_read_a_schema_that_never_had_an_index() -> None:
         .create_keyspace("k", KeyspaceDefinition(simple(1)), stamp)
         .create_table("k", "t", TableDefinition((key, Column("v", "int"))), stamp)
     )
-    assert encode(schema)[:1] == b"\x02"
+    assert encode(decode(FORMAT_2)) == encode(schema)
     indexed = schema.create_index("k", "t", "", IndexDefinition("v"), stamp)
-    assert encode(indexed)[:1] == b"\x03"
+    assert encode(decode(FORMAT_3)) == encode(indexed)
     assert decode(encode(indexed)) == indexed
     keyspace = indexed.keyspace("k")
     assert keyspace is not None
     assert [index.name for index in keyspace.tables[0].indexes] == ["t_v_idx"]
-    assert encode(indexed.drop_index("k", "t_v_idx"))[:1] == b"\x03"
 
 
 @pytest.mark.parametrize("data", [b"", b"\x00", b"\x05", b"\xff"])

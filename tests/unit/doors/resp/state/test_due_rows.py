@@ -10,16 +10,10 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import element_of
 from anel.doors.resp.state import key_counts
 from anel.errors import CommandFailed
-from anel.storage.layout.formats import SERVING_FORMAT, StoreFormat
 from anel.storage.summary import after
 from bench.counting import Lines
 from tests.kit.redis_doors import Doors
 from tests.scenarios.test_packed_hashes import Ring
-
-
-def formats(ring):
-    ring.world.run(200)
-    return {ring.node(index).store.format for index in range(3)}
 
 
 def values(ring):
@@ -108,22 +102,6 @@ def test_a_rename_tells_of_the_expired_fields_that_it_leaves_out():
         b"rename_to",
         b"hexpired",
     ]
-
-
-def test_a_store_is_raised_by_its_first_expiring_field_however_it_arrives():
-    source, ring = Ring(), Ring()
-    source.ask(
-        0, "HSETEX h FIELDS 2 a 1 b 2", "HEXPIRE h 0 FIELDS 1 b", "HEXPIRE h 9 FIELDS 1 b"
-    )
-    source.call(source.connect(0), [b"SADD", b"s", b"\xffdue"])
-    assert formats(source) == {SERVING_FORMAT}
-    source.ask(0, "HPEXPIRE h 100 FIELDS 1 a", "HPERSIST h FIELDS 1 a")
-    assert formats(source) == {StoreFormat.RELEASE_0_10}
-    ring.restore(source)
-    assert formats(ring) == {StoreFormat.RELEASE_0_10}
-    ring.ring.lose_disk(ring.indexes[2])
-    assert ring.node(2).store.format == SERVING_FORMAT
-    assert ring.world.run(30_000, lambda: ring.node(2).store.format > SERVING_FORMAT)
 
 
 def test_restored_fields_expire_and_are_removed():
