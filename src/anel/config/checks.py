@@ -263,10 +263,6 @@ def _check_values(config: NodeConfig) -> None:
                     f"functions.{name} needs listen.{door}, which is off: set it to an address "
                     f'such as "127.0.0.1:{base_ports()[door]}"'
                 )
-    if config.redis_database_0 == "single" and config.new_agreement != "groups":
-        raise ConfigurationError('redis_database_0 = "single" needs agreement = "groups"')
-    if config.redis_groups == "one" and config.new_agreement != "groups":
-        raise ConfigurationError('redis_groups = "one" needs agreement = "groups"')
     if not config.cluster_name or len(config.cluster_name) > 48:
         raise ConfigurationError(
             f"cluster_name is {config.cluster_name!r}; accepted: 1 to 48 characters"

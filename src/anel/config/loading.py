@@ -28,6 +28,11 @@ from anel.registry import INTERNODE, base_ports
 T = TypeVar("T")
 
 VARIABLE_PREFIX = "ANEL_"
+# The settings that were removed, each with its upgrade step.
+REMOVED = {
+    "resp.atomic_pipelines": "delete it. A MULTI is always atomic, and a client that needs no "
+    "atomicity can leave MULTI out"
+}
 
 
 def load(path: Path, variables: Mapping[str, str] | None = None) -> NodeConfig:
@@ -229,6 +234,9 @@ def _overrides(variables: Mapping[str, str]) -> list[tuple[str, str]]:
     anel.
     """
     known = {variable_of(path): path for path in setting_paths()}
+    for path, step in REMOVED.items():
+        if variable_of(path) in variables:
+            raise ConfigurationError(f"the variable {variable_of(path)} was removed: {step}")
     found = []
     for name in sorted(each for each in variables if each.startswith(VARIABLE_PREFIX)):
         if name in known:
@@ -282,6 +290,8 @@ def _read_sizes(table: dict[str, Any], form: dict[str, Any]) -> None:
 def _refuse_unknown(settings: dict[str, Any], form: dict[str, Any], prefix: str) -> None:
     for name, value in settings.items():
         path = prefix + name
+        if path in REMOVED:
+            raise ConfigurationError(f"{path} was removed: {REMOVED[path]}")
         if name not in form:
             place = _right_place(name)
             hint = f": move {name} {place}" if place else did_you_mean(name, list(form))

@@ -34,7 +34,6 @@ Level: TypeAlias = Literal["ONE", "TWO", "THREE", "QUORUM", "ALL"]
 Routing: TypeAlias = Literal["one-hop", "chord"]
 Demand: TypeAlias = Literal["off", "optional", "required"]
 Passwords: TypeAlias = Demand
-Agreement: TypeAlias = Literal["rounds", "groups"]
 RedisGroups: TypeAlias = Literal["many", "one"]
 GroupLayout: TypeAlias = Literal["per-set", "per-primary"]
 TokenLayout: TypeAlias = Literal["chain", "vnodes"]
@@ -76,7 +75,6 @@ class Resp(Strict, frozen=True):
     sentinel_name: Annotated[str, msgspec.Meta(pattern=r"^[!-~]*\Z", max_length=200)] = (
         "mymaster"
     )
-    atomic_pipelines: Switch = "auto"
     ordered_pipelines: Switch = "auto"
 
 
@@ -238,6 +236,7 @@ class NodeConfig(Strict, frozen=True):
     insecure_open_ports: list[str] = []
     insecure_open_scripts: bool = False
     encryption_keys: str = ""
+    # Not in the manual: it only feeds the id of an `initial_ring` (`begins_without_groups`).
     agreement: Literal["auto", "rounds", "groups"] = "auto"
     group_layout: Literal["auto", "per-set", "per-primary"] = "auto"
     bundles: bool = True
@@ -284,22 +283,25 @@ class NodeConfig(Strict, frozen=True):
         return [parse_address(seed) for seed in self.seeds]
 
     @property
-    def new_agreement(self) -> Agreement:
-        """Whether a ring that this node founds uses Raft groups or Paxos rounds.
+    def begins_without_groups(self) -> bool:
+        """Whether the first view of the `initial_ring` has no Raft groups.
 
-        Only rounds keep LOCAL_SERIAL within a datacenter. For an `initial_ring` that an earlier
-        release has founded, see `anel.runtime.founding`.
+        Such a ring switches to them once its members are up. The answer feeds the ring's id, so it
+        must never change for settings that have founded a ring (`anel.runtime.founding`).
         """
+        needs_groups = self.redis_database_0 == "single" or self.redis_groups == "one"
+        if needs_groups or not self.initial_ring:
+            return False
         if self.agreement != "auto":
-            return self.agreement
-        datacenters = {member.datacenter for member in self.initial_ring}
-        return "rounds" if len(datacenters) > 1 else "groups"
+            return self.agreement == "rounds"
+        return len({member.datacenter for member in self.initial_ring}) > 1
 
     @property
     def new_group_layout(self) -> GroupLayout:
         """The layout of Raft groups in a ring that this node founds.
 
-        Rings of earlier releases that list their members must keep their first view.
+        A founder with a new disk derives the first view of its `initial_ring` again, so the default
+        for such rings must never change.
         """
         if self.group_layout != "auto":
             return self.group_layout

@@ -1,6 +1,6 @@
 """Sends a request to several nodes, and collects replies until all are in or it times out.
 
-A reply that cannot be decoded, perhaps from a later release, counts as no reply. This is for
+A reply that cannot be decoded counts as no reply. This is for
 control messages; hot paths implement `Pending` themselves.
 """
 

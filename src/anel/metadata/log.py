@@ -74,8 +74,8 @@ _NS = 1_000_000
 _SERIAL = ConsistencyLevel.SERIAL
 PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
-# Release 0.5 leaves these states out of a snapshot while they are empty.
-_UNTOLD_WHILE_EMPTY: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
+# A stored snapshot may lack these states, which then count as empty.
+_EMPTY_IF_ABSENT: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
 # A client is told of these changes once. Nodes ask for the others again until they see them done.
 _CLIENTS_KINDS = (EntryKind.SCHEMA, EntryKind.ROLES)
 
@@ -494,7 +494,7 @@ class RingLog:
                 self._compare(position, given)
             return False
         try:
-            for kind, state in sorted((_UNTOLD_WHILE_EMPTY | snapshot.states).items()):
+            for kind, state in sorted((_EMPTY_IF_ABSENT | snapshot.states).items()):
                 self._applier(kind).install(state)
         except (CorruptData, UnknownFormat) as error:
             self._halt(f"a snapshot of the ring's log cannot be installed: {error.text}")

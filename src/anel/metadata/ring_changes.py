@@ -160,12 +160,8 @@ class RingChanges:
             view = self._ring.view
             if view.has_group_per_set == is_per_set:
                 return None
-            if view.is_switching:
+            if view.is_switching or not view.uses_raft:
                 raise NotReady("the ring is switching to Raft groups")
-            if not view.uses_raft:
-                raise InvalidRequest(
-                    "the ring does not use Raft groups yet: run `anel ring --use-groups` first"
-                )
             if view.change is not None:
                 raise InvalidRequest(
                     f"the ring is changing ({view.change.what}): retry when it is done"

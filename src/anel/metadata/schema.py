@@ -321,8 +321,8 @@ class SchemaBook(SchemaChanges):
     def _begins_order(self, schema: Schema, delta: Schema) -> bool:
         """Return whether this change should set `Schema.created_until` for the first time.
 
-        From then on the schema need not remember dropped tables. Releases before 0.3 cannot read
-        such a schema, so the switch waits until many drops are remembered (CORRECTNESS 13).
+        From then on the schema need not remember dropped tables. Until many drops are
+        remembered, equal definitions of a table get the same id instead (CORRECTNESS 13).
         """
         has_drops = any(
             state.drops or any(table.drops for table in state.tables.values())

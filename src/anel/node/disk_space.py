@@ -184,7 +184,7 @@ class DiskSpace(Job):
         parts = str(endpoint.states.get(_STATE, "")).split() if endpoint else []
         if len(parts) < len(Space._fields) - len(Space._field_defaults):
             return None
-        return Space(*map(int, parts[: len(Space._fields)]))  # A later release may add more.
+        return Space(*map(int, parts[: len(Space._fields)]))
 
     def wanted_purge(self) -> int:
         """Return the latest time up to which any live node asks for a purge."""

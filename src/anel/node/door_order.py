@@ -7,7 +7,7 @@ the lanes are changed only when the peer has confirmed all that was sent on the 
     the fence is answered the held messages go on the bulk lane, followed by another fence
     that one is answered  the same again if a large one is held; otherwise back to the main lane
 
-A fence is a call to no door, which every release answers.
+A fence is a call to no door, which every node answers.
 """
 
 from functools import partial

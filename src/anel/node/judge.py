@@ -123,8 +123,9 @@ def _reason_to_wait(node: Judged) -> Obstacle | None:
     if is_suspended(node):
         return Obstacle(Cause.SUSPENDED, "healing is suspended")
     if not view.uses_raft or view.is_switching:
-        remedy = "run `anel ring --use-groups`"
-        return Obstacle(Cause.PAXOS_ROUNDS, "the ring agrees by Paxos rounds", remedy)
+        return Obstacle(
+            Cause.PAXOS_ROUNDS, "the ring has not finished its switch to Raft groups"
+        )
     return None
 
 

@@ -35,7 +35,6 @@ from anel.limits import LEAVES
 from anel.metadata.ring_changes import RingChanges
 from anel.node import healing
 from anel.node.group_watch import Trouble
-from anel.node.ring_history import RingHistory
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.raft.ranges.lost_ranges import LostRanges, RangesReply, opened_since
 from anel.raft.ranges.ownership import Span, by_keyspace, without
@@ -58,7 +57,6 @@ class Host(healing.Host, Protocol):
     """The parts of a node that its return needs (`anel.node.parts`)."""
 
     replica: Replica
-    history: RingHistory
     ring_changes: RingChanges
     group_keyspaces: Keyspaces
     lost_ranges: LostRanges

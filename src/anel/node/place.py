@@ -2,8 +2,8 @@
 
 A node with an empty disk replaces the dead member that has its place (`Draft.join`). All other
 nodes may have restarted since that member died, so places are in the view and not in gossip. A
-founder or a newcomer enters with its place. A member whose setting differs from the view, such as
-one of an upgraded ring, proposes the new place itself.
+founder or a newcomer enters with its place. A member whose setting differs from the view proposes
+the new place itself.
 
 Source: decision 0118.
 """
@@ -44,7 +44,7 @@ class Place:
             return False
         own = ring.view.member(ring.self_id)
         place = (own and own.place) or self._name
-        # The view records no replacement that was made while release 0.6 was in the ring.
+        # A view of format 5 or lower has no record of the places that were taken over.
         heir = in_place(later.everyone, place)
         if heir is not None and ring.view.member(heir.node) is None:
             return True

@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field
 
 from anel.config import (
-    Agreement,
     GroupLayout,
     RedisDatabase0,
     RedisGroups,
@@ -58,13 +57,13 @@ class NodeSettings:
             None if it is the only one.
         encryption_keys: The fingerprints of its encryption keys, published through gossip.
         routing: Whether requests find replicas in the full token map or by Chord lookups.
-        agreement: Whether a new ring uses Raft groups or Paxos rounds for its tables.
+        begins_without_groups: Whether a new ring's first view has no Raft groups, so that it switches
+            to them (`anel.runtime.founding`).
         redis_database_0: Whether a new ring spreads that database or keeps it in one partition.
         redis_groups: Whether a new ring keeps Redis in one Raft group as it grows.
         group_layout: Whether a new ring has a Raft group for each set of replicas, or for each
             primary of a set.
         bundles: Whether its transactions use cross-partition programs where they can.
-        feature_level: Lowers the node's `Feature`s, so that it can simulate an earlier release.
         heal_after_s: For how long a member must be dead before its rows are copied to the others;
             0 for never.
         forget_after_s: For how long a member without tokens must be dead before it is removed; 0 for
@@ -98,12 +97,11 @@ class NodeSettings:
     process: int | None = None
     encryption_keys: tuple[str, ...] = ()
     routing: Routing = "one-hop"
-    agreement: Agreement = "groups"
+    begins_without_groups: bool = False
     redis_database_0: RedisDatabase0 = "spread"
     redis_groups: RedisGroups = "many"
     group_layout: GroupLayout = "per-set"
     bundles: bool = True
-    feature_level: int | None = None
     heal_after_s: int = HEAL_AFTER_S
     forget_after_s: int = 0
     pass_dead_nodes: bool = True

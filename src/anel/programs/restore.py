@@ -12,7 +12,7 @@ purge waits for the requests in flight.
 ::
 
     payload = records [truncated_at(8)]    see `anel.programs.partition_rows.pack_records`; a claimed
-                                           table's time of truncation follows, since release 0.7
+                                           table's time of truncation follows
     answer  = written(4) same(4) kept(4)
 
 Source: CORRECTNESS 15 to 18, and 28.

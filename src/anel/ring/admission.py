@@ -59,8 +59,6 @@ class Joining:
         newcomer: This node.
         learn_schema: Pulls a member's schema, and reports whether the member replied.
         learn_fence: Adopts a member's purge bounds; returns False if it provides none.
-        learn_history: Receives the ring's feature level, and whether an earlier release has
-            served the ring.
         room_bytes: Returns how much this node's disk can hold, or -1.
 
     Attributes:
@@ -77,7 +75,6 @@ class Joining:
         newcomer: Newcomer,
         learn_schema: Callable[[NodeId, Callable[[bool], None]], None],
         learn_fence: Callable[[NodeId], Coroutine[Signal[Any], None, bool]],
-        learn_history: Callable[[int, bool, bool], None],
         room_bytes: Callable[[], int],
     ) -> None:
         self._env = env
@@ -93,7 +90,6 @@ class Joining:
         self.waiting_for = ""
         self._learn_schema = learn_schema
         self._learn_fence = learn_fence
-        self._learn_history = learn_history
 
     def first_view(self, *, is_chain: bool = False) -> RingView:
         """Return the view of a new ring whose only member is this node.
@@ -194,8 +190,7 @@ class Joining:
         await pause(self._env, LINK_WAIT_MS)
         question = (MessageType.RING_PULL, Pull(0))
         replies = await self._ask(list(self._met), question, body(Pulled), ASK_TIMEOUT_MS)
-        answers = [pulled for pulled in replies.values() if pulled.view]
-        views = [decode(pulled.view) for pulled in answers]
+        views = [decode(pulled.view) for pulled in replies.values() if pulled.view]
         if not views:
             if not seeds:
                 return FORGOTTEN
@@ -208,12 +203,6 @@ class Joining:
             raise ConfigurationError(
                 "seeds: they belong to different rings; list those of one ring"
             )
-        level = min(pulled.level for pulled in answers)
-        self._learn_history(
-            level,
-            any(pulled.is_upgraded for pulled in answers),
-            any(pulled.predates_0_10 for pulled in answers),
-        )
         return max(views, key=lambda view: view.epoch)
 
     async def _ask_members(self, view: RingView) -> Outcome:

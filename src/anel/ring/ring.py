@@ -40,14 +40,9 @@ class Pulled(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         view: The encoded ring view; empty if the asker has the same one, or the sender has none.
-        level, is_upgraded, predates_0_10: The ring's feature level, and which earlier releases have
-            served it (`anel.node.ring_history`).
     """
 
     view: bytes
-    level: int
-    is_upgraded: bool
-    predates_0_10: bool = True
 
 
 class Ring:
@@ -144,14 +139,12 @@ class Ring:
             listener(view)
         return True
 
-    def on_ring_pull(
-        self, history: Callable[[], tuple[int, bool, bool]], peer: NodeId, message: bytes
-    ) -> None:
+    def on_ring_pull(self, peer: NodeId, message: bytes) -> None:
         """Serve RING_PULL; a peer that is ahead is asked in turn."""
         epoch = body_of(message, Pull).epoch
         view = b"" if self._view is None or epoch == self.epoch else encode(self._view)
         kind = MessageType.RING_PULL | REPLY
-        self._env.send(peer, pack_control(kind, request_of(message), Pulled(view, *history())))
+        self._env.send(peer, pack_control(kind, request_of(message), Pulled(view)))
         self.heard(peer, epoch)
 
     def heard(self, peer: NodeId, epoch: int) -> None:

@@ -1,12 +1,12 @@
-"""Finds out whether the ring of an `initial_ring` exists already, and has groups or rounds.
+"""Finds out whether the ring of an `initial_ring` exists already, and which first view it had.
 
 A node with an empty folder cannot tell whether its ring is new or it has lost its disk, so it asks
 the running members. If one knows an earlier disk of it (`anel.ring.first_disks`), it is refilled.
 
-With `agreement = "auto"`, the ring has Raft groups if release 0.6 or a later one founded it, and
-Paxos rounds otherwise. The two have different ring ids, so their nodes never link. The node takes
-rounds if a running member has that id, and otherwise guesses groups. A member of the ring with
-rounds corrects the guess for as long as the node would give way to any other survivor.
+The same settings can describe two rings in one datacenter: one whose first view had Raft groups, and
+one that began with Paxos rounds and has switched. The two have different ring ids, so their nodes never
+link. The node takes the id with rounds if a running member has it, and otherwise guesses groups. A
+member of the other ring corrects the guess for as long as the node would give way to any other survivor.
 
 Source: decisions 0102 and 0121.
 """
@@ -19,7 +19,7 @@ from anel.config import NodeConfig
 from anel.env import NodeId
 from anel.internode.handshake import Hello
 from anel.node.node import Node
-from anel.ring.first_disks import Marks, has_disk, is_established, marks_of, position_of
+from anel.ring.first_disks import Marks, has_disk, is_established, position_of
 from anel.runtime.born import initial_ring
 from anel.storage.integrity.notes import Cause, DamageNote
 
@@ -35,7 +35,11 @@ class Founding:
         self._config = config
         self._with_rounds = msgspec.structs.replace(config, agreement="rounds")
         self._first = initial_ring(config)
-        is_open = config.agreement == "auto" and config.new_agreement == "groups"
+        is_open = (
+            config.agreement == "auto"
+            and not config.begins_without_groups
+            and self._with_rounds.begins_without_groups
+        )
         with_rounds = initial_ring(self._with_rounds) if is_open else None
         self._id_with_rounds = None if with_rounds is None else with_rounds.ring_id
         self._has_rounds = False
@@ -51,19 +55,12 @@ class Founding:
         position = position_of(self._config.id or b"", self._first)
         if self._first is None or position is None:
             return
-        known = self._marks_in(self._first.ring_id, hellos)
-        with_rounds = self._marks_in(self._id_with_rounds, hellos)
+        known = _marks_in(self._first.ring_id, hellos)
+        with_rounds = _marks_in(self._id_with_rounds, hellos)
         # Another empty founder may have guessed groups just now, which proves nothing.
         if with_rounds and not any(map(is_established, known)):
             self._has_rounds, known = True, with_rounds
         self.has_served |= any(has_disk(marks, position) for marks in known)
-
-    def _marks_in(self, ring_id: bytes | None, hellos: Sequence[Hello]) -> list[Marks]:
-        return [
-            marks_of(hello.first_disks, position_of(hello.node_id, self._first))
-            for hello in hellos
-            if hello.ring_id == ring_id
-        ]
 
     def correct(self, node: Node, refused: Iterable[Hello]) -> None:
         """Set the store aside if a peer that the node has refused shows its guess to be wrong."""
@@ -74,5 +71,11 @@ class Founding:
         if any(gives_way_to(NodeId(hello.node_id), hello.first_disks) for hello in with_rounds):
             self._has_rounds = True
             node.store.distrust(
-                DamageNote(Cause.LOST, "the ring of initial_ring exists, and uses rounds")
+                DamageNote(
+                    Cause.LOST, "the ring of initial_ring exists, and began without Raft groups"
+                )
             )
+
+
+def _marks_in(ring_id: bytes | None, hellos: Sequence[Hello]) -> list[Marks]:
+    return [hello.first_disks for hello in hellos if hello.ring_id == ring_id]

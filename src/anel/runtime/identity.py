@@ -38,7 +38,7 @@ class Identity(NamedTuple):
         is_replaced: Whether it left because another node took its place. Its store may then hold
             writes that no other node has, so it must be kept.
         has_last_parts: Whether it left with part files that may be the last sound copies.
-        release: The version that last started here; releases before 0.6 record none.
+        release: The version that last started here, or empty if `node.json` has none.
     """
 
     node: NodeId

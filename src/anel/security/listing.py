@@ -37,9 +37,9 @@ def _inherited(role: Role, group: Role) -> dict[str, Any]:
 
 
 def cells(role: Mapping[str, Any], *, separator: str) -> tuple[str, ...]:
-    """Format a report as one text for each of `COLUMNS`. That of 0.10 lacks the last three fields."""
+    """Format a report as one text for each of `COLUMNS`."""
     login = "yes" if role["login"] else "no"
-    if role["login"] and role.get("redis_nopass"):
+    if role["login"] and role["redis_nopass"]:
         login += ", in Redis without a password"
     return (
         role["name"],
@@ -54,14 +54,14 @@ def _rights(role: Mapping[str, Any]) -> list[str]:
     if role["superuser"]:
         return ["everything"]
     rights = _grants(role["permissions"])
-    for group in role.get("inherited", ()):
+    for group in role["inherited"]:
         through = f" (through {group['from']})"
         if group["superuser"]:
             return ["everything" + through]
         rights += [grant + through for grant in _grants(group["permissions"])]
         if group["redis_rules"]:
             rights.append(f"in Redis{through}: {group['redis_rules']}")
-    if role.get("redis_rules"):
+    if role["redis_rules"]:
         rights.append(f"in Redis, whatever its grants: {role['redis_rules']}")
     return rights
 

@@ -20,9 +20,6 @@ class Credential(NamedTuple):
 class Role(msgspec.Struct, frozen=True, omit_defaults=True):
     """A role. On disk and between nodes: fields may be added, never renamed.
 
-    A node drops fields that it does not know, so use a new field only once all nodes support a
-    `Feature` for it.
-
     Attributes:
         name: Unique and case-sensitive, although CQL folds the case of unquoted names.
         is_superuser: Whether the role and its members may do everything.

@@ -240,8 +240,7 @@ class Endpoints:
         if content_type != JSON:
             respond(failure(InvalidRequest(f"the body must be {JSON}; nothing was done"), 415))
             return
-        # A damaged node may not get ready before its loss is accepted.
-        if not self._backend.is_ready and request.path != "/accept-loss":
+        if not self._takes(request.path):
             reason = "the node is starting or stopping; nothing was done, retry soon"
             respond(failure(NotReady(reason)))
             return
@@ -255,6 +254,12 @@ class Endpoints:
             respond(failure(InvalidRequest(f"invalid request body: {error}")))
         except Exception as error:  # noqa: BLE001 - As in `answer`.
             respond(failure(fault(error)))
+
+    def _takes(self, path: str) -> bool:
+        """Return whether the node has started far enough for a POST to this path."""
+        if path == "/accept-loss":  # A damaged node may not get ready without it.
+            return True
+        return self._backend.is_ready if path == "/restore" else self._backend.takes_orders
 
     def _accept_loss(self, body: bytes, respond: Respond) -> None:
         node = msgspec.json.decode(body, type=AcceptLoss).node

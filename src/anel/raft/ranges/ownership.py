@@ -78,7 +78,7 @@ class Open(msgspec.Struct, frozen=True, array_like=True, tag=2):
     For a keyspace's initial ranges, `source` is the keyspace number and `sealed` is an epoch.
 
     Attributes:
-        chosen: Set only when taking over from Paxos rounds (`anel.rounds.migration`), with the
+        chosen: Set only when taking over from Paxos rounds (`anel.rounds_migration.takeover`), with the
             group itself as `source`. It holds rows that rounds may have chosen but not yet
             committed.
     """

@@ -20,7 +20,7 @@ def redis_report(node: Node, ordered_pipelines: Switch = "auto") -> RedisReport 
     view, replication = node.ring.view, redis.replication
     report = RedisReport(replication.has_one_group, _count_groups(view, replication))
     if report.groups > 1 and node.settings.bundles and not view.is_database_0_single:
-        by_default = node.history.has_ordered_pipelines
+        by_default = len(node.ring.token_map.datacenters) == 1
         report.orders_pipelines = (
             by_default if ordered_pipelines == "auto" else ordered_pipelines
         )

@@ -28,7 +28,7 @@ async def ask_hello(config: NodeConfig, address: Address, asker: NodeId | None =
 
     Raises:
         OSError: The address cannot be reached, or does not answer in time.
-        PeerRefused: The node refused the question, as release 0.1 does.
+        PeerRefused: The node refused the question.
         RemoteProtocolError: The peer is not an Anel node.
     """
     question = QUESTION if asker is None else replace(QUESTION, node_id=asker)

@@ -70,7 +70,7 @@ class FakeNode:
     """`AdminBackend` over values that a test sets."""
 
     def __init__(self) -> None:
-        self.is_ready = True
+        self.is_ready = self.takes_orders = True
         self.waits_for = self.detour = ""
         self.nodes = [
             NodeReport("aa" * 16, "127.0.0.1:7000", "up", is_self=True, share=0.5, rows=1234),

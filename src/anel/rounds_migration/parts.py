@@ -1,4 +1,4 @@
-"""The parts that a node loads while its store has Paxos states of tables."""
+"""The parts that a node loads until its ring has switched, and its tables' Paxos states are gone."""
 
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip
@@ -8,16 +8,16 @@ from anel.raft.groups import Groups
 from anel.raft.ranges.keyspaces import Keyspaces
 from anel.repair.services import RepairServices
 from anel.ring.ring import Ring
-from anel.rounds.migration import RoundsMigration
-from anel.rounds.switch import AgreementSwitch
+from anel.rounds_migration.switch import AgreementSwitch
+from anel.rounds_migration.takeover import Takeover
 
 
-class RoundsParts:
-    """Builds and connects the parts of `anel.rounds` for one node.
+class MigrationParts:
+    """Builds and connects the parts of `anel.rounds_migration` for one node.
 
     Attributes:
         switch: Starts and ends the ring's switch to Raft.
-        migration: Moves each range from Paxos to its Raft group during the switch.
+        takeover: Moves each range from Paxos to its Raft group during the switch.
     """
 
     def __init__(
@@ -31,6 +31,7 @@ class RoundsParts:
         acceptor: Acceptor,
         groups: Groups,
         group_keyspaces: Keyspaces,
+        has_group_per_set: bool,
     ) -> None:
         self.switch = AgreementSwitch(
             ring,
@@ -40,8 +41,9 @@ class RoundsParts:
             group_keyspaces,
             tell_all=log_gossip.tell_all,
             keyspaces=schema.keyspaces,
+            has_group_per_set=has_group_per_set,
         )
-        self.migration = RoundsMigration(repair, acceptor, groups)
+        self.takeover = Takeover(repair, acceptor, groups)
 
     def stop(self) -> None:
-        self.migration.stop()
+        self.takeover.stop()

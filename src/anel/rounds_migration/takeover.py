@@ -2,8 +2,8 @@
 
 ::
 
-    switch   the ring's log decides it; a node that learns of it durably refuses further
-             rounds on these tables, and sends their programs to the groups
+    switch   the ring's log decides it. No node runs rounds on tables, so the acceptors' states
+             are final
     learn    a group's leader asks a majority of its members for the values that they accepted
              but did not see chosen, and fetches the rows that it lacks
     open     it logs `Open` with the rows that may have been chosen; a member accepts the entry
@@ -21,7 +21,7 @@ Source: Lamport, "Paxos Made Simple" (2001), section 2.2: what a new proposer le
 """
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -102,8 +102,8 @@ class GroupsPort(Protocol):
         """Record that this node has all rows of the ranges that an `Open` step will open."""
 
 
-class RoundsMigration:
-    """One node's part in the migration, as a group's leader and as a former acceptor."""
+class Takeover:
+    """One node's part in the takeover, as a group's leader and as a former acceptor."""
 
     def __init__(
         self, services: RepairServices, acceptor: Acceptor, groups: GroupsPort
@@ -144,7 +144,9 @@ class RoundsMigration:
     async def _open(self, member: Member, spans: tuple[Span, ...]) -> None:
         """Learn from a majority which values Paxos may have chosen, and log them in an `Open`."""
         lead, sealed = member.lead, member.host.clock.now()
-        await synced(self._services.store)  # This node's own refusal.
+        await synced(
+            self._services.store
+        )  # The view, and the states that a refill has brought.
         if not self._knows_all():
             return
         chosen: list[tuple[int, Record]] = []  # With their leaves.
@@ -207,16 +209,33 @@ class RoundsMigration:
                 reported[peer] = states
         return self._maybe_chosen(table, list(reported.values()))
 
-    def _is_enough(self, group: Group, table: RepairTable, reported: Iterable[NodeId]) -> bool:
-        """Return whether the members that reported overlap every possible Paxos quorum.
+    def _is_enough(
+        self, group: Group, table: RepairTable, reported: Collection[NodeId]
+    ) -> bool:
+        """Return whether the members that reported overlap every Paxos quorum that can be known.
 
-        A plain table needs a majority in each datacenter, because of rounds at LOCAL_SERIAL.
+        A plain table also needs a majority in each datacenter, because of rounds at LOCAL_SERIAL.
+        If a datacenter has lost too many disks for that, all its other members must report.
         """
-        datacenter_of = self._services.ring.token_map.datacenter_of
-        place_of = dict.fromkeys(group.members, "") if table.is_serial else datacenter_of
-        heard = Counter(place_of[node] for node in reported)
-        members = Counter(place_of[node] for node in group.members)
-        return all(heard[place] > count // 2 for place, count in members.items())
+        if len(reported) < group.majority:
+            return False
+        if table.is_serial:
+            return True
+        ring = self._services.ring
+        datacenter_of, has_new_disk = (
+            ring.token_map.datacenter_of,
+            dict(ring.view.incarnations or ()),
+        )
+        members = Counter(datacenter_of[node] for node in group.members)
+        heard = Counter(datacenter_of[node] for node in reported)
+        unheard = Counter(
+            datacenter_of[node]
+            for node in group.members
+            if node not in reported and node not in has_new_disk
+        )
+        return all(
+            heard[place] > count // 2 or not unheard[place] for place, count in members.items()
+        )
 
     def _nearest(self, group: Group) -> list[NodeId]:
         membership = self._services.membership
@@ -275,7 +294,7 @@ class RoundsMigration:
     # ------------------------------------------------------------------ the others
 
     def on_ask(self, peer: NodeId, message: bytes) -> None:
-        """Serve GROUP_ROUNDS. The reply waits until the refusal of new rounds is durable."""
+        """Serve GROUP_ROUNDS. The reply waits until what it reports is durable."""
         body = body_of(message, AskRounds)
         services = self._services
         reported = RoundsReply(Status.OK)
