@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
 _OK, _DONE, _SIBLINGS, _NOTHING = 200, 204, 300, 404
-_NO_VALUE = "the key has no value"  # The message of every release for an absent key.
+_NO_VALUE = "the key has no value"  # The node's message for an absent key.
 
 
 class Found(NamedTuple):

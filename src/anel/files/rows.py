@@ -4,7 +4,7 @@
 
     names   path                    serial   size, etag, type, modified, version, info_hash
     lists   (version, number)                part: SHA-256 of the bytes from number * 1 MiB
-                                             crc: their CRC-32C; release 0.2 wrote none
+                                             crc: their CRC-32C; a row may lack it
     parts   SHA-256                          data: up to 1 MiB, kept once however often it occurs
     peers   (info_hash, address)             left: bytes that a client lacks; expires
 
@@ -14,7 +14,7 @@ A version is one upload. Its list grows before its parts are written, so that a 
 lists finds every part there is; its name comes last, so that a new version appears whole.
 
 S3's objects have the tables `lists` and `parts` in their own keyspace, where a part's key is its
-version and the timestamp of its upload (up to release 0.6, its version and number). They refer to
+version and the timestamp of its upload (in the older form, its version and number). They refer to
 versions by extents, and a copy rewrites number -2 of each list that it shares. Number -3 is the
 sweeper's mark on a version that it has found unused.
 """

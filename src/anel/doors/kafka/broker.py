@@ -25,7 +25,7 @@ from anel.doors.kit.admission import Admission
 from anel.doors.kit.door import Host
 from anel.doors.kit.ring import Ring
 from anel.env import Address, Callback
-from anel.errors import InvalidRequest, NotReady
+from anel.errors import NotReady
 from anel.security.audit import Origin
 from anel.security.permissions import Kind, Permission, keyspace_path, shown
 from anel.security.roles import Principal
@@ -81,7 +81,6 @@ class Broker:
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
         self.complaints = Complaints(log, lambda: backend.now_ms() / 1_000)
-        self._last_refusal = ""
 
     def cluster(self, told: Address | None = None) -> Cluster:
         return Cluster(self.backend, self._address, told)
@@ -91,17 +90,11 @@ class Broker:
         return int.from_bytes(self.draw(7), "big") >> 3
 
     def check_ring(self) -> None:
-        """Refuse a request while this node is stopping, or if its ring cannot serve the door."""
+        """Refuse a request while this node is stopping, or may have lost the door's tables."""
         if not self.backend.ready:
             raise NotReady("the node is stopping; use another node")
-        has_tables = self.backend.schema.keyspace(KAFKA) is not None
-        try:
-            self.ring.require_groups("Kafka's protocol", has_tables=has_tables)
-        except InvalidRequest as refusal:
-            if refusal.text != self._last_refusal:  # Few responses have room for the reason.
-                self._last_refusal = refusal.text
-                log.warning("%s", refusal.text)
-            raise KafkaError(Code.UNSUPPORTED_VERSION, refusal.text) from None
+        if self.backend.schema.keyspace(KAFKA) is None:
+            self.ring.check_not_refilling()
 
 
 @dataclass(slots=True, eq=False)

@@ -142,7 +142,7 @@ class Api:
         versions: The first and the last version that the door offers.
         flexible: The first flexible version, even if it is not offered.
         usual: The version that Anel's own clients send, if that is not the last one. It names
-            topics by name, and the previous release serves it too.
+            topics by name.
     """
 
     def __init__(

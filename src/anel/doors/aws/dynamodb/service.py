@@ -58,8 +58,8 @@ class DynamoDb:
                 "UnknownOperationException",
                 f"The DynamoDB operation '{shown(operation)}' is not supported by Anel",
             )
-        has_tables = self._ring.backend.schema.keyspace(KEYSPACE) is not None
-        self._ring.require_groups("DynamoDB", has_tables=has_tables)
+        if self._ring.backend.schema.keyspace(KEYSPACE) is None:
+            self._ring.check_not_refilling()
         known.shape.validate(request)
         context = Context(self._ring, self.catalog, self._statistics, self._relay, caller)
         try:

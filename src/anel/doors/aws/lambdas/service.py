@@ -87,7 +87,7 @@ class Lambda:
         if kind == "DryRun":
             return {"StatusCode": 204}
         if kind == "Event":  # As at AWS, it has no client context.
-            self._broker.check_ring("An asynchronous invocation")
+            self._broker.check_ready()
             await enqueue(self._broker.ring, self._broker.run, name, request_id, event)
             return {"StatusCode": 202}
         node = nodes[murmur3_token(request_id.encode()) % len(nodes)]

@@ -125,7 +125,7 @@ async def _get(kind: str, call: Call) -> Response:
     setting, bucket = _SETTINGS[kind], await call.bucket()
     stored = bucket.documents.get(kind)
     if kind == "versioning" and not bucket.versioning:
-        stored = None  # The command of release 0.6 restores the document, but not its effect.
+        stored = None  # A restored bucket may have the document without its effect.
     if stored is not None:
         document = msgspec.json.decode(stored)
         size = document.pop(_TRANSITION_HEADER, _TRANSITION_SIZES[0])
@@ -161,7 +161,7 @@ async def _put(kind: str, call: Call) -> Response:
 
 
 async def set_versioning(store: ObjectStore, document: Json, bucket: Bucket) -> None:
-    # Release 0.6 has stored what rules say about versions only in their document.
+    # An unversioned bucket's stored rules may lack what their document says about versions.
     stored = None if bucket.versioning else bucket.documents.get("lifecycle")
     try:
         rules = lifecycle.rules_in(msgspec.json.decode(stored)) if stored else None

@@ -84,7 +84,7 @@ class Sns:
             raise AwsError("InvalidAction", "SNS takes forms, not JSON")
         known = OPERATIONS[operation]
         _authorize(caller, known, request)
-        self._broker.check_ring("SNS")
+        self._broker.check_ready()
         return await known.run(Context(self._broker, caller, self._draw), request)
 
 

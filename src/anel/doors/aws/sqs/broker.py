@@ -41,11 +41,11 @@ class Broker:
         self._batcher = KeyBatcher[str, Command](backend.post)
         self.watches = Watches(backend, PeerCalls(CALLS, backend.door_calls), FILLED)
 
-    def check_ring(self, service: str) -> None:
-        """Refuse a request if the ring cannot run its programs."""
+    def check_ready(self) -> None:
+        """Refuse a request while this node may lack the tables only because it is being refilled."""
         table = self.ring.backend.table
-        has_tables = bool(table(AWS, QUEUES) or table(AWS, TOPICS))
-        self.ring.require_groups(service, has_tables=has_tables)
+        if not (table(AWS, QUEUES) or table(AWS, TOPICS)):
+            self.ring.check_not_refilling()
 
     async def ask(self, name: str, command: Command) -> Reply:
         """Run a command and its follow-ups.

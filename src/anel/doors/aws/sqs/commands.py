@@ -153,7 +153,7 @@ class Receive(_Record, tag=5):
 
     Attributes:
         first_number: If not 0, only from the queue with this `Settings.first_number`, and not from
-            a later one of the same name. Release 0.6 ignores it.
+            a later one of the same name.
     """
 
     count: int

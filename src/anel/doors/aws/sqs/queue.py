@@ -162,7 +162,7 @@ class Queue:
         return state.sent_ms + 1000 * self.setting("MessageRetentionPeriod")
 
     def _uncount(self, state: State) -> None:
-        # A merge by release 0.4 may have brought back a message that the head does not count.
+        # A queue into which a backup was merged may have a message that its head does not count.
         self.head.counts[state.phase] = max(0, self.head.counts[state.phase] - 1)
 
     def _offer(self, state: State) -> None:

@@ -71,7 +71,7 @@ class State(msgspec.Struct, array_like=True):
             any.
         is_returned: Its dead-letter queue was missing, so the next receive delivers it.
         is_large: Its body is worth erasing at once, rather than at the next purge.
-        first_stamp: The earliest known stamp of its receipts, or 0. A node of 0.11 drops it.
+        first_stamp: The earliest known stamp of its receipts, or 0.
     """
 
     number: int

@@ -28,7 +28,7 @@ class Sqs:
             raise invalid(error.message) from None
         context = Context(self._broker, caller)
         _authorize(context, known, request)
-        self._broker.check_ring("SQS")
+        self._broker.check_ready()
         return await known.run(context, request)
 
 

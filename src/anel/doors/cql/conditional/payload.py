@@ -7,8 +7,8 @@
     Write      a row, a time to live, and steps: cells, elements, counts
     Answer     applied, not applied with the rows that were found, or refused with a text
 
-The payload is self-contained, including type definitions, because the proposer may not know the
-newest schema. The proposer decides all times: the moment gives cells their timestamp, TTLs
+The payload is self-contained, including type definitions, because the leader may not know the
+newest schema. The leader decides all times: the moment gives cells their timestamp, TTLs
 their start and list elements their position.
 
 Source: Cassandra's `CQL3CasRequest`; CORRECTNESS 15 to 18.
@@ -299,8 +299,8 @@ def decode_answer(data: bytes) -> ProgramResult:
 def _decoded(decoder: msgspec.msgpack.Decoder[T], data: bytes) -> T:
     if data[:1] != _HEAD:
         raise CorruptData(
-            f"a CQL program of format {data[0] if data else 'none'} is unknown; this release "
-            f"reads format {FORMAT}: run one release on all nodes"
+            f"a CQL program of format {data[0] if data else 'none'} is unknown; this node "
+            f"reads format {FORMAT}"
         )
     try:
         return decoder.decode(data[1:])

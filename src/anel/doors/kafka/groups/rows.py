@@ -62,8 +62,8 @@ class Share(msgspec.Struct, array_like=True):
         target: What the assignor wants it to have.
         assigned: What it may consume.
         revoking: What it was told to give up, and may still be consuming.
-        since: For each of `held`, the member's epoch when it got the partition. It is empty in
-            a row that release 0.4 wrote, and then only the present epoch may commit.
+        since: For each of `held`, the member's epoch when it got the partition. A stored row
+            may lack this field, and then only the present epoch may commit.
     """
 
     target: list[Partition] = []

@@ -119,7 +119,7 @@ def _save(log: Log) -> None:
         due_ms = min(max(due_ms, log.now_ms + _UPKEEP_DELAY_MS), NEVER_MS)
     if head.due_ms == _SPENT or (due_ms is not None and due_ms < (head.due_ms or _SPENT)):
         head.due_ms = due_ms
-        rows.get(DUE, int)  # The restore of release 0.4 may have written it after the head.
+        rows.get(DUE, int)  # In a restored log, this row may be newer than the head.
         rows.put(DUE, due_ms, due_ms=due_ms)
     if head.policy.is_deleted and due_ms is None:
         rows.delete(HEAD)

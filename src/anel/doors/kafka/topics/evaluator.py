@@ -142,7 +142,7 @@ def _swap(rows: ObjectRows, old: Topic | None, new: Topic, now_ms: int) -> Code:
         topics, partitions = topics + 1, partitions + new.partitions
     if topics > KAFKA_TOPICS_MAX or partitions > KAFKA_PARTITIONS_MAX:
         return Code.POLICY_VIOLATION
-    # A merge by release 0.4 has added topics without counting them.
+    # The stored totals may omit topics that were merged in from a backup.
     rows.put(TOTALS, _Totals(max(topics, 0), max(partitions, 0)))
     rows.put(topic_row(new.name), None if new.is_deleted else new)
     if concerns_logs(old, new):

@@ -585,7 +585,7 @@ class ObjectStore:
     def _table(self) -> Table:
         table = self.parts.table(OBJECTS)
         if table is None:
-            self.ring.require_groups("S3", has_tables=False)
+            self.ring.check_not_refilling()
             self.backend.schema.found_tables(S3, TABLES)
             table = self.ring.own_table(S3, OBJECTS, TABLES[OBJECTS])
         return table

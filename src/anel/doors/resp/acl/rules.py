@@ -197,7 +197,7 @@ def read_selector(rule: str, names: CommandNames) -> Selector:
 def read_rules(text: str, names: CommandNames) -> list[Selector]:
     """Parse a role's stored rules into its root selector, followed by the other selectors.
 
-    Rules that this release does not know, which another node wrote, are skipped.
+    Rules that cannot be parsed, such as those that name an unknown command, are skipped.
     """
     own = NOTHING
     others = []

@@ -20,7 +20,7 @@ from anel.doors.resp.client import Client, SharedPipeline
 from anel.doors.resp.execution.submitting import TagProgram, run_together
 from anel.doors.resp.layout import prefix_of_tag
 from anel.doors.resp.plan import Part
-from anel.doors.resp.programs.payload import DONE, Flag, framed, replies_of, transaction
+from anel.doors.resp.programs.payload import DONE, framed, replies_of, transaction
 from anel.errors import AnelError, InvalidRequest
 
 _TAG_BYTES = 2_048  # Counted for each tag, so that a batch has at most 512 of them.
@@ -62,12 +62,12 @@ def _execute(
     for _, parts in pipelines:
         for tag, some in parts.items():
             by_tag.setdefault(tag, []).extend(some)
-    dialect = key[0] | Flag.REDIS_7_2
+    protocol = key[0]
     programs = [
         TagProgram(
             tag,
             list(dict.fromkeys(name for part in some for name in part.keys)),
-            transaction([part.words for part in some], (), protocol=dialect, is_read=False),
+            transaction([part.words for part in some], (), protocol=protocol, is_read=False),
             writes=True,
         )
         for tag, some in by_tag.items()

@@ -17,7 +17,7 @@ from anel.programs.rows import Rows, TooLongError, too_long
 _LOGGED_BYTES_MAX = (
     64 * KIB
 )  # The replies of a program that writes are logged on every replica.
-_SCRIPTS = (SCRIPT, RAN, b"eval", b"evalsha")
+_SCRIPTS = (SCRIPT, RAN)
 
 
 def is_stretch(payload: Payload) -> bool:

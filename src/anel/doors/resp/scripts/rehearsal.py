@@ -21,7 +21,7 @@ from anel.doors.resp.programs.changes import Change
 from anel.doors.resp.programs.evaluator import execute
 from anel.doors.resp.programs.execution import Execution
 from anel.doors.resp.programs.fetching import FetchedRows
-from anel.doors.resp.programs.key_view import GiveNotice, is_head, needs_groups
+from anel.doors.resp.programs.key_view import GiveNotice, is_head
 from anel.doors.resp.programs.payload import (
     QUESTIONS,
     RAN,
@@ -193,8 +193,6 @@ def _execute(
 def _on_script(
     run: RunScript, reads: ReadSet | None, due_ms: int, execution: Execution
 ) -> None:
-    if not execution.view.reads_more:
-        raise needs_groups("Lua scripts")
     if not _replay_runs(execution):
         return
     if script_in(execution.payload.commands[len(execution.replies)]).runs >= _RUNS_MAX:

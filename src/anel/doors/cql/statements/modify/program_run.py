@@ -4,7 +4,7 @@ Each statement is begun as usual, but finishing it records steps for each row in
 timestamped entries. A partition's steps form the `Payload` of its `Program`.
 
 Conditional statements and all writes to serial tables take this path (CORRECTNESS 15). The
-partition's proposer decides timestamps, expiries, list positions and counter values
+partition's leader decides timestamps, expiries, list positions and counter values
 (`anel.doors.cql.conditional`).
 
 Source: Cassandra's `CQL3CasRequest`.
@@ -67,7 +67,7 @@ class Draft:
         suffixes = dict(self.suffixes)
         written = {write.suffix: None for write in self.writes}
         if len(suffixes | written) <= PROGRAM_ROWS_MAX:
-            suffixes |= written  # Saves the proposer a read of these rows afterwards.
+            suffixes |= written  # Saves the leader a read of these rows afterwards.
         data = encode_payload(payload)
         return Program(Language.CQL, self.prefix, tuple(sorted(suffixes)), data, writes=True)
 

@@ -61,7 +61,7 @@ class SerialWriteExecution(WriteExecution):
         self._failure: AnelError | None = None
 
     def keys_to_read(self) -> list[tuple[TableShape, bytes]]:
-        """Return no keys, because the proposer does the reading."""
+        """Return no keys, because the leader does the reading."""
         return []
 
     def send(self) -> Iterator[None]:
@@ -176,7 +176,7 @@ class ConditionalWriteExecution(WriteExecution):
         self._programs = run
 
     def keys_to_read(self) -> list[tuple[TableShape, bytes]]:
-        """Return no keys, because the proposer does the reading."""
+        """Return no keys, because the leader does the reading."""
         return []
 
     def send(self) -> Iterator[None]:

@@ -2,20 +2,16 @@
 
 ::
 
-    format 2    checksum(4) 2 remaining(8) seen(8) last
-    format 1    checksum(4) 1 plan(4) target(4) remaining(8) seen(8) key
+    checksum(4) format(1) remaining(8) seen(8) last
 
-Format 2 names the last row that was returned, so any statement on the same table can continue
-after it, as in Cassandra. A state can only narrow the key ranges of its statement, so it grants
-no access. Format 1 is valid for one statement only. It is only read, since a client may have kept
-such a state from release 0.2.
+It names the last row that was returned, so any statement on the same table can continue after it,
+as in Cassandra. A state can only narrow the key ranges of its statement, so it grants no access.
 
 Source: native protocol v5, section 8; CORRECTNESS 11.
 """
 
 from collections.abc import Sequence
 from struct import Struct
-from struct import error as StructError  # noqa: N812 - It is a class.
 from typing import NamedTuple
 from zlib import crc32
 
@@ -28,14 +24,12 @@ UNBOUNDED = (1 << 63) - 1
 INVALID = "Invalid value for the paging state"
 
 _CHECKSUM = Struct(">I")
-_OF_STATEMENT = Struct(
-    ">BIIQQ"
-)  # Formats travel between nodes, through clients: never renumber.
-_OF_TABLE = Struct(">BQQ")
+_HEAD = Struct(">BQQ")
+_FORMAT = 2  # States travel between nodes, through clients: never renumber.
 
 
-class PagingState(NamedTuple):
-    """A statement's position between two pages (format 1).
+class Position(NamedTuple):
+    """A statement's position between two pages.
 
     Attributes:
         target: Which of the statement's key ranges is being read.
@@ -52,7 +46,7 @@ class PagingState(NamedTuple):
 
 
 class Bookmark(NamedTuple):
-    """A position in a table that is independent of the statement (format 2).
+    """A position in a table that is independent of the statement.
 
     Attributes:
         last: The store key of the last row that was returned.
@@ -67,40 +61,29 @@ class Bookmark(NamedTuple):
 
 def encode(bookmark: Bookmark) -> bytes:
     """Encode a paging state for the client."""
-    body = _OF_TABLE.pack(2, bookmark.remaining, bookmark.seen) + bookmark.last
+    body = _HEAD.pack(_FORMAT, bookmark.remaining, bookmark.seen) + bookmark.last
     return _CHECKSUM.pack(crc32(body)) + body
 
 
-def decode(data: bytes, plan: int) -> PagingState | Bookmark:
-    """Decode a paging state from a client; `plan` is the 32-bit digest of its statement.
+def decode(data: bytes) -> Bookmark:
+    """Decode a paging state from a client.
 
     Raises:
-        InvalidRequest: The state is damaged, or has format 1 and belongs to another statement.
+        InvalidRequest: The state is damaged, or has another format.
     """
     body = data[_CHECKSUM.size :]
-    if data[: _CHECKSUM.size] != _CHECKSUM.pack(crc32(body)):
+    if len(body) < _HEAD.size or data[: _CHECKSUM.size] != _CHECKSUM.pack(crc32(body)):
         raise InvalidRequest(INVALID)
-    state: PagingState | Bookmark
-    try:
-        if body.startswith(b"\2"):
-            key = body[_OF_TABLE.size :]
-            state = Bookmark(key, *_OF_TABLE.unpack_from(body)[1:])
-        else:
-            form, digest, target, remaining, seen = _OF_STATEMENT.unpack_from(body)
-            if (form, digest) != (1, plan):
-                raise InvalidRequest(INVALID)
-            key = body[_OF_STATEMENT.size :]
-            state = PagingState(target, key, remaining, seen)
-    except StructError as error:
-        raise InvalidRequest(INVALID) from error
-    if len(key) > STORE_KEY_BYTES_MAX + 1 or not state.remaining:
+    form, remaining, seen = _HEAD.unpack_from(body)
+    last = body[_HEAD.size :]
+    if form != _FORMAT or len(last) > STORE_KEY_BYTES_MAX + 1 or not remaining:
         raise InvalidRequest(INVALID)
-    return state
+    return Bookmark(last, remaining, seen)
 
 
-def state_after(
+def position_after(
     bookmark: Bookmark, ranges: Sequence[KeyRange], *, backward: bool
-) -> PagingState:
+) -> Position:
     """Return where a statement with these key ranges continues after a bookmark.
 
     As in Cassandra, a statement on one partition uses only the bookmark's clustering key. A
@@ -116,7 +99,7 @@ def state_after(
         raise InvalidRequest(INVALID)
     is_scan = len(first.start) < PREFIX_HEAD_SIZE
     if is_scan and last < first.start:
-        return PagingState(0, b"", remaining, 0)
+        return Position(0, b"", remaining, 0)
     if not is_scan and ranges[-1].start.startswith(only := prefix_of_key(first.start)):
         prefix, last = only, only + last[len(prefix) :]
     target = len(ranges)
@@ -127,7 +110,7 @@ def state_after(
         if not end and start == prefix + STATIC:
             continue  # The static row is always read again.
         if backward and start < last and (end or start != last):
-            return PagingState(index, min(end, last) or start, remaining, seen)
+            return Position(index, min(end, last) or start, remaining, seen)
         if not backward and (last + b"\0" < end if end else last < start):
-            return PagingState(index, max(start, last + b"\0"), remaining, seen)
-    return PagingState(target, b"", remaining, 0)
+            return Position(index, max(start, last + b"\0"), remaining, seen)
+    return Position(target, b"", remaining, 0)

@@ -90,10 +90,10 @@ function loneNodeCards() {
   );
 }
 
-// Returns a list of the status from all nodes that answer. Those of release 0.8 may lack it.
+// Returns a list of the status from all nodes that answer.
 function ofAllNodes(peers, field) {
   const others = Object.entries(peers.data ?? {}).filter(([id]) => id !== cluster.status.node);
-  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field] ?? []);
+  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field]);
 }
 
 function noticesBanner(peers) {

@@ -39,7 +39,6 @@ from anel.doors.resp.programs.streams.stream import Stream
 from anel.doors.resp.programs.types.hashes import (
     Hash,
     open_hash,
-    require_expiring_fields,
 )
 from anel.doors.resp.programs.types.lists import RIGHT, List
 from anel.doors.resp.programs.types.sets import Set
@@ -316,7 +315,6 @@ def _expiring_hash(words: list[bytes]) -> _Store:
                 Hash, {name: it for name, it, at_ms in fields if at_ms < 0}, view, key
             )
             return
-        require_expiring_fields(view)
         hash_ = Hash.replace(view, key).expiring()
         for field, value, at_ms in fields:
             if not 0 <= at_ms <= view.now_ms:

@@ -16,10 +16,8 @@ from anel.doors.resp.programs.options import (
     invalid_expiry,
 )
 from anel.doors.resp.programs.types.hashes import (
-    AnyHash,
     find_hash,
     open_hash,
-    require_expiring_fields,
 )
 from anel.doors.resp.programs.types.strings import bounded
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
@@ -86,18 +84,12 @@ def _deadline_ms(view: KeyView, time: Time, command: bytes) -> int:
 # ---------------------------------------------------------------------- changes
 
 
-def _open(view: KeyView, key: bytes) -> AnyHash:
-    # Even a read is refused, since tools send one to see whether fields can expire.
-    require_expiring_fields(view)
-    return open_hash(view, key)
-
-
 class _Edit:
     """Changes the expiries of a hash's fields, and converts the hash once that is needed."""
 
     def __init__(self, view: KeyView, key: bytes) -> None:
         self._view = view
-        self.hash = _open(view, key)
+        self.hash = open_hash(view, key)
         self._event = b""
 
     def expire(self, field: bytes, at_ms: int) -> bytes:
@@ -159,7 +151,7 @@ def hpersist(view: KeyView, words: list[bytes]) -> bytes:
 
 def _ttl(view: KeyView, words: list[bytes], *, option: bytes) -> bytes:
     """HTTL key FIELDS numfields field [field ...]."""
-    fields, found = _fields(words[2:], wrong=SYNTAX), _open(view, words[1])
+    fields, found = _fields(words[2:], wrong=SYNTAX), open_hash(view, words[1])
     is_relative, unit_ms = TIMES[option]
 
     def reply(field: bytes) -> bytes:
@@ -205,7 +197,7 @@ def hsetex(view: KeyView, words: list[bytes]) -> bytes:
     """HSETEX key [FNX | FXX] [EX | PX | EXAT | PXAT time | KEEPTTL] FIELDS numfields field value ..."""
     options, rest = _split(words[2:])
     names, time = _options(options, (*_CONDITIONS, b"KEEPTTL"))
-    pairs, found = _fields(rest, width=2), _open(view, words[1])
+    pairs, found = _fields(rest, width=2), open_hash(view, words[1])
     at_ms = None if time is None else _deadline_ms(view, time, words[0])
     values = dict(zip(pairs[::2], pairs[1::2], strict=True))
     if not names.isdisjoint(_CONDITIONS) and any(

@@ -10,7 +10,7 @@ The counts are always exact, whatever the size of a bucket. So an index starts a
 all members, and writes split it a little at a time. Empty buckets and nodes are dropped, and
 nothing is merged.
 
-Earlier releases change a set without updating its index. So the index is valid only if its root
+A stored set may have changed without its index. So the index is valid only if its root
 was written together with the key's head, and in the same life.
 
 Source: decision 0059.

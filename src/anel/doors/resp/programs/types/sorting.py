@@ -6,7 +6,6 @@ Source: redis-server 7.0.15's answers.
 import sys
 from dataclasses import dataclass, field
 
-from anel.data.redis_rows import tag_of
 from anel.doors.resp.layout import KeyType
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
 from anel.doors.resp.programs.types.hashes import find_hash
@@ -20,9 +19,6 @@ from anel.doors.resp.protocol.reply import array, bulk, error
 from anel.limits import PARTITION_KEY_BYTES_MAX
 
 _NOT_NUMBERS = error("ERR One or more scores can't be converted into double")
-_ONE_TAG = error(
-    "ERR SORT: the keys that BY and GET name must have the hash tag of the sorted key"
-)
 
 
 @dataclass
@@ -45,12 +41,12 @@ def sort(view: KeyView, words: list[bytes]) -> bytes:
     options = _read(words)
     elements = _elements(view, words[1], options)
     if options.has_order:
-        elements = _ordered(view, words[1], elements, options)
+        elements = _ordered(view, elements, options)
     offset, count = options.limit
     start = max(offset, 0)
     elements = elements[start : None if count < 0 else start + count]
     found = bounded(
-        element if pattern == b"#" else _value(view, words[1], pattern, element)
+        element if pattern == b"#" else _value(view, pattern, element)
         for element in elements
         for pattern in options.gets or (b"#",)
     )
@@ -117,12 +113,10 @@ def _elements(view: KeyView, key: bytes, options: _Options) -> list[bytes]:
             raise RefusalError(WRONG_TYPE)
 
 
-def _ordered(
-    view: KeyView, key: bytes, elements: list[bytes], options: _Options
-) -> list[bytes]:
+def _ordered(view: KeyView, elements: list[bytes], options: _Options) -> list[bytes]:
     pattern, rank = options.by, _text_rank if options.is_alpha else _number
     ranks = {
-        element: rank(element if pattern is None else _value(view, key, pattern, element))
+        element: rank(element if pattern is None else _value(view, pattern, element))
         for element in dict.fromkeys(elements)
     }
     # Ties are broken by the elements themselves.
@@ -146,7 +140,7 @@ def _number(value: bytes | None) -> float:
     return number
 
 
-def _value(view: KeyView, key: bytes, pattern: bytes, element: bytes) -> bytes | None:
+def _value(view: KeyView, pattern: bytes, element: bytes) -> bytes | None:
     """Return the value that a BY or GET pattern selects for an element, or None.
 
     The element replaces the pattern's `*` to form a key. The value is that key's string or, if
@@ -159,8 +153,6 @@ def _value(view: KeyView, key: bytes, pattern: bytes, element: bytes) -> bytes |
     has_field = 0 <= arrow < len(pattern) - 2
     name = pattern[:arrow] if has_field else pattern
     named = name[:star] + element + name[star + 1 :]
-    if not view.takes_any_key and tag_of(named) != tag_of(key):
-        raise RefusalError(_ONE_TAG)
     head = view.find(named) if len(named) <= PARTITION_KEY_BYTES_MAX else None
     if head is None or head.type != (KeyType.HASH if has_field else KeyType.STRING):
         return None
