@@ -11,9 +11,9 @@ from anel.internode.releases import release_of
 
 ROOT = Path(__file__).resolve().parents[2]
 SUFFIXES = (".md", ".py", ".js", ".toml", ".yaml", ".yml", ".tpl", ".sh", "Makefile")
-# Tests run and open the recorded releases, so they must name them.
-EXEMPT = ("CHANGELOG.md", "docs/changelogs/", "docs/howto/upgrade.md", "tests/")
-CAPTION = re.compile(r"[Mm]easured on release \S+")
+# Tests and benchmarks run earlier releases and open their data, so they must name them.
+EXEMPT = ("CHANGELOG.md", "docs/changelogs/", "docs/howto/upgrade.md", "tests/", "bench/")
+CAPTION = re.compile(r"Measured [^.\n]*release \S+")
 
 _GAP = r"[\s#]+"  # A sentence may go on in the next line of a comment.
 _BEFORE = (
@@ -27,10 +27,9 @@ UNNUMBERED = re.compile(rf"\bearlier{_GAP}releases?\b", re.IGNORECASE)
 def mentions(text: str) -> list[int]:
     """List the numbers of the lines in which a text names an earlier release."""
     text = CAPTION.sub("", text)
-    found = list(UNNUMBERED.finditer(text))
-    for match in NUMBERED.finditer(text):
-        if (0, 0) < release_of(match[1]) < release_of(__version__):
-            found.append(match)
+    present = release_of(__version__)
+    found = [each for each in NUMBERED.finditer(text) if (0, 0) < release_of(each[1]) < present]
+    found += UNNUMBERED.finditer(text)
     return sorted(text.count("\n", 0, match.start()) + 1 for match in found)
 
 
