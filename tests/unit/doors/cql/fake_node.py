@@ -96,9 +96,6 @@ class FakeNode:
 
     is_database_0_single = False
 
-    def all_nodes_support(self, feature: str) -> bool:
-        return True
-
     def peer_facts(self) -> list[NodeFacts]:
         return [facts(2)]
 

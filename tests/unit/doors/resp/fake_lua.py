@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from anel.doors.resp.command_table import BY_NAME
+from anel.doors.resp.programs import in_group
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.rehearsal import run_commands
@@ -81,6 +82,8 @@ def serve_scripts(node: FakeNode, lua: Interpreters, loaded: ScriptTexts | None 
     key_uses = key_uses_of(node, node.door_calls, node.notices)
     uses = ScriptUses(key_uses, node.size_limits, node.notices)
     runner = ScriptRunner(lua, BY_NAME, node.now_ns, clock, loaded or ScriptTexts(), uses)
+    run = partial(run_commands, runner, node.notices.give)
+    node.programs.register_evaluator(Language.RESP, partial(evaluate, run=run))
     node.programs.register_evaluator(
-        Language.RESP, partial(evaluate, run=partial(run_commands, runner, node.notices.give))
+        Language.RESP_ACROSS_TAGS, partial(in_group.evaluate, run=run)
     )

@@ -17,13 +17,13 @@ from tests.unit.doors.cql.statements.rows_node import Client, RowsNode
 
 
 class MemoryPort:
-    """A `ProgramRunnerPort` whose rounds are one step each.
+    """A `ProgramRunnerPort` whose programs are one step each.
 
     Attributes:
         failure: What a program ends with instead of an answer, after it was done or not.
         failures: The same for the next programs, one by one.
         is_done: Whether it was done, when it fails.
-        ran: What was asked: table, program, level of the rounds, level of the commit.
+        ran: What was asked: table, program, serial level, level of the commit.
         finished: Partitions that were finished.
         skew_ms: Of every moment.
     """
@@ -77,8 +77,6 @@ class MemoryPort:
         self._node.time_us += STEP_US
         timestamp = max([self._node.time_us, *(stamp + 1 for stamp in stamps)])
         return Moment(timestamp, self._node.now_ms(), self.skew_ms)
-
-    has_local_serial = True
 
     def finish_pending(
         self,

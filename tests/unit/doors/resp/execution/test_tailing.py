@@ -2,8 +2,6 @@
 
 import pytest
 
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 from tests.kit.redis_doors import Doors
 
 ROOMS = [f"room:{number}" for number in range(200)]
@@ -19,10 +17,7 @@ def test_a_reader_of_many_streams_gets_an_entry_that_is_added_soon_after(copies)
     assert reader.reply() == [[ROOMS[-1], [["2-0", ["new", "1"]]]]]
 
 
-@pytest.mark.parametrize("has_old_nodes", [False, True])
-def test_each_id_keeps_its_meaning(monkeypatch, has_old_nodes):
-    if has_old_nodes:
-        monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_13)
+def test_each_id_keeps_its_meaning():
     ring = Doors()
     ring.ask(0, "XADD a 1 f v", "XADD a 2 f v", "XADD emptied MAXLEN 0 5 f v", "SET text 1")
     assert ring.ask(1, "XREAD BLOCK 0 STREAMS a a $ +") == [["a", [["2-0", ["f", "v"]]]]]

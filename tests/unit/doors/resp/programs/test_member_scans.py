@@ -5,8 +5,6 @@ from random import Random
 import pytest
 
 from anel.doors.resp.programs import fetching, member_scans
-from anel.node.own_states import Feature
-from anel.node.ring_history import RingHistory
 from tests.kit.redis_doors import Doors
 
 NAMES = [f"user{number}" for number in range(60)]
@@ -132,14 +130,7 @@ def test_longer_pages_are_bounded_and_the_scan_still_ends(monkeypatch):
         rewrite(ring)
 
 
-def test_a_cursor_of_the_previous_release_goes_on_from_its_place():
+def test_a_cursor_without_a_mark_begins_a_scan():
     ring = Doors()
     ring.ask(0, FILLS["SSCAN"]("k", NAMES))
-    assert ring.ask(1, "SSCAN k 3") == ["0", NAMES[:3]]
-
-
-def test_cursors_are_mere_places_until_every_node_can_read_a_mark(monkeypatch):
-    monkeypatch.setattr(RingHistory, "all_support", lambda _, it: it < Feature.RELEASE_0_13)
-    ring = Doors()
-    rewrite(ring)
-    assert [cursor for cursor, _ in pages(ring, count=20)] == [40, 20, 0]
+    assert ring.ask(1, "SSCAN k 3") == ring.ask(1, "SSCAN k 0")

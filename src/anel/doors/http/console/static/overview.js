@@ -90,10 +90,10 @@ function loneNodeCards() {
   );
 }
 
-// Returns a list of the status from all nodes that answer.
+// Returns a list of the status from all nodes that answer. One that failed to make its status sends {}.
 function ofAllNodes(peers, field) {
   const others = Object.entries(peers.data ?? {}).filter(([id]) => id !== cluster.status.node);
-  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field]);
+  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field] ?? []);
 }
 
 function noticesBanner(peers) {
