@@ -57,7 +57,7 @@ class Run(msgspec.Struct):
         cursors: By table, the key of the last row written, or None if the table is done.
         backup: The backup's name in a target, if it has one.
         tables: The tables that it has claimed.
-        replaces: It began with --replace. Release 0.10 omits and ignores this.
+        replaces: It began with --replace. A stored run may lack this field.
     """
 
     id: str

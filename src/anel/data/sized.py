@@ -1,6 +1,6 @@
 """Length-prefixed bytes. The size takes 2 bytes, or FFFF and 4 more for large values.
 
-Releases without the long form wrote FFFF before exactly 65,535 bytes. The next byte tells the
+In the old form, FFFF also stands before exactly 65,535 bytes. The next byte tells the
 two apart: in the old form it is a record's kind, which is never 0, and in the long form it is
 the top byte of a size below 16 MiB, which is always 0.
 """

@@ -46,17 +46,10 @@ class Keys(msgspec.Struct, frozen=True, array_like=True):
     has_more: bool = False
 
 
-NEEDS_GROUPS = (
-    "the backup holds lists, hashes, sets, sorted sets or streams, which need a ring "
-    "that agrees by Raft groups: run `anel ring --use-groups`, then the same command again"
-)
-
-
 class Obstacle(IntEnum):
     """The reason why a RESTORE_KEYS program wrote nothing."""
 
     NONE = 0
-    NEEDS_GROUPS = 1  # There are elements, and the replicas agree by Paxos rounds.
     PART_IS_GONE = 2  # The part before is not staged here.
 
 
@@ -104,8 +97,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     answer = RestoredKeys()
     records: list[Record] = []
     for (suffix, head), *elements in _by_key(given.rows):
-        if (elements or life_of(head)) and not isinstance(rows, Rows):
-            return _hindered(Obstacle.NEEDS_GROUPS)
         count = 1 + len(elements)
         stored = rows[suffix]
         now_ms = moment.now_ms - moment.skew_for(stored)

@@ -117,7 +117,7 @@ class Digests:
         for path, hash_file in hashers.items():
             facts = os.stat(f"{checkpoint}/{path}")
             identity = f"{path} {facts.st_ino} {facts.st_size} {facts.st_mtime_ns}"
-            if is_table(path):  # Release 0.8 hashed its tables unverified.
+            if is_table(path):  # A stored digest without this word may be of a damaged table.
                 identity += " verified"
             chunks = known.get(identity) or hash_file()
             if (path.endswith(SUFFIX) or is_table(path)) and path not in unverified:

@@ -13,8 +13,7 @@ The programs of one Raft group travel as one bundle, so that a batch costs one r
 entry, however many partitions it has.
 
 Tombstones are reissued, as if the deletion were repeated now: a purge then waits until all
-replicas have them. The old ring's Paxos promises and ballots, its hints and its clocks are not
-restored.
+replicas have them. The old ring's logs, hints and clocks are not restored.
 
 Source: CORRECTNESS 8, 15 and 19; decision 0068.
 """
@@ -47,20 +46,24 @@ from anel.doors.kit.backups.rows import key_of, name_of, partition_of
 from anel.doors.kit.parts.sweeper import MARK
 from anel.doors.kit.peer_calls import tell_own_door
 from anel.doors.kit.ring import call
-from anel.errors import AnelError, InvalidRequest, NotSupported
+from anel.errors import AnelError, InvalidRequest
 from anel.files.rows import LISTS
 from anel.flow import gather
 from anel.node.node import Node
 from anel.programs import restore as absent_rows
 from anel.programs.partitions import REFUSED
 from anel.programs.program import Language, Program
-from anel.programs.restore_keys import NEEDS_GROUPS, Keys, Obstacle, RestoredKeys
+from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
 from anel.programs.transactions.bundles import Part, bundle, decode_answers
 from anel.storage.store import Record
 
 _Partitions: TypeAlias = dict[bytes, list[Record]]  # Rows by their suffixes, by prefix.
 _NO_TABLE = bytes(TABLE_SIZE)
 _HEAD_END = b"\0\0"  # The empty element.
+_PART_IS_GONE = (
+    "a large key was deleted or purged while it was being restored; run the same command again: "
+    "it resumes with that key"
+)
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_keys = msgspec.msgpack.Decoder(RestoredKeys).decode
@@ -139,7 +142,7 @@ class Loader:
             # leftovers.
             purges = self._node.purging, self._node.serial_purging
             if max(each.progress.instant for each in purges) >= put.staged.issued:
-                raise _refusal(Obstacle.PART_IS_GONE)
+                raise InvalidRequest(_PART_IS_GONE)
             life, follows = put.staged.life, put.staged.last
             _head_of(follows)
         parts = [
@@ -151,8 +154,8 @@ class Loader:
             for prefix, rows in partitions.items()
         ]
         answers = list(map(_decode_keys, await self._run_all(table, parts)))
-        if obstacle := max(answer.obstacle for answer in answers):
-            raise _refusal(obstacle)
+        if any(answer.obstacle is Obstacle.PART_IS_GONE for answer in answers):
+            raise InvalidRequest(_PART_IS_GONE)
         outcome = _total(answers)
         if kept_keys := sum(answer.kept_keys for answer in answers):
             outcome.kept_keys = kept_keys
@@ -218,15 +221,6 @@ def _total(answers: Sequence[absent_rows.Restored | RestoredKeys]) -> Outcome:
         sum(answer.written for answer in answers),
         sum(answer.same for answer in answers),
         sum(answer.kept for answer in answers),
-    )
-
-
-def _refusal(obstacle: Obstacle) -> AnelError:
-    if obstacle is Obstacle.NEEDS_GROUPS:
-        return NotSupported(NEEDS_GROUPS)
-    return InvalidRequest(
-        "a large key was deleted or purged while it was being restored; run the same command "
-        "again: it resumes with that key"
     )
 
 

@@ -1,6 +1,6 @@
 """Derives the parts that a backup lacks, and finds them in another.
 
-No record of a loss is read, so this works on the backups of every release.
+No record of a loss is read, so this works on backups of every format.
 
 Source: CORRECTNESS 28; decision 0153.
 """

@@ -28,18 +28,15 @@ class Journal:
         return replace(run or small, claimed=small.claimed) if small else run
 
     def save(self, run: Run) -> None:
-        if run.claimed and self._link.runs_0_10:
-            self.save_claim(run)  # Release 0.9 may have left it in the run's own row.
+        if run.claimed:
+            self.save_claim(run)  # A stored run may have had it in its own row.
             run = replace(run, claimed=None)
         self._write(run.id, note_row(run))
 
     def save_claim(self, run: Run) -> None:
-        """Save at least `run.claimed`."""
-        if self._link.runs_0_10:
-            small = replace(run, lives={}, cursors={}, tables=[])
-            self._write(run.id + _CLAIMED, note_row(small) if run.claimed else b"")
-        else:
-            self.save(run)
+        """Save only `run.claimed`."""
+        small = replace(run, lives={}, cursors={}, tables=[])
+        self._write(run.id + _CLAIMED, note_row(small) if run.claimed else b"")
 
     def end(self, id_: str) -> None:
         self._write(id_ + _CLAIMED, b"")

@@ -9,18 +9,16 @@ from anel.backup.reading.selection import Keys, named_key
 from anel.backup.restoring.link import Link
 from anel.backup.restoring.plan import Plan
 from anel.data import row
-from anel.data.mutation import TABLE_SIZE, TIMER_END
-from anel.data.redis_rows import KEY_EXPIRY, life_of
+from anel.data.mutation import TABLE_SIZE
+from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.row_expiry import may_end
 from anel.data.schema.schema import Table
 from anel.data.size_limits import Policy
-from anel.derived.due_index import may_be_due
 from anel.doors.kit.backups.objects import Finding, Source, Verdict
 from anel.doors.kit.backups.rows import head_key, living, name_of
-from anel.errors import CommandFailed, NotSupported
+from anel.errors import CommandFailed
 from anel.limits import RESTORE_GETS_MAX
 from anel.printable import bytes_text
-from anel.programs.restore_keys import NEEDS_GROUPS
 
 _EXAMPLES_MAX, _EXAMPLE_CHARS_MAX = 5, 40  # Of the keys that a merge would bring, on one line.
 
@@ -57,24 +55,6 @@ def refuse_database_0(source: Source, table: Table, link: Link, *, is_single: bo
             f"Redis's database 0 is {had} in the backup and {has} in this ring; restore into a "
             f"ring made with --redis-database-0 {had} (the setting redis_database_0), or choose "
             "other keyspaces with --keyspace"
-        )
-
-
-def refuse_collections(source: Source, table: Table, link: Link) -> None:
-    """Refuse the keys that a ring without Raft groups cannot hold."""
-    live = living(table, source.records(table), link.now_ms())
-    if any(named_key(key) and life_of(raw) for key, raw in live):
-        raise NotSupported(NEEDS_GROUPS)
-
-
-def refuse_expiring_fields(source: Source, table: Table, link: Link) -> None:
-    """Refuse the hashes that release 0.9 cannot read. Each of them has a timer."""
-    live = living(table, source.records(table), link.now_ms())
-    if any(key.endswith(TIMER_END) and may_be_due(raw) for key, raw in live):
-        raise CommandFailed(
-            "nothing was restored, because the backup has Redis hashes with expiring fields, and "
-            "not every node is known to run 0.10: upgrade and start all nodes, or choose other "
-            "keyspaces with --keyspace"
         )
 
 

@@ -8,10 +8,7 @@ import msgspec
 from anel.backup.reading.copies import Copies
 from anel.backup.restoring.link import Link
 from anel.backup.restoring.writer import OUTCOMES
-from anel.data.schema.pieces import encoded_bytes
 from anel.data.schema.schema import REDIS, Table
-from anel.errors import CommandFailed
-from anel.limits import KIB, LOG_ENTRY_BYTES_MAX
 from anel.security.role import Role
 
 
@@ -24,16 +21,10 @@ class RolesAndScripts:
         self._roles = backup.roles()
         roles = msgspec.msgpack.decode(self._roles, type=list[Role]) if self._roles else []
         self._counts = {"held": len(roles)}
-        self._entry_bytes = encoded_bytes({role.name: role for role in roles}) + KIB
 
     def check_roles(self, link: Link) -> None:
-        if self._roles and link.runs_0_10:
+        if self._roles:
             link.check_roles(self._roles)
-        elif self._entry_bytes > LOG_ENTRY_BYTES_MAX:
-            raise CommandFailed(
-                "nothing was restored, because release 0.9 cannot restore so many roles: upgrade "
-                "all nodes, or leave out --roles"
-            )
 
     def restore(self, link: Link, *, with_roles: bool) -> None:
         for text in self._scripts:

@@ -253,7 +253,7 @@ class Salvage(ExitStack):
 def _follows_a_loss(store: DamagedStore, node: NodeId) -> bool:
     """Return whether a store may have replaced its node's earlier ones without getting their data.
 
-    Release 0.7 leaves no losses.txt when a loss is accepted.
+    A folder of store format 2 or earlier may have accepted a loss without writing losses.txt.
     """
     if (view := store.view) is None or exists(store.folder / REPORT):
         return False

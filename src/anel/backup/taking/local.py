@@ -38,6 +38,7 @@ from anel.backup.manifest import (
 )
 from anel.backup.node.checkpoint_files import checkpoint_folder, held
 from anel.backup.reading.copies import opened_schema, opened_view
+from anel.backup.ring_release import refuse_earlier_release
 from anel.backup.unfinished import runs_of
 from anel.config import OPERATOR_SOCKET
 from anel.data.schema.schema import Schema
@@ -61,7 +62,6 @@ from anel.system.sockets import ask
 _AGAIN_MAX = 10  # A live node catches up with the others within about a second.
 _AGAIN_PAUSE_S = 0.5  # A node that is down does not change.
 _PROBE_S = 3.0
-_OLDER = "some nodes run an earlier release"
 _FULL = "a node's disk has no room for a checkpoint"
 _OTHERS = "the ring has other nodes too"
 AFTER_DAMAGE = f"keep your earlier backups, and see `anel salvage` in {manual.DAMAGE}"
@@ -187,8 +187,9 @@ def _members(source: Path) -> list[str]:
         answer = _order(source, {"do": "checkpoint-probe"}, _PROBE_S)
     except OSError:
         return []
+    refuse_earlier_release(json.loads((source / "node.json").read_bytes()).get("release", ""))
     if "error" in answer:
-        raise _NoInstantError(_OLDER)
+        raise _NoInstantError(f"a node takes no checkpoint: {answer['error']['message']}")
     return list(answer["members"])
 
 

@@ -37,7 +37,7 @@ Post: TypeAlias = Callable[[dict[str, Any], float], Any]
 _ANSWER_S = 60.0  # Longer than a node waits for another.
 _TRIES_MAX = 4  # For one read. A node that has restarted has lost its checkpoint anyway.
 _PAUSE_S = 0.5
-# Release 0.9 has no code for a damaged file, and a failed `Take` has another.
+# A failed `Take` does not have the code of a damaged file.
 _DAMAGE = re.compile(r"file \S+ is damaged")
 _POLL_S, _POLL_S_MAX = 0.05, 1.0
 
@@ -79,15 +79,7 @@ class RemoteRing:
             time.sleep(poll_s)
             poll_s = min(_POLL_S_MAX, max(_POLL_S, 1.25 * poll_s))
             for node in list(waiting):
-                order = ListFiles(
-                    node,
-                    instant.id,
-                    counts[node],
-                    knows_encryption=True,
-                    knows_sizes=True,
-                    knows_damage=True,
-                )
-                page = self._insist(order)
+                page = self._insist(ListFiles(node, instant.id, counts[node]))
                 files = msgspec.convert(page["files"], dict[str, list[Chunk]])
                 for path, chunks in files.items():
                     found[f"{node}/{path}"] = [shared.setdefault(each, each) for each in chunks]
@@ -109,13 +101,7 @@ class RemoteRing:
     def read(self, instant: str, piece: Piece, *, has_changed: bool = False) -> bytes:
         node, _, path = piece.path.partition("/")
         span = piece.offset, piece.chunk.size
-        answer = self._insist(
-            Read(node, instant, path, *span, is_raw=True, has_changed=has_changed)
-        )
-        if not isinstance(answer, bytes):
-            raise CommandFailed(
-                "the ring runs release 0.4: back it up with that release's command"
-            )
+        answer: bytes = self._insist(Read(node, instant, path, *span, has_changed=has_changed))
         return answer
 
     @contextmanager

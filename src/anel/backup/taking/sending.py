@@ -20,11 +20,9 @@ from anel.backup.targets.repository import Checked, FileChanged, Repository
 from anel.backup.unfinished import unfinished_of
 from anel.doors.kit.backups.references import Reference
 from anel.errors import AnelError, CheckpointDamaged, CommandFailed
-from anel.internode.releases import release_of
 from anel.node.checkpoints import Instant
 
 _ATTEMPTS_MAX = 3  # A node that meets damaged files deals with them, and can then be backed up.
-_FIRST_WITH_QUERIES = 0, 10
 
 
 class Sent(NamedTuple):
@@ -91,7 +89,9 @@ def send_backup(
 
 def taken_of(entry: Entry, unchecked: str = "") -> Taken:
     """Return the outcome of a target's backup."""
-    if entry.lacks_parts_of is None and entry.number:  # Release 0.8 never looked.
+    if (
+        entry.lacks_parts_of is None and entry.number
+    ):  # An entry without a number records no search.
         unchecked = unchecked or "some node could not tell"
     unverified = (
         "a node could not check some files, and its log says why" * entry.has_unverified
@@ -150,8 +150,5 @@ def _lacking(
 ) -> list[Reference]:
     if not any(map(may_have_parts, manifests)):
         return []
-    for each in manifests:
-        if (release_of(each["release"]) or _FIRST_WITH_QUERIES) < _FIRST_WITH_QUERIES:
-            raise CommandFailed(f"node {each['node_id'][:8]} runs release {each['release']}")
     with ring.opened(instant) as copies:
         return lacking_parts(copies) if with_small else lacking_large_parts(copies)

@@ -21,7 +21,7 @@ signal.signal(signal.SIGTERM, signal.SIG_IGN)
 sys.stdin.read()
 shutil.rmtree(sys.argv[1], ignore_errors=True)
 """
-# The suffix tells these folders from a user's own, and from those that release 0.8 uses unlocked.
+# The suffix tells these folders from a user's own.
 _PREFIX, _SUFFIX = "anel-restore-", ".scratch"
 _UNLOCKED_S_MIN = 86_400  # A folder is locked only after it has been created.
 

@@ -10,9 +10,10 @@ import msgspec
 from msgspec.structs import replace
 
 from anel.backup.restoring.link import Link
-from anel.cli.contact import LOGIN_NEEDED, connection_to, headers_for, refusal_of, why
+from anel.backup.ring_release import refuse_earlier_release
+from anel.cli.contact import LOGIN_NEEDED, Contact, connection_to, headers_for, refusal_of, why
 from anel.cli.credentials import CREDENTIALS
-from anel.cli.failures import CommandFailed, NoAnswer
+from anel.cli.failures import NoAnswer
 from anel.data.schema.pieces import pieces_of
 from anel.data.schema.schema import Schema, encode
 from anel.doors.kit.backups.restore_orders import Disk, Disks, Placements
@@ -24,7 +25,13 @@ PATIENCE_S = 60.0
 _ANSWER_S = 30.0
 _PAUSE_S = 0.2
 _PAUSE_S_MAX = 3.0
-_UNKNOWN = "at `$.do`"  # How an earlier release's refusal of a new request ends.
+
+
+def ring_status(contact: Contact) -> dict[str, Any]:
+    """Return a node's /status; fail if it runs a release with which this command cannot work."""
+    status: dict[str, Any] = contact.get("/status")
+    refuse_earlier_release(status["release"])
+    return status
 
 
 class RestoreLink(Link):
@@ -116,11 +123,6 @@ class RestoreLink(Link):
         answer: dict[str, Any] = json.loads(response.read())
         if response.status == LOGIN_NEEDED and CREDENTIALS.ask_owner(self._addresses[0]):
             return self._answer(text)
-        if response.status >= 400 and str(answer.get("message")).endswith(_UNKNOWN):
-            raise CommandFailed(
-                f"the node at {self._addresses[0]} runs an earlier release than this command; "
-                "upgrade it, or name an upgraded node with --contact"
-            )
         if response.status >= 400:
             raise refusal_of(answer, f"the ring answered {response.status}")
         return answer

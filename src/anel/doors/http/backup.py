@@ -4,7 +4,7 @@ import msgspec
 
 from anel.data.bucket_rows import BYTES
 from anel.doors.http.failure import respond_with
-from anel.doors.kit.backups.backup_orders import BackupPort, Data, Order, Read
+from anel.doors.kit.backups.backup_orders import BackupPort, Data, Order
 from anel.doors.kit.http import Respond, Response
 from anel.errors import NotSupported
 
@@ -17,7 +17,7 @@ def backup(port: BackupPort | None, body: bytes, respond: Respond) -> None:
 
     async def answer() -> Response:
         reply = await port.carry_out(order)
-        if isinstance(reply, Data) and (not isinstance(order, Read) or order.is_raw):
+        if isinstance(reply, Data):
             return Response(reply.data, BYTES)
         return Response(msgspec.json.encode(reply))
 

@@ -5,7 +5,7 @@
     failures          what an error of the database says about its files
     triage            whether a failure passes, restarts the node, or sets the store aside
     watched_store     the state in which both stores keep that
-    notes             why a store was set aside, as a value and as the text of any release
+    notes             why a store was set aside, as a value and as stored text
     named_states      what the loss of each named state means to a salvage
     file_checks       verifies one file, past the caches
     file_scrub        the part of the scrub that reads files

@@ -1,4 +1,4 @@
-"""Says why a store was given up, and reads the notes in which any release has said so.
+"""Says why a store was given up, and reads the stored notes that say so.
 
 A note is stored and gossiped as text, which operators read too. Only this module knows its words.
 
@@ -21,7 +21,7 @@ class Cause(Enum):
     LOST = auto()  # It is a new, empty store in the place of one that is gone.
 
 
-# Earlier releases look for these words: never change them.
+# Stored notes are parsed by these words: never change them.
 _OPENINGS = {
     Cause.CORRUPT: "",
     Cause.OUTDATED: "the data folder is an old copy: ",
@@ -53,7 +53,7 @@ class DamageNote(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> "DamageNote":
-        """Read a note of this or an earlier release. An empty text has no detail and no folder."""
+        """Read a note. An empty text has no detail and no folder."""
         aside, disk = "", None
         if found := _ASIDE.search(text):
             text, aside = text[: found.start()], found[1]

@@ -1,7 +1,7 @@
 """Keeps the scrub's position in a file, so that a node that restarts often still reads all its data.
 
-The file lies beside the database, where it changes no backup and earlier releases ignore it. It is
-never synced: without it the scrub only begins anew.
+The file lies beside the database, where it changes no backup. It is never synced: without it the
+scrub only begins anew.
 """
 
 import logging
@@ -24,7 +24,7 @@ log = logging.getLogger("anel.storage")
 class _Saved(msgspec.Struct):
     position: ScrubPosition
     finished_s: int | None
-    files: FilePosition | None = FilePosition()  # Release 0.8 has no such pass.
+    files: FilePosition | None = FilePosition()  # A stored file may lack this pass.
     uncached_s: int | None = None
 
 

@@ -56,7 +56,7 @@ class SavedMarks(NamedTuple):
     due: dict[int, int]
     sections: dict[int, list[Section]]
     sizes: dict[int, tuple[int, int]]
-    grace_us: int = 0  # Release 0.11 saves neither of these two.
+    grace_us: int = 0  # A stored file may lack these two.
     kept_to: dict[int, int] | None = None
 
 

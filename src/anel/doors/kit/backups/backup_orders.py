@@ -40,27 +40,17 @@ class Take(msgspec.Struct, tag_field="do", tag="take"):
 
 
 class ListFiles(msgspec.Struct, tag_field="do", tag="list"):
-    """Asks for the checkpoint files that a node has hashed so far, skipping the first `skip`.
-
-    Attributes:
-        knows_encryption, knows_sizes: Whether the command would recognise an encrypted target, and
-            names the size in each `Read`. The command of release 0.4 does neither, and is refused.
-        knows_damage: Whether the answer may be `Damaged`. Release 0.9 drops this field.
-    """
+    """Asks for the checkpoint files that a node has hashed so far, skipping the first `skip`."""
 
     node: _NodeId
     instant: _Name
     skip: _Count = 0
-    knows_encryption: bool = False
-    knows_sizes: bool = False
-    knows_damage: bool = False
 
 
 class Read(msgspec.Struct, tag_field="do", tag="read"):
-    """Asks for one chunk of a file.
+    """Asks for one chunk of a file. The answer is the bytes themselves, and not JSON.
 
     Attributes:
-        is_raw: Answer with the bytes themselves, and not with JSON.
         has_changed: An earlier answer did not match the listing, so the file is damaged.
     """
 
@@ -68,8 +58,7 @@ class Read(msgspec.Struct, tag_field="do", tag="read"):
     instant: _Name
     path: _Path
     offset: _Count
-    size: Annotated[int, msgspec.Meta(gt=0, lt=2 * BACKUP_CHUNK_BYTES)] = BACKUP_CHUNK_BYTES
-    is_raw: bool = False
+    size: Annotated[int, msgspec.Meta(gt=0, lt=2 * BACKUP_CHUNK_BYTES)]
     has_changed: bool = False
 
 

@@ -22,7 +22,7 @@ class Reference(NamedTuple):
     Attributes:
         user: Names the object, the file or the offsets that need the part.
         part: The place of the part. Its key is empty if the row that had it is lost too.
-        crc: The `crc_of` its bytes; empty for a file of release 0.2.
+        crc: The `crc_of` its bytes; empty for a file whose list has no checksums.
         origin: The place of the row whose timestamp governs the part's deletion.
     """
 

@@ -1,0 +1,14 @@
+"""Keeps `anel backup`, `anel branch` and `anel restore` from a running ring of an earlier release."""
+
+from anel import __version__
+from anel.errors import CommandFailed
+from anel.internode.releases import is_too_old
+
+
+def refuse_earlier_release(release: str) -> None:
+    """Raise CommandFailed if this command cannot work with a node that runs `release`."""
+    if is_too_old(release):
+        raise CommandFailed(
+            f"the ring runs release {release}, and this command is of release {__version__}: use "
+            "the command of the ring's release, or upgrade the ring first"
+        )
