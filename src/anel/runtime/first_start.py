@@ -1,27 +1,29 @@
 """Looks at a node's ring before this release first changes the node's folder.
 
-A node that could link with none of its ring would only take the folder out of service, and an
-earlier release might not open it again. So it stops, with the folder as it was.
+A node that could link with none of its ring would only take the folder out of service, because
+the ring's release could not open it again. So it stops, having written only to its log.
 
 Source: decision 0101.
 """
 
 import asyncio
+import os
 from contextlib import closing
 from pathlib import Path
 
 from anel import __version__
 from anel.config import NodeConfig
 from anel.env import Address, NodeId
-from anel.errors import AnelError, ConfigurationError, PeerRefused
+from anel.errors import AnelError, ConfigurationError
 from anel.internode.handshake import Hello
 from anel.internode.releases import is_too_old, release_of, upgrade_advice
 from anel.ring.ring import META
 from anel.ring.ring_view import RingView, decode
 from anel.runtime.identity import STORE
 from anel.runtime.net.asking import ask_hello
-from anel.storage.layout.file_names import DATABASE, LIVE
+from anel.storage.layout.file_names import DATABASE, LIVE, LOCK
 from anel.storage.store_copy import StoreCopy
+from anel.system import files
 from anel.system.paths import exists
 
 
@@ -31,7 +33,9 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
     Raises:
         ConfigurationError: One of them is below the floor, and none runs this release. If one does,
             the ring has been upgraded, and the old node is only a member that has returned late.
+            Or another process has the folder's store open.
     """
+    _refuse_open_store(Path(config.data))
     view = stored_view(Path(config.data))
     others = _others(config, view)
     hellos = [
@@ -54,8 +58,27 @@ async def ring_can_refill(config: NodeConfig, node: NodeId) -> bool:
     others = _others(config, stored_view(Path(config.data)))
     hellos = await asyncio.gather(*(_hello_at(config, each, node) for each in others))
     return any(
-        it and it.cluster_name == config.cluster_name and it.can_refill_asker for it in hellos
+        it.cluster_name == config.cluster_name and it.can_refill_asker
+        for it in hellos
+        if it is not None and not is_too_old(it.release)
     )
+
+
+def _refuse_open_store(data: Path) -> None:
+    """Find a node that runs on this very folder, as in another container with the same volume."""
+    try:
+        lock = os.open(data / STORE / LOCK, os.O_RDONLY)
+    except OSError:
+        return  # There is no store, or the node meets the same error when it opens it.
+    try:
+        files.lock(lock, is_shared=True)
+    except BlockingIOError:
+        raise ConfigurationError(
+            f"the store in {data / STORE} is open in another process: stop that one first, or give "
+            "this node another data folder. Nothing was changed"
+        ) from None
+    finally:
+        os.close(lock)
 
 
 def _others(config: NodeConfig, view: RingView | None) -> list[Address]:
@@ -72,14 +95,6 @@ async def _hello_at(
 ) -> Hello | None:
     try:
         return await ask_hello(config, address, asker)
-    except PeerRefused as refusal:
-        # Release 0.1 takes the question for the hello of another cluster, and names its own.
-        is_ours = f"this node belongs to {config.cluster_name!r}" in refusal.text
-        return (
-            Hello(config.cluster_name, b"", b"", 0, b"", *address, 0, "0.1")
-            if is_ours
-            else None
-        )
     except (OSError, AnelError):
         return None  # If it is old and returns, its handshakes are refused.
 

@@ -23,7 +23,9 @@ from anel.storage.layout.file_names import STORE as STORE
 from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
 from anel.system.paths import exists
 
-FORMAT = 1  # The format of node.json and of the data folder.
+# Format 2 has the fields of format 1. It goes with data format 9, so that a release which cannot
+# open the store refuses the folder before it counts a generation.
+FORMAT = 2
 NODE_ID_SIZE = 16
 _NAME = "node.json"
 
@@ -305,7 +307,7 @@ def identity_in(data: Path) -> Identity | None:
     try:
         kept = json.loads(path.read_bytes())
         found = kept["format"]
-        if found == FORMAT:
+        if found in (1, FORMAT):
             node = NodeId(bytes.fromhex(kept["node_id"]))
             return Identity(
                 node,
@@ -325,6 +327,6 @@ def identity_in(data: Path) -> Identity | None:
             "node's id (its logs and its peers know it)"
         ) from error
     raise UnknownFormat(
-        f"{path} has format {found!r} and this release reads {FORMAT}: start the release that "
+        f"{path} has format {found!r} and this release reads up to {FORMAT}: start the release that "
         "wrote it, or use another data folder"
     )

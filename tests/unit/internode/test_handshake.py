@@ -17,7 +17,9 @@ from anel.internode.handshake import (
     is_own,
 )
 
-OWN = Hello("anel", b"r" * 16, b"a" * 16, 3, b"12345678", "127.0.0.1", 7000, 10**15, "1.0.0")
+OWN = Hello(
+    "anel", b"r" * 16, b"a" * 16, 3, b"12345678", "127.0.0.1", 7000, 10**15, "1.0.0", 10**15
+)
 PEER = msgspec.structs.replace(OWN, node_id=b"b" * 16, process=b"abcdefgh", port=7001)
 
 
@@ -87,7 +89,7 @@ def test_another_format_is_refused_but_its_refusal_can_be_read() -> None:
 def test_a_peer_of_the_same_ring_is_welcome() -> None:
     check_hello(OWN, PEER)
     check_hello(OWN, msgspec.structs.replace(PEER, ring_id=b""))
-    check_hello(OWN, msgspec.structs.replace(PEER, clock_us=OWN.clock_us + 499_000))
+    check_hello(OWN, msgspec.structs.replace(PEER, wall_us=OWN.wall_us + 499_000))
 
 
 @pytest.mark.parametrize(
@@ -96,7 +98,7 @@ def test_a_peer_of_the_same_ring_is_welcome() -> None:
         ({"cluster_name": "other"}, "wrong cluster: .* 'anel', .* 'other'; check cluster_name"),
         ({"node_id": OWN.node_id}, "duplicate id: .*data folder of its own"),
         ({"ring_id": b"s" * 16}, "another ring: .*began separately"),
-        ({"clock_us": OWN.clock_us + 600_000}, "clocks differ: .* 600 ms ahead"),
+        ({"wall_us": OWN.wall_us + 600_000}, "clocks differ: .* 600 ms ahead"),
     ],
 )
 def test_a_peer_that_does_not_fit_is_refused_with_the_reason(
@@ -111,13 +113,13 @@ def test_a_node_knows_itself() -> None:
     assert not is_own(OWN, msgspec.structs.replace(OWN, process=b"other..."))
 
 
-@pytest.mark.parametrize("release", ["0.12.0", "0.12.12", "0.13.0", "1.0.0", "1.1.0"])
-def test_the_previous_release_and_later_ones_are_welcome(release: str) -> None:
+@pytest.mark.parametrize("release", ["0.14.0", "0.14.12", "0.15.0", "1.0.0", "1.1.0"])
+def test_the_floor_and_later_releases_are_welcome(release: str) -> None:
     check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
 
 
-@pytest.mark.parametrize("release", ["0.1.0", "0.9.0", "0.11.0", "0.11.99"])
+@pytest.mark.parametrize("release", ["0.1.0", "0.9.0", "0.13.0", "0.13.99"])
 def test_an_older_release_is_refused_by_name_with_the_way_to_upgrade(release: str) -> None:
-    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* each release up to 0\.12"
+    named = rf"node 62626262 at 127.0.0.1:7000 runs {release}, .* stop every node that runs"
     with pytest.raises(PeerRefused, match=named):
         check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
