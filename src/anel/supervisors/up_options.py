@@ -25,6 +25,7 @@ class UpOptions:
     __slots__ = (
         "bits",
         "capacity",
+        "check",
         "config",
         "console_writes",
         "data",
@@ -73,6 +74,7 @@ class UpOptions:
         self.in_process = False
         self.detach = False
         self.json = False
+        self.check = False
         # What `config` sets for each node that it names, and under None for all others.
         self.settings: dict[int | None, dict[str, object]] = {}
 
@@ -84,6 +86,7 @@ _FLAGS = {
     "--in-process": "in_process",
     "--detach": "detach",
     "--json": "json",
+    "--check": "check",
 }
 _VALUES = {
     "--nodes": "nodes",

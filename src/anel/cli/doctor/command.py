@@ -4,23 +4,18 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import msgspec
-
 from anel.cli.doctor.finding import Finding
 from anel.cli.doctor.machine import look_at_machine
 from anel.cli.doctor.network import look_at_network
 from anel.cli.doctor.scripts import look_at_scripts
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL
-from anel.cli.machine.doubts import doubts_beside_file, standalone_doubts
-from anel.cli.machine.plan import count_processes
+from anel.cli.machine.check import read_node_settings
 from anel.cli.screen import emit, table_text
-from anel.config import Tls, load
+from anel.config import Tls
 from anel.errors import ConfigurationError, UnknownFormat
 from anel.printable import duration_text
-from anel.runtime.encryption_file import read_encryption_keys
 from anel.runtime.net.certificate_expiry import DAY_S
 from anel.runtime.net.certificates import read_credentials
-from anel.runtime.standalone.variables import read_standalone
 
 
 def doctor(path: Path | None, variables: dict[str, str], *, as_json: bool) -> int:
@@ -37,16 +32,7 @@ def doctor(path: Path | None, variables: dict[str, str], *, as_json: bool) -> in
 
 def examine(path: Path | None, variables: dict[str, str]) -> Iterator[Finding]:
     try:
-        if path is None:
-            standalone = read_standalone(variables)
-            config, doubts = standalone.config, standalone_doubts(standalone, variables)
-            has_own_keys = standalone.has_own_keys
-        else:
-            config, has_own_keys = load(path, variables), False
-            doubts = doubts_beside_file(config, variables, path)
-        if not has_own_keys:
-            read_encryption_keys(config.encryption_keys)
-        config = msgspec.structs.replace(config, processes=count_processes(config))
+        config, doubts = read_node_settings(path, variables)
         yield _settings(path or "the variables of a standalone node", config.tls)
     except (ConfigurationError, UnknownFormat) as error:
         yield Finding("problem", "config", error.text)

@@ -51,6 +51,10 @@ def run(options: UpOptions, started_at: float) -> int:
         options.settings.setdefault(None, {})
         for node, own in options.settings.items():
             options.settings[node] = merged(own, {"console": {"allow_writes": True}})
+    if options.check:
+        from anel.cli.local.up_check import check_ring
+
+        return check_ring(options)
     if options.detach:
         from anel.cli.local.detach import run_detached
 

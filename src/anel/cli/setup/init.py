@@ -50,7 +50,7 @@ def set_up(
     settings = {} if config is None else read_shared_settings(config)
     backup_files = {} if config is None else _take_backup_files(settings, config.parent)
     machines = [parse_machine(word) for word in words]
-    if len({each.site for each in machines}) == 1 and settings.get("agreement") != "rounds":
+    if len({each.site for each in machines}) == 1:
         settings.setdefault("redis_groups", "one")
     if lease_pops:
         settings.setdefault("resp", {})["lease_pops"] = True
