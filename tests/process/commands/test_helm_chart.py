@@ -123,8 +123,6 @@ def test_only_the_founding_keeps_redis_in_one_group_unless_told_otherwise(defaul
 
     assert is_founded_so(default)
     assert not is_founded_so(render(OWN_TLS | {"redisGroups": "many"}))
-    assert not is_founded_so(render(OWN_TLS | {"settings": {"agreement": "rounds"}}))
-    # A pod of release 0.9 that restarts during an upgrade would refuse the setting.
     assert "redis_groups" not in default["ConfigMap", "shop-anel"]["data"]["anel.toml"]
 
 
@@ -132,9 +130,9 @@ def test_the_safer_settings_are_off_by_default_and_join_the_other_settings(defau
     resp = settings_of(default).resp
     assert (resp.lease_pops, resp.cluster_down) == (False, False)
     chosen = {"leasePops": True, "clusterDown": True}
-    others = {"settings": {"resp": {"atomic_pipelines": False}}}
+    others = {"settings": {"resp": {"ordered_pipelines": False}}}
     resp = settings_of(render(OWN_TLS | chosen | others)).resp
-    assert (resp.lease_pops, resp.cluster_down, resp.atomic_pipelines) == (True, True, False)
+    assert (resp.lease_pops, resp.cluster_down, resp.ordered_pipelines) == (True, True, False)
 
 
 def test_the_chart_lints_and_has_the_version_of_anel():

@@ -22,8 +22,7 @@
   {{- end -}}
   {{- if .target -}}
     {{- $backup := dict "target" .target "interval_s" .intervalSeconds "keep" .keep "keep_daily" .keepDaily "keep_weekly" .keepWeekly -}}
-    {{- /* The default is left out, since a pod of release 0.9 would refuse the setting. */ -}}
-    {{- if and (hasKey . "checkDays") (ne (int .checkDays) 30) }}{{ $_ = set $backup "check_days" .checkDays }}{{ end -}}
+    {{- if hasKey . "checkDays" }}{{ $_ = set $backup "check_days" .checkDays }}{{ end -}}
     {{- if .endpointUrl }}{{ $_ = set $backup "endpoint_url" .endpointUrl }}{{ end -}}
     {{- if .credentialsSecret }}{{ $_ = set $backup "credentials_file" "backup.credentials" }}{{ end -}}
     {{- if .keySecret }}{{ $_ = set $backup "key_file" "backup.key" }}{{ end -}}

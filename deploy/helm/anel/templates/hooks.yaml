@@ -48,6 +48,7 @@ spec:
             - {name: ANEL_PASSWORD_FILE, value: /release/admin}
             - {name: NEW_REPLICAS, value: {{ int $.Values.replicas | quote }}}
             - {name: NEW_SETTINGS, value: {{ include "anel.settings" $ | b64enc }}}
+            - {name: NEW_VARIABLES, value: "{{ range $.Values.extraEnv }}{{ .name }} {{ end }}"}
             {{- end }}
           resources:
             requests: {cpu: 10m, memory: 64Mi}

@@ -131,7 +131,7 @@ spec:
           {{- include "anel.container" . | nindent 10 }}
           command: [python, -u, /scripts/prepare_volume.py, {{ $name }}]
           env:
-            {{- if and (eq (toString .Values.redisGroups) "one") (ne (toString .Values.settings.agreement) "rounds") }}
+            {{- if eq (toString .Values.redisGroups) "one" }}
             # Only this container founds a ring.
             - {name: ANEL_REDIS_GROUPS, value: one}
             {{- end }}
