@@ -11,11 +11,12 @@ import redis
 from anel.data.token import leaf_end
 from anel.limits import LEAVES
 from tests.hosts.machines import SOURCES, Machine, anel
+from tests.process.kit import up_process
 from tests.process.kit.counting import client_of
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
 from tests.promises.clients import NO_LOGIN, Clients
-from tests.promises.old_release import RELEASE_0_5, RELEASE_0_11, RELEASE_0_12, sources
+from tests.promises.old_release import RELEASE_0_5, RELEASE_0_13, sources
 from tests.promises.sample import SECRET, samples
 
 DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
@@ -35,10 +36,14 @@ def machines(tmp_path):
         yield ring
 
 
-def start(machines, release):
+def launch(machines, release):
     for machine in machines:
         machine.sources = release
         machine.launch()
+
+
+def start(machines, release):
+    launch(machines, release)
     for machine in machines:
         machine.wait_until_ready()
 
@@ -58,6 +63,13 @@ def status(machine):
         return json.loads(clients.http("GET", "/status").body)
 
 
+def answers(machine):
+    try:
+        return bool(status(machine))
+    except OSError:
+        return False
+
+
 def states(machine):
     return sorted(node["state"] for node in status(machine)["nodes"])
 
@@ -71,9 +83,9 @@ def log_of(machine):
     return (machine.folder / "anel-node/anel.log").read_text()
 
 
-def digests(machine):
-    """Return a digest of each file in a node's folder, but for its log."""
-    files = (path for path in (machine.folder / "anel-node").rglob("*") if path.is_file())
+def digests(folder):
+    """Return a digest of each file in a folder, but for a node's log."""
+    files = (path for path in folder.rglob("*") if path.is_file())
     return {
         path: sha256(path.read_bytes()).digest() for path in files if path.name != "anel.log"
     }
@@ -86,60 +98,130 @@ def is_at_rest(machine):
 
 
 @pytest.fixture
-def release_0_11(machines, tmp_path):
-    """Start a ring of 0.11 whose first node has no seeds; return that release's sources."""
-    old = sources(tmp_path, RELEASE_0_11)
+def release_0_13(machines, tmp_path):
+    """Start a ring of 0.13 whose first node has no seeds; return that release's sources."""
+    old = sources(tmp_path, RELEASE_0_13)
     for number, machine in enumerate(machines):
         machine.configure(seeds=tuple(machines[:number]), more=PATIENT)
         start([machine], old)
     wait_until(lambda: all(map(is_at_rest, machines)))
-    assert ask(machines[0], "SET", "key", "of 0.11")
+    assert ask(machines[0], "SET", "key", "of 0.13")
     return old
 
 
-def test_a_node_stops_on_the_folder_of_a_running_0_11_ring_and_leaves_it_as_it_was(
-    machines, release_0_11
+def run(release, *words, **variables):
+    return up_process.anel(*map(str, words), PYTHONPATH=str(release), **variables)
+
+
+def test_a_node_stops_on_the_folder_of_a_running_0_13_ring_and_leaves_it_as_it_was(
+    machines, release_0_13
 ):
     founder = machines[0]  # Only its store knows the other members.
     founder.lose()
-    before = digests(founder)
+    before = digests(founder.folder / "anel-node")
     founder.sources = SOURCES
     founder.launch()
     assert founder.exit_code() != 0
     advice = (founder.folder / "voice").read_text()
-    assert "runs 0.11.0" in advice
-    assert "node by node through each release up to 0.12" in advice
+    assert "runs 0.13.0" in advice
+    assert "stop every node that runs 0.13.0, and only then start them" in advice
     assert any(machine.node_id[:8] in advice for machine in machines[1:])
-    assert digests(founder) == before
-    start([founder], release_0_11)
-    assert ask(founder, "GET", "key") == b"of 0.11"
+    assert digests(founder.folder / "anel-node") == before
+    start([founder], release_0_13)
+    assert ask(founder, "GET", "key") == b"of 0.13"
 
 
 def test_a_member_that_slept_through_the_upgrade_stops_nobody_and_is_upgraded_later(
-    machines, release_0_11
+    machines, release_0_13
 ):
     *upgraded, late = machines
     late.lose()
     stop(upgraded)
     start(upgraded, SOURCES)
-    assert ask(upgraded[0], "SET", "key", "of 0.13")
+    assert ask(upgraded[0], "SET", "key", "of this one")
 
     late.launch()
     named = f"node {late.node_id[:8]} at "
     wait_until(lambda: all(named in log_of(machine) for machine in upgraded))
     wait_until(lambda: "release too old" in log_of(late))
-    wait_until(lambda: "release 0.11.0 is too old" in str(status(upgraded[0])["problems"]))
+    wait_until(lambda: "release 0.13.0 is too old" in str(status(upgraded[0])["problems"]))
+    wait_until(lambda: states(late) == ["dead", "dead", "up"])
+    with pytest.raises(redis.ResponseError):
+        ask(late, "SET", "key", "of the late one")
     upgraded[0].restart()
     for machine in upgraded:
-        assert ask(machine, "GET", "key") == b"of 0.13"
+        assert ask(machine, "GET", "key") == b"of this one"
         wait_until(lambda machine=machine: states(machine) == ["dead", "up", "up"])
 
     late.stop()
     start([late], SOURCES)
     wait_until(lambda: all(map(is_at_rest, machines)))
     upgraded[0].stop()  # Now it is needed for a majority.
-    assert ask(late, "GET", "key") == b"of 0.13"
+    assert ask(late, "GET", "key") == b"of this one"
     assert ask(late, "SET", "key", "of all")
+
+
+def test_a_node_leaves_the_folder_alone_in_which_a_node_of_0_13_runs(machines, tmp_path):
+    old, new, _ = machines
+    old.configure()
+    start([old], sources(tmp_path, RELEASE_0_13))
+    identity = old.folder / "anel-node/node.json"
+    before = identity.read_text()
+    new.configure(more=f'data = "{identity.parent}"')
+    new.launch()
+    assert new.exit_code() != 0
+    assert "open in another process" in (new.folder / "voice").read_text()
+    assert identity.read_text() == before
+
+
+def test_the_settings_are_checked_while_0_13_serves(machines, tmp_path):
+    machine = machines[0]
+    machine.configure(more="resp.atomic_pipelines = true")
+    start([machine], sources(tmp_path, RELEASE_0_13))
+    check = (SOURCES, "node", "--check", "--config", machine.folder / "anel.toml")
+    refused = run(*check)
+    assert refused.returncode == 2
+    assert "resp.atomic_pipelines" in refused.stderr
+
+    machine.configure()
+    refused = run(*check, ANEL_RESP_ATOMIC_PIPELINES="true")
+    assert refused.returncode == 2
+    assert "atomic_pipelines" in refused.stderr.lower()
+    assert run(*check).returncode == 0
+    assert ask(machine, "SET", "key", "value")
+
+    machine.stop()
+    before = digests(machine.folder), log_of(machine)
+    assert "accepts" in run(*check).stdout
+    assert (digests(machine.folder), log_of(machine)) == before
+
+
+def test_0_13_refuses_an_upgraded_folder_and_its_backups_and_changes_nothing(
+    machines, tmp_path
+):
+    machine, old = machines[0], sources(tmp_path, RELEASE_0_13)
+    data, target = machine.folder / "anel-node", tmp_path / "target"
+    machine.configure()
+    start([machine], old)
+    assert ask(machine, "SET", "key", "of 0.13")
+    assert run(old, "backup", "--data", data, "--target", target).returncode == 0
+    stop([machine])
+    start([machine], SOURCES)
+    assert run(SOURCES, "backup", "--data", data, "--target", target).returncode == 0
+    stop([machine])
+
+    before = digests(data), digests(target)
+    machine.sources = old
+    machine.launch()
+    assert machine.exit_code() != 0
+    assert "format" in (machine.folder / "voice").read_text()
+    for words in (["restore", target, "--check"], ["backup", "prune", target, "--keep", 1]):
+        refused = run(old, *words, "--data", data) if "restore" in words else run(old, *words)
+        assert refused.returncode != 0, refused.stdout
+        assert "format" in refused.stdout + refused.stderr
+    assert (digests(data), digests(target)) == before
+    start([machine], SOURCES)
+    assert ask(machine, "GET", "key") == b"of 0.13"
 
 
 def list_members(machines, more=""):
@@ -169,7 +251,7 @@ def test_a_new_ring_with_initial_ring_serves_all_five_protocols(machines):
 
 
 @pytest.mark.parametrize("who_is_first", ["the ring", "the node"])
-def test_a_ring_of_0_5_keeps_its_rounds_on_a_node_that_has_lost_its_disk(
+def test_a_ring_of_0_5_with_rounds_takes_back_a_node_that_has_lost_its_disk(
     machines, tmp_path, who_is_first
 ):
     list_members(machines)
@@ -184,18 +266,19 @@ def test_a_ring_of_0_5_keeps_its_rounds_on_a_node_that_has_lost_its_disk(
             lost.stop()
             lost.launch()
             wait_until(lambda starts=starts: log_lines(lost, "node ready") == starts)
-        start(others, SOURCES)
+        launch(others, SOURCES)
     else:
-        start(others, SOURCES)
+        launch(others, SOURCES)
+        wait_until(lambda: all(map(answers, others)))
         lost.launch()
+    for machine in machines:
+        machine.wait_until_ready()
     wait_until(lambda: is_at_rest(others[0]))
-    lost.wait_until_ready()
     assert ask(lost, "GET", "key") == b"of 0.5"
-    with pytest.raises(redis.ResponseError, match="Raft groups"):
-        ask(lost, "LPUSH", "list", "element")
+    assert ask(lost, "LPUSH", "list", "element") == 1
 
 
-@pytest.mark.parametrize("first_release", [RELEASE_0_12, None], ids=["0.12", "this one"])
+@pytest.mark.parametrize("first_release", [RELEASE_0_13, None], ids=["0.13", "this one"])
 def test_two_listed_nodes_that_have_lost_their_disks_go_on_with_the_third_one_s_copy(
     machines, tmp_path, first_release
 ):
@@ -203,13 +286,14 @@ def test_two_listed_nodes_that_have_lost_their_disks_go_on_with_the_third_one_s_
     start(machines, sources(tmp_path, first_release) if first_release else SOURCES)
     *lost, survivor = machines
     assert ask(survivor, "INCRBY", "counter", 10) == 10
+    if first_release:
+        stop(machines)
+        start(machines, SOURCES)
     wait_until(lambda: is_at_rest(survivor))
     for machine in lost:
         machine.lose()
         shutil.rmtree(machine.folder / "anel-node")
-    for machine in lost:
-        machine.sources = SOURCES
-        machine.launch()
+    launch(lost, SOURCES)
     wait_until(lambda: "--begin-log-anew" in str(status(survivor)["health"]))
     assert all(log_lines(each, "store damaged") for each in lost)
 
