@@ -191,7 +191,7 @@ class RingLog:
         made = self._configuration(prefix)
         if made is None:
             return None
-        return Scope(made.number, made.nodes, made.required, 0, while_refilled=True)
+        return Scope(made.nodes, made.required)
 
     def refusal(self, prefix: bytes) -> Status:
         """Return OK if this node may vote on a configuration's partition, or else the reason.

@@ -34,7 +34,6 @@ from anel.data.log_entry import (
 from anel.data.mutation import ROW
 from anel.errors import CorruptData
 from anel.limits import LOG_SLOTS, LOG_WINDOW_BYTES_MAX
-from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 
 HEAD = ROW + b"head"  # On disk since format 1, like the others: never change.
@@ -187,9 +186,10 @@ def resumed_head(position: Position) -> tuple[bytes, bytes]:
     return made.prefix + HEAD, row.encode([row.cell(_COLUMN, _encoder.encode(head), 1)])
 
 
-@must_go_on  # Dropping a table or adding a node is how a full ring gets room.
 def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
     """Evaluate a program; see `anel.programs.program.Evaluator`.
+
+    A full disk refuses none of them: dropping a table or adding a node is how a ring gets room.
 
     Raises:
         CorruptData: The payload or a row cannot be read.

@@ -10,6 +10,7 @@ Source: CORRECTNESS 5, 8, 17 and 33.
 
 from collections.abc import Callable
 
+from anel.data.log_entry import LOG_TABLE_ID
 from anel.data.mutation import KEY_TABLE
 from anel.env import Env, NodeId
 from anel.flow import pause
@@ -85,7 +86,7 @@ class PurgeBarrier:
             await pause(self._env, _PAUSE_MS)
         slices = Slices(self._env)
         for prefix in list(acceptor.pending):
-            while prefix[KEY_TABLE] not in acceptor.systems and self._is_open(prefix, instant):
+            while prefix[KEY_TABLE] != LOG_TABLE_ID and self._is_open(prefix, instant):
                 await pause(self._env, _PAUSE_MS)
             await slices.breathe()
 

@@ -1,13 +1,11 @@
-"""Moves acceptor states during a ring change: new replicas copy them, old ones delete them.
+"""Moves the acceptor states of tables when a ring without Raft groups changes.
 
-A new acceptor votes from the start of the change, but a quorum of the old acceptors is needed as
-well. Before the old ones are released, the new one merges their states into its own::
+A ring switches to Raft only once no change is pending, and then learns from the replicas what was
+chosen. So a new replica merges the old replicas' states into its own before they delete them::
 
     promised     the greatest ballot that any source promised or accepted
-    accepted     the value with the greatest ballot, so that later rounds find what was chosen
+    accepted     the value with the greatest ballot, so that the switch finds what was chosen
     committed    the greatest commit; its rows are copied first
-
-Ballots therefore need no epoch: a proposer that starts below a chosen ballot is rejected.
 
 Source: CORRECTNESS 16, 17 and 21; decision 0019.
 """
@@ -19,7 +17,7 @@ from anel.env import NodeId
 from anel.internode.messages import MessageType, Status, body_of, pack_control
 from anel.limits import CLOCK_DRIFT_MS_MAX, PAXOS_STATES_AT_ONCE, READ_TIMEOUT_MS
 from anel.paxos.acceptor import Acceptor
-from anel.paxos.acceptor_refill import ballot_ahead, put_together
+from anel.paxos.acceptor_refill import put_together
 from anel.paxos.acceptor_state import unpack_state
 from anel.paxos.state_store import STATE
 from anel.paxos.upkeep_messages import States, StatesAnswer
@@ -63,10 +61,6 @@ class AcceptorMove:
             if self._services.tables.get(prefix[:16]) is not None:
                 theirs = unpack_state(packed)
                 put_together(self._acceptor, prefix, theirs, (self._acceptor.floor, far_us))
-
-    def accept_loss(self) -> None:
-        """Tolerate missing commits that only dead nodes had, in case those nodes return."""
-        self._acceptor.excuse(ballot_ahead(self._clock, self._services.node))
 
     def remove(self, start: bytes, end: bytes) -> bool:
         """Delete a batch of states between two store keys; return whether more may be left."""

@@ -1,7 +1,10 @@
-"""Recovers an acceptor that lost its store. The acceptor does not vote until this is done.
+"""Recovers the acceptor states of tables after the loss of a store.
 
-Other nodes may rely on its lost promises and acceptances. The recovery picks a ballot F above any
-that the acceptor can have answered::
+A value may have been chosen with one of the lost acceptances, so the switch to Raft does not ask
+this node until the recovery is done. The ring's log needs none of this: a new store votes only in a
+new configuration, whose partition is empty (`anel.metadata.log_store`).
+
+The recovery picks a ballot F above any that the acceptor can have answered::
 
     1  every member has replied since this node started, so its hybrid clock is past theirs;
        F = that clock + CLOCK_DRIFT_MS_MAX
@@ -9,7 +12,7 @@ that the acceptor can have answered::
     3  GUARD   every other member durably promises to reject ballots up to F
     4  STATES  copy from ALL other replicas the greatest accepted value, the greatest commit and
                the ledger of each shared partition; start over if the ring changes
-    5  copy the rows from all of them (`anel.repair.refill`), make F the floor, and vote again
+    5  copy the rows from all of them (`anel.repair.refill`), and make F the floor
 
 Why F is high enough: a proposer takes its ballot from its own clock, or from a ballot that outbid
 it plus a few microseconds. Clocks never go back, even across restarts, because their ceiling is
@@ -157,7 +160,7 @@ class AcceptorRefill:
             Another call resumes where this one stopped.
         """
         if self._floor == NO_BALLOT:
-            self._floor = ballot_ahead(self._clock, self._services.node)
+            self._floor = _ballot_ahead(self._clock, self._services.node)
         while self._clock.now() <= time_of(self._floor):
             await pause(self._env, _WAIT_MS)
         services = self._services
@@ -173,13 +176,12 @@ class AcceptorRefill:
         return ""
 
     def finish(self) -> None:
-        """Resume voting. The rows must have been copied too."""
+        """End the recovery. The rows must have been copied too."""
         self._acceptor.recover(self._floor)
 
     def accept_loss(self) -> None:
-        """Resume voting without the missing states, because an operator has accepted their loss."""
-        floor = max(self._floor, ballot_ahead(self._clock, self._services.node))
-        self._acceptor.excuse(floor)  # Nodes with later commits may still return.
+        """End the recovery without the missing states, whose loss an operator has accepted."""
+        floor = max(self._floor, _ballot_ahead(self._clock, self._services.node))
         self._acceptor.recover(floor)
 
     async def _guard(self, peer: NodeId) -> str:
@@ -227,7 +229,7 @@ class AcceptorRefill:
         self.copied += 1
 
 
-def ballot_ahead(clock: HybridClock, node: NodeId) -> Ballot:
+def _ballot_ahead(clock: HybridClock, node: NodeId) -> Ballot:
     """Return a ballot above any that a node can have issued so far, allowing for clock skew."""
     return ballot_at(clock.now() + CLOCK_DRIFT_MS_MAX * 1000, node)
 
@@ -256,7 +258,7 @@ def merged(
         floor: Promises up to this ballot need not be kept, because the floor covers them.
         far_us: A ballot later than this time stems from a future timestamp, not from a clock.
     """
-    after = AcceptorState(is_kept=mine.is_kept)
+    after = AcceptorState()
     after.ledger = merged_ledgers(mine.ledger, theirs.ledger)
     for state in (mine, theirs):
         if state.committed > after.committed:

@@ -1,6 +1,6 @@
 """The set of partitions in which an acceptor has accepted a value but not seen it committed.
 
-The set is small: rounds in progress, and those that dead proposers left behind. It lives in
+The set is small: rounds in progress, and those that stopped proposers left behind. It lives in
 memory, is updated with every state, and is rebuilt from the store at startup.
 """
 

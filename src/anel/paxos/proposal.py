@@ -3,16 +3,14 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
-from anel.errors import AnelError
 from anel.paxos.ballot import Ballot, node_of
 from anel.paxos.batch import Evaluated
 from anel.paxos.context import PaxosContext
-from anel.paxos.messages import Ask, Report, pack_commit
-from anel.paxos.partition_view import PartitionView
+from anel.paxos.known_rows import KnownRows
+from anel.paxos.messages import Commit, Report, pack_commit
 from anel.paxos.round import Scope
-from anel.paxos.value import Change, Ledger, Value, merged_ledgers, mutation_of, unpack_value
+from anel.paxos.value import Change, Ledger, Value, merged_ledgers, unpack_value
 
 
 @dataclass(slots=True)
@@ -23,14 +21,14 @@ class Lead:
         scope: The acceptors of that round.
         last: The last ballot that was chosen.
         next: The ballot that a quorum has already promised to this proposer.
-        view, ledger: The rows and the ledger as of `last`.
-        value: The value chosen at `last`, or None if it was pruned.
+        rows, ledger: The rows and the ledger as of `last`.
+        value: The value chosen at `last`, or None if there is none yet.
     """
 
     scope: Scope
     last: Ballot
     next: Ballot
-    view: PartitionView
+    rows: KnownRows
     ledger: Ledger
     value: bytes | None
 
@@ -41,8 +39,8 @@ class Proposal:
 
     Attributes:
         before: The last ballot that was chosen before this one.
-        before_value: The value chosen at `before`, or None if it was pruned.
-        view: The rows on which the batch was evaluated.
+        before_value: The value chosen at `before`, or None if there is none yet.
+        rows: The rows on which the batch was evaluated.
         ledger: The latest origin ballot of each proposer in those rows.
         evaluated: The batch's results, or None if this round only finishes an earlier proposal.
     """
@@ -52,16 +50,15 @@ class Proposal:
     value: Value
     before: Ballot
     before_value: bytes | None
-    view: PartitionView
+    rows: KnownRows
     ledger: Ledger
     evaluated: Evaluated | None
 
     def shut_out(self, attempts: dict[Ballot, Evaluated]) -> None:
         """Propose an empty change if a retried batch now turns out to write nothing.
 
-        An acceptor may still hold an earlier attempt that did write, for example before a value
-        expired. The empty change keeps other proposers from finishing that attempt after the
-        client has been given a different result.
+        An acceptor may still hold an earlier attempt that did write. The empty change keeps other
+        proposers from finishing that attempt after the client has been given a different result.
         """
         if attempts and not self.value and self.evaluated is not None:
             self.value = (Change(self.ballot, ()),)
@@ -73,19 +70,18 @@ class Chosen:
     """A chosen value whose COMMIT has not been sent yet.
 
     Attributes:
-        packed: `value` in encoded form.
+        packed: The value in encoded form.
         refused: The acceptors that rejected the value or could not be reached.
     """
 
     scope: Scope
     ballot: Ballot
-    value: Value
     packed: bytes
     refused: Sequence[NodeId]
 
 
 def value_at(last: Ballot, reports: Iterable[Report]) -> bytes | None:
-    """Return the value that was committed at ballot `last`, or None if it was pruned."""
+    """Return the value that was committed at ballot `last`, or None if there is none yet."""
     values = [report.committed_value for report in reports if report.committed == last]
     return next((value for value in values if value is not None), None)
 
@@ -112,25 +108,14 @@ def ledger_of(reports: Iterable[Report]) -> Ledger:
 def tell(context: PaxosContext, prefix: bytes, chosen: Chosen) -> None:
     """Send COMMIT to all acceptors, without waiting for replies.
 
-    An acceptor that misses it learns the value from the next ACCEPT, or gets the rows from
-    anti-entropy. Under LOCAL_SERIAL the replicas in other datacenters are not acceptors. They
-    receive the rows as an ordinary write, with hints if they are down.
+    An acceptor that misses it learns the value from the next ACCEPT.
     """
-    scope = chosen.scope
     services = context.services
-    for node in scope.acceptors:
+    for node in chosen.scope.acceptors:
         # The other acceptors receive the ACCEPT with the value before this message.
         value = chosen.packed if node in chosen.refused else None
-        ask = Ask(scope.epoch, chosen.ballot, prefix, (), value)
+        commit = Commit(chosen.ballot, prefix, value)
         if node == services.self_id:
-            context.acceptor.commit(ask, None)
+            context.acceptor.commit(commit)
         else:
-            services.env.send(node, pack_commit(0, ask))
-    if scope.others:
-        mutation = mutation_of(prefix, chosen.value, scope.truncated_at)
-        if mutation is not None:
-            context.write(mutation, ConsistencyLevel.LOCAL_ONE, _ignored)
-
-
-def _ignored(failure: AnelError | None) -> None:
-    """Ignore the outcome of a write; hints or anti-entropy make up for a failure."""
+            services.env.send(node, pack_commit(commit))

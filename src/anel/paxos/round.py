@@ -12,41 +12,20 @@ from typing import Generic, NamedTuple, TypeVar
 from anel.coordinator.disk_wait import DiskWait
 from anel.coordinator.services import Services
 from anel.env import NodeId
-from anel.internode.messages import Status
 from anel.limits import PAXOS_ROUND_MS, PAXOS_ROUND_MS_MAX
 
 T = TypeVar("T")
 
 
 class Scope(NamedTuple):
-    """The acceptors of a partition, and what counts as a quorum of them.
+    """The acceptors of a partition, and the size of their quorum."""
 
-    Attributes:
-        epoch: The epoch of the ring view from which they were taken.
-        acceptors: All replicas, or under LOCAL_SERIAL those in this datacenter.
-        required: The size of a quorum.
-        truncated_at: The time of the table's last truncation.
-        others: The replicas that are not acceptors.
-        sides: During a ring change, the old and the new acceptors, each with its quorum size. A
-            quorum of both is then required (CORRECTNESS 21).
-        while_refilled: Whether acceptors count even while they recover their rows.
-    """
-
-    epoch: int
     acceptors: tuple[NodeId, ...]
     required: int
-    truncated_at: int
-    others: tuple[NodeId, ...] = ()
-    sides: tuple[tuple[tuple[NodeId, ...], int], ...] = ()
-    while_refilled: bool = False
 
     def is_met_by(self, nodes: Collection[NodeId]) -> bool:
         """Return whether these acceptors form a quorum."""
-        if not self.sides:
-            return len(nodes) >= self.required
-        return all(
-            sum(node in side for node in nodes) >= required for side, required in self.sides
-        )
+        return len(nodes) >= self.required
 
     def is_lost_without(self, nodes: Collection[NodeId]) -> bool:
         """Return whether no quorum remains if these acceptors refuse."""
@@ -162,6 +141,4 @@ class Round(Generic[T]):
         if self.is_over or peer not in self._waiting:
             return
         self._waiting.remove(peer)
-        if getattr(answer, "status", None) is Status.WRONG_EPOCH:
-            self._services.ring.pull(peer)
         self._take(peer, answer)

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from struct import Struct
 from typing import NamedTuple, TypeAlias
 
-from anel.data.mutation import encode, merge_record
+from anel.data.mutation import merge_record
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.paxos.ballot import SIZE, Ballot, node_of, time_of
@@ -107,22 +107,14 @@ def merged_ledgers(ledger: Ledger, other: Ledger) -> dict[NodeId, Ballot]:
     return after
 
 
-def records_of(value: Value, truncated_at: int) -> dict[bytes, bytes]:
-    """Merge a value's records by suffix, skipping changes from before `truncated_at`."""
+def records_of(value: Value, void_to: int = 0) -> dict[bytes, bytes]:
+    """Merge a value's records by suffix, skipping changes up to a table's truncation or purge."""
     merged: dict[bytes, bytes] = {}
     for origin, records in value:
-        if time_of(origin) > truncated_at:
+        if time_of(origin) > void_to:
             for suffix, record in records:
                 other = merged.get(suffix)
                 merged[suffix] = (
                     record if other is None else merge_record(suffix, other, record)
                 )
     return merged
-
-
-def mutation_of(prefix: bytes, value: Value, truncated_at: int) -> bytes | None:
-    """Return a value as an ordinary mutation, or None if it changes nothing."""
-    records = records_of(value, truncated_at)
-    if not records:
-        return None
-    return encode(max(time_of(origin) for origin, _ in value), prefix, list(records.items()))

@@ -1,49 +1,13 @@
-"""Reads a program's rows from the store, and encodes lists of rows."""
+"""Encodes lists of a partition's rows."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from struct import Struct
 
-from anel.data.mutation import STATIC
 from anel.data.sized import read_sized, sized
-from anel.errors import InvalidRequest
-from anel.limits import PROGRAM_ROWS_BYTES_MAX, TOMBSTONES_SCANNED_MAX
-from anel.storage.store import Record, Store
+from anel.storage.store import Record
 
 _U16 = Struct(">H")
 _U32 = Struct(">I")
-
-
-def too_large() -> InvalidRequest:
-    """Return the error for a program that reads too much of a partition."""
-    return InvalidRequest(
-        f"one request may read at most {PROGRAM_ROWS_BYTES_MAX} bytes and "
-        f"{TOMBSTONES_SCANNED_MAX} tombstones of a partition: select fewer rows at once"
-    )
-
-
-def records_in(store: Store, prefix: bytes, suffixes: Collection[bytes]) -> list[Record]:
-    """Read the given rows of a partition, preceded by its partition and range tombstones.
-
-    Raises:
-        InvalidRequest: The rows are too large, or there are too many tombstones.
-    """
-    records: list[Record] = []
-    if store.has_tombstones(prefix[:16]) and suffixes:
-        page = store.page(
-            prefix, prefix + STATIC, TOMBSTONES_SCANNED_MAX, PROGRAM_ROWS_BYTES_MAX
-        )
-        if page.more:
-            raise too_large()
-        records = [(key[len(prefix) :], value) for key, value in page.records]
-    size = 0
-    for suffix in suffixes:
-        value = store.get(prefix + suffix)
-        if value is not None:
-            records.append((suffix, value))
-            size += len(value)
-            if size > PROGRAM_ROWS_BYTES_MAX:
-                raise too_large()
-    return records
 
 
 def pack_records(records: Sequence[Record]) -> bytes:

@@ -92,9 +92,6 @@ class StatesMover(Protocol):
     def take_over(self, states: States) -> None:
         """Merge fetched states into this node's, once the rows that they refer to are here."""
 
-    def accept_loss(self) -> None:
-        """Continue without the states that only dead nodes hold, although those may return."""
-
 
 class RangeTransfer:
     """Fetches the rows of the ranges that this node gains in the current ring change.
@@ -135,7 +132,6 @@ class RangeTransfer:
         self.waiting_for = ""
         if view.change is not None:
             if view.change.lost:
-                self._states.accept_loss()
                 self.skipped = dict.fromkeys(view.change.lost, True)
             self._flow = Flow(self._env, partial(self._run, view.epoch))
 

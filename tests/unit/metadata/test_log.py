@@ -25,7 +25,6 @@ from anel.metadata.log import RingLog
 from anel.metadata.log_store import LogStore
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import Done
-from anel.paxos.acceptor import SystemPartitions
 from anel.ring.ring_view import RingView
 from tests.kit.ring import WholeRing
 
@@ -241,7 +240,7 @@ def test_an_entry_of_a_kind_that_is_unknown_stops_a_node_instead_of_being_skippe
     log = town.node(0).log
     position = log.position
     assert position is not None
-    later = encode_entry(LogEntry(99, Stamp(1, b"x" * 16), "of a later release", b""))
+    later = encode_entry(LogEntry(99, Stamp(1, b"x" * 16), "of an unknown kind", b""))
     assert not log.apply(position.index + 1, later)
     assert log.position == position
     assert "kind 99" in log.halted
@@ -288,7 +287,7 @@ def test_a_node_that_does_not_know_the_log_yet_takes_no_change() -> None:
         node.env,
         LogStore(node.store),
         node.ring,
-        node.programs,
+        node.proposers,
         voters=node.log.voters,
         is_silent=lambda _: False,
         now=lambda: 1,
@@ -304,10 +303,8 @@ def test_only_voters_vote() -> None:
     town = SchemaRing(4)
     position = town.node(0).log.position
     assert position is not None
-    votes = []
-    for number in range(4):
-        system: SystemPartitions = town.node(number).log
-        votes.append(system.refusal(position.configuration.prefix))
+    prefix = position.configuration.prefix
+    votes = [town.node(number).log.refusal(prefix) for number in range(4)]
     assert sorted(votes) == [Status.OK] * 3 + [Status.RECOVERING]
 
 
