@@ -72,14 +72,6 @@ def conditional_line(result: dict[str, Any]) -> str:
     )
 
 
-def agreed_line(result: dict[str, Any]) -> str:
-    """Return one line: what one way of agreeing costs."""
-    return (
-        f"RF 3, group            {result['what']:24}{result['ops_per_s']:9,.0f} ops/s  "
-        f"{result['cpu_us']:6.1f} us CPU an operation, {result['ratio']:.2f} of rounds"
-    )
-
-
 def _peer_ratio(result: dict[str, Any], name: str) -> str:
     """Return the end of a line that compares with a peer; empty if none was measured."""
     peer = result["peer"]
@@ -195,7 +187,6 @@ PARTS = {
     "redis": Part(parts.by_redis, load_line),
     "cql": Part(parts.by_cql, cql_line),
     "conditional": Part(conditional, conditional_line),
-    "agreement": Part(parts.agreed, agreed_line),
     "indexes": Part(indexes, index_line),
     "views": Part(views, index_line),
     "vectors": Part(vectors, vector_line),

@@ -25,7 +25,7 @@ CQL_RATIOS = {"SET": 2.0, "GET": 3.5}  # Operations per CPU second, one copy, to
 VIEW_RATIO, VECTOR_RATIO = 2.0, 1.0  # Likewise: writes under a view, and vector searches.
 RECALL_MIN = 0.95
 REDIS_RATIO = 0.3  # Likewise to that of redis-server.
-GROUP_BOUNDS = {"SET, groups": 300, "GET, groups": 110}  # CPU us over three copies.
+GROUP_BOUNDS = {"SET": 300, "GET": 110}  # CPU us over three copies, with fsync.
 CONDITIONAL_RATIO = 1.5  # CPU of one to that of a QUORUM write and a QUORUM read.
 KAFKA_RATIOS = {
     "append": {200: 0.8, 16_384: 0.7, 262_144: 0.7},
@@ -41,7 +41,7 @@ SQS_RATIOS = {"ElasticMQ": 1.0, "moto": 5.0, "short queue": 1 / GROWTH_MAX}
 S3_RATIOS = {"moto": 5.0, "SeaweedFS": 0.5, "MinIO": 1 / 1.5, "/files": 0.8}
 TABLES_GROWTH_MAX, TABLES_MB_MAX = 12, 150
 REST_PERCENT_MAX = 2  # Of one core.
-FILE_RATIO_MAX = 1 / 3  # To release 0.2.
+FILE_RATIO_MAX = 1 / 3  # To commit 95f00597, given as ANEL_EARLIER.
 PEER_RATIOS = {(3, "SET"): 1.5, (3, "GET"): 2.5, (1, "SET"): 1.0, (1, "GET"): 1.0}  # By copies.
 SCRIPT_RATIO = 0.6  # One-line scripts per CPU second, to the command that they call.
 LINES_SHARES_MAX = {  # Of the lines that release 0.3 executes.
@@ -109,15 +109,6 @@ def aims(run: dict[str, Any]) -> Iterator[Aim]:
             size = thousands(each["elements"])
             what = f"{each['operation']}, {size} elements, one copy: to redis-server"
             yield what, f">= {COLLECTION_RATIO:.2f}", f"{ratio:.2f}", ratio >= COLLECTION_RATIO
-    for each in run.get("agreement", []):
-        if bound_us := GROUP_BOUNDS.get(each["what"]):
-            found = f"{each['cpu_us']:.0f} us"
-            yield (
-                f"{each['what']}, RF 3: CPU",
-                f"<= {bound_us} us",
-                found,
-                each["cpu_us"] <= bound_us,
-            )
     yield from dynamodb_aims(run.get("dynamodb", []), run.get("dynamodb-sizes", []))
     yield from kafka_aims(run.get("kafka", []), run.get("kafka-starts", []))
     yield from s3_aims(run.get("s3", []))
@@ -188,6 +179,10 @@ def redis_aims(loads: list[dict[str, Any]]) -> Iterator[Aim]:
             ratio = load["peer"]["cpu_us"] / load["cpu_us"]
             what = f"{operation} P1, RF 1: to redis-server"
             yield what, f">= {REDIS_RATIO:.2f}", f"{ratio:.2f}", ratio >= REDIS_RATIO
+        if copies == 3 and durability == "group":
+            most_us, cpu_us = GROUP_BOUNDS[operation], load["cpu_us"]
+            what = f"{operation} P1, RF 3: CPU"
+            yield what, f"<= {most_us} us", f"{cpu_us:.0f} us", cpu_us <= most_us
         if durability == "group" and operation == "SET":
             ratio = load["cpu_us"] / by_shape[copies, "periodic", "SET"]["cpu_us"]
             what = f"SET P1, RF {copies}: group to periodic"

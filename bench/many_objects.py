@@ -271,7 +271,9 @@ def main() -> None:
     parser.add_argument("--gib", type=float, default=20)
     parser.add_argument("--count", type=int, default=500_000)
     parser.add_argument(
-        "--in-blobs", action="store_true", help="store parts as 0.7 did, and run `anel reclaim`"
+        "--in-blobs",
+        action="store_true",
+        help="store all parts in RocksDB, and run `anel reclaim`",
     )
     parser.add_argument(
         "--costs", action="store_true", help="also measure backups, a refill and the scrub"

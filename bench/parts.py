@@ -107,23 +107,6 @@ def by_cql(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]
                     yield {"copies": copies, **result}
 
 
-def agreed(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure three copies whose replicas agree by rounds, and by groups, in turns."""
-    ways = ("rounds", "groups")
-    with contextlib.ExitStack() as stack:
-        rings = [
-            stack.enter_context(ring(folder, 3, replication=3, agreement=way)) for way in ways
-        ]
-        for server in rings:
-            fill(server, KEYS)
-        for operation in OPERATIONS:
-            work = Workload([], operation, options.seconds, 64, 1, KEYS)
-            found = in_turns(rings, work, options.rounds)
-            for way, figures in zip(ways, found, strict=True):
-                ratio = figures["cpu_us"] / found[0]["cpu_us"]
-                yield {"what": f"{operation}, {way}", **figures, "ratio": ratio}
-
-
 def starts(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Start rings again and again; tell how long each took and what a fresh node holds."""
     for _ in range(options.starts):

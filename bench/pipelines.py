@@ -1,11 +1,9 @@
-"""What a pipeline in MULTI costs as one transaction, beside the same pipeline run tag by tag."""
+"""What a pipeline in MULTI costs as one transaction."""
 
 import argparse
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 from bench.load import Workload
 from bench.measuring import least, measure
@@ -15,7 +13,7 @@ CASES = {"20 independent SETs": ("SET", 20), "2 SETs, one key shared": ("SHARED"
 
 
 def pipelines(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
-    """Measure 32 clients on a ring of three, with and without `resp.atomic_pipelines`."""
+    """Measure 32 clients on a ring of three."""
     for what, (operation, length) in CASES.items():
         workload = Workload(
             [],
@@ -25,22 +23,14 @@ def pipelines(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, A
             protocol="pipelines",
             elements=length,
         )
-        figures = {}
-        for setting in ("false", "true"):
-            with (
-                patch.dict(os.environ, ANEL_RESP_ATOMIC_PIPELINES=setting),
-                ring(folder, 3, replication=3) as server,
-            ):
-                figures[setting] = least(
-                    [measure(server, workload) for _ in range(options.rounds)]
-                )
-        yield {"what": what, **figures["true"], "tag_by_tag": figures["false"]}
+        with ring(folder, 3, replication=3) as server:
+            figures = least([measure(server, workload) for _ in range(options.rounds)])
+        yield {"what": what, **figures}
 
 
 def pipelines_line(result: dict[str, Any]) -> str:
     """Return one line: what one kind of pipeline costs."""
-    other = result["tag_by_tag"]
     return (
         f"RF 3, {result['what']:24}{result['ops_per_s']:7,.0f} a second, {result['cpu_us']:7,.0f} us "
-        f"CPU; tag by tag {other['ops_per_s']:7,.0f} a second, {other['cpu_us']:7,.0f} us"
+        "CPU"
     )

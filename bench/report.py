@@ -245,21 +245,6 @@ def conditional_table(results: list[dict[str, Any]]) -> str:
     return table(head, rows)
 
 
-def agreed_table(results: list[dict[str, Any]]) -> str:
-    """Write what SET and GET cost by each way of agreeing."""
-    rows = [
-        [
-            each["what"],
-            thousands(each["ops_per_s"]),
-            f"{each['p50_us'] / 1000:.1f}",
-            f"{each['cpu_us']:.1f}",
-            f"{each['ratio']:.2f}",
-        ]
-        for each in results
-    ]
-    return table(["RF 3, group", "ops/s", "p50 ms", "CPU us/op", "ratio to rounds"], rows)
-
-
 def index_table(results: list[dict[str, Any]]) -> str:
     """Write what reads and writes of a table with an index cost."""
     rows = [
@@ -479,17 +464,10 @@ def _by_server(result: dict[str, Any], figure: Callable[[float], float]) -> list
 
 
 def pipelines_table(results: list[dict[str, Any]]) -> str:
-    """Write what pipelines cost as transactions, and tag by tag."""
-    head = ["RF 3, 32 clients", "a second", "CPU us", "tag by tag: a second", "CPU us"]
+    """Write what pipelines cost as transactions."""
+    head = ["RF 3, 32 clients", "a second", "CPU us"]
     rows = [
-        [
-            each["what"],
-            *(
-                thousands(of[name])
-                for of in (each, each["tag_by_tag"])
-                for name in ("ops_per_s", "cpu_us")
-            ),
-        ]
+        [each["what"], thousands(each["ops_per_s"]), thousands(each["cpu_us"])]
         for each in results
     ]
     return table(head, rows)
@@ -636,7 +614,6 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     ),
     "distance": ("Writes between distant nodes", distance_table),
     "conditional": ("Conditional writes", conditional_table),
-    "agreement": ("Rounds and groups", agreed_table),
     "indexes": ("Indexes", index_table),
     "views": ("Materialized views", index_table),
     "vectors": ("Vector search", index_table),

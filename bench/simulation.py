@@ -78,7 +78,7 @@ class Measurement:
         self.world = World(SEED)
         self.world.has_old_links = case.nodes > GREETING_MAX
         began = time.process_time()
-        self.ring = SimulatedRing(self.world, case.nodes, agreement="rounds")
+        self.ring = SimulatedRing(self.world, case.nodes)
         self.ring.start_all()
         self.world.run(case.settle_s * 1000)
         self.settled_cpu_s = time.process_time() - began

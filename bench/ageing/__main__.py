@@ -44,9 +44,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--picture", type=Path, metavar="FILE", help="draw the figures")
     parser.add_argument("--leak", choices=LEAKS, help="plant a leak, which must be found")
-    parser.add_argument(
-        "--commit", help="run the nodes of this commit, such as be06431f for 0.6"
-    )
+    parser.add_argument("--commit", help="run the nodes of this commit")
     return parser
 
 

@@ -7,7 +7,6 @@ is measured; it also checks that nothing live is missing and that nothing delete
 import re
 from abc import ABC, abstractmethod
 from collections import deque
-from importlib.util import find_spec
 from itertools import count, islice
 from random import Random
 from typing import ClassVar
@@ -17,14 +16,10 @@ from anel.doors.kafka.apis.offsets import LIST_OFFSETS
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.producers import INIT_PRODUCER_ID
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
+from anel.doors.kafka.apis.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
 from anel.doors.kafka.groups import apis as groups
 from anel.simulation.workloads.kafka_wire import batch_of
 from bench.ageing.clients import Clients, WrongReplyError
-
-if find_spec("anel.doors.kafka.apis.transactions"):
-    from anel.doors.kafka.apis.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
-else:  # Release 0.6, through `--commit`.
-    from anel.doors.kafka.transactions.requests import ADD_PARTITIONS_TO_TXN, END_TXN
 
 TURNS_PER_LIFE = 4
 _KEYSPACE = (
@@ -452,7 +447,7 @@ class Tables(Load):
 LOADS: tuple[type[Load], ...] = (
     RedisQueue,
     Sessions,
-    *[Tokens] * bool(find_spec("anel.doors.resp.state.due_rows")),  # Not with older commits.
+    Tokens,
     Leaderboard,
     Heartbeats,
     SqsQueue,
@@ -461,7 +456,7 @@ LOADS: tuple[type[Load], ...] = (
     SerialWindow,
     ReplacedMap,
     Objects,
-    *[Versions] * bool(find_spec("anel.doors.kit.objects.history")),  # Not with older commits.
+    Versions,
     KafkaJobs,
     Tables,
 )

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from functools import partial
 from heapq import heappush
-from importlib.util import find_spec
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -16,6 +15,7 @@ from anel.env import Callback
 from anel.limits import MIB, VNODES_PER_NODE
 from anel.registry import DOORS
 from anel.runtime.admin.admin import NodeAdmin
+from anel.runtime.host.chores import start_chores
 from anel.runtime.host.door_backend import DoorBackend
 from anel.runtime.host.door_host import DoorHost
 from anel.security.logins import Logins
@@ -201,10 +201,7 @@ def _open_doors(machine: Machine) -> None:
         memory_bytes=int,
         partitions=node.coordinator.services.hot_keys,
     )
-    if find_spec("anel.runtime.host.chores"):  # Up to release 0.9, the admin starts them.
-        from anel.runtime.host.chores import start_chores
-
-        start_chores(node, DoorBackend(node, env, logins))
+    start_chores(node, DoorBackend(node, env, logins))
     admin = NodeAdmin(
         node,
         DoorBackend(node, env, logins),

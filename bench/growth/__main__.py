@@ -57,9 +57,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--scale", type=float, default=1, help="of 10 N, which is 400,000 keys or 2 GiB at 1"
     )
-    parser.add_argument(
-        "--commit", help="run the nodes of this commit, such as 5e4a41a7 for 0.7"
-    )
+    parser.add_argument("--commit", help="run the nodes of this commit")
     parser.add_argument(
         "--folder", help="keep the rings and the results here, and go on from them"
     )

@@ -14,7 +14,6 @@ memory and cost no compaction at all. The folder that GROWTH_ORDERS names has th
 import os
 import sys
 import time
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -40,15 +39,10 @@ def _shrink_store() -> None:
 
 def _control_side_files() -> None:
     """Hurry the parity, and turn off the scrub's pass over the files."""
-    if find_spec("anel.storage.integrity"):
-        from anel.storage.integrity import file_scrub, side_files
+    from anel.storage.integrity import file_scrub, side_files
 
-        side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
-        _replace(file_scrub.FileScrub, "work", lambda _: False)
-    else:  # Releases before 0.9 have no such pass.
-        from anel.runtime import own_store
-
-        own_store._PARITY_PERIOD_S = _PARITY_PERIOD_S
+    side_files.PARITY_PERIOD_S = _PARITY_PERIOD_S
+    _replace(file_scrub.FileScrub, "work", lambda _: False)
 
 
 def _replace(owner: type, name: str, hook: object) -> None:
@@ -77,8 +71,7 @@ def _install(orders: Path) -> None:
             backend.set_timer(_TICK_MS, lambda: tick(now_s))
 
         def is_due() -> bool:
-            if (pace := getattr(sweeper, "_pace", None)) is None:
-                return True  # Release 0.7 sweeps at every turn.
+            pace = sweeper._pace
             pace._asked_ms = backend.now_ms()
             return bool(pace.claim_sweep())
 
