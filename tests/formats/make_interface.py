@@ -1,8 +1,7 @@
 """Record what people's scripts and tests rely on: every name that Anel offers, one a line.
 
-Run once per release, by the release that introduces the names:
-    python -m tests.formats.make_interface tests/formats/interface-N.txt
-PYTHONPATH=OLD/src:. records what an older checkout offered.
+Run at each release, once the tests pass with the record of the one before:
+    python -m tests.formats.make_interface tests/formats/interface.txt
 """
 
 import importlib

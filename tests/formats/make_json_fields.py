@@ -1,8 +1,7 @@
 """Record the fields that the commands print with --json, by running them on a real ring.
 
-Run once per release, by the release that introduces the fields:
-    python -m tests.formats.make_json_fields tests/formats/json-fields-N.txt
-A second argument names another `anel` program, such as that of an older checkout.
+Run at each release, once the tests pass with the record of the one before:
+    python -m tests.formats.make_json_fields tests/formats/json-fields.txt
 """
 
 import json
@@ -94,7 +93,6 @@ UNPLAYED = {
 }
 # Keys that are data and not fields: numbers, ids, and the names of nodes and tables.
 _DATA = re.compile(r"(node|db)?\d+|[0-9a-f-]{16,}|.*[.:/ ].*")
-_WRONG_USAGE = 2
 _DEPTH_MAX = 3  # The status's deeper fields are in `make_interface`, as those of GET /status.
 
 
@@ -103,13 +101,10 @@ def commands():
     return [line.split(":", 1) for line in SCRIPT.strip().splitlines()]
 
 
-def json_fields(older=None):
-    """Play the script, and return a line for each field that a command has printed.
-
-    An older program may lack some of the commands.
-    """
-    program = [older] if older else [sys.executable, "-c", REAL]
-    variables = ({} if older else environment()) | PATIENT_NODES
+def json_fields():
+    """Play the script, and return a line for each field that a command has printed."""
+    program = [sys.executable, "-c", REAL]
+    variables = environment() | PATIENT_NODES
     known, lines = {"offset": own_offset(5)}, set()
     with TemporaryDirectory() as folder:
 
@@ -128,9 +123,6 @@ def json_fields(older=None):
         try:
             for name, words in commands():
                 ended = run(f"{name} {words} --json")
-                if older and ended.returncode == _WRONG_USAGE:
-                    print(f"{older} lacks `{name}`")
-                    continue
                 assert ended.stdout.startswith(("{", "[")), ended
                 answer = json.loads(ended.stdout)
                 lines |= {f"{name}: {path}" for path in paths_in(answer)}
@@ -163,5 +155,5 @@ def missing(recorded, present):
 
 
 if __name__ == "__main__":
-    found = json_fields(*sys.argv[2:])
+    found = json_fields()
     Path(sys.argv[1]).write_text("".join(f"{line}\n" for line in found if line[-1] != "?"))

@@ -1,4 +1,4 @@
-"""Under test: whatever a release offered by name is still there (`interface-N.txt`)."""
+"""Under test: every name in `interface.txt` is still there, or the changelog has its removal."""
 
 from pathlib import Path
 
@@ -6,8 +6,9 @@ import pytest
 
 from tests.formats.make_interface import broken, interface
 from tests.formats.make_json_fields import UNPLAYED, commands, missing, paths_in
+from tests.formats.removed_names import REMOVED, REMOVED_PARAMETERS, still_promised
 
-RECORDS = sorted(Path(__file__).parent.glob("interface-*.txt"))
+HERE = Path(__file__).parent
 
 
 @pytest.fixture(scope="module")
@@ -15,11 +16,18 @@ def present() -> list[str]:
     return interface()
 
 
-@pytest.mark.parametrize("record", RECORDS, ids=lambda record: record.stem)
-def test_everything_that_a_release_offered_is_still_there(
-    record: Path, present: list[str]
-) -> None:
-    assert broken(record.read_text().splitlines(), present) == []
+def test_every_recorded_name_is_still_there(present: list[str]) -> None:
+    recorded = (HERE / "interface.txt").read_text().splitlines()
+    assert broken(still_promised(recorded), present) == []
+
+
+def test_no_name_is_excused_that_is_still_there(present: list[str]) -> None:
+    assert still_promised(present) == present
+
+
+def test_the_changelog_names_every_removal() -> None:
+    changelog = (HERE.parents[1] / "CHANGELOG.md").read_text("utf-8")
+    assert [words for words in (*REMOVED, *REMOVED_PARAMETERS) if words not in changelog] == []
 
 
 @pytest.mark.parametrize(

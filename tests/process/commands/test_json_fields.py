@@ -1,12 +1,10 @@
-"""The commands print every JSON field that a release has recorded in `tests/formats`."""
+"""The commands print every JSON field that `tests/formats/json-fields.txt` records."""
 
 from tests.formats.make_json_fields import json_fields, missing
+from tests.formats.removed_names import still_promised
 from tests.process.kit.up_process import ROOT
 
 
 def test_every_recorded_field_is_still_printed():
-    present = json_fields()
-    records = sorted(ROOT.glob("tests/formats/json-fields-*.txt"))
-    assert records
-    for record in records:
-        assert missing(record.read_text().splitlines(), present) == [], record.name
+    recorded = (ROOT / "tests/formats/json-fields.txt").read_text().splitlines()
+    assert missing(still_promised(recorded), json_fields()) == []
