@@ -2,8 +2,7 @@
 
 All acknowledged writes of a record are merged into one. This is the minimum that its replicas
 must eventually hold, and that every later read must show. Memory use therefore depends on the
-number of records, not of writes. Conditional writes are recorded when their Paxos round decides
-them, or when a Raft group applies them.
+number of records, not of writes. Conditional writes are recorded when a Raft group applies them.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -12,7 +11,6 @@ from typing import Any, NamedTuple, TypeAlias
 from anel.data import row
 from anel.data.mutation import FIRST_ROW_KIND, decode, merge_record
 from anel.data.schema.keyspace import Table
-from anel.paxos.value import Value
 from anel.testing import clock
 
 BYTES_MAX = 64 << 20  # For keys and records; about what a whole node uses.
@@ -102,14 +100,6 @@ class Recording:
             done(outcome)
 
         return told
-
-    def chosen(self, prefix: bytes, value: Value, truncated_at: int) -> None:
-        """Record the writes that a Paxos round has decided for a partition."""
-        if self.is_on:
-            self.writes += 1
-            self.conditional[prefix] = None
-            for _, records in value:
-                self._promise(prefix, records, truncated_at)
 
     def applied(
         self, prefix: bytes, records: Iterable[tuple[bytes, bytes]], table: Table | None

@@ -1,6 +1,6 @@
 """Implements `ring.verdict()`, which checks that a ring has kept every acknowledged write.
 
-finish    the pending proposals of conditional requests
+finish    the pending writes of conditional requests
 read      each recorded row once, at QUORUM, through a coordinator as doors do
 compare   each recorded record with what every one of its replicas holds, until all have it
 """
@@ -132,7 +132,7 @@ class Judge:
         return self._first.schema.table_by_id(key[KEY_TABLE])
 
     async def _unfinished(self, until: float) -> list[bytes]:
-        """Commit pending proposals to a quorum; return the partitions where that failed."""
+        """Commit pending conditional writes; return the partitions where that failed."""
         prefixes = [prefix for prefix in self._recording.conditional if self._table(prefix)]
         outcomes: list[AnelError | None] = []
         for some in _slices(prefixes):

@@ -25,13 +25,10 @@ def test_every_node_serves_what_any_node_was_told(ring: LocalRing) -> None:
         assert ask(node.address("resp"), b"GET", b"k") == X
 
 
-def test_a_ring_of_rounds_says_what_collections_need() -> None:
-    with anel.testing.cluster(3, store="memory", agreement="rounds") as ring:
-        address = ring.nodes[0].address()
-        assert ask(address, b"SET", b"k", b"x") == OK
-        assert b"need a ring that agrees by Raft groups" in ask(
-            address, b"HSET", b"h", b"a", b"b"
-        )
+@pytest.mark.parametrize("start", [anel.testing.cluster, LocalRing])
+def test_a_removed_argument_is_refused_by_name_with_its_step(start) -> None:
+    with pytest.raises(TypeError, match="'agreement' was removed: omit it"):
+        start(3, store="memory", agreement="groups")
 
 
 def test_a_killed_node_refuses_connections_and_comes_back_at_its_address(

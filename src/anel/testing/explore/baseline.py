@@ -28,11 +28,6 @@ def _entry_of_request(run: Run) -> str:
     return _CALLED_BY.join([own, *dict.fromkeys(callers), "test"])
 
 
-def _without_callers(entry: str) -> str:
-    """Return an entry as release 0.5 wrote it, which accepts the fault for all callers."""
-    return entry.partition(_CALLED_BY)[0]
-
-
 class Baseline:
     """A file with one entry a line, and comments that start with "#". It need not exist.
 
@@ -62,16 +57,12 @@ class Baseline:
         self._entries = {entry for entry in entries if entry.startswith(RACE) == is_race}
 
     def __contains__(self, entry: str) -> bool:
-        return not self._entries.isdisjoint((entry, _without_callers(entry)))
+        return entry in self._entries
 
     def entry_of(self, run: Run) -> str:
-        """Name a failure. A handler that crashes has one entry, whichever request has failed.
-
-        A file from release 0.6 lists each of those requests instead, and stays valid.
-        """
-        entry = _entry_of_request(run)
-        if run.outcome.handler is None or entry in self:
-            return entry
+        """Name a failure. A handler that crashes has one entry, whichever request has failed."""
+        if run.outcome.handler is None:
+            return _entry_of_request(run)
         function, line = run.outcome.handler
         return f"{line.shown}::{function} handler {line.text}"
 
@@ -96,13 +87,11 @@ class Baseline:
             yield f"Added {plural(self._added, self._noun)} to {name}."
         if known := [entry for entry in found if entry in self]:
             yield f"Left out {plural(len(known), f'failing {self._noun}')} that {name} lists."
-        if broad := self._entries & ({*map(_without_callers, found)} - found):
-            yield (
-                f"{name} lists {plural(len(broad), self._noun)} without callers, which would hide "
-                "any new bug behind the same line. Delete these lines, and run "
-                "--anel-update-baseline:"
-            )
-            yield from (f"- {entry}" for entry in sorted(broad))
-        if absent := self._entries - found - broad:
+        if absent := self._entries - found:
             yield f"No test failed by {plural(len(absent), self._noun)} that {name} lists:"
             yield from (f"- {entry}" for entry in sorted(absent))
+            if found - self._entries and self._noun == "fault":
+                yield (
+                    "An entry accepts nothing if it lacks its callers, or names one request of a "
+                    "handler that crashes. Delete such lines, and run --anel-update-baseline."
+                )

@@ -319,7 +319,7 @@ def test_the_summary_has_each_bug_once_at_its_line_and_no_warning_of_a_fault(
     assert 'store.decrby("credits", 3)' in failure_of(cases["test_buy"])
     assert ("look is deprecated" in output, "the store is away" in output) == (True, False)
 
-    # Release 0.6 wrote an entry for each request.
+    # The entry of one request does not stand for its handler.
     baseline, inner = tmp_path / "anel-baseline.txt", "handlers.py::guarded.<locals>.inner"
     put = (
         f'handlers.py::put SET:dropped store.set("pen", 1) <- {inner} return function() <- test'
@@ -330,7 +330,7 @@ def test_the_summary_has_each_bug_once_at_its_line_and_no_warning_of_a_fault(
         put,
         f"{inner} handler raise RuntimeError(error.text)",
     ]
-    assert "No test failed by" not in capfd.readouterr().out
+    assert "No test failed by 1 fault" in capfd.readouterr().out
 
 
 def test_a_first_try_that_only_read_is_not_said_to_have_left_writes_behind(run):
@@ -367,9 +367,9 @@ def test_the_callers_of_a_shared_line_are_told_apart(run, tmp_path, capfd):
     output = capfd.readouterr().out
     assert ("owed is 2" in output, "owed is 1" in output) == (True, False)
 
-    baseline.write_text(helper)  # As release 0.5 wrote it.
-    assert not any(map(failure_of, run(SHARED, "--anel-explore").values()))
-    assert "lists 1 fault without callers" in capfd.readouterr().out
+    baseline.write_text(helper)
+    assert all(map(failure_of, run(SHARED, "--anel-explore").values()))
+    assert "and run --anel-update-baseline" in " ".join(capfd.readouterr().out.split())
 
     baseline.unlink()
     run(SHARED, "--anel-explore")
