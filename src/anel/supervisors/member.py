@@ -64,6 +64,7 @@ class Member:
         self.started_at = 0.0
         self.ready_after: float | None = None
         self.asked_to_end = ""
+        self.waits_for = ""  # What it last gave as the reason for its slow start.
         self.delay_ms = 0  # The faults of its links: see `anel.supervisors.link_faults`.
         self.is_cut = False
         self._waiting: list[tuple[str, Answer]] = []
@@ -90,13 +91,14 @@ class Member:
     def begin(self, now: float) -> None:
         """Start the node."""
         self.state, self.started_at, self.ready_after = STARTING, now, None
-        self.asked_to_end = ""
+        self.asked_to_end = self.waits_for = ""
         self.engine.start()
         self.facts["pid"] = self.engine.pid
 
     def serves(self, now: float) -> None:
         """Record that the node is ready for clients."""
         self.state, self.ready_after = SERVING, now - self.started_at
+        self.waits_for = ""
         self._answer(
             "start",
             f"{self.name} serves at {self.facts[self.door]}, ready after {self.ready_after:.2f} s",
@@ -105,7 +107,7 @@ class Member:
     def has_ended(self, how: str, last_words: str = "") -> str:
         """Record the node's exit and return a message, ending in `last_words` if unexpected."""
         self.state, self.facts["pid"] = STOPPED, None
-        self.delay_ms, self.is_cut = 0, False
+        self.delay_ms, self.is_cut, self.waits_for = 0, False, ""
         is_asked = bool(self.asked_to_end)
         if self.asked_to_end == _HAS_STOPPED:
             is_asked = how in IN_ORDER

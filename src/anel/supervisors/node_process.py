@@ -20,7 +20,7 @@ MALLOC = {
     "MALLOC_MMAP_THRESHOLD_": "4194304",
     "MALLOC_TRIM_THRESHOLD_": "8388608",
 }
-# Variables for settings that differ between nodes or that are options of `anel up`.
+# Variables for settings that differ between nodes or that `anel up` chooses itself.
 _OWN_VARIABLES = (
     "ANEL_ADVERTISE",
     "ANEL_AGREEMENT",

@@ -1,15 +1,29 @@
 """Polls a node until it is ready: with PING, or over HTTP if it has no Redis door."""
 
 import contextlib
+import json
 import socket
 from collections.abc import Callable
+from pathlib import Path
 from selectors import EVENT_READ, BaseSelector
+
+from anel.system.sockets import ask
 
 QUESTIONS = {"resp": b"*1\r\n$4\r\nPING\r\n", "http": b"GET /healthz HTTP/1.0\r\n\r\n"}
 CONNECT_SECONDS_MAX = 0.1  # On loopback a connection is made or refused at once.
 # A node that demands a login or TLS counts as ready.
 READY = (b"+PONG\r\n", b"-NOAUTH ", b"HTTP/1.1 200 ")
 NEEDS_TLS = b"P4: "
+REASON_SECONDS_MAX = 0.25  # The loop of `anel up` stands still meanwhile.
+
+
+def waits_for(folder: Path) -> str:
+    """Ask the node in a folder why it is not ready; return "" if it is, or does not answer."""
+    try:
+        answer = ask(folder / "operator.sock", b'{"do": "ready"}', REASON_SECONDS_MAX)
+        return str(json.loads(answer).get("waits_for", ""))
+    except (OSError, ValueError):
+        return ""
 
 
 class Probe:

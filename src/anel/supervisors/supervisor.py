@@ -12,12 +12,14 @@ from anel.supervisors.data_folder import DataFolder, write_settings
 from anel.supervisors.growth import add_node, drop_node, has_left, numbers_text, reason_to_keep
 from anel.supervisors.member import PAUSED, STARTING, STOPPED, STOPPING, Member
 from anel.supervisors.ports import release
-from anel.supervisors.probe import Probe
+from anel.supervisors.probe import Probe, waits_for
 from anel.supervisors.supervision import Supervision
 from anel.system.paths import exists
 
 PROBE_SECONDS = 0.004
 SLOW_START_SECONDS = 10.0
+SLOW_PROBE_SECONDS = 0.1  # A slow node may wait for another one for hours.
+ASK_SECONDS = 1.0  # How often one of the slow nodes is asked for its reason.
 FOLDER_SECONDS = 1.0  # How soon it notices that its folder was deleted.
 
 _GROWS = ("add", "replace")
@@ -47,6 +49,7 @@ class Supervisor(Supervision[Member]):
         self._started_at = started_at
         self.probes: dict[int, Probe] = {}
         self._slow_told: set[int] = set()
+        self._asked_at: dict[int, float] = {}
         self._stop_answers: list[Answer] = []
         self._early: list[tuple[dict[str, Any], Answer]] = []
         self._is_unwritten = self._is_deleted = False
@@ -57,10 +60,11 @@ class Supervisor(Supervision[Member]):
         """Start every node and serve until told to stop and every node has ended.
 
         Args:
-            when_started: Called once, when every node is ready or has exited.
+            when_started: Called once, when every node is ready or has exited, or waits while
+                another has exited.
 
         Returns:
-            Whether at least one node became ready and all nodes stopped cleanly.
+            Whether the start was reported and all nodes stopped cleanly.
         """
         self._supervise(self._begin_all, lambda: self._look(when_started))
         return self._all_drained and self.ready_after is not None
@@ -92,7 +96,9 @@ class Supervisor(Supervision[Member]):
                 member.engine.kill()
 
     def check_start(self, when_started: Callable[[], None]) -> None:
-        if any(member.state == STARTING for member in self.members):
+        # A node may wait for one that has exited. That needs an operator, who needs the others.
+        has_exited = any(member.state == STOPPED for member in self.members)
+        if any(m.state == STARTING and not (has_exited and m.waits_for) for m in self.members):
             return
         if all(member.state == STOPPED for member in self.members):
             self._say("no node has started")
@@ -105,9 +111,10 @@ class Supervisor(Supervision[Member]):
             self.order(order, answer)
 
     def _patience(self) -> float | None:
-        if any(member.state == STARTING for member in self.members):
-            return PROBE_SECONDS
-        return FOLDER_SECONDS
+        starting = [member for member in self.members if member.state == STARTING]
+        if not starting:
+            return FOLDER_SECONDS
+        return SLOW_PROBE_SECONDS if all(m.waits_for for m in starting) else PROBE_SECONDS
 
     def _begin(self, member: Member) -> None:
         member.begin(self._started_at)
@@ -150,6 +157,22 @@ class Supervisor(Supervision[Member]):
                 f"still starting: node {numbers_text(slow)}; a busy machine takes longer; logs: "
                 f"{self._folder.path}/nodeK/anel.log"
             )
+        self._ask_slow_node()
+
+    def _ask_slow_node(self) -> None:
+        """Ask the slow nodes in turn what they wait for, and report each new reason."""
+        now = time.monotonic()
+        slow = [m for m in self.members if m.state == STARTING and m.number in self._slow_told]
+        if not slow or now - max(self._asked_at.values(), default=0.0) < ASK_SECONDS:
+            return
+        member = min(slow, key=lambda each: self._asked_at.get(each.number, 0.0))
+        self._asked_at[member.number] = now
+        reason = waits_for(self._folder.node_folder(member.number))
+        for node in self._ring["nodes"]:
+            reason = reason.replace(node["node_id"][:8], str(node["node"]))
+        if reason and reason != member.waits_for:
+            member.waits_for = reason
+            self._say(f"{member.name} is not ready: {reason}")
 
     def reap(self) -> None:
         for member in list(self.members):

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from anel.cli.failures import CommandFailed
-from anel.supervisors import growth
+from anel.supervisors import growth, supervisor
 from anel.supervisors.data_folder import DataFolder, make_ring, place
 from anel.supervisors.member import SERVING, STARTING, STOPPED, STOPPING, Member
 from anel.supervisors.supervisor import STOPS, Supervisor
@@ -200,3 +200,24 @@ def test_a_node_that_cannot_be_had_leaves_nothing_in_the_ring(
     supervisor.end()
     assert answers == [False]
     assert [node["node"] for node in ring["nodes"]] == [0]
+
+
+@pytest.mark.parametrize(("other", "is_reported"), [(STOPPED, True), (SERVING, False)])
+def test_a_slow_node_gives_its_reason_and_keeps_running_if_another_has_exited(
+    served: Served, monkeypatch: pytest.MonkeyPatch, other: str, is_reported: bool
+) -> None:
+    monkeypatch.setattr(supervisor, "SLOW_START_SECONDS", 0)
+    monkeypatch.setattr(supervisor, "ASK_SECONDS", 0)
+    monkeypatch.setattr(supervisor, "waits_for", lambda _: "node bbbbbbbb is missing")
+    served.member.state = STOPPED
+    served.order("start")
+    served.member.facts["node_id"] = "a" * 32
+    missing = Member(1, {"node": 1, "node_id": "b" * 32}, FakeEngine())
+    missing.state = other
+    served.supervisor.members.append(missing)
+    served.supervisor._ring["nodes"].append(missing.facts)
+    for _ in range(2):
+        served.supervisor._look(served.has_started)
+    assert served.said.count("node 0 is not ready: node 1 is missing") == 1
+    assert served.started == is_reported
+    assert (served.member.state, served.engine.drains, served.engine.kills) == (STARTING, 0, 0)

@@ -5,9 +5,10 @@ from typing import Any
 
 import anel
 from anel.cli.screen import facts_text, nodes_text, table_text
+from anel.printable import printable
 from anel.registry import base_ports, data_doors
 from anel.supervisors.data_folder import DataFolder
-from anel.supervisors.member import SERVING
+from anel.supervisors.member import SERVING, Member
 from anel.supervisors.supervisor import Supervisor
 from anel.supervisors.twin import is_twin, parent_text
 
@@ -51,10 +52,19 @@ def ready_text(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
     head = ("node", *(door.label.lower() for door in doors), "console", "ready", "process")
     first = next((m.facts for m in members if m.state == SERVING), members[0].facts)
     table = table_text(head, rows, right=(0, len(head) - 2, len(head) - 1))
+    facts = facts_text([*_waiting(folder, members), *_hints(folder, ring, first)])
     return (
         f"Anel {anel.__version__}: {how_many} in {supervisor.ready_after or 0:.2f} s\n\n"
-        f"{table}\n\n{facts_text(_hints(folder, ring, first))}\n"
+        f"{table}\n\n{facts}\n"
     )
+
+
+def _waiting(folder: DataFolder, members: list[Member]) -> list[tuple[str, str]]:
+    lines = [f"{each.name}: {printable(each.waits_for)}" for each in members if each.waits_for]
+    if not lines:
+        return []
+    lines.append(f"these nodes keep running: anel status{folder.option}")
+    return [("waiting", "\n".join(lines)), ("", "")]
 
 
 def _hints(
@@ -93,6 +103,7 @@ def ready_json(folder: DataFolder, ring: dict[str, Any], supervisor: Supervisor)
             "state": member.state,
             "pid": member.engine.pid,
             "ready_seconds": member.ready_after,
+            "waits_for": member.waits_for,
             **{door: member.facts[door] for door in base_ports() if door in member.facts},
         }
         for member in supervisor.members

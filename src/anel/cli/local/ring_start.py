@@ -35,7 +35,7 @@ def start_ring(
     Args:
         engines: The node processes that have already been spawned, starting with node 0.
         started_at: The monotonic time in seconds at which the command began.
-        show: Called with the table of nodes once every node is ready or has exited.
+        show: Called with the table of nodes once the start has ended (see `Supervisor.run`).
         say: Called with each progress message.
     """
     if options.faults and options.in_process:

@@ -42,7 +42,7 @@ def run(options: UpOptions, started_at: float) -> int:
 
         from anel.cli.local.up_settings import fill_in
 
-        fill_in(options, Path(file))
+        fill_in(options, Path(file), teller(options))
     if (options.functions or options.settings) and not _can_import(options):
         return 1
     if options.console_writes:

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from anel.cli.local.telling import Say
 from anel.config import FunctionConfig, default_text, from_settings, read_settings
 from anel.errors import ConfigurationError
 from anel.registry import base_ports
@@ -54,7 +55,7 @@ _CHOSEN = {
 }
 
 
-def fill_in(options: UpOptions, path: Path) -> None:
+def fill_in(options: UpOptions, path: Path, say: Say) -> None:
     """Validate the settings file, and add its settings to the command line's options.
 
     Raises:
@@ -67,6 +68,15 @@ def fill_in(options: UpOptions, path: Path) -> None:
         for key, table in tables.items()
     ):
         raise ConfigurationError(f"{path}: node: expected tables such as [node.0]")
+    if (
+        DataFolder(options.data).read() is not None
+    ):  # Only a new ring refuses a removed setting.
+        dropped = [_drop_atomic_pipelines(table) for table in (given, *tables.values())]
+        if any(dropped):
+            say(
+                f"warning: {path}: resp.atomic_pipelines was removed and is ignored, since every "
+                "MULTI is atomic: delete that line"
+            )
     given.pop("agreement", None)  # It is part of the ring's id, so ring.json decides it.
     # Ignore default values, so that the file can start from the output of `anel config`.
     defaults = tomllib.loads(default_text())
@@ -98,6 +108,12 @@ def functions_of(options: UpOptions) -> dict[str, FunctionConfig]:
     for settings in options.settings.values():
         functions |= msgspec.convert(settings.get("functions", {}), dict[str, FunctionConfig])
     return functions
+
+
+def _drop_atomic_pipelines(table: dict[str, Any]) -> bool:
+    """Delete that setting from a table; return whether it was there."""
+    resp = table.get("resp")
+    return isinstance(resp, dict) and resp.pop("atomic_pipelines", None) is not None
 
 
 def _refuse(path: Path, table: dict[str, Any], prefix: str, advice: dict[str, str]) -> None:

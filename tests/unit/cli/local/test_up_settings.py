@@ -1,6 +1,7 @@
 """Under test: anel.cli.local.up_settings: a user's file reaches the nodes of `anel up`."""
 
 import errno
+import json
 import os
 
 import pytest
@@ -17,13 +18,20 @@ HANDLER = '[functions.totals]\nhandler = "app.handler"\nsource = "sqs:orders"\n'
 
 
 @pytest.fixture
-def nodes_with(tmp_path):
+def said():
+    return []
+
+
+@pytest.fixture
+def nodes_with(tmp_path, said):
     """Return the settings that two nodes load, given a file's text and the command's options."""
 
     def nodes(text, *arguments):
         (file := tmp_path / "mine.toml").write_text(text)
-        options = up_options.read(["--nodes", "2", *arguments])
-        fill_in(options, file)
+        options = up_options.read(
+            ["--nodes", "2", "--data", str(tmp_path / "data"), *arguments]
+        )
+        fill_in(options, file, said.append)
         folder = DataFolder(str(tmp_path / "data"), options.settings)
         folder.path.mkdir(exist_ok=True)
         ring = make_ring(folder, options)
@@ -133,3 +141,29 @@ def test_settings_behind_a_closed_folder_are_not_taken_for_absent(tmp_path, monk
     monkeypatch.setattr(up, "exists", refuse)  # As for a link into another user's folder.
     with pytest.raises(ConfigurationError, match=r"settings\.toml cannot be read"):
         up.run(options, 0)
+
+
+@pytest.mark.parametrize("table", ["resp", "node.1.resp"])
+def test_a_removed_setting_stops_a_new_ring_but_not_one_that_exists(nodes_with, said, table):
+    text = f"[{table}]\natomic_pipelines = false\nlease_pops = true\n"
+    with pytest.raises(ConfigurationError, match="atomic_pipelines"):
+        nodes_with(text)
+    nodes_with("")
+    assert nodes_with(text)[1].resp.lease_pops
+    (warning,) = said
+    assert "resp.atomic_pipelines was removed and is ignored" in warning
+
+
+@pytest.mark.parametrize(
+    ("stored", "agreement"),
+    [({}, "rounds"), ({"agreement": "rounds"}, "rounds"), ({"agreement": "groups"}, "groups")],
+)
+@pytest.mark.parametrize("text", ["", 'agreement = "rounds"', 'agreement = "groups"'])
+def test_founders_keep_the_agreement_that_is_part_of_their_rings_id(
+    nodes_with, tmp_path, stored, agreement, text
+):
+    nodes_with("", "--datacenters", "2")
+    ring = json.loads((file := tmp_path / "data" / "ring.json").read_text())
+    del ring["agreement"]
+    file.write_text(json.dumps(ring | stored))
+    assert [node.agreement for node in nodes_with(text)] == [agreement] * 2
