@@ -103,7 +103,7 @@ class Contact:
         asked = self.at(self.answered) if self.answered else self
         try:
             return dict(asked._ask("GET", "/statuses", None, RELAY_PATIENCE_SECONDS))
-        except AnelError:  # The node is away or runs release 0.5, so the caller asks each node.
+        except AnelError:  # The node is away or not ready, so the caller asks each node.
             return {}
 
     def own_addresses(self) -> list[str]:

@@ -30,7 +30,7 @@ def short_name(node: Node) -> str:
     """Return a node's number, or else its name in the status, or "" if it has only an id."""
     if "node" in node:
         return str(node["node"])
-    name = process_name(node) or printable(node.get("name", ""))  # Release 0.5 reports none.
+    name = process_name(node) or printable(node["name"])
     return "" if name == node["id"][:8] else name
 
 

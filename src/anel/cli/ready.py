@@ -29,7 +29,7 @@ def ready(data: str) -> int:
         for folder in started or [data]:
             if reason := _waits_for(folder):
                 break
-    except (OSError, ValueError) as error:
+    except (OSError, ValueError, KeyError) as error:
         reason = f"no node answers in {folder} ({error})"
     sys.stdout.write(f"not ready: {reason}\n" if reason else "ready\n")
     return 1 if reason else 0
@@ -41,4 +41,4 @@ def _waits_for(folder: str) -> str:
         connection.connect(name)
         connection.sendall(b'{"do": "ready"}\n')
         answer = json.loads(connection.makefile("rb").read())
-    return str(answer.get("waits_for", "the node runs an earlier release; ask its /readyz"))
+    return str(answer["waits_for"])

@@ -308,7 +308,7 @@ def test_the_target_itself_may_be_a_link_only_to_its_owners_folder(folder, secre
     assert owners(top / "large") == {NOBODY}
 
 
-def test_what_release_0_11_has_left_gets_advice_that_works(folder):
+def test_a_target_that_belongs_to_root_gets_advice_that_works(folder):
     FolderTarget(folder).write(CHUNK, b"data")
     with acting_as(Owner(NOBODY, NOBODY), [folder]), pytest.raises(CommandFailed) as refusal:
         FolderTarget(folder).read(CHUNK)

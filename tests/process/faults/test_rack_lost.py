@@ -75,7 +75,7 @@ def test_a_number_of_copies_moves_an_earlier_ring_to_distinct_racks() -> None:
 
     places = [("datacenter1", f"rack{rack}") for rack in (1, 1, 2, 3)]
     with LocalRing(4, store="memory", places=places) as ring:
-        place(simple(3))  # As a ring of an earlier release has it.
+        place(simple(3))  # This placement ignores racks.
         assert ring.until(lambda: redis_placement(ring) == simple(3))
         place(3)
         assert ring.until(lambda: redis_placement(ring) == by_datacenter({"datacenter1": 3}))

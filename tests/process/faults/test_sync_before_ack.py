@@ -55,7 +55,7 @@ def test_no_ack_leaves_before_its_record_is_on_disk(tmp_path: Path) -> None:
 def test_under_periodic_a_single_copy_waits_for_the_kernel_and_not_for_the_disk(
     tmp_path: Path,
 ) -> None:
-    acks = traced(tmp_path, "periodic")  # Rounds of several copies always do.
+    acks = traced(tmp_path, "periodic")  # Raft groups of several copies always do.
     assert acks.early
     assert not acks.unwritten
     assert acks.writes < ONE_BY_ONE + PIPELINES * PIPELINE_LENGTH  # A pipeline shares one.

@@ -58,7 +58,7 @@ def test_an_unclear_size_is_refused(text):
         ("orders:id:S", ["id", "S"]),
     ],
 )
-def test_a_table_keeps_the_keys_that_release_0_7_read_and_gets_a_warning(text, keys):
+def test_a_table_keeps_oddly_named_keys_and_gets_a_warning(text, keys):
     standalone, (doubt,) = read(ANEL_DECLARE_DYNAMODB_TABLES=text)
     (table,) = read_declaration(standalone.config.declare).dynamodb_table.values()
     assert [each["AttributeName"] for each in table["KeySchema"]] == keys

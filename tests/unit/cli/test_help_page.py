@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from anel.cli.commands import cli
-from anel.cli.help_page import GROUPS
+from anel.cli.help_page import GROUPS, REMOVED_OPTIONS
 from anel.supervisors.data_folder import DataFolder
 
 
@@ -78,3 +78,11 @@ def test_a_contact_may_be_the_printed_url(contact, said) -> None:
     result = CliRunner().invoke(cli, ["keyspace", "list", "--contact", contact])
     assert said in f"{result.output}{result.exception}"
     assert "secret" not in result.output
+
+
+@pytest.mark.parametrize(("command", "option"), REMOVED_OPTIONS)
+@pytest.mark.parametrize("value", ["", "=groups"])
+def test_a_removed_option_is_refused_by_name_with_its_step(command, option, value) -> None:
+    done = CliRunner().invoke(cli, [command, option + value])
+    assert done.exit_code == 2
+    assert f"{option} was removed: {REMOVED_OPTIONS[command, option]}" in done.output

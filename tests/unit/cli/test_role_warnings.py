@@ -7,24 +7,6 @@ from anel.cli.admin import roles
 from anel.cli.admin.role_commands import role
 
 
-@pytest.mark.parametrize(
-    ("order", "answer", "warns"),
-    [
-        ({"do": "alter", "login": False}, {}, True),  # As release 0.10 answers.
-        ({"do": "drop-key"}, {}, True),
-        ({"do": "alter", "login": False}, {"unreached": []}, False),
-        ({"do": "alter", "login": None}, {}, False),
-        ({"do": "add", "login": False}, {}, False),
-    ],
-)
-def test_an_answer_that_omits_connections_is_not_taken_for_closing_them(
-    monkeypatch, capsys, order, answer, warns
-):
-    monkeypatch.setattr(roles, "ask_node", lambda *_: {"text": "done", **answer})
-    roles.change("data", None, order, as_json=False)
-    assert ("may still be open" in capsys.readouterr().out) == warns
-
-
 def test_a_warning_stays_out_of_the_file_of_a_new_key(monkeypatch, capsys):
     answer = {"access_key_id": "ID", "secret_access_key": "secret", "warnings": ["take care"]}
     monkeypatch.setattr(roles, "ask_node", lambda *_: answer)

@@ -20,7 +20,7 @@ def accept_loss(
     import click
 
     node = named(gather(contact, folder), name)
-    is_passed = node.get("is_passed", False)
+    is_passed = node["is_passed"]
     question = "Accept the loss of data that only its damaged store held?"
     if is_passed:
         question = "Delete all its rows of serial tables?"
@@ -34,7 +34,7 @@ def accept_loss(
             f"deletes them; {backup} saves them first",
             err=True,
         )
-    elif node.get("lacks_serial_rows") and not node["damage"]:
+    elif node["lacks_serial_rows"] and not node["damage"]:
         question = "Give up the serial rows and log entries that only this node has or had?"
     elif not yes:
         click.echo(f"node {name}: {node['damage'] or 'no damage is known'}", err=True)

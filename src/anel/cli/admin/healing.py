@@ -24,8 +24,8 @@ def suspend(contact: Contact, seconds: int, *, as_json: bool) -> None:
     emit(answer | {"text": text}, as_json=as_json, text=lambda: text)
 
 
-def joined_healing(reports: Collection[Report], nodes: list[Node]) -> Report | None:
-    """Return the outlook of the node that will act first; None if all run release 0.5.
+def joined_healing(reports: Collection[Report], nodes: list[Node]) -> Report:
+    """Return the outlook of the node that will act first.
 
     Each node counts for itself how long another has been dead, and begins anew when it restarts.
     """
@@ -35,9 +35,7 @@ def joined_healing(reports: Collection[Report], nodes: list[Node]) -> Report | N
         in_s = healing["begins_in_seconds"]
         return -report["epoch"], not healing["nodes"], in_s is None, in_s or 0
 
-    first = min((each for each in reports if each.get("healing")), key=urgency, default=None)
-    if first is None:
-        return None
+    first = min(reports, key=urgency)
     healing: Report = first["healing"]
     notes = [by_number(line, nodes) for line in healing["notes"]]
     current = [each for each in reports if each["epoch"] == first["epoch"]]
@@ -47,7 +45,7 @@ def joined_healing(reports: Collection[Report], nodes: list[Node]) -> Report | N
 
 def _joined_forecast(reports: Collection[Report], nodes: list[Node]) -> Report | None:
     """Join the nodes' forecasts. Each judges its own loss first, so together they know all."""
-    forecasts = [it for each in reports if (it := (each.get("healing") or {}).get("forecast"))]
+    forecasts = [it for each in reports if (it := each["healing"]["forecast"])]
     if not forecasts:
         return None
     told = [msgspec.convert(loss, LossReport) for each in forecasts for loss in each["losses"]]
@@ -61,15 +59,15 @@ def _joined_forecast(reports: Collection[Report], nodes: list[Node]) -> Report |
 
 def healing_text(report: Report, nodes: list[Node]) -> str:
     """Say whether and when lost nodes' rows are copied, and when returned nodes get their shares."""
-    healing, causes = report.get("healing"), (report.get("health") or {}).get("causes", ())
+    healing, causes = report["healing"], report["health"]["causes"]
     # Such a node counts down to its return, although the ring knows that it cannot serve.
     absent = [node for cause in causes for node in cause["absent"]]
-    lines = list(healing["notes"]) if healing else []
-    if healing and healing.get("forecast"):
+    lines = list(healing["notes"])
+    if healing["forecast"]:
         lines += healing["forecast"]["notes"]
     for node in nodes:
-        name, seconds = f"node {node['id'][:8]}", node.get("returns_in_seconds", -1)
-        if node.get("return_obstacle"):
+        name, seconds = f"node {node['id'][:8]}", node["returns_in_seconds"]
+        if node["return_obstacle"]:
             lines.append(f"{name} cannot take its share yet: {node['return_obstacle']}")
         elif seconds >= 0 and node["id"] not in absent:
             when = f"in {duration_text(seconds)}" if seconds > 1 else "as soon as it can"

@@ -11,8 +11,8 @@ _COLUMNS = ("node", "job", "runs", "failures", "time spent", "last run", "state"
 
 
 def joined_jobs(reports: Iterable[Report]) -> dict[str, list[Report]]:
-    """Return each node's jobs by its id. Nodes of release 0.8 report none."""
-    return {each["node"]: each["jobs"] for each in reports if each.get("jobs")}
+    """Return each node's jobs by its id."""
+    return {each["node"]: each["jobs"] for each in reports if each["jobs"]}
 
 
 def job_warnings(jobs: dict[str, list[Report]]) -> list[str]:

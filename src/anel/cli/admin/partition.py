@@ -12,9 +12,9 @@ from anel.cli.node_numbers import by_number
 
 def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
     """Correct a joined report if nodes that have answered take each other for dead."""
-    answers = [each for each in reports if each.get("node")]
+    answers = list(reports)
     sides = _sides(answers)
-    if len(sides) < 2 or not joined["health"]:
+    if len(sides) < 2:
         return
     nodes, (largest, *cut_off) = joined["nodes"], sides
     apart = [each["node"] for side in cut_off for each in side]
@@ -28,12 +28,7 @@ def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
     )
     named = {names_of(each["node"] for each in side): side for side in cut_off}
     named["the other nodes"] = largest
-    # Release 0.5 gives no verdict, so a side that runs nothing else is passed over.
-    judges = {
-        name: max(judging, key=trouble_in)
-        for name, side in named.items()
-        if (judging := [each for each in side if each.get("health")])
-    }
+    judges = {name: max(side, key=trouble_in) for name, side in named.items()}
     effects = (f"through {name}, {each['health']['effect']}" for name, each in judges.items())
     *_, judge = judges.values()
     causes = _corrected(judge, partition, answered=[each["node"] for each in answers])
@@ -45,7 +40,7 @@ def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
     joined["problems"].insert(0, by_number(partition["text"], nodes))
     view = max(largest, key=trouble_in)
     joined["keyspaces"] = view["keyspaces"]
-    joined["survives"] = [by_number(line, nodes) for line in view.get("survives", ())]
+    joined["survives"] = [by_number(line, nodes) for line in view["survives"]]
 
 
 def cut_off_hints(nodes: list[Report], answers: dict[str, Report]) -> list[str]:

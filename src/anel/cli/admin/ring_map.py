@@ -33,9 +33,9 @@ def _text(report: dict[str, Any], names: dict[str, str], bits: int | None) -> st
         (*place, names.get(piece["node"], "-"), piece["node"][:8])
         for place, piece in zip(places, ranges, strict=True)
     ]
-    layout = " in a chain" if report.get("token_layout") == "chain" else ""
+    layout = " in a chain" if report["token_layout"] == "chain" else ""
     table = table_text((*head, "node", "id"), rows, right=(0, 1))
-    if report.get("redis_groups") == "one":
+    if report["redis_groups"] == "one":
         table += (
             "\n\nRedis's keys do not follow these ranges: `anel status` names their replicas"
         )

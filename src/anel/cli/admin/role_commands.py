@@ -96,15 +96,13 @@ def add(*, name: str, login: bool | None, no_password: bool, **given: Any) -> No
 )
 @_node_options
 @json_option
-def alter(*, name: str, redis_rules: str | None, **given: Any) -> None:
+def alter(*, name: str, **given: Any) -> None:
     """Alter role NAME.
 
     --no-login also closes the role's connections on all nodes, and names the nodes that did not
     confirm that.
     """
-    if redis_rules is not None:  # A node of release 0.10 refuses the field even if it is null.
-        given["redis_rules"] = redis_rules
-    elif given["superuser"] is None and given["login"] is None:
+    if all(given[field] is None for field in ("superuser", "login", "redis_rules")):
         raise click.UsageError(
             "nothing to change: set --superuser, --no-superuser, --login, --no-login or --redis-rules"
         )

@@ -26,20 +26,9 @@ def show(data: str, contact: str | None = None, *, as_json: bool) -> None:
 def change(data: str, contact: str | None, order: dict[str, Any], *, as_json: bool) -> None:
     """Send a command that changes a role, and print the result."""
     done = _ask(data, contact, order)
-    if _closes_connections(order) and "unreached" not in done:
-        done["warnings"] = [
-            "connections may still be open, since this node's release cannot order them closed; "
-            "restart the nodes to close them"
-        ]
     emit(done, as_json=as_json, text=lambda: _told(done))
     if "text" not in done and not as_json:  # The output is meant for a file of variables.
         sys.stderr.writelines(f"{line}\n" for line in _warning_lines(done))
-
-
-def _closes_connections(order: dict[str, Any]) -> bool:
-    if order["do"] == "alter":
-        return order.get("login") is False
-    return order["do"] in ("drop", "drop-key")
 
 
 def _told(done: dict[str, Any]) -> str:
@@ -99,7 +88,4 @@ def _text(roles: list[dict[str, Any]], data: str, contact: str | None) -> str:
             f"there are no roles; create the first one: anel role add NAME --superuser {place}"
         )
     rows = [listing.cells(role, separator="; ") for role in roles]
-    text = table_text(listing.COLUMNS, rows).rstrip("\n")
-    if "redis_rules" not in roles[0]:
-        text += "\nwarning: this node's release lists neither Redis rules nor inherited rights"
-    return text
+    return table_text(listing.COLUMNS, rows).rstrip("\n")

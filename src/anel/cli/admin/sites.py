@@ -39,7 +39,7 @@ def redis_text(report: Report, nodes: list[Node]) -> str:
     """Say how many Raft groups Redis has, and whether that lasts when the ring grows."""
     redis = report["redis"]
     if redis["keeps_one_group"]:
-        names = [_name(node) for node in nodes if node.get("redis_share")]
+        names = [_name(node) for node in nodes if node["redis_share"]]
         return f"kept in one Raft group, on node{'s' * (len(names) > 1)} {', '.join(names)}"
     if redis["groups"] == 1:
         return "in one Raft group, until the ring has more nodes than copies"

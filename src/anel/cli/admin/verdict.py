@@ -15,21 +15,15 @@ _STATES = ("well", "at risk", "failing")
 _UNNOTICED = {"stopped": "is stopped", "paused": "is paused", "silent": "does not answer"}
 
 
-def trouble_in(report: Report) -> tuple[int, bool, bool]:
+def trouble_in(report: Report) -> tuple[int, bool]:
     """Return a key by which the report of the node that sees most trouble is the greatest."""
-    health = report.get("health")  # Release 0.5 gives no verdict.
-    state = _STATES.index(health["state"]) if health else 0
-    return state, bool(report.get("problems")), bool(health)
+    return _STATES.index(report["health"]["state"]), bool(report["problems"])
 
 
-def joined_verdict(
-    gravest: Report, reports: Iterable[Report], nodes: list[Node]
-) -> Report | None:
-    """Return the verdict of the gravest report; None if no node that answered gives one."""
-    health: Report | None = gravest.get("health")
-    if not health:
-        return None
-    alike = (each["health"] for each in reports if each.get("health"))
+def joined_verdict(gravest: Report, reports: Iterable[Report], nodes: list[Node]) -> Report:
+    """Return the verdict of the gravest report, with what only the command has noticed."""
+    health: Report = gravest["health"]
+    alike = (each["health"] for each in reports)
     # A node that has restarted does not know for how long the ring has been like this.
     since_s = max(each["since_seconds"] for each in alike if each["state"] == health["state"])
     unnoticed = [
@@ -70,9 +64,9 @@ def names_of(ids: Iterable[str]) -> str:
     return " and ".join(f"node {each[:8]}" for each in ids)
 
 
-def effect_lines(health: Report | None) -> list[str]:
+def effect_lines(health: Report) -> list[str]:
     """Return the sentence under the title, if the ring is not well."""
-    if not health or not (effect := health["effect"]):
+    if not (effect := health["effect"]):
         return []
     since_s = health["since_seconds"]
     since = (
@@ -83,11 +77,7 @@ def effect_lines(health: Report | None) -> list[str]:
 
 def measurements_text(report: Report, nodes: list[Node]) -> str:
     """Describe the worst disk and the worst link."""
-    if not report.get("health"):
-        return (
-            "nothing, and there is no verdict: the nodes that answered run an earlier release"
-        )
-    measured = {id_[:8]: own for id_, own in report["measurements"].items() if own}
+    measured = {id_[:8]: own for id_, own in report["measurements"].items()}
     slowest = max(measured, key=lambda id_: measured[id_]["fsync_ms"])
     lines = [
         f"the longest recent fsync is {measured[slowest]['fsync_ms']:,.1f} ms, on node {slowest}"
@@ -108,7 +98,7 @@ def measurements_text(report: Report, nodes: list[Node]) -> str:
 
 def pages_for(report: Report) -> list[str]:
     """Return the pages of the manual that an operator may need now."""
-    causes = (report.get("health") or {}).get("causes", ())
-    if not causes and report.get("backup"):  # No node can tell that a deletion was a mistake.
+    causes = report["health"]["causes"]
+    if not causes and report["backup"]:  # No node can tell that a deletion was a mistake.
         return [f"if something was deleted: {manual.DELETION}"]
-    return list(dict.fromkeys(cause["page"] for cause in causes if cause.get("page")))
+    return list(dict.fromkeys(cause["page"] for cause in causes if cause["page"]))

@@ -56,7 +56,7 @@ def _look(
         return json.dumps(report)
     try:
         requests = [("requests", _requests_text(contact.get("/stats")))]
-    except AnelError:  # The node is starting, or runs a release without that route.
+    except AnelError:  # The node is starting.
         requests = []
     return status_text(report, requests, with_jobs=with_jobs)
 

@@ -120,7 +120,7 @@ def _disk(data: Path) -> Iterator[Finding]:
 
 
 def _privacy(config: NodeConfig) -> Iterator[Finding]:
-    """Name the folders whose stores or backups every user can read, as release 0.7 made them."""
+    """Name the folders whose stores or backups every user can read."""
 
     def is_open(path: Path, top: Path) -> bool:
         way = (each for each in (path, *path.parents) if each.is_relative_to(top))

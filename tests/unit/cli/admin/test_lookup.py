@@ -15,7 +15,7 @@ PLACE = Place(("cart",), "redis.data")
 
 
 def contact_of(hops: list[dict[str, Any]]) -> FixedContact:
-    nodes = [{"id": "a" * 32}, {"id": "b" * 32, "node": 5}]
+    nodes = [{"id": "a" * 32, "name": "a" * 8}, {"id": "b" * 32, "node": 5}]
     known = {"table": "redis.data", "key": "cart", "token": "5", "replicas": []}
     found = known | {"hops": hops, "route": None}
     return FixedContact({"/status": {"nodes": nodes}, "/lookup": found})

@@ -18,6 +18,7 @@ def view(own, dead, members):
         "remedy": f"start {names}",
         "absent": [it * 32 for it in dead],
         "splits_ring": False,
+        "page": "",
     }
     is_minority = 2 * len(dead) >= len(members)
     health = {
@@ -35,12 +36,10 @@ def causes(joined):
 
 @pytest.fixture
 def gathered(monkeypatch, tmp_path):
-    def gather(members, contact, *, old="", urgent=(), **dead_for):
+    def gather(members, contact, *, urgent=(), **dead_for):
         views = {f"{own}:1": view(own, dead, members) for own, dead in dead_for.items()}
         for each in views.values():
             each["health"]["causes"][:0] = urgent
-        for own in old:
-            del views[f"{own}:1"]["health"]
         monkeypatch.setattr(status, "ask_all", lambda *_: views)
         first = copy.deepcopy(views[f"{contact}:1"])
         return status.gather(contact_of(first), DataFolder(str(tmp_path)))
@@ -87,14 +86,8 @@ def test_only_what_has_split_the_ring_comes_before_the_network(gathered, splits,
         "remedy": "see to it",
         "absent": [],
         "splits_ring": splits,
+        "page": "",
     }
     joined = gathered("abc", "a", urgent=[other], a="c", b="c", c="ab")
     assert joined["next_step"].startswith(step)
     assert set(causes(joined)) == {other["text"], *joined["problems"]}
-
-
-@pytest.mark.parametrize("old", ["a", "c", "ab", "bc"])
-def test_nodes_of_the_release_before_count_for_their_side(gathered, old):
-    joined = gathered("abc", "a", old=old, a="c", b="c", c="ab")
-    assert causes(joined) == ["node cccccccc is up, but cut off from the other nodes"]
-    assert joined["next_step"].startswith("repair the network between node cccccccc and the")

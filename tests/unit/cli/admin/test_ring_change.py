@@ -44,7 +44,10 @@ class FakeRing:
         return {"h:0": report}
 
     def will_tell(self, epoch: int, *members: int, change: bool = False) -> None:
-        nodes = [{"id": f"id{number}", "tokens": 16, "state": "up"} for number in members]
+        nodes = [
+            {"id": f"id{number}", "name": f"id{number}", "tokens": 16, "state": "up"}
+            for number in members
+        ]
         under_way = {"what": "", "nodes": [], "waiting_for": ""} if change else None
         self.reports.append({"epoch": epoch, "nodes": nodes, "change": under_way})
 
@@ -125,7 +128,10 @@ def test_a_leaving_that_not_all_have_heard_of_is_not_given_up(ring: FakeRing) ->
 
 def test_a_change_that_has_ended_does_not_begin_again(ring, monkeypatch):
     def report(epoch, *progress, is_over=False):
-        nodes = [{"id": f"id{number}", "tokens": 16, "state": "up"} for number in range(3)]
+        nodes = [
+            {"id": f"id{number}", "name": f"id{number}", "tokens": 16, "state": "up"}
+            for number in range(3)
+        ]
         parts = [{"node": "id2", "percent": percent} for percent in progress]
         change = {"what": "it joins", "nodes": parts, "waiting_for": ""}
         return {"epoch": epoch, "nodes": nodes, "change": None if is_over else change}

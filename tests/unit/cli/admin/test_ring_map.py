@@ -22,8 +22,14 @@ RANGES = [
     for place, node in zip(NODES, IDS, strict=True)
 ]
 ANSWERS = {
-    "/status": {"nodes": [{"id": node} for node in IDS]},
-    "/ring": {"epoch": 1, "partitioner": "Murmur3Partitioner", "ranges": RANGES},
+    "/status": {"nodes": [{"id": node, "name": node[:8]} for node in IDS]},
+    "/ring": {
+        "epoch": 1,
+        "partitioner": "Murmur3Partitioner",
+        "ranges": RANGES,
+        "token_layout": "vnodes",
+        "redis_groups": "many",
+    },
 }
 
 

@@ -4,9 +4,13 @@ import json
 from pathlib import Path
 from typing import Any, TypeAlias
 
+import msgspec
 import pytest
 
+import anel
 from anel.cli.admin import status
+from anel.doors.http.backend import KeyspaceReport, NodeReport, StatusReport
+from anel.errors import CommandFailed
 from anel.supervisors.data_folder import DataFolder
 from tests.kit.contact import FixedContact
 
@@ -15,33 +19,41 @@ Json: TypeAlias = Any
 LEVELS = {"ONE": 1.0, "QUORUM": 1.0, "ALL": 0.0}
 
 
+def as_json(report: msgspec.Struct) -> Json:
+    return json.loads(msgspec.json.encode(report))
+
+
 def node(letter: str, state: str = "up", *, rows: int = 0, is_self: bool = False) -> Json:
-    return {
-        "id": letter * 32,
-        "address": "127.0.0.1:7000",
-        "doors": {"http": f"{letter}:1", "resp": f"{letter}:2"},
-        "state": state,
-        "is_self": is_self,
-        "share": 0.5,
-        "rows": rows,
-        "disk_bytes": 1024,
-        "hints": 0,
-        "in_sync": True,
-        "damage": "",
-    }
+    return as_json(
+        NodeReport(
+            letter * 32,
+            "127.0.0.1:7000",
+            state,
+            doors={"http": f"{letter}:1", "resp": f"{letter}:2"},
+            is_self=is_self,
+            share=0.5,
+            rows=rows,
+            disk_bytes=1024,
+            hints=0,
+            in_sync=True,
+        )
+    )
 
 
 def report(*nodes: Json, behind: tuple[str, ...] = ()) -> Json:
-    return {
-        "cluster_name": "c",
-        "epoch": 1,
-        "nodes": list(nodes),
-        "keyspaces": [
-            {"name": "redis", "replication": 3, "first_copy": False, "levels": LEVELS}
-        ],
-        "behind": list(behind),
-        "next_step": "",
-    }
+    own = next((each for each in nodes if each["is_self"]), nodes[0])
+    status = StatusReport(
+        cluster_name="c",
+        ring_id="",
+        epoch=1,
+        node=own["id"],
+        release=anel.__version__,
+        is_ready=True,
+        nodes=[],
+        keyspaces=[KeyspaceReport("redis", 3, levels=LEVELS)],
+        behind=list(behind),
+    )
+    return as_json(status) | {"nodes": list(nodes)}
 
 
 def contact_of(answer: Json) -> FixedContact:
@@ -51,6 +63,13 @@ def contact_of(answer: Json) -> FixedContact:
 @pytest.fixture
 def folder(tmp_path: Path) -> DataFolder:
     return DataFolder(str(tmp_path))
+
+
+@pytest.fixture
+def gathered(monkeypatch, folder):
+    """Return a function that joins the report of the only node that answers."""
+    monkeypatch.setattr(status, "ask_all", lambda *_: {})
+    return lambda answer: status.gather(contact_of(answer), folder)
 
 
 def test_each_node_is_believed_about_itself(
@@ -180,7 +199,7 @@ def test_a_name_drives_no_terminal(
     seen = report(node("a", is_self=True)) | {"cluster_name": "c\n\x1b[2J"}
     monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
     status.status(contact_of(seen), folder, as_json=False)
-    assert capsys.readouterr().out.startswith(r"Ring c\n\x1b[2J: 1 of 1 nodes up")
+    assert capsys.readouterr().out.startswith(r"Ring c\n\x1b[2J is well: 1 of 1 nodes up")
 
 
 def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
@@ -204,10 +223,9 @@ def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
     ("writes", "said"),
     [(0, "all writes are fully replicated"), (5, "some writes lag: see debt")],
 )
-def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str) -> None:
+def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str, gathered) -> None:
     debt = {"writes": writes, "bytes": 9, "heal_seconds": 1.0, "waits_for": []}
-    told = report(node("a"), node("b"))
-    told |= {"change": None, "chord": None, "debt": debt, "asked_all": True}
+    told = gathered(report(node("a"), node("b"))) | {"debt": debt, "asked_all": True}
     assert dict(status.facts_of(told, told["nodes"]))["replication"] == said
 
 
@@ -216,9 +234,9 @@ def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str) -> Non
     [({}, False), ({"replication": 3}, True), ({"full_share": 1}, True)],
 )
 def test_one_node_names_its_levels_only_if_requests_fail(
-    keyspace: Json, is_shown: bool
+    keyspace: Json, is_shown: bool, gathered
 ) -> None:
-    told = report(node("a")) | {"change": None, "chord": None, "debt": {"writes": 0}}
+    told = gathered(report(node("a")))
     told["keyspaces"][0] |= {"replication": 1, "levels": {"ONE": 1, "THREE": 0}} | keyspace
     facts = dict(status.facts_of(told, told["nodes"]))
     assert list(facts)[:2] == ["copies", "backup"]
@@ -226,7 +244,7 @@ def test_one_node_names_its_levels_only_if_requests_fail(
 
 
 def test_a_change_is_told_with_who_lacks_how_much() -> None:
-    nodes: list[Json] = [{"id": "c" * 32, "node": 3}, {"id": "d" * 32}]
+    nodes: list[Json] = [{"id": "c" * 32, "node": 3}, node("d")]
     parts: list[Json] = [
         {"node": "c" * 32, "percent": 62, "waiting_for": ""},
         {"node": "d" * 32, "percent": 100, "waiting_for": ""},
@@ -324,3 +342,9 @@ def test_a_node_that_has_just_died_is_not_counted_on(monkeypatch, folder):
     assert "1 of 2 nodes up" in text
     assert "not known while the other nodes still count on node bbbbbbbb" in text
     assert not any(word in text for word in ("survives", "QUORUM", "voters up"))
+
+
+def test_a_status_that_may_lack_fields_is_refused_with_the_next_step(folder):
+    answer = {"node": "a" * 32, "release": "0.8.0"}
+    with pytest.raises(CommandFailed, match=r"runs Anel 0\.8\.0.*use that node's `anel`"):
+        status.gather(contact_of(answer), folder)
