@@ -82,7 +82,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.12 write them anew.
+# test. tests/promises/test_upgrade.py has releases 0.3 to 0.13 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")
@@ -143,6 +143,18 @@ RELEASES = {
         )
         for commit in ("81fac180", "ea9521ff", "44c54a7d")
     },
+    "1b7ba690": Release(
+        "1b7ba690",
+        ("--redis-groups", "one"),  # Only such a ring has a view of format 7.
+        gained=(
+            *(*_SINCE_0_7, "redis-expiringhash", "cql-kept"),
+            *("redis-longlist", "redis-largehash"),
+        ),
+        has_backup=True,
+        has_target=True,
+        has_healed=True,
+        declares=True,
+    ),
 }
 
 
@@ -185,12 +197,18 @@ def make(name: str, folder: Path) -> None:
     if release.has_target:
         (kept / "key").write_text(KEY)
         # After a restart the logs are flushed; encrypted, they would be large.
-        with Ring(ring.data, release.nodes, *release.options, sources=code) as ring:
+        with Ring(
+            ring.data, release.nodes, *release.options, sources=code, **release.variables
+        ) as ring:
             ring.anel("backup", "--target", kept / "target", "--key-file", kept / "key")
     (kept / "read.json").write_text(json.dumps(read, indent=1) + "\n")
-    with tarfile.open(archive_of(name), "w:xz") as archive:
-        for path in sorted(kept.rglob("*")):
-            archive.add(path, path.relative_to(kept), recursive=False, filter=_anonymous)
+    pack(kept, archive_of(name))
+
+
+def pack(folder: Path, file: Path) -> None:
+    with tarfile.open(file, "w:xz") as archive:
+        for path in sorted(folder.rglob("*")):
+            archive.add(path, path.relative_to(folder), recursive=False, filter=_anonymous)
 
 
 def _give_place(ring: Ring, node: int) -> None:

@@ -8,7 +8,7 @@ from tests.process.kit.init_machine import succeed
 from tests.promises.ring import Ring
 from tests.promises.samples.aws import client
 
-# Releases 0.4 to 0.12, whose backups are one instant.
+# Releases 0.4 to 0.13, whose backups are one instant.
 TWINS = [
     *(
         (name, "backup")
@@ -22,9 +22,11 @@ TWINS = [
             "81fac180",
             "ea9521ff",
             "44c54a7d",
+            "1b7ba690",
         )
     ),
     ("3cace46c", "target"),
+    ("1b7ba690", "target"),
 ]
 
 
