@@ -12,7 +12,6 @@ collect_ignore = (
     []
     if is_in_history(RELEASE_0_2)
     else [
-        "test_copied_parts.py",
         "test_ordinary_life.py",
         "test_targets.py",
         "test_troubles.py",

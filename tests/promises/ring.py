@@ -15,7 +15,7 @@ from typing import Any, Self
 
 from anel.registry import DOORS, INTERNODE_PORT
 from tests.process.kit.live_ring import OFFSETS, PATIENT_NODES, own_offset
-from tests.process.kit.up_process import REAL, WITH_US, UpProcess, environment, is_running
+from tests.process.kit.up_process import REAL, UpProcess, environment, is_running
 from tests.process.kit.waiting import HANG_SECONDS, PATIENCE_MS, wait_until
 from tests.promises.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.promises.sample import SECRET, Sample
@@ -62,7 +62,8 @@ class Ring:
         self._variables = PATIENT_NODES | (self._release or LONG_SESSIONS) | variables
         if variables.get("ANEL_PASSWORDS") == "required":  # Access keys are stored encrypted.
             keys = data.parent / "encryption.keys"
-            keys.write_bytes(base64.b64encode(os.urandom(32)))
+            if not keys.exists():
+                keys.write_bytes(base64.b64encode(os.urandom(32)))
             self._variables.setdefault("ANEL_ENCRYPTION_KEYS", str(keys))
         self._root = ROOT if has_roles else NO_LOGIN
         self._settles = settles
@@ -230,20 +231,6 @@ class Ring:
                     except Exception as error:  # noqa: BLE001 - It fails this sample's test alone.
                         found[sample.name].add(repr(error))
         return found
-
-
-@contextmanager
-def node_of_this_release(ring: Ring, node: int, **variables: str) -> Iterator[None]:
-    """Run a stopped node of a ring of an earlier release."""
-    settings = ring.data / f"node{node}" / "anel.toml"
-    command = [sys.executable, "-c", WITH_US + REAL, "node", "--config", str(settings)]
-    with subprocess.Popen(
-        command, env=environment() | PATIENT_NODES | LONG_SESSIONS | variables
-    ) as process:
-        try:
-            yield
-        finally:
-            process.terminate()
 
 
 def change(sample: Sample, clients: Clients) -> None:

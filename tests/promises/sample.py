@@ -13,9 +13,9 @@ from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import NamedTuple
 
-from anel.internode.releases import FLOOR
 from anel.registry import DOORS
 from tests.promises.clients import Clients
+from tests.promises.old_release import PREVIOUS
 
 SECRET = "s3cr3t"
 """Part of every key and value of every sample; not of the names of tables, which are public."""
@@ -80,5 +80,5 @@ def samples(*operations: str) -> list[Sample]:
         for module in modules().values()
         for sample in module.SAMPLES
         if sample.exempt.keys().isdisjoint(operations)
-        if "upgrade" not in operations or sample.since <= FLOOR
+        if "upgrade" not in operations or sample.since <= PREVIOUS
     ]

@@ -1,8 +1,6 @@
 """Part files in local backups, targets and twins."""
 
 import os
-import subprocess
-import sys
 from contextlib import closing
 
 import pytest
@@ -12,9 +10,7 @@ from anel.backup.taking import local as backup
 from anel.backup.targets.fetching import local_backup
 from anel.errors import CommandFailed
 from anel.limits import KIB
-from tests.process.kit.up_process import REAL, environment
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_7, sources
 from tests.promises.ring import Ring
 from tests.promises.samples import aws
 
@@ -87,16 +83,8 @@ def test_a_part_that_is_deleted_while_another_process_copies_the_store_is_in_the
     assert holds(body, tmp_path)
 
 
-def test_a_backup_is_refused_by_0_7_and_when_it_lacks_a_file(ring, body, tmp_path):
+def test_a_backup_is_refused_when_it_lacks_a_file(ring, body, tmp_path):
     ring.anel("backup", "--to", copy := tmp_path / "backup")
-    refused = subprocess.run(
-        [sys.executable, "-c", REAL, "restore", copy, "--check", "--data", ring.data],
-        env=environment() | {"PYTHONPATH": str(sources(tmp_path, RELEASE_0_7))},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "has a format unknown to this release" in refused.stderr
     file_with(body, copy).unlink()
     with pytest.raises(CommandFailed, match=r"it has \d+ part files"):
         BackupSet(copy)

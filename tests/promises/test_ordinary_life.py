@@ -1,31 +1,16 @@
 """Without a loss, a prune keeps no more backups than it is asked to."""
 
-from functools import partial
-
 import pytest
 
 from tests.process.kit.waiting import wait_until
-from tests.promises.life.events import (
-    come_back,
-    heal,
-    join,
-    kill,
-    leave,
-    refill,
-    restart,
-    upgrade_node,
-)
+from tests.promises.life.events import come_back, heal, join, kill, leave, refill, restart
 from tests.promises.life.operating import back_up
 from tests.promises.life.stage import Start
 from tests.promises.life.things import CHANGING
 
-UPGRADES = [partial(upgrade_node, node=node) for node in range(3)]
 LIVES = {
-    "one": (Start(1, is_previous=True), [restart, kill, UPGRADES[0], restart, kill]),
-    "three": (
-        Start(3, is_previous=True),
-        [kill, *UPGRADES, restart, kill, join, leave, refill],
-    ),
+    "one": (Start(1, is_previous=True), [restart, kill]),
+    "three": (Start(3, is_previous=True), [restart, kill, join, leave, refill]),
     "four": (Start(3), [join, heal, come_back]),
     "five": (Start(5), [restart, leave, join, heal, come_back]),
 }

@@ -7,7 +7,7 @@ import pytest
 from tests.promises.life import actions, troubles
 from tests.promises.life.operating import back_up
 
-# The short CI plays only these. Release 0.8 fails each of them.
+# The short CI plays only these.
 FIRST_CELLS = [
     (troubles.lost_part, actions.restore),
     (troubles.unnoticed_damage, actions.advice),
@@ -32,7 +32,7 @@ def play(stage, remains, trouble, action):
 
 
 @for_each(FIRST_CELLS)
-def test_the_losses_of_0_8_do_not_recur(stage, tmp_path, trouble, action):
+def test_the_commonest_troubles_lose_nothing_silently(stage, tmp_path, trouble, action):
     play(stage, tmp_path, trouble, action)
 
 

@@ -1,16 +1,17 @@
-"""Every kind of data outlasts an upgrade: node by node from 0.12, with downtime from 0.2 on."""
+"""Every kind of data outlasts an upgrade with downtime from 0.2 on, and there is no way back."""
 
-from contextlib import ExitStack
-from functools import partial
+import subprocess
+import sys
+from hashlib import sha256
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from cassandra.query import SimpleStatement
 
-import anel
-from anel.limits import KAFKA_LARGE_STREAK
 from tests.process.kit.counting import Counting
-from tests.process.kit.waiting import wait_until
+from tests.process.kit.live_ring import own_offset
+from tests.process.kit.up_process import REAL, WITH_US, environment
+from tests.process.kit.waiting import PATIENCE_MS
 from tests.promises.old_release import (
     RELEASE_0_2,
     RELEASE_0_3,
@@ -23,133 +24,126 @@ from tests.promises.old_release import (
     RELEASE_0_10,
     RELEASE_0_11,
     RELEASE_0_12,
+    RELEASE_0_13,
     sources,
 )
-from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival, node_of_this_release
+from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival
 from tests.promises.sample import samples
-from tests.promises.samples import kafka
-
-
-def check_keys_of_several_tags(ring):
-    """Every node takes any keys together, but runs a plain MULTI tag by tag as 0.2 did."""
-    for node in ring.members:
-        with ring.clients(node) as clients:
-            client = clients.redis()
-            assert client.mset({"debit": 5, "credit": 0})
-            assert client.pipeline().decr("debit").incr("credit").execute() == [4, 1]
-            assert client.mget("debit", "credit") == [b"4", b"1"]
-            assert client.rename("debit", "credit")
-            before = ring.metric(node, "anel_resp_non_atomic_total")
-            client.pipeline().decr("debit").incr("credit").execute()
-            assert ring.metric(node, "anel_resp_non_atomic_total") == before + 1
-            assert client.delete("debit", "credit") == 2
-
-
-def make_table_to_page(ring):
-    with ring.clients() as clients:
-        clients.cql.execute("CREATE TABLE promises.paged (k int PRIMARY KEY)")
-        for key in range(9):
-            clients.cql.execute(f"INSERT INTO promises.paged (k) VALUES ({key})")
-
-
-def check_paging(ring):
-    """A page continues at a node of either release."""
-    with ExitStack() as stack:
-        sessions = {node: stack.enter_context(ring.clients(node)).cql for node in ring.members}
-        select, state, keys = (
-            SimpleStatement("SELECT k FROM promises.paged", fetch_size=2),
-            None,
-            [],
-        )
-        for session in [*sessions.values(), *sessions.values()][:5]:
-            page = session.execute(select, paging_state=state)
-            state, keys = page.paging_state, keys + [row[0] for row in page.current_rows]
-        assert sorted(keys) == list(range(9))
-
-
-def check_large_appends(ring, upgraded):
-    """Large appends become parts, and a node of either release reads them."""
-    with ring.clients(upgraded) as clients:
-        topic = kafka.wire(clients).create(f"large-{upgraded}")
-        wait_until(partial(kafka.appends_parts, clients, topic))
-        written = kafka.checksums(clients, topic)
-    assert len(written) > KAFKA_LARGE_STREAK
-    for node in ring.members:
-        with ring.clients(node) as clients:
-            assert kafka.checksums(clients, topic) == written
-
-
-def upgrade(ring, chosen):
-    """Upgrade the nodes in turn under load, and take them back; return what survived each step."""
-    steps = []
-    make_table_to_page(ring)
-    doors = [ring.clients(node).address("resp") for node in ring.members]
-    with ExitStack() as stack, ExitStack() as load:
-        upgraded = {node: stack.enter_context(ExitStack()) for node in ring.members}
-        counting = load.enter_context(Counting(doors))
-        for node in ring.members:
-            before = ring.read(chosen)
-            assert release_of(ring, node) != anel.__version__
-            ring.anel("stop", node)
-            upgraded[node].enter_context(node_of_this_release(ring, node))
-            ring.settle()
-            assert release_of(ring, node) == anel.__version__
-            counting.go_on()
-            check_large_appends(ring, node)
-            check_paging(ring)
-            steps.append(Survival(before, ring.read_everywhere(chosen)))
-            ring.change(chosen, node=1)  # A node of the old release, then one of this release.
-        before = ring.read(chosen)
-        for node in ring.members:
-            upgraded[node].close()
-            ring.start(node)
-            assert release_of(ring, node) != anel.__version__
-            counting.go_on()
-        steps.append(Survival(before, ring.read_everywhere(chosen)))
-        load.close()
-        counting.judge()
-    return steps
-
-
-def release_of(ring, node):
-    return next(each["release"] for each in ring.status(node)["nodes"] if each["is_self"])
 
 
 class Upgrade(NamedTuple):
-    """What this release restored from an old ring's backup, and read after each upgraded node."""
+    """What became of the samples of a ring of 0.13.
 
+    Attributes:
+        folder: It holds the stopped ring in `data`, and this release's `backup` and `target`.
+        restored: From the backup that 0.13 took.
+        upgraded: After all nodes were stopped, and started with this release.
+        restarted: After the nodes were then restarted in turn, under load.
+    """
+
+    folder: Path
     restored: Survival
-    steps: list[Survival]
+    upgraded: Survival
+    restarted: Survival
 
 
 def restore_backup_of(old_ring, chosen, folder):
     """Return what survives the old ring's backup, also of the kinds that expire."""
     before = old_ring.read(chosen)
-    old_ring.anel("backup", "--to", folder / "backup")
+    old_ring.anel("backup", "--to", folder / "old-backup")
     with Ring(folder / "restored", 1) as ring:
-        ring.anel("restore", folder / "backup", "--roles")
+        ring.anel("restore", folder / "old-backup", "--roles")
     with Ring(folder / "restored", 1, *FUNCTIONS) as ring:
         return Survival(before, ring.read_everywhere(chosen))
 
 
+def restart_in_turn(ring):
+    with Counting([ring.clients(node).address("resp") for node in ring.members]) as counting:
+        for node in ring.members:
+            ring.anel("stop", node)
+            counting.go_on()
+            ring.start(node)
+            counting.go_on()
+    counting.judge()
+
+
 @pytest.fixture(scope="module")
-def from_0_12(tmp_path_factory):
+def from_0_13(tmp_path_factory):
     folder, chosen = tmp_path_factory.mktemp("ring"), samples("upgrade")
-    old = sources(folder, RELEASE_0_12)
+    old = sources(folder, RELEASE_0_13)
     with Ring(folder / "data", 3, *FUNCTIONS, sources=old, **LONG_SESSIONS) as ring:
         ring.write(chosen)
-        return Upgrade(restore_backup_of(ring, chosen, folder), upgrade(ring, chosen))
+        restored = restore_backup_of(ring, chosen, folder)
+        before = ring.read(chosen)
+    with Ring(folder / "data", 3, *FUNCTIONS) as ring:
+        upgraded = Survival(before, ring.read_everywhere(chosen))
+        ring.change(chosen)
+        before = ring.read(chosen)
+        restart_in_turn(ring)
+        restarted = Survival(before, ring.read_everywhere(chosen))
+        ring.anel("backup", "--to", folder / "backup")
+        ring.anel("backup", "--target", folder / "target")
+    return Upgrade(folder, restored, upgraded, restarted)
 
 
 @pytest.mark.promise("upgrade", "restore")
-def test_a_backup_of_0_12_restores_it(from_0_12, sample):
-    from_0_12.restored.check(sample)
+def test_a_backup_of_0_13_restores_it(from_0_13, sample):
+    from_0_13.restored.check(sample)
 
 
 @pytest.mark.promise("upgrade")
-def test_it_survives_a_rolling_upgrade_from_0_12_and_back(from_0_12, sample):
-    for step in from_0_12.steps:
-        step.check(sample)
+def test_it_survives_the_upgrade_from_0_13(from_0_13, sample):
+    from_0_13.upgraded.check(sample)
+
+
+@pytest.mark.promise("upgrade")
+def test_it_then_survives_restarts_node_by_node_under_load(from_0_13, sample):
+    from_0_13.restarted.check(sample)
+
+
+def digests(folder):
+    """Return a digest of each file of the ring and its backups, except the nodes' text logs."""
+    return {
+        path: path.is_file() and sha256(path.read_bytes()).digest()
+        for name in ("data", "backup", "target")
+        for path in (folder / name).rglob("*")
+        if path.name != "anel.log"
+    }
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "up --data data --port-offset {offset}",
+        "node --config data/node0/anel.toml",
+        "backup --data data --to {new}",
+        "salvage --data data --to {new}",
+        "restore backup --check",
+        "restore target --check",
+        "branch {new} --from backup",
+        "branch {new} --from target",
+    ],
+)
+def test_0_13_refuses_the_upgraded_folders_and_their_backups_and_changes_nothing(
+    from_0_13, tmp_path, command
+):
+    folder, before = from_0_13.folder, digests(from_0_13.folder)
+    words = command.format(offset=own_offset(3), new=tmp_path / "new").split()
+    refused = subprocess.run(
+        [sys.executable, "-c", WITH_US + REAL, *words],
+        cwd=folder,
+        env=environment() | {"PYTHONPATH": str(folder / RELEASE_0_13 / "src")},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+        timeout=PATIENCE_MS / 1000,
+    )
+    print(refused.stdout)
+    assert refused.returncode != 0
+    assert "format" in refused.stdout
+    assert "Traceback" not in refused.stdout
+    assert digests(folder) == before
 
 
 @pytest.mark.parametrize(
@@ -164,8 +158,9 @@ def test_it_survives_a_rolling_upgrade_from_0_12_and_back(from_0_12, sample):
         ((0, 9), RELEASE_0_9, LONG_SESSIONS),
         ((0, 10), RELEASE_0_10, LONG_SESSIONS),
         ((0, 11), RELEASE_0_11, LONG_SESSIONS),
+        ((0, 12), RELEASE_0_12, LONG_SESSIONS),
     ],
-    ids=["0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11"],
+    ids=["0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "0.10", "0.11", "0.12"],
 )
 def test_an_older_ring_is_restored_or_upgraded_with_downtime(
     release, commit, variables, tmp_path
@@ -185,18 +180,16 @@ def test_an_older_ring_is_restored_or_upgraded_with_downtime(
             restored.check(sample)
 
 
-def test_a_ring_of_0_2_gains_transactions_and_keeps_its_plain_multi(tmp_path):
+def test_a_ring_of_0_2_gains_atomic_commands_on_keys_of_several_tags(tmp_path):
     with Ring(tmp_path / "data", 3, sources=sources(tmp_path, RELEASE_0_2)):
         pass
     with Ring(tmp_path / "data", 3) as ring:
-        check_keys_of_several_tags(ring)
-
-
-def test_0_7_refuses_a_folder_and_a_backup_that_may_have_packed_hashes(tmp_path):
-    old = sources(tmp_path, RELEASE_0_7)
-    with Ring(tmp_path / "data", 1, has_roles=False) as ring, ring.clients() as clients:
-        clients.redis().hset("job", "status", "queued")
-        ring.anel("backup", "--to", tmp_path / "backup")
-    assert (ring.data / "node0/store/FORMAT").read_text() == "anel store format 3\n"
-    with pytest.raises(AssertionError, match="has a format unknown to this release"):
-        Ring(ring.data, 1, sources=old).anel("restore", tmp_path / "backup", "--check")
+        for node in ring.members:
+            with ring.clients(node) as clients:
+                client = clients.redis()
+                assert client.mset({"debit": 5, "credit": 0})
+                assert client.pipeline().decr("debit").incr("credit").execute() == [4, 1]
+                assert client.mget("debit", "credit") == [b"4", b"1"]
+                assert client.rename("debit", "credit")
+                assert client.delete("debit", "credit") == 1
+                assert ring.metric(node, "anel_resp_non_atomic_total") == 0

@@ -13,8 +13,6 @@ from tests.promises.access import probes
 from tests.promises.access.probes import PROBES, Cql, Redis, begin, outcome
 from tests.promises.access.stage import DATA, staged
 from tests.promises.clients import HttpError, Login
-from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
-from tests.promises.ring import node_of_this_release
 
 PAGE = (ROOT / "docs/reference/security.md").read_text()
 DECLARED = Login("declared", "first")
@@ -288,25 +286,3 @@ def test_a_declaration_and_a_peers_restart_end_no_valid_connection(stage):
     assert "are closed" not in told
     assert "closed on all nodes" in run(stage, f"role alter {barred.name} --no-login")
     assert set(map(outcome, running)) == {"goes on"}
-
-
-@pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="it needs the sources of 0.12")
-def test_an_upgrade_ends_no_valid_connection_to_a_running_node(tmp_path):
-    with staged(tmp_path, sources=sources(tmp_path, RELEASE_0_12)) as stage:
-        ring, login, barred = stage.ring, stage.add_role(superuser=True), stage.add_role()
-        key = stage.add_key(login.name)
-        stage.spread()
-        variables = {
-            "ANEL_PASSWORDS": "required",
-            "ANEL_ENCRYPTION_KEYS": str(tmp_path / "encryption.keys"),
-        }
-        for node in ring.members:
-            others = [each for each in ring.members if each != node]
-            running = [
-                each for other in others for each in connect_lasting(stage, login, key, other)
-            ]
-            ring.anel("stop", node)
-            stage.enter_context(node_of_this_release(ring, node, **variables))
-            ring.settle()
-            assert not stage.order("alter", barred.name, login=False)["unreached"]
-            assert set(map(outcome, running)) == {"goes on"}

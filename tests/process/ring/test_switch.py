@@ -1,6 +1,6 @@
-"""A ring of the first release is upgraded with downtime, and then agrees by Raft groups.
+"""A ring of the first release is upgraded with downtime, and switches to Raft groups by itself.
 
-Clients go on meanwhile, and one node is killed at each of the two steps.
+Clients go on meanwhile. One node is killed before the upgrade, and one as soon as the ring serves.
 """
 
 import json
@@ -14,7 +14,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.hosts.machines import SOURCES, Machine, anel
+from tests.hosts.machines import SOURCES, Machine
 from tests.process.kit.counting import Counting, client_of
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
@@ -59,10 +59,9 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
 
 
 def test_a_ring_of_the_first_release_is_upgraded_and_switches_to_groups(
-    machines: list[Machine], tmp_path: Path
+    machines: list[Machine],
 ) -> None:
     doors = [machine.addresses["resp"] for machine in machines]
-    contact = "{}:{}".format(*machines[0].addresses["http"])
     with Counting(doors) as counting:
         counting.go_on()
         machines[1].lose()
@@ -73,12 +72,10 @@ def test_a_ring_of_the_first_release_is_upgraded_and_switches_to_groups(
             machine.launch()
         for machine in machines:
             machine.wait_until_ready()
-        wait_until(partial(are_in_sync, machines))
-        counting.go_on()
-        anel("ring", "--use-groups", "--contact", contact, folder=tmp_path)
-        machines[2].lose()  # In the middle of the switch.
+        machines[2].lose()
         counting.go_on()
         machines[2].start()
+        wait_until(partial(are_in_sync, machines))
         counting.go_on()
     client = client_of(doors[1])
     assert client.lpush("list", "one", "two") == 2

@@ -17,7 +17,6 @@ from typing import NamedTuple
 
 import pytest
 
-from anel.supervisors import data_folder
 from anel.system.files import user_id
 from tests.formats.make_ring import HERE, NODES
 from tests.process.kit.cql_client import driver
@@ -36,8 +35,7 @@ from tests.process.kit.redis_client import redis_client
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
 
-FORMATS = range(1, data_folder.FORMAT + 1)
-SAMPLES = (1, 2)  # The second agrees by Raft groups.
+SAMPLES = (1, 2)  # Only the second has Raft groups; the first gets them when it opens.
 DAY_S = 86_400  # Between a reading and its check; the expiries are decades away.
 WHOLE = "SELECT tag, key, element, type, value, ttl(value) AS left_s FROM redis.data"
 
@@ -114,7 +112,7 @@ class Restart(NamedTuple):
     ended: float
 
     def explains(self, trouble: Trouble) -> bool:
-        """Tell whether it is this node's client that met this, at that time.
+        """Return whether it is this node's client that met this, at that time.
 
         Of others only one whose command was on its way to this node as it closed.
         """
@@ -180,7 +178,7 @@ def test_a_ring_of_an_earlier_release_is_read_by_both_doors_and_restarted_in_tur
             assert session.execute("SELECT number FROM pairs.numbers").one().number == 1
 
 
-@pytest.mark.parametrize("number", FORMATS)
+@pytest.mark.parametrize("number", SAMPLES[:1])
 def test_hints_of_an_earlier_release_reach_the_node_that_missed_the_writes(
     number: int, tmp_path: Path
 ) -> None:
@@ -192,7 +190,7 @@ def test_hints_of_an_earlier_release_reach_the_node_that_missed_the_writes(
     assert (leaves, rows) == (0, 0)
 
 
-@pytest.mark.parametrize("number", FORMATS)
+@pytest.mark.parametrize("number", SAMPLES[:1])
 def test_conditions_are_judged_on_what_an_earlier_release_wrote_without_them(
     number: int, tmp_path: Path
 ) -> None:

@@ -4,7 +4,7 @@
 
 FOLDER keeps the aged node between runs. With --serve, a node starts on each result, or restores it.
 
-A third of the damaged tables also lack their parity, like those of release 0.7.
+A third of the damaged tables also lack their parity, as tables in older stores do.
 """
 
 import argparse

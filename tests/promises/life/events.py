@@ -47,16 +47,6 @@ def replace(life):
     life.settle()
 
 
-def upgrade_node(life, node):
-    def release():
-        return next(it["release"] for it in life.ring.status(node)["nodes"] if it["is_self"])
-
-    before = release()
-    life.set_machine(node)
-    life.restart(node)
-    assert release() != before
-
-
 def pass_node(life):
     """Kill the last node, and purge without it, so that it drops its serial rows when it returns."""
     ring = life.ring

@@ -67,7 +67,7 @@ class Life(ExitStack):
     """One ring runs at a time, in a folder beside the target; leaving the block stops it.
 
     Attributes:
-        sources: Of the release that runs the commands, and the nodes that have no machine.
+        sources: Of the release that runs the commands and the nodes.
         has_all: It holds all samples, which need roles and functions.
         variables: Of the rings that are started from now on.
         refusals: For each command that its trouble may refuse, a pattern of the message.

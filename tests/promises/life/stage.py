@@ -13,7 +13,7 @@ from tests.process.kit.up_process import ROOT
 from tests.promises.life.events import pass_node
 from tests.promises.life.life import Life, Memory
 from tests.promises.life.things import CHANGING, FEW
-from tests.promises.old_release import RELEASE_0_12, sources
+from tests.promises.old_release import RELEASE_0_13, sources
 from tests.promises.sample import samples
 
 # One of all the samples is an open Kafka transaction, which the ring aborts after 15 minutes.
@@ -24,7 +24,7 @@ class Start(NamedTuple):
     """A kind of prepared ring.
 
     Attributes:
-        is_previous: The previous release has made it and its backup, and runs its nodes.
+        is_previous: The previous release has made it and its backup, so its life begins with an upgrade.
         has_all: It holds all samples, and has no backup. Otherwise it holds the few.
         has_passed: Its last node is down and has been passed, which takes a minute.
     """
@@ -46,7 +46,7 @@ class Stage:
 
     @cached_property
     def previous(self):
-        return sources(self._folder / "previous", RELEASE_0_12)
+        return sources(self._folder / "previous", RELEASE_0_13)
 
     @contextmanager
     def life(self, start, remains, **variables):
@@ -92,8 +92,6 @@ class Stage:
                 pass_node(life)
                 life.change(CHANGING)
                 life.set_machine(life.nodes[-1], IS_OFF="1")
-            for node in life.nodes if start.is_previous else ():
-                life.set_machine(node, PYTHONPATH=str(self.previous))
         copy = self._place.rename(self._folder / f"prepared{next(self._numbers)}")
         self._prepared[start] = copy, life.memory, began
 

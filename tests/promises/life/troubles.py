@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 from anel.limits import DISK_QUOTA_BYTES_MIN, MIB
 from anel.node.disk_space import Level
 from tests.process.kit.waiting import wait_until
-from tests.promises.life import actions, events, operating
+from tests.promises.life import actions, operating
 from tests.promises.life.stage import Start
 from tests.promises.life.things import PART_MARKS, LargeValue, MovingLog, files_with
 from tests.promises.samples.aws import client
@@ -131,14 +131,14 @@ def full_disk(life):
     life.refusals = {"restore": "nothing was restored.*(disks are full|has room for)"}
 
 
-def mixed_releases(life):
-    """Node 0 runs this release, and the others the previous one, which took the sound backup."""
-    events.upgrade_node(life, 0)
+def upgraded(life):
+    """The ring was stopped and upgraded, so the sound backup is one of the previous release."""
+    assert life.check() == life.memory.expected
 
 
 TROUBLES = (
     *(lost_part, lost_moved_part, unnoticed_damage, set_aside, partial_salvage, accepted_loss),
-    *(old_folder, unfinished_restore, passed_node, full_disk, mixed_releases),
+    *(old_folder, unfinished_restore, passed_node, full_disk, upgraded),
 )
 
 # A damaged lone node cannot get the peers that these actions need, nor a full one three copies.
@@ -151,7 +151,7 @@ _NEEDING_PEERS = {
 
 def start_of(trouble, action):
     """Return the smallest ring on which a cell can occur, since no replica hides a fault there."""
-    if trouble is mixed_releases:
+    if trouble is upgraded:
         return Start(3, is_previous=True)
     if trouble is passed_node:
         return Start(3, has_passed=True)

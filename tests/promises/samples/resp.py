@@ -33,7 +33,7 @@ class Key(Sample):
         door = clients.redis(self._database)
         if self.has_elements:
             door.hset(self.key, "predecessor", "gone")
-        else:  # Rings of Paxos rounds have only strings.
+        else:  # The recorded rings without Raft groups hold only strings.
             door.set(self.key, "predecessor")
         door.delete(self.key)
         self.fill(door)

@@ -32,13 +32,13 @@ def cases_in(file, pattern, cases=("first", "second")):
     return [f"{file}::{function}[{case}]" for function in functions for case in cases]
 
 
-def test_the_short_run_keeps_the_stories_the_released_formats_and_the_rolling_upgrade():
+def test_the_short_run_keeps_the_stories_the_released_formats_and_the_upgrade():
     commits = [it for name, it in vars(old_release).items() if name.startswith("RELEASE_")]
     released = [name for name, release in RELEASES.items() if release.commit in commits]
     kept = [
         *cases_in("tests/simulation/test_stories.py", "story"),
         *cases_in("tests/promises/test_formats.py", "earlier_release", released),
-        *cases_in("tests/promises/test_upgrade.py", "survives_a_rolling_upgrade"),
+        *cases_in("tests/promises/test_upgrade.py", "survives_the_upgrade_from"),
     ]
     assert list(listed(kept, FULL)) == []
     assert not any(

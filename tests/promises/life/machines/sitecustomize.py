@@ -1,7 +1,7 @@
 """Gives single nodes of `anel up` their own variables, as if each had a machine of its own.
 
-The file DATA.machines holds them by the name of the node's folder. `PYTHONPATH` chooses a release,
-and with `IS_OFF` the node does not start.
+The file DATA.machines holds them by the name of the node's folder. With `IS_OFF`, the node does
+not start.
 """
 
 import json
@@ -18,5 +18,3 @@ if "--watch-fd" in sys.orig_argv:
         if "IS_OFF" in own:
             os._exit(1)
         os.environ.update(own)
-        if "PYTHONPATH" in own:
-            sys.path.insert(0, own["PYTHONPATH"])
