@@ -1,269 +1,151 @@
-"""A ring switches from rounds to Raft groups at the worst moment, with and without planted bugs.
-
-Each case ends with a read through the groups, and is judged as a history.
-"""
-
-import logging
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
-from typing import Any
+"""When a ring with Paxos rounds switches to Raft groups, and what it says while it waits."""
 
 import pytest
 
-from anel.data.consistency import ConsistencyLevel
-from anel.env import NodeId
+from anel.doors.resp.layout import prefix_of_tag, suffix_of
+from anel.env import short
 from anel.internode.messages import MessageType
-from anel.node.node import Node
-from anel.raft.ranges.ownership import Group
-from anel.ring.ring import META, Ring
-from anel.ring.ring_view import Location, RingView
-from anel.rounds.migration import RoundsMigration
-from anel.simulation.checkers.linearizability import check
-from anel.simulation.checkers.sequential import Action, Add, Get, Outcome
-from anel.simulation.ring import Machine, Parts, SimulatedRing, view_of
-from anel.simulation.workloads.conditional_clients import (
-    ConditionalClients,
-    Request,
-    Result,
-    Workload,
-    partition_of,
-)
-from anel.simulation.workloads.cql_clients import CqlClients
-from anel.simulation.world import SimEnv, World
+from anel.runtime.admin.readiness import Readiness
+from anel.simulation.ring import PLAIN, table_of
+from tests.kit.links import of_kind
+from tests.kit.ring import hold_up_transfers
+from tests.simulation.rounds_ring import RoundsRing
 
-Patch = pytest.MonkeyPatch
-COUNTER = partition_of(0, Workload.COUNT)
-SWITCH_MS_MAX = 60_000
+LONG_MS = 30_000
 
 
-@pytest.fixture(autouse=True)
-def quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
+def with_chosen_value(sites="aaa", accepted_by=(1, 2), **options):
+    """Return a killed ring in which no node has seen the value of `key` committed."""
+    town = RoundsRing(sites, **options)
+    town.play_round(b"key", b"kept", accepted_by)
+    town.kill()
+    return town
 
 
-def propose_here(node: Node) -> None:
-    node.proposers.pass_on = node.proposers.propose  # type: ignore[method-assign]
+def reason_of(node):
+    return Readiness(node, lambda: node.serves_clients).lacks()
 
 
-class Case:
-    """Three replicas of a counter, whose first one will lead its group."""
-
-    def __init__(self, seed: int = 1) -> None:
-        self.ring = SimulatedRing(
-            World(seed), 3, parts=Parts(prepare=propose_here), agreement="rounds"
-        )
-        self.ring.anti_entropy = False
-        self.world = self.ring.world
-        self.ring.start_all()
-        self.world.run(1_000)
-        self.clients = ConditionalClients(self.ring)
-        self.a, self.b, self.c = self.ring.replicas(COUNTER.tag)
-
-    def cut(self, one: Machine, others: Sequence[Machine], *, cut: bool = True) -> None:
-        for other in others:
-            for ends in ((one, other), (other, one)):
-                self.world.cut(*(end.settings.node for end in ends), cut=cut)
-
-    def answered(self, machine: Machine, action: Action, within_ms: float = 30_000) -> Request:
-        self.world.run(1)  # Surely after what was answered before.
-        request = self.clients.ask(machine, COUNTER, action)
-        self.world.run(within_ms, lambda: request.result is not Result.NOTHING)
-        return request
-
-    def switch(self, machine: Machine) -> None:
-        """Have the ring switch, which `machine` has learned when this returns."""
-        assert machine.node is not None
-        machine.node.switch_to_groups(lambda _: None)
-        assert self.world.run(SWITCH_MS_MAX, partial(self.knows, machine))
-
-    def knows(self, machine: Machine) -> bool:
-        return machine.node is not None and machine.node.groups.is_on
-
-    def is_opening(self) -> bool:
-        """Return whether the first replica has logged that its group takes the ranges over."""
-        assert self.a.node is not None
-        return any(
-            member.log.opening and member.lead for member in self.a.node.groups.members.values()
-        )
-
-    def has_switched(self, *machines: Machine) -> bool:
-        return all(
-            self.knows(each) and each.node is not None and not each.node.ring.view.is_switching
-            for each in machines or self.ring.machines
-        )
-
-    def judge(self) -> bool:
-        """Read through every node once all have switched; return whether the history is right."""
-        assert self.world.run(SWITCH_MS_MAX, self.has_switched)
-        for machine in (self.a, self.b, self.c):
-            assert self.answered(machine, Get()).result is Result.ANSWER
-        history = self.clients.operations(COUNTER)
-        return check(history, initial=COUNTER.initial).outcome is Outcome.LINEARIZABLE
+def assert_waits(town):
+    assert not town.world.run(LONG_MS, lambda: any(it.groups.is_on for it in town.running()))
 
 
-def chosen_and_never_committed(_: int) -> bool:
-    """All acceptors have accepted a value; that it was chosen gets lost."""
-    case = Case()
-    for machine in case.ring.machines:
-        assert machine.node is not None
-        machine.node.handlers[MessageType.PAXOS_COMMIT] = lambda *_: None
-        machine.node.acceptor.commit = lambda *_: None  # type: ignore[method-assign]
-    assert case.answered(case.b, Add(1)).result is Result.ANSWER
-    case.switch(case.a)
-    return case.judge()
+def test_no_client_is_served_until_the_last_member_has_started():
+    town, opened = with_chosen_value(), []
+    town.start(0, 1)
+    town.node(0).when_ready(lambda: opened.append(True))
+    assert_waits(town)
+    assert not opened
+    assert f"waits for node {short(town.ids[2])}" in reason_of(town.node(0))
+    assert str(town.node(0).health.verdict().state) == "failing"
+    town.start(2)
+    town.until(town.has_switched)
+    assert opened
+    assert town.values(b"key") == {b"kept"}
 
 
-def chosen_without_the_leader(_: int) -> bool:
-    """The others have what was chosen while the first replica was cut off."""
-    case = Case()
-    case.cut(case.a, [case.b, case.c])
-    assert case.answered(case.b, Add(1)).result is Result.ANSWER
-    case.cut(case.a, [case.b, case.c], cut=False)
-    case.switch(case.b)
-    return case.judge()
+def test_the_ring_goes_on_once_a_lost_member_is_removed_as_advised():
+    town = with_chosen_value()
+    town.start(0, 1)
+    assert_waits(town)
+    assert f"`anel remove {short(town.ids[2])}`" in reason_of(town.node(0))
+    town.ask(lambda done: town.node(0).change_requests.remove(town.ids[2], done))
+    town.until(town.has_switched)
+    assert town.values(b"key") == {b"kept"}
 
 
-def killed_after_its_answer(seed: int) -> bool:
-    """One that told the leader what it had returns, and meets another that knows of nothing."""
-    case = Case(seed)
-    a, b, c = case.a, case.b, case.c
-    assert case.answered(a, Add(1)).result is Result.ANSWER
-    case.cut(c, [a, b])
-    case.switch(a)
-    assert case.world.run(SWITCH_MS_MAX, case.is_opening)
-    case.ring.crash(b.index)
-    case.cut(a, [b])
-    case.cut(c, [b], cut=False)
-    case.ring.start(b.index)
-    assert case.world.run(5_000, lambda: b.serves)
-    case.answered(b, Add(1), within_ms=3_000)
-    case.cut(a, [b, c], cut=False)
-    return case.judge()
+def test_the_ring_goes_on_once_a_lost_member_is_replaced():
+    town = with_chosen_value("abc")
+    town.start(0, 1)
+    assert_waits(town)
+    town.ring.add(replaces=2, location=town.ring.machines[2].settings.location)
+    town.becomes(0, 1, 3)
+    town.until(town.has_switched)
+    assert town.values(b"key") == {b"kept"}
 
 
-def away_all_the_time(seed: int) -> bool:
-    """One replica is dead from before the switch until after its end."""
-    case = Case(seed)
-    assert case.answered(case.a, Add(1)).result is Result.ANSWER
-    case.ring.crash(case.c.index)
-    case.switch(case.b)
-    assert case.world.run(SWITCH_MS_MAX, lambda: case.has_switched(case.a, case.b))
-    assert case.answered(case.b, Add(1)).result is Result.ANSWER
-    case.ring.start(case.c.index)
-    return case.judge()
+def test_a_pending_ring_change_ends_first(monkeypatch):
+    town = RoundsRing()
+    town.play_round(b"key", b"kept", (1, 2))
+    hold_up_transfers(monkeypatch)
+    town.ring.add()
+    town.until(
+        lambda: len(town.running()) == 4 and all(it.ring.view.change for it in town.running())
+    )
+    town.kill()
+    town.start(0, 1, 2, 3)
+    assert_waits(town)
+    assert "waits for the ring change" in reason_of(town.node(0))
+    monkeypatch.undo()
+    town.until(town.has_switched)
+    assert town.members() == {0, 1, 2, 3}
+    assert town.values(b"key") == {b"kept"}
 
 
-def a_node_joins_meanwhile(seed: int) -> bool:
-    """One that asks to join while ranges pass to the groups is let in afterwards."""
-    case = Case(seed)
-    assert case.answered(case.a, Add(1)).result is Result.ANSWER
-    case.switch(case.a)
-    newcomer = case.ring.machines[case.ring.add()]
-    assert case.world.run(SWITCH_MS_MAX, lambda: newcomer.serves)
-    assert case.answered(newcomer, Add(1)).result is Result.ANSWER
-    return case.judge()
+def test_a_lost_disk_is_refilled_first():
+    town = with_chosen_value()
+    town.loses = of_kind(MessageType.PAXOS_STATES)
+    town.start(0, 1)
+    town.ring.lose_disk(2)
+    assert_waits(town)
+    assert f"the refill of node {short(town.ids[2])}" in reason_of(town.node(0))
+    town.heal()
+    town.until(town.has_switched)
+    assert town.values(b"key") == {b"kept"}
 
 
-def accepted_values_are_ignored(patch: Patch) -> None:
-    patch.setattr(RoundsMigration, "_maybe_chosen", lambda *_: [])
+@pytest.mark.parametrize("holder", range(3))
+def test_a_value_that_one_datacenter_chose_is_kept(holder):
+    """A round at LOCAL_SERIAL had only the replicas of its datacenter as acceptors."""
+    town = RoundsRing("abc")
+    town.play_round(b"key", b"kept", [holder], keyspace=PLAIN)
+    town.kill()
+    town.start(0, 1, 2)
+    town.until(town.has_switched)
+    assert town.values(b"key", PLAIN) == {b"kept"}
 
 
-def rows_stay_where_they_are(patch: Patch) -> None:
-    async def take_rows(*_: Any) -> bool:
-        return True
-
-    patch.setattr(RoundsMigration, "_take_rows", take_rows)
-
-
-def the_leader_asks_nobody(patch: Patch) -> None:
-    learn = RoundsMigration._learn
-
-    async def alone(self: RoundsMigration, group: Group, *given: Any) -> Any:
-        return await learn(
-            self, Group(group.id, group.members[:1], group.incarnations[:1]), *given
-        )
-
-    patch.setattr(RoundsMigration, "_learn", alone)
+def test_the_only_node_of_a_datacenter_may_lose_its_disk_during_the_switch():
+    town = RoundsRing("abc")
+    town.play_round(b"key", b"kept", [1, 2], keyspace=PLAIN)
+    town.kill()
+    town.loses = of_kind(MessageType.GROUP_ROUNDS)
+    town.start(0, 1, 2)
+    town.until(lambda: all(it.ring.view.is_switching for it in town.running()))
+    town.ring.crash(2)
+    town.heal()
+    assert not town.world.run(LONG_MS, town.has_switched)
+    assert town.ids[2].hex() in town.node(0).health.findings()[0].remedy
+    town.ring.lose_disk(2)
+    town.until(lambda: town.has_switched() and not town.ring.machines[2].store.recovering)
+    assert town.values(b"key", PLAIN) == {b"kept"}
 
 
-def the_switch_is_not_written(patch: Patch) -> None:
-    adopt = Ring.adopt
-
-    def forgetful(self: Ring, view: RingView) -> bool:
-        kept = self._store.get_meta(META)
-        is_taken = adopt(self, view)
-        if view.is_switching:
-            self._store.put_meta(META, kept)
-        return is_taken
-
-    patch.setattr(Ring, "adopt", forgetful)
-
-
-CASES: list[tuple[Callable[[int], bool], Callable[[Patch], None]]] = [
-    (chosen_and_never_committed, accepted_values_are_ignored),
-    (chosen_without_the_leader, rows_stay_where_they_are),
-    (chosen_without_the_leader, the_leader_asks_nobody),
-    (killed_after_its_answer, the_switch_is_not_written),
-]
+def test_an_only_copy_is_not_read_past_a_value_that_it_has_accepted():
+    town = with_chosen_value("a", [0], replication=1)
+    town.start(0)
+    node = town.node(0)
+    town.until(lambda: node.serves_clients)
+    table = table_of(node)
+    place = prefix_of_tag(table.id, b"key"), suffix_of(b"key")
+    assert node.single_copy.read(table, *place) is None
+    town.until(town.has_switched)
+    assert node.single_copy.read(table, *place).endswith(b"kept")
 
 
-@pytest.mark.parametrize(
-    "case",
-    [*dict.fromkeys(case for case, _ in CASES), away_all_the_time, a_node_joins_meanwhile],
-)
-def test_nothing_is_lost(case: Callable[[int], bool]) -> None:
-    assert case(1)
+def test_a_node_that_asks_to_join_during_the_switch_is_admitted_afterwards():
+    town = with_chosen_value()
+    town.start(0, 1, 2)
+    town.until(lambda: town.node(0).ring.view.is_switching)
+    town.ring.add()
+    town.becomes(0, 1, 2, 3)
+    assert town.values(b"key") == {b"kept"}
 
 
-@pytest.mark.parametrize(("case", "plant"), CASES)
-def test_a_planted_bug_is_caught(
-    monkeypatch: Patch, case: Callable[[int], bool], plant: Callable[[Patch], None]
-) -> None:
-    plant(monkeypatch)
-    assert not all(case(seed) for seed in range(1, 5))
-
-
-def test_a_majority_in_each_datacenter_tells_of_rounds_that_one_decided() -> None:
-    """LOCAL_SERIAL rounds of a plain table had the replicas of one datacenter as acceptors."""
-    world = World(1)
-    view = view_of(world, 6, locations=[Location("here"), Location("there")] * 3)
-    ring = SimulatedRing(world, 6, view=view, agreement="rounds")
-    ring.start_all()
-    world.run(2_000)
-    clients = CqlClients(ring, ConsistencyLevel.QUORUM)
-    copies = "{'class': 'NetworkTopologyStrategy', 'here': 3, 'there': 3}"
-    for text in (
-        f"CREATE KEYSPACE shop WITH replication = {copies}",
-        "CREATE TABLE shop.stock (item int PRIMARY KEY, count int)",
-    ):
-        answers: list[object] = []
-        clients.run(ring.machines[0], text, answers.append)
-        assert world.run(10_000, lambda answers=answers: bool(answers))
-    node = ring.machines[0].node
-    assert node is not None
-    table = node.schema.table("shop", "stock")
-    assert table is not None
-    told = {each.node: {each.node} for each in view.members}
-    transmit = world.transmit
-
-    def pass_on(source: SimEnv, peer: NodeId, message: bytes) -> None:
-        if message[0] == MessageType.GROUP_ROUNDS and table.id in message:
-            told[source.node_id].add(peer)
-        transmit(source, peer, message)
-
-    world.transmit = pass_on  # type: ignore[method-assign]
-    node.switch_to_groups(lambda _: None)
-
-    def has_switched() -> bool:
-        nodes = [machine.node for machine in ring.machines if machine.node]
-        return all(each.groups.is_on and not each.ring.view.is_switching for each in nodes)
-
-    assert world.run(SWITCH_MS_MAX, has_switched)
-    places = {each.node: each.location.datacenter for each in view.members}
-    leaders = [nodes for nodes in told.values() if len(nodes) > 1]
-    assert leaders
-    for nodes in leaders:
-        found = [places[each] for each in nodes]
-        assert min(found.count("here"), found.count("there")) >= 2
+@pytest.mark.parametrize("layout", ["per-set", "per-primary"])
+def test_the_groups_get_the_layout_of_the_settings(layout):
+    town = with_chosen_value(group_layout=layout)
+    town.start(0, 1, 2)
+    town.until(town.has_switched)
+    assert town.node(0).ring.view.has_group_per_set == (layout == "per-set")
+    assert town.values(b"key") == {b"kept"}

@@ -1,61 +1,126 @@
-"""Rings switch from rounds to Raft groups in the middle of storms of conditional writes.
+"""Rings with Paxos rounds switch to Raft groups while nodes die, and links and disks are lost.
 
-`ANEL_STORMS=200 pytest tests/simulation/test_switch_storms.py` plays more of them.
+`ANEL_STORM_SEEDS=0-199 pytest tests/simulation/test_switch_storms.py` plays more of them.
 """
 
-import logging
-import os
-from collections.abc import Callable, Iterator
-from dataclasses import replace
 from random import Random
 
 import pytest
 
-from anel.simulation.script import Kind, Step, with_changes, with_purges
-from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
-from anel.simulation.storms.conditional_storm import any_scripted
+from anel.data.schema.schema import REDIS
+from anel.paxos.value import records_of, unpack_value
+from anel.rounds_migration.takeover import Takeover
+from anel.simulation.ring import PLAIN
+from tests.simulation.rounds_ring import RoundsRing
 from tests.simulation.seeds import seeds
 
-SEEDS = int(os.environ.get("ANEL_STORMS", "1"))
+PARTITIONS = 12
+SITES = ("aaa", "abc", "aaaaa", "aabbc")
 
 
-def with_switch(script):
-    """Add a step that switches the ring from rounds to Raft groups in mid-run."""
-    random = Random(script.seed ^ 0x5517C4)
-    at_ms = round(script.duration_ms * random.uniform(0.2, 0.8), 3)
-    if clients := [each.at_ms for each in script.steps if each.kind is Kind.CLIENT]:
-        at_ms = max(0.0, random.choice(clients) - random.choice((0, 30, 100)))
-    steps = [*script.steps, Step(at_ms, Kind.SWITCH, 4 << 32)]
-    steps.sort(key=lambda step: (step.at_ms, step.number))
-    return replace(script, steps=tuple(steps), agreement="rounds", switches=True)
+def play_rounds(town, random):
+    """Return the values that each key may have afterwards, by keyspace and key."""
+    allowed = {}
+    for number in range(PARTITIONS):
+        keyspace, tag = random.choice((REDIS, PLAIN)), b"p%d" % number
+        outbid, chosen, begun = (b"{%b}%b" % (tag, each) for each in (b"a", b"b", b"c"))
+        alone, *majority = random.sample(town.replicas(tag, keyspace), 3)
+        town.play_round(outbid, b"lost", [alone], keyspace=keyspace)
+        committed_by = random.sample(majority, random.randrange(3))
+        town.play_round(chosen, b"kept", majority, committed_by, keyspace)
+        allowed |= {(keyspace, outbid): {None}, (keyspace, chosen): {b"kept"}}
+        if len(committed_by) == 2 and random.random() < 0.5:
+            town.play_round(begun, b"unknown", majority[:1], keyspace=keyspace)
+            allowed[keyspace, begun] = {None, b"unknown"}
+    return allowed
 
 
-@pytest.fixture(autouse=True)
-def quiet() -> Iterator[None]:
-    logging.disable(logging.CRITICAL)
-    yield
-    logging.disable(logging.NOTSET)
+def play_faults(town, random):
+    """Start the ring, and disturb it before, during and after its switch."""
+    ring, indexes = town.ring, range(len(town.ring.machines))
+    for index in indexes:
+        ring.start(index)
+    steps, losing_step = 12, random.randrange(24)
+    for step in range(steps):
+        index = random.choice(indexes)
+        if step == losing_step:
+            ring.lose_disk(index)
+        elif random.random() < 0.4:
+            town.cut_off(index)
+        elif random.random() < 0.5:
+            ring.crash(index)
+        town.world.run(random.choice((10, 100, 1_000)))
+        town.heal()
+        if ring.machines[index].node is None:
+            ring.start(index)
+        # The next fault often comes just as the switch is decided.
+        is_decided = any(it.groups.is_on for it in town.running())
+        town.world.run(
+            random.choice((30, 300) if is_decided else (300, 3_000)),
+            lambda was=is_decided: not was and any(it.groups.is_on for it in town.running()),
+        )
 
 
-def switching(seed: int) -> ConditionalScript:
-    return with_switch(draw_conditional_script(seed, duration_ms=3_000))
+def complaints_of(seed):
+    random = Random(seed)
+    layout = random.choice(("per-set", "per-primary"))
+    town = RoundsRing(random.choice(SITES), seed=seed, group_layout=layout)
+    allowed = play_rounds(town, random)
+    town.kill()
+    play_faults(town, random)
+    town.until(lambda: len(town.running()) == len(town.ids) and town.has_switched())
+    town.until(lambda: not any(it.store.recovering for it in town.running()))
+    complaints = []
+    for (keyspace, key), values in allowed.items():
+        found = town.values(key, keyspace)
+        if len(found) > 1 or not found <= values:
+            complaints.append(f"{key} of {keyspace} is {found}, and may be one of {values}")
+    town.until(lambda: not any(it.acceptor.has_table_states() for it in town.running()))
+    return complaints + town.ring.complaints
 
 
-def asked_in_cql(seed: int) -> ConditionalScript:
-    return with_switch(draw_conditional_script(seed, duration_ms=3_000, cql=True))
+@pytest.mark.parametrize("seed", seeds(4))
+def test_every_chosen_value_is_kept_and_none_that_was_outbid(seed):
+    assert complaints_of(seed) == []
 
 
-def purging(seed: int) -> ConditionalScript:
-    return with_purges(switching(seed))
+def accepted_values_are_ignored(patch):
+    patch.setattr(Takeover, "_maybe_chosen", lambda *_: [])
 
 
-def changing(seed: int) -> ConditionalScript:
-    return with_changes(switching(seed))
+def every_accepted_value_is_applied(patch):
+    def all_accepted(_self, _table, reported):
+        return [
+            (prefix + suffix, row)
+            for states in reported
+            for prefix, state in states.items()
+            if state.accepted_value is not None
+            for suffix, row in records_of(unpack_value(state.accepted_value), 0).items()
+        ]
+
+    patch.setattr(Takeover, "_maybe_chosen", all_accepted)
 
 
-@pytest.mark.parametrize("script", [switching, asked_in_cql, purging, changing])
-@pytest.mark.parametrize("seed", seeds(SEEDS))
-def test_a_storm_breaks_no_promise(
-    script: Callable[[int], ConditionalScript], seed: int
-) -> None:
-    assert any_scripted(script(seed)).run().complaints == []
+def rows_stay_where_they_are(patch):
+    async def take_rows(*_):
+        return True
+
+    patch.setattr(Takeover, "_take_rows", take_rows)
+
+
+def the_leader_asks_nobody(patch):
+    patch.setattr(Takeover, "_is_enough", lambda *_: True)
+
+
+@pytest.mark.parametrize(
+    "plant",
+    [
+        accepted_values_are_ignored,
+        every_accepted_value_is_applied,
+        rows_stay_where_they_are,
+        the_leader_asks_nobody,
+    ],
+)
+def test_a_planted_bug_is_caught(monkeypatch, plant):
+    plant(monkeypatch)
+    assert any(complaints_of(seed) for seed in range(8))
