@@ -184,3 +184,10 @@ def test_another_users_ring_is_seen_to_run() -> None:
         finally:
             os.seteuid(0)
             folder.unlock()
+
+
+def test_a_ring_file_of_format_1_opens_and_gets_the_current_format(tmp_path: Path) -> None:
+    folder, options = DataFolder(str(tmp_path)), UpOptions()
+    folder.write(make_ring(folder, options) | {"format": 1})
+    place(folder, make_ring(folder, options), 0, options)
+    assert json.loads(folder.ring_file.read_text())["format"] == 2
