@@ -13,7 +13,7 @@ import pytest
 from tests.hosts.clients import Access, Load
 from tests.hosts.machines import PASSWORD, PASSWORDS, USER, Machine, anel
 from tests.hosts.network import cut, mend, network
-from tests.promises.old_release import RELEASE_0_1, RELEASE_0_12, sources
+from tests.promises.old_release import RELEASE_0_1, RELEASE_0_13, sources
 
 HOSTS = 3
 ROOT = Path(__file__).parents[2]
@@ -59,6 +59,17 @@ def begin(machines: list[Machine]) -> None:
             add_superuser(machine)
 
 
+def upgrade(machines: list[Machine]) -> None:
+    """Stop all nodes, and then start all with this release."""
+    for machine in machines:
+        machine.stop()
+    for machine in machines:
+        machine.sources = ROOT / "src"
+        machine.launch()
+    for machine in machines:
+        machine.wait_until_ready()
+
+
 def test_a_cut_cable_and_a_lost_host_lose_nothing(folder: Path) -> None:
     access = Access(authority=folder / "certs/ca.crt")
     with running([Machine(number, folder) for number in range(HOSTS)]) as machines:
@@ -82,19 +93,24 @@ def test_a_cut_cable_and_a_lost_host_lose_nothing(folder: Path) -> None:
             load.judge(machine, access)
 
 
-def test_hosts_are_upgraded_one_after_the_other(folder: Path) -> None:
+def test_hosts_are_upgraded_with_one_stop_and_then_restarted_one_after_the_other(
+    folder: Path,
+) -> None:
     access = Access(authority=folder / "certs/ca.crt")
-    former = sources(folder, RELEASE_0_12)
+    former = sources(folder, RELEASE_0_13)
     with running([Machine(n, folder, sources=former) for n in range(HOSTS)]) as machines:
         begin(machines)
-        with Load(machines, access) as load:
+        with Load(machines, access, "before") as before:
+            before.go_on()
+        upgrade(machines)
+        with Load(machines, access, "after") as after:
             for machine in machines:
-                load.go_on()
-                machine.sources = ROOT / "src"
+                after.go_on()
                 machine.restart()
-            load.go_on()
+            after.go_on()
         for machine in machines:
-            load.judge(machine, access)
+            before.judge(machine, access)
+            after.judge(machine, access)
 
 
 def test_a_loopback_ring_of_the_first_release_gets_passwords_and_tls(folder: Path) -> None:
@@ -113,13 +129,7 @@ def test_a_loopback_ring_of_the_first_release_gets_passwords_and_tls(folder: Pat
             machine.configure(seeds=tuple(machines[:number]))
             machine.start()
         plain, known, safe = Access(False), Access(True), Access(True, authority)
-        for machine in machines:  # The first release is upgraded with downtime.
-            machine.stop()
-        for machine in machines:
-            machine.sources = ROOT / "src"
-            machine.launch()
-        for machine in machines:
-            machine.wait_until_ready()
+        upgrade(machines)
         loads = [Load(machines, plain, "plain")]
         with loads[0] as load:
             load.go_on()

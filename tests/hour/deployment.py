@@ -6,11 +6,14 @@ import json
 import os
 import shutil
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from hashlib import sha256
 from urllib.error import HTTPError
 
 from anel import __version__
 from tests.clients.failover.programs import running
+from tests.clients.kit import every_port
 from tests.clients.kit.every_port import Access
 from tests.hour.programs import OLD_SOURCES
 from tests.hour.timeline import NODES
@@ -42,12 +45,19 @@ def _install(source):
     return {"PYTHONPATH": str(source), "PYTHONPYCACHEPREFIX": ""}
 
 
+def _digests(*folders):
+    """Return a digest of each file in these folders, but for the nodes' logs."""
+    files = (path for each in folders for path in each.rglob("*") if path.is_file())
+    return {it: sha256(it.read_bytes()).digest() for it in files if it.name != "anel.log"}
+
+
 class Deployment:
     """Starts on the previous release. `stack` stops its processes."""
 
     def __init__(self, folder, backup_interval_s, stack):
         self._folder = folder
         self.backup_interval_s = backup_interval_s
+        self._key_option = ["--key-file", folder / "backup.key"]
         self._old = _install(OLD_SOURCES)
         self._new = _install(ROOT / "src")
         files, offset = folder / "ring", int(own_offset(1))
@@ -56,11 +66,14 @@ class Deployment:
             host: InitMachine(files / host, folder / host, timeouts=AS_USERS_HAVE_THEM)
             for host in HOSTS
         }
+        # A node ends with the thread that has started it, so these threads last as long as the run.
+        self._starters = stack.enter_context(ThreadPoolExecutor(NODES))
         key = self._start_nodes(stack)
         self.access = Access(
             HOSTS, str(files / "certs/ca.crt"), APPLICATION, PASSWORD, key, offset
         )
         self._settle()
+        every_port.write(self.access)
         self.proxy_log = self._start_proxy(files, stack)
 
     def _write_files(self, files, offset):
@@ -94,14 +107,27 @@ class Deployment:
         stack.enter_context(running(["haproxy", "-db", "-f", "haproxy.cfg"], folder, variables))
         return folder / "log"
 
-    def upgrade(self, host):
-        """Take the two steps of docs/howto/upgrade.md for one node."""
-        machine = self.machines[host]
-        machine.signal(signal.SIGTERM)
-        assert (code := machine.wait()) == 0, f"{host} exited with {code}"
-        machine.release = self._new
-        machine.start()
+    def prepare_upgrade(self):
+        """Take the steps of docs/howto/upgrade.md that come before the stop."""
+        target = ["--target", self._folder / "before-upgrade", *self._key_option]
+        succeed("backup", *target, "--data", self.machines[HOSTS[0]].disk, **self._old)
+        for machine in self.machines.values():
+            check = ["node", "--check", "--config", machine.files / "anel.toml"]
+            succeed(*check, ANEL_DATA=str(machine.disk), **self._new)
+
+    def upgrade(self):
+        """Stop all nodes, and then start all with the new release."""
+        self._stop_nodes()
+        for machine in self.machines.values():
+            machine.release = self._new
+        list(self._starters.map(InitMachine.start, self.machines.values()))
         self._settle()
+
+    def _stop_nodes(self):
+        for machine in self.machines.values():
+            machine.signal(signal.SIGTERM)
+        for host, machine in self.machines.items():
+            assert (code := machine.wait()) == 0, f"{host} exited with {code}"
 
     def _settle(self):
         wait_until(self._is_settled, showing=lambda: self._status().stdout)
@@ -149,7 +175,7 @@ class Deployment:
 
     def check_newest_backup(self, since):
         """Return what its verification prints; fail unless it is whole, and was taken since then."""
-        target = [self._folder / "backups", "--key-file", self._folder / "backup.key"]
+        target = [self._folder / "backups", *self._key_option]
         backups = json.loads(succeed("backup", "list", *target, "--json", **self._new))[
             "backups"
         ]
@@ -159,3 +185,24 @@ class Deployment:
         assert taken >= since, f"the newest backup, {name}, is too old"
         assert nodes == NODES, f"the newest backup, {name}, has only {nodes} nodes"
         return succeed("backup", "verify", *target, "--backup", name, **self._new)
+
+    def check_every_port(self):
+        """Fail unless each node has what the previous release stored through each port."""
+        every_port.read(self.access)
+
+    def check_no_way_back(self):
+        """Stop the ring; fail unless the previous release refuses its data, and changes none."""
+        self._stop_nodes()
+        folders = [self._folder / "backups", *(each.disk for each in self.machines.values())]
+        before = _digests(*folders)
+        attempts = [
+            (["node", "--config", each.files / "anel.toml"], {"ANEL_DATA": str(each.disk)})
+            for each in self.machines.values()
+        ]
+        attempts.append((["backup", "verify", folders[0], *self._key_option], {}))
+        for words, variables in attempts:
+            done = anel(*map(str, words), **variables, **self._old)
+            said = done.stdout + done.stderr
+            assert done.returncode, f"the previous release has run {words}"
+            assert "format" in said, said
+        assert _digests(*folders) == before, "the previous release has changed a file"

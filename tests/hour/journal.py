@@ -14,8 +14,8 @@ class Event(NamedTuple):
         set: an item for which `timer` must fire, `delay_s` after some instant of this event.
         fired: an item for which a timer has fired.
         answered: the name of a request that succeeded.
-        error: the text of a failure that a restart can explain.
-        wrong: the text of a wrong answer, or of a failure that no restart explains.
+        error: the text of a failure that the stop can explain.
+        wrong: the text of a wrong answer, or of a failure that the stop does not explain.
         warning: a warning in a node's log.
         backup: the line with which a node reports a finished backup.
     """

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import NamedTuple
 
-from tests.hour.timeline import NEW, OLD, RESTART
+from tests.hour.timeline import NEW, OLD, STOP
 
 # How late each load's timers may be, by docs/reference/timers.md.
 REQUEST_S, WAKE_S, DUE_WORK_S = 0.75, 0.25, 1.25
@@ -61,14 +61,14 @@ class Judge:
             case "fired" if item in self._fired:
                 first = self._set.get(item, self._fired[item])
                 text = f"{event.subject} arrived again"
-                self._fault_unless_restarting(event.source, text, first.began, event.ended)
+                self._fault_unless_stopped(event.source, text, first.began, event.ended)
             case "fired":
                 self._fired[item] = event
                 self._check_timer(item)
             case "answered":
                 self._check_lateness(event, "request", event.began)
             case "error":
-                self._fault_unless_restarting(
+                self._fault_unless_stopped(
                     event.source, event.subject, event.began, event.ended
                 )
             case "wrong":
@@ -84,7 +84,7 @@ class Judge:
                 del self.pending[item]
                 text = f"the {event.timer} of {event.subject} is missing after {SILENCE_S} s"
                 latest = due + BOUNDS_S[event.source][event.timer]
-                self._fault_unless_restarting(event.source, text, event.began, latest)
+                self._fault_unless_stopped(event.source, text, event.began, latest)
 
     def conclude(self, stopped):
         """Check that nothing was lost, and that every load worked until the instant `stopped`."""
@@ -110,8 +110,8 @@ class Judge:
         self.faults.append(Fault(at, self.timeline.phase(at, at), source, text))
         self._on_fault(self.faults[-1])
 
-    def _fault_unless_restarting(self, source, text, began, ended):
-        if self.timeline.phase(began, ended) != RESTART:
+    def _fault_unless_stopped(self, source, text, began, ended):
+        if self.timeline.phase(began, ended) != STOP:
             self.fault(source, text, ended)
 
     def _check_timer(self, item):
@@ -134,4 +134,4 @@ class Judge:
             text = (
                 f"late {timer} ({event.subject}): {late_s:.2f} s, and the bound is {bound_s} s"
             )
-            self._fault_unless_restarting(event.source, text, due, event.ended)
+            self._fault_unless_stopped(event.source, text, due, event.ended)

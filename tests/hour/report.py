@@ -5,7 +5,7 @@ from collections import Counter
 
 from anel.cli.screen import table_text
 from tests.hour.judge import BOUNDS_S
-from tests.hour.timeline import MIXED, NEW, OLD, PHASES, RESTART
+from tests.hour.timeline import NEW, OLD, PHASES, STOP
 
 
 def _print_table(head, rows):
@@ -16,7 +16,7 @@ def _print_table(head, rows):
 class Report:
     def __init__(self, timeline, old_release, new_release):
         self._timeline = timeline
-        self._names = {OLD: old_release, MIXED: "mixed", NEW: new_release, RESTART: "restart"}
+        self._names = {OLD: old_release, NEW: new_release, STOP: "stop"}
 
     def say(self, text, at=None):
         """Print a line with the run's time, the time in the nodes' logs, and the release."""

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from anel import __version__
 from tests.hour import journal
-from tests.hour.deployment import HOSTS, Deployment
+from tests.hour.deployment import Deployment
 from tests.hour.judge import Judge
 from tests.hour.programs import start_loads
 from tests.hour.report import Report
@@ -14,8 +14,8 @@ from tests.hour.timeline import Timeline
 from tests.hour.watcher import Watcher
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
-# Shares of the run: before the upgrade, after each node's restart, and between backups.
-OLD_SHARE, MIXED_SHARE, BACKUP_SHARE = 1 / 6, 1 / 60, 1 / 8
+# Shares of the run: before the upgrade, and between backups.
+OLD_SHARE, BACKUP_SHARE = 1 / 6, 1 / 8
 BACKUP_INTERVAL_S_MIN = 40  # Or a short run would do little but back up.
 NEW_S_MIN = 60  # Even a short run serves the new release for long enough to back it up.
 STATUS_S = 15  # As often as Prometheus usually asks.
@@ -59,11 +59,17 @@ class Run:
             try:
                 self._serve_and_upgrade(seconds, watching)
                 stopped = time.time()
-                for check in (self._read_back, self._check_backups, self._check_status):
-                    self._note_failure_of(check)
+                self._note_failure_of(self._read_back)
+                self._note_failure_of(self._deployment.check_every_port)
+                self._note_failure_of(self._check_backups)
+                self._note_failure_of(self._check_status)
             finally:
                 watcher.stop()
             watching.result()
+        try:
+            self._deployment.check_no_way_back()
+        except AssertionError as failure:
+            self._judge.fault("closing checks", str(failure), time.time())
         self._judge.conclude(stopped)
         self._report.close(self._judge)
         return self._judge.faults
@@ -72,13 +78,13 @@ class Run:
         self._report.say("starting the loads")
         (self._folder / "start").touch()
         self._serve(seconds * OLD_SHARE, watching)
-        for host in HOSTS:
-            self._timeline.begin_restart(time.time())
-            self._report.say(f"upgrading {host}")
-            self._deployment.upgrade(host)
-            self._timeline.end_restart(time.time())
-            self._report.say(f"{host} is up and in sync")
-            self._serve(seconds * MIXED_SHARE, watching)
+        self._report.say("taking a backup, and checking the settings")
+        self._deployment.prepare_upgrade()
+        self._timeline.begin_stop(time.time())
+        self._report.say("stopping all nodes, and starting them with the new release")
+        self._deployment.upgrade()
+        self._timeline.end_stop(time.time())
+        self._report.say("all nodes are up and in sync")
         self._serve(max(NEW_S_MIN, self._timeline.began + seconds - time.time()), watching)
 
     def _serve(self, seconds, watching):
@@ -116,7 +122,7 @@ class Run:
 
     def _check_backups(self):
         recently = time.time() - 2 * self._deployment.backup_interval_s
-        since = max(recently, self._timeline.restarts[-1].began)
+        since = max(recently, self._timeline.stop_began)
         self._report.say(f"backup {self._deployment.check_newest_backup(since).strip()}")
 
     def _check_status(self):

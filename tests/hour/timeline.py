@@ -1,38 +1,30 @@
-"""When the nodes restarted, and which release the ring ran in between."""
+"""When the ring was stopped for its upgrade, and so which release it ran at each time."""
 
 import math
-from dataclasses import dataclass
 
-OLD, MIXED, NEW, RESTART = PHASES = ("old release", "both releases", "new release", "restarts")
+OLD, STOP, NEW = PHASES = ("old release", "stop", "new release")
 NODES = 3
-# A restart lasts this much longer than the ring needs. The proxy has yet to see two good checks,
-# Celery waits 2 s and then 4 s to reconnect, and each load must try each of its connections.
+# The stop lasts this much longer than the ring needs. The proxy has yet to see two good checks,
+# Celery and librdkafka wait up to 10 s to reconnect, and each load must try each of its connections.
 RECONNECT_S = 15
-
-
-@dataclass
-class Restart:
-    began: float
-    ended: float = math.inf
 
 
 class Timeline:
     def __init__(self, began):
         self.began = began
-        self.restarts = []
+        self.stop_began = self.stop_ended = math.inf
 
-    def begin_restart(self, now):
-        self.restarts.append(Restart(now))
+    def begin_stop(self, now):
+        self.stop_began = now
 
-    def end_restart(self, now):
-        self.restarts[-1].ended = now + RECONNECT_S
+    def end_stop(self, now):
+        self.stop_ended = now + RECONNECT_S
 
     def phase(self, began, ended):
-        """Return the phase of a span of time, which is `RESTART` if it overlaps any."""
-        if any(each.began <= ended and began <= each.ended for each in self.restarts):
-            return RESTART
-        upgraded = sum(each.ended < began for each in self.restarts)
-        return {0: OLD, NODES: NEW}.get(upgraded, MIXED)
+        """Return the phase of a span of time, which is `STOP` if it overlaps the stop."""
+        if ended < self.stop_began:
+            return OLD
+        return NEW if began > self.stop_ended else STOP
 
     def clock(self, instant):
         """Return the minutes and seconds since the run began."""

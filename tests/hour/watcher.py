@@ -10,7 +10,7 @@ import psutil
 
 from tests.hour.journal import Event, Tail
 from tests.hour.logs import node_event, proxy_event
-from tests.hour.timeline import RESTART
+from tests.hour.timeline import STOP
 
 POLL_S, PROGRESS_S = 0.5, 60
 
@@ -56,6 +56,6 @@ class Watcher:
             events += [node_event(host, line, now) for line in log.new_lines()]
         for event in filter(None, events):
             self._judge.take(event)
-            if event.kind == "warning" and timeline.phase(event.began, event.ended) != RESTART:
+            if event.kind == "warning" and timeline.phase(event.began, event.ended) != STOP:
                 self._report.say(f"warning of {event.subject}", event.ended)
         self._judge.check_pending(now)

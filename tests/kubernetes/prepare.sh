@@ -58,8 +58,8 @@ git -C "$checkout" ls-files -z -co --exclude-standard src requirements pyproject
     tar -C "$checkout" -c --null -T - --ignore-failed-read --mtime @0 | tar -x -C context/new
 build anel:new context/new --build-arg "BASE=localhost/$debian" --file "$checkout/deploy/Containerfile"
 
-# Release 0.12 is the same image with that release's package in place of today's.
-git -C "$checkout" archive 44c54a7d src/anel | tar -x -C context/old
+# Release 0.13 is the same image with that release's package in place of today's.
+git -C "$checkout" archive 1b7ba690 src/anel | tar -x -C context/old
 cat >context/Containerfile <<'END'
 FROM localhost/anel:new
 USER 0
@@ -67,4 +67,4 @@ COPY src/anel /old
 RUN cd /opt/anel/lib/python3*/site-packages && rm -r anel && mv /old anel && python -m compileall -q anel
 USER 10001
 END
-build anel:0.12 context/old --file "$PWD/context/Containerfile"
+build anel:0.13 context/old --file "$PWD/context/Containerfile"

@@ -17,7 +17,7 @@ from tests.process.kit.waiting import HANG_SECONDS
 from tools.source import ROOT
 
 CHART = ROOT / "deploy/helm/anel"
-NEW, OLD = "localhost/anel:new", "localhost/anel:0.12"
+NEW, OLD = "localhost/anel:new", "localhost/anel:0.13"
 ANEL = Path(sys.executable).with_name("anel")
 POLL_S = 2  # Each look starts a program.
 
@@ -131,6 +131,11 @@ class Ring:
         doomed = {uid for number, uid in self.uids().items() if number in numbers}
         self.kubectl("delete", "pod", *map(self.pod, numbers), "--wait=false")
         eventually(lambda: doomed.isdisjoint(self.uids().values()), self.describe)
+
+    def stop(self):
+        """Stop the whole ring, and wait until its pods are gone."""
+        self.kubectl("scale", "statefulset", self.name, "--replicas=0")
+        eventually(lambda: not self.pods(), self.describe)
 
     def lose_volume(self, number):
         """Delete a pod with its claim; the StatefulSet creates both anew."""

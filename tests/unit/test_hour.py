@@ -9,9 +9,9 @@ from tests.hour.journal import Event, Tail
 from tests.hour.judge import BOUNDS_S, Judge
 from tests.hour.logs import node_event, proxy_event
 from tests.hour.report import Report
-from tests.hour.timeline import MIXED, NEW, OLD, RECONNECT_S, RESTART, Timeline
+from tests.hour.timeline import NEW, OLD, RECONNECT_S, STOP, Timeline
 
-RESTARTS, RESTART_S, END = (600, 700, 800), 10, 3600
+STOPPED, STOP_S, END = 600, 10, 3600
 
 
 def good_work(load, at):
@@ -25,10 +25,9 @@ def good_work(load, at):
 
 def judged(*planted, s3_works_at=(100, END - 5)):
     timeline = Timeline(0)
-    for began in RESTARTS:
-        timeline.begin_restart(began)
-        timeline.end_restart(began + RESTART_S)
-    judge = Judge(timeline, Report(timeline, "0.10", "0.11").fault)
+    timeline.begin_stop(STOPPED)
+    timeline.end_stop(STOPPED + STOP_S)
+    judge = Judge(timeline, Report(timeline, "1.0", "1.1").fault)
     events = list(planted)
     for load in BOUNDS_S:
         for at in s3_works_at if load == "s3" else (100, END - 5):
@@ -57,26 +56,26 @@ def test_a_good_run_has_no_fault():
     assert faults() == []
 
 
-@pytest.mark.parametrize(("at", "phase"), [(50, OLD), (605, RESTART), (900, NEW)])
+@pytest.mark.parametrize(("at", "phase"), [(50, OLD), (605, STOP), (900, NEW)])
 def test_a_lost_write_is_a_fault_at_any_time(at, phase):
     text = "acknowledged writes that were not read back: 1, first m"
     assert faults(sqs("written", at)) == [(phase, text)]
 
 
 @pytest.mark.parametrize(
-    ("at", "phase"), [(599, OLD), (601 + RESTART_S + RECONNECT_S, MIXED), (900, NEW)]
+    ("at", "phase"), [(599, OLD), (601 + STOP_S + RECONNECT_S, NEW), (900, NEW)]
 )
-def test_an_error_outside_the_restarts_is_a_fault_of_its_release(at, phase):
+def test_an_error_outside_the_stop_is_a_fault_of_its_release(at, phase):
     assert faults(sqs("error", at)) == [(phase, "m")]
 
 
-def test_a_restart_excuses_errors_lateness_and_a_second_delivery():
+def test_the_stop_excuses_errors_lateness_and_a_second_delivery():
     assert faults(sqs("error", 605), delayed(600), sqs("fired", 640), sqs("fired", 650)) == []
 
 
-def test_a_restart_excuses_no_wrong_answer_and_no_early_timer():
+def test_the_stop_excuses_no_wrong_answer_and_no_early_timer():
     found = faults(sqs("wrong", 605), delayed(600), sqs("fired", 604.9))
-    assert found == [(RESTART, "m"), (RESTART, "the delay of m was 0.100 s early")]
+    assert found == [(STOP, "m"), (STOP, "the delay of m was 0.100 s early")]
 
 
 @pytest.mark.parametrize("order", [list, reversed])
@@ -116,7 +115,7 @@ def test_a_load_must_work_before_the_upgrade_and_until_the_end():
         (10, {"level": "WARNING", "message": "odd", "exception": "Traceback"}, 1),
     ],
 )
-def test_a_restart_explains_no_logged_error_but_a_failed_backup(minute, entry, count):
+def test_the_stop_explains_no_logged_error_but_a_failed_backup(minute, entry, count):
     line = json.dumps({"time": f"1970-01-01T00:{minute}:05.000Z", **entry})
     assert len(faults(node_event("db1", line, END))) == count
 
@@ -129,10 +128,10 @@ def test_a_crash_and_a_node_that_the_proxy_gives_up_are_faults():
 
 def test_the_report_shows_a_fault_under_its_release(capsys):
     judge = judged(delayed(50), sqs("fired", 58))
-    Report(judge.timeline, "0.10", "0.11").close(judge)
+    Report(judge.timeline, "1.0", "1.1").close(judge)
     lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
-    assert lines[0].startswith("00:58 00:00:58Z 0.10 FAULT sqs: late delay")
-    assert {"sqs: delay 2.50 - 0.10 - 1.25", "FAULTS 1 0 0 0"} <= set(lines)
+    assert lines[0].startswith("00:58 00:00:58Z 1.0 FAULT sqs: late delay")
+    assert {"sqs: delay 2.50 - 0.10 1.25", "FAULTS 1 0 0"} <= set(lines)
 
 
 def test_a_line_is_read_once_and_only_when_it_is_complete(tmp_path):
