@@ -32,7 +32,7 @@ def test_a_release_is_upgraded_and_then_heals_a_lost_volume(tmp_path):
         assert "0.13" in release.anel("version").stdout
         with Clients(release, release.access()) as clients:
             clients.check()
-            release.anel("backup")
+            release.anel("backup", "--target", TARGET)
             pods = release.uids()
             assert "resp.atomic_pipelines" in refusal_of(release)
             variable = [{"name": "ANEL_RESP_ATOMIC_PIPELINES", "value": "true"}]

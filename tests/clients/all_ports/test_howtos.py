@@ -111,7 +111,9 @@ NOT_RUN = [
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
-    ("upgrade", "/opt/anel|cp /opt", "it needs root and systemd"),
+    ("upgrade", r"\s*(/opt/anel|/usr/bin/|cp /opt|runuser )", "it needs root and systemd"),
+    ("upgrade", "docker ", "it needs Docker"),
+    ("upgrade", r"\s*(kubectl|helm) ", "tests/kubernetes/test_upgrade.py plays it"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
     (
         "come-from-kafka",
@@ -584,11 +586,19 @@ def roll_back_a_bad_migration(reader: Reader, endpoint: str, target: dict[str, s
 
 @story
 def upgrade(reader: Reader) -> None:
-    reader.up("anel up --nodes 1 --agreement rounds")  # Like a ring that began with 0.1.
+    """Here one release is both the old and the new one; tests/promises has real upgrades."""
+    reader.up("anel up --nodes 1")
     reader.run("anel --version")
     reader.run("anel stop", {"NODE": "0"})
     reader.shell("anel start 0")
-    reader.run("anel ring --use-groups")
     reader.take("anel ring --group-layout")  # The sentence names the option without a value.
-    reader.run("anel ring --group-layout per-set")
-    reader.shell("anel down")
+    reader.shell("redis-cli set order lamp")
+    reader.run("anel backup")
+    assert "accepts the settings" in reader.run("NEW up --check", {"NEW": "anel"})
+    start = reader.take("NEW up", {"NEW": "anel"})
+    start += f" --port-offset {reader.ring.ring()['port_offset']}"
+    reader.run("anel down")
+    reader.stack.callback(anel, "down", "--data", str(reader.ring.data))
+    reader.shell(start)
+    reader.run("NEW status", {"NEW": "anel"})
+    assert "lamp" in reader.shell("redis-cli get order")
