@@ -1,4 +1,4 @@
-"""A truncation's fence, as release 0.10 stores it, is still read."""
+"""A truncation's fence, as data format 8 has it, is read."""
 
 from anel.coordinator.fence import StoredFence, stored_fences
 

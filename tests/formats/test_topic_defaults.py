@@ -1,4 +1,4 @@
-"""Format 7 appends a Kafka topic's defaults to its row, in a way that release 0.7 can ignore."""
+"""Format 7 appends a Kafka topic's defaults to its row; rows without them are read too."""
 
 import msgspec
 

@@ -10,13 +10,12 @@ from random import Random
 
 import msgspec
 
-from anel.backup.node import restore_service
 from anel.backup.restoring import plain_rows
 from anel.backup.restoring.plan import Plan
 from anel.data import row
 from anel.data.mutation import FIRST_ROW_KIND
 from anel.doors.kit.backups.objects import Wanted
-from anel.doors.kit.backups.restore_orders import Begun, Order, Put
+from anel.doors.kit.backups.restore_orders import Order, Put
 from anel.doors.kit.backups.rows import partition_of
 from anel.errors import CommandFailed
 from anel.programs import claims
@@ -232,7 +231,7 @@ def a_table_is_read_when_its_first_row_is_restored(_):
 
 
 def a_table_is_not_claimed(patch):
-    patch.setattr(restore_service, "Begun", partial(Begun, claims_tables=False))
+    patch.setattr(Plan, "claim", "")
 
 
 def storm(seed):

@@ -4,17 +4,18 @@ import json
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from anel.backup.node import digests
 from anel.backup.node.backup_service import BackupService
-from anel.backup.node.checkpoint_files import checkpoint_folder
+from anel.backup.node.checkpoint_files import DiskCheckpoints, checkpoint_folder
 from anel.backup.targets.entries import Entry, Heading
 from anel.backup.targets.histories import join_history
 from anel.backup.targets.repository import open_repository
 from anel.backup.targets.retention import Keep
 from anel.cli.backup.sending import send
 from anel.cli.options import ring_at
-from anel.doors.kit.backups.backup_orders import Drop, ListFiles, Read, Take
+from anel.doors.kit.backups.backup_orders import Drop, Read, Take
 from anel.doors.kit.ring import spawn
 from anel.errors import DiskFailed
 from anel.ring.ring_view import Change
@@ -35,37 +36,33 @@ def ask():
 
 def test_a_checkpoint_is_served_until_it_is_dropped(ask):
     instant = ask(Take())
-    read = Read(instant.nodes[0], instant.id, "manifest.json", 0)
+    read = Read(instant.nodes[0], instant.id, "manifest.json", 0, 4096)
     assert instant.id.encode() in ask(read).data
     ask(Drop(instant.id))
     wait_until(lambda: "has lost its checkpoint" in str(ask(read)))
 
 
-def test_a_loss_with_paxos_rounds_ends_a_history_although_a_dead_node_returns():
+def test_a_loss_before_the_switch_to_groups_ends_a_history_although_a_dead_node_returns():
     def manifest():
         instant = ring.ask(0, lambda node, done: node.checkpoints.take(done))
         folder = checkpoint_folder(Path(ring.nodes[0].config.data), instant.id)
         return json.loads((folder / "manifest.json").read_text())
 
     def accept_loss(node, done):
-        view = node.ring.view
+        view = replace(node.ring.view, incarnations=None)
         lossy = view.begun(Change("a removal", view.members)).accepting((bytes(16),))
         for listener in node.ring.listeners:
-            listener(lossy)
+            if isinstance(getattr(listener, "__self__", None), DiskCheckpoints):
+                listener(lossy)
         done(None)
 
-    with cluster(1, replication=1, agreement="rounds") as ring:
+    with cluster(1, replication=1) as ring:
         name, of_dead_node = manifest()["instant"]["id"], manifest()
         last = Heading("", name, "ring", number=1, history="old", is_witnessed=True)
         ring.ask(0, accept_loss)
         new = Entry("new", "", "", "", "ring", 2, {})
         join_history(new, [manifest(), of_dead_node], [last])
         assert new.history == "new"
-
-
-def test_the_command_of_release_0_4_gets_no_files(ask):
-    instant = ask(Take())
-    assert "command of release 0.4" in str(ask(ListFiles(instant.nodes[0], instant.id)))
 
 
 def test_a_backup_whose_files_cannot_be_checked_spares_the_last_verified_one(

@@ -84,13 +84,23 @@ def test_the_stored_form_never_changes(root, key):
     assert target.conceal(chunk(SECRET).digest).startswith("c201a0d3e2934b22")
 
 
-@pytest.mark.parametrize("deleted", [[], ["ciphertext/key/check", "backups/encrypted.json"]])
+@pytest.mark.parametrize("deleted", [[], ["ciphertext/key/check"]])
 def test_a_wrong_key_and_no_key_are_refused(root, repository, other_key, deleted):
     FolderTarget(root).delete(deleted)
     with pytest.raises(CommandFailed, match="other is not the key of"):
         open_repository(str(root), None, other_key)
     with pytest.raises(CommandFailed, match="is encrypted: give its key with --key-file"):
         content(root)
+
+
+def test_the_markers_that_a_stored_target_may_have_are_skipped(root, repository, key, capsys):
+    names = repository.names()
+    for marker in ("backups/encrypted.json", "leases"):
+        FolderTarget(root).write(marker, b"{}")
+    reopened = open_repository(str(root), None, key)
+    add(reopened.target, "later", SECRET)
+    assert reopened.names() == [*names, "later"]
+    assert "warning" not in capsys.readouterr().err
 
 
 def test_a_target_with_plain_backups_takes_no_key(root, key):

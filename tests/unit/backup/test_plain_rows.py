@@ -3,9 +3,8 @@
 import pytest
 
 from anel.backup.restoring.left_out import DELETED, OTHER_ROW
-from anel.backup.restoring.plain_rows import hinted, revival, shortfall, without_pruning
+from anel.backup.restoring.plain_rows import hinted, revival, shortfall
 from anel.data import row
-from anel.data.mutation import ROW, TABLE_SIZE, prefix_of
 from anel.data.row import Entry, Kind, cell, liveness, row_deletion, tombstone
 from anel.repair.hint_store import FORMAT, PREFIX
 from tests.unit.backup.test_backup_set import PLAIN, Kept, made, node_id, put
@@ -23,12 +22,6 @@ RINGS = {
     "an older value": ([cell(b"a", b"2", 5)], DELETED),
     "the same row": (WANTED, None),
 }
-
-
-def test_a_restore_writes_deletions_that_release_0_6_understands():
-    key, element = prefix_of(PLAIN.id, 0, b"k")[TABLE_SIZE:] + ROW, cell(b"set", b"", 21, b"y")
-    pruned = row.encode([CLEARED._replace(path=row.PRUNING), element])
-    assert without_pruning((key, pruned)) == (key, row.encode([CLEARED, element]))
 
 
 def values(raw):

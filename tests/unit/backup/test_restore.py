@@ -81,7 +81,7 @@ class Ring(Contact):
 
 
 @pytest.fixture
-def ring(monkeypatch, request):
+def ring(monkeypatch):
     send = RestoreLink.put
 
     def put_patiently(link, table, records, **part):
@@ -93,8 +93,7 @@ def ring(monkeypatch, request):
 
     monkeypatch.setattr(RestoreLink, "put", put_patiently)
     monkeypatch.setattr(library, "_SAVE_MS", -1_000)  # After each batch.
-    agreement = getattr(request, "param", "groups")
-    with cluster(1, store="memory", replication=1, agreement=agreement) as local:
+    with cluster(1, store="memory", replication=1) as local:
         ring = Ring(local)
         yield ring
 
@@ -111,7 +110,6 @@ def options(backup: Path, **changed: Any) -> RestoreOptions:
     return given._replace(**changed)
 
 
-@pytest.mark.parametrize("ring", ["groups", "rounds"], indirect=True)
 def test_the_same_backup_resumes_from_another_folder(ring, backup, tmp_path, capsys):
     ring.interrupt(backup, 2)
     assert ring.rows() == [1_000, 0]

@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 
 from anel.backup.node.restore_service import Restoring
-from anel.config import Agreement
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, TABLE_SIZE, prefix_of
@@ -16,7 +15,7 @@ from anel.doors.kit.backups.restore_orders import Begin, Begun, Outcome, Put, Ta
 from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
-from anel.errors import AnelError, InvalidRequest, NotSupported, UnknownTable
+from anel.errors import AnelError, InvalidRequest, UnknownTable
 from tests.kit.ring import WholeRing
 
 STAMP = Stamp(5, bytes(16))
@@ -37,8 +36,8 @@ def record(key: bytes, value: bytes, timestamp: int) -> tuple[bytes, bytes]:
 class Ring:
     """A simulated ring, and one of its nodes that takes rows in."""
 
-    def __init__(self, agreement: Agreement = "groups") -> None:
-        town = WholeRing(rows=0, settle_ms=5_000, agreement=agreement)
+    def __init__(self) -> None:
+        town = WholeRing(rows=0, settle_ms=5_000)
         self.world, self.node = town.world, town.node(0)
         self.restoring = Restoring(self.node)
 
@@ -159,11 +158,3 @@ def test_an_element_without_its_key_is_refused(ring: Ring) -> None:
     _, (key, value), *_ = list_rows(b"headless")
     for wrong in (key, key[:-1]):
         assert isinstance(ring.put("redis.data", (wrong, value)), InvalidRequest)
-
-
-def test_a_ring_of_paxos_rounds_takes_strings_and_refuses_collections() -> None:
-    ring = Ring("rounds")
-    name = b"".join(layout.place(bytes(TABLE_SIZE), b"string"))[TABLE_SIZE:]
-    assert ring.put("redis.data", (name, layout.string_row(b"v", 1))) == Outcome(written=1)
-    assert isinstance(ring.put("redis.data", *list_rows(b"list")), NotSupported)
-    assert not is_visible(ring, b"list")

@@ -52,7 +52,7 @@ def test_what_a_resumed_restore_has_written_counts_as_room():
     assert not Room(nodes, overlaps=True).shortage(needs)
 
 
-def test_a_node_of_an_earlier_release_counts_as_having_room():
+def test_a_node_that_reports_no_disk_counts_as_having_room():
     assert not Room([{"id": "0", "share": 1.0}]).shortage({"0": 600 * MIB})
 
 

@@ -348,7 +348,7 @@ def test_a_built_in_table_without_a_check_is_refused(node):
 def test_a_store_from_before_an_accepted_loss_is_older_and_the_present_one_is_kept(node):
     node.set_aside(is_refilled=True)
     node.write(put(PLAIN, b"since", b"v", 20))
-    answer = node.salvage()  # As after release 0.7, there is no losses.txt.
+    answer = node.salvage()  # There is no losses.txt, as in some folders of format 2.
     assert answer["not_read"] == [str(node.live.with_name("damaged-1"))]
     assert not answer["is_whole"]
     assert "add --store damaged-1 --accept-older" in lines(answer)[0]

@@ -45,5 +45,5 @@ def test_a_restore_takes_the_last_backup_even_if_a_clock_has_jumped_back(tmp_pat
     add(target, "8", b"first", number=1)
     add(target, "2", b"second", number=2)
     assert content(tmp_path) == b"second"
-    add(target, "9", b"of release 0.8")
-    assert content(tmp_path) == b"of release 0.8"
+    add(target, "9", b"unnumbered")
+    assert content(tmp_path) == b"unnumbered"

@@ -77,7 +77,7 @@ def test_a_backup_without_a_majority_is_refused_and_leaves_no_folder(backup):
     assert not backup.with_name("twin").exists()
 
 
-def test_a_backup_of_release_0_3_is_told_to_use_a_restore(tmp_path):
+def test_a_backup_without_an_instant_is_told_to_use_a_restore(tmp_path):
     unpack("5005d236", tmp_path)
     with pytest.raises(CommandFailed, match=r"not one instant.*`anel restore`"):
         branch(tmp_path / "backup")

@@ -119,7 +119,7 @@ def test_long_keys_survive_their_bytes(size: int) -> None:
     )
 
 
-def test_the_longest_key_of_earlier_releases_is_read() -> None:
+def test_the_longest_key_with_a_short_size_is_read() -> None:
     records = [(mutation.ROW + b"k" * 65_532 + b"\0\0", b"value")]
     data = mutation.encode(1, PREFIX, records)
     former = data.replace(b"\xff\xff" + (65_535).to_bytes(4, "big"), b"\xff\xff")

@@ -1,4 +1,4 @@
-"""Bytes behind their size: two bytes for all that earlier releases knew, six beyond."""
+"""Bytes behind their size: two bytes for a short value, and six for a long one."""
 
 import pytest
 

@@ -141,7 +141,7 @@ def test_a_round_that_a_crash_has_ended_loses_nothing_and_is_made_up_for(blobs):
     assert (blobs.store.garbage_bytes(), blobs.rows()) == (0, rows)
 
 
-def test_values_of_earlier_releases_leave_their_tables_for_files_that_can_be_moved(blobs):
+def test_large_values_in_tables_leave_them_for_files_that_can_be_moved(blobs):
     database, before = blobs.store.database, set(blobs.files())
     database.set_options({"min_blob_size": str(64 * KIB), "disable_auto_compactions": "true"})
     for first in range(200, 204):

@@ -208,7 +208,7 @@ class Model:
         match self.random.randrange(3):
             case 0:  # As clients, hints and repairs do.
                 store.apply(mutation.encode(1, partition, records), self.random.random() < 0.5)
-            case 1:  # As Paxos rounds do.
+            case 1:
                 store.apply_with(partition, records, ())
             case 2:  # As entries and snapshots do.
                 old = {partition + each: store.get(partition + each) for each, _ in records}

@@ -86,7 +86,7 @@ class Schedule(Job):
 
     def record(self, backup: GoodBackup) -> None:
         """Record a successful backup, unless a later one is known."""
-        # Of two records of one backup, the one with more findings wins.
+        # Of two backups of the same time, all nodes keep the one with more findings.
         known = self._last_s(), _findings_bytes(self._own.last)
         taken_s = self._plausible(backup.taken_s)
         is_later = taken_s and (taken_s, _findings_bytes(backup)) > known

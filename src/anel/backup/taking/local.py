@@ -116,8 +116,12 @@ def require_whole(target: Path, manifests: Manifests) -> None:
 
 def node_id_in(source: Path) -> str:
     """Return the id of a folder's node; "" if none has started there."""
+    return str(_identity_in(source).get("node_id", ""))
+
+
+def _identity_in(source: Path) -> dict[str, Any]:
     path = source / "node.json"
-    return str(json.loads(path.read_bytes())["node_id"]) if exists(path) else ""
+    return dict(json.loads(path.read_bytes())) if exists(path) else {}
 
 
 def remove_copies(target: Path, parts: Collection[str]) -> None:
@@ -187,7 +191,7 @@ def _members(source: Path) -> list[str]:
         answer = _order(source, {"do": "checkpoint-probe"}, _PROBE_S)
     except OSError:
         return []
-    refuse_earlier_release(json.loads((source / "node.json").read_bytes()).get("release", ""))
+    refuse_earlier_release(_identity_in(source).get("release", ""))
     if "error" in answer:
         raise _NoInstantError(f"a node takes no checkpoint: {answer['error']['message']}")
     return list(answer["members"])

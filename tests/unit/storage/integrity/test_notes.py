@@ -1,4 +1,4 @@
-"""The notes of all releases are read for what they say, whatever else their text contains."""
+"""Stored notes are read for what they say, whatever else their text contains."""
 
 import pytest
 
@@ -24,7 +24,7 @@ ASIDE = "/data/old copy/store/damaged-2"
         ("more than 100 part files are damaged or missing; it is missing", Cause.CORRUPT),
     ],
 )
-def test_a_note_of_an_earlier_release_has_its_cause(text, cause):
+def test_a_stored_note_has_its_cause(text, cause):
     assert DamageNote.parse(text).cause is cause
     moved = f"{text}; set aside in {ASIDE}"
     assert DamageNote.parse(moved).cause is cause
@@ -40,6 +40,6 @@ def test_a_note_is_read_as_it_was_written(cause, first_disk):
     assert DamageNote.parse(with_aside(str(note), None)).first_disk == first_disk
 
 
-def test_release_0_8_finds_its_words_in_the_notes():
+def test_notes_are_stored_with_fixed_words():
     assert "old copy" in str(DamageNote(Cause.OUTDATED, "why"))
     assert str(DamageNote(Cause.LOST, "why", 0x1F)) == "the store was lost: why (not disk 1f)"

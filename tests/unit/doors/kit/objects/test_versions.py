@@ -5,7 +5,6 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from anel.backup.node.restore_service import Restoring
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.restoring.preflight import Preflight
 from anel.doors.kit.backups.objects import Verdict, Wanted
@@ -277,15 +276,9 @@ def test_a_key_stays_deleted_if_its_marker_expires_during_a_restore(site, monkey
     assert copy.sizes("key") == [None, 2, 1]
 
 
-def test_versions_are_restored_only_where_they_can_be_kept(site, monkeypatch):
+def test_versions_are_restored_only_where_they_can_be_kept(site):
     Bucket(site, "source").set(ENABLED).put("key")
     backup, plain = Backup(site), Bucket(site, "plain")
     with pytest.raises(CommandFailed, match="the ring's bucket plain has no versioning"):
         backup.merge("source", "plain")
     assert plain.listed() == []
-    begun = Restoring._begun
-    monkeypatch.setattr(
-        Restoring, "_begun", lambda *given: replace(begun(*given), runs_0_7=False)
-    )
-    with pytest.raises(CommandFailed, match=r"upgrade all nodes to release 0\.7"):
-        backup.merge("source", "new")

@@ -3,13 +3,10 @@
 import re
 
 import pytest
-from msgspec.structs import replace
 
-from anel.backup.node.restore_service import Restoring
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import element_of
 from anel.doors.resp.state import key_counts
-from anel.errors import CommandFailed
 from anel.storage.summary import after
 from bench.counting import Lines
 from tests.kit.redis_doors import Doors
@@ -171,19 +168,6 @@ def test_the_leaders_count_the_hashes_with_expiring_fields(monkeypatch):
         assert f"db0:keys=2,expires=0,avg_ttl=0,subexpiry={count}" in ring.ask(
             0, "INFO keyspace"
         )
-
-
-def test_a_restore_is_refused_by_a_ring_that_may_have_a_node_of_0_9(monkeypatch):
-    source, ring = Ring(), Ring()
-    source.ask(0, "SET a 1", expiring(1, 60_000))
-    source.world.run(200)
-    begun = Restoring._begun
-    monkeypatch.setattr(
-        Restoring, "_begun", lambda *given: replace(begun(*given), allows_new_forms=False)
-    )
-    with pytest.raises(CommandFailed, match="hashes with expiring fields"):
-        ring.restore(source)
-    assert ring.ask(0, "DBSIZE") == "0"
 
 
 def lines_beside(count):
