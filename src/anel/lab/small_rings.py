@@ -103,6 +103,7 @@ class ImaginedRing:
             size,
             replication=replication,
             parts=Parts(prepare=_register),
+            group_layout="per-set",
             view=view_of(self.world, size, VNODES),
         )
         self.ring.start_all()

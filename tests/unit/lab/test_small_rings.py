@@ -76,10 +76,11 @@ def test_a_ring_that_forgets_its_quorum_breaks_the_promise() -> None:
 
 
 def test_an_operation_costs_what_is_expected() -> None:
-    sent, most, idle = scale.measure(Bench(Findings(), name="scale"), 6, 60)
+    sent, most, idle, heartbeats = scale.measure(Bench(Findings(), name="scale"), 6, 60)
     assert sent == pytest.approx(scale.expected(6), abs=0.2)
     assert 1 <= most < 2.5
     assert 3 < idle < 5
+    assert heartbeats > 0
     largest, smallest = scale.share_extremes(6)
     assert 0.9 < smallest <= 1 <= largest < 1.1
 

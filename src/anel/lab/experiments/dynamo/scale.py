@@ -4,14 +4,15 @@ The chapter wants a DHT that "adds up the capacities of several hosts" and scale
 things could prevent that: an operation could cost more on a larger ring, or one node could
 carry more than its share. The experiment simulates rings of 3 to 100 complete nodes with three
 copies. Clients write and read a plain table at QUORUM through random nodes, as in Dynamo and
-Cassandra, and all messages between nodes are counted. No Raft group is at work.
+Cassandra, and their messages between nodes are counted. They use no Raft group.
 
 A coordinator sends a write to all r replicas, and a read to R of them, or to one more if one is
 slow. It needs no message for a copy of its own, so r + R - 2 r/n messages are expected on
 average. The shares of the keys are computed exactly from the tokens that `anel up` allocates.
 The requests of the busiest node also vary by chance, since there are only a few hundred keys.
-The messages of an idle ring are counted for ten seconds, once it has settled. Time is simulated
-and therefore not measured; `make bench` measures real nodes.
+The messages of an idle ring are counted for ten seconds, once it has settled. Every ring has Raft
+groups for Redis, and their heartbeats are counted apart. Time is simulated and therefore not
+measured; `make bench` measures real nodes.
 """
 
 from anel.data.consistency import ConsistencyLevel
@@ -29,8 +30,9 @@ READ_COPIES = 2  # R of QUORUM.
 QUORUM = ConsistencyLevel.QUORUM
 ASKED = (MessageType.MUTATE, MessageType.READ_ROW)
 DATA = (*ASKED, *(kind | REPLY for kind in ASKED))
+HEARTBEATS = (MessageType.GROUP_HEARTBEAT, MessageType.GROUP_HEARTBEAT_REPLY)
 VNODES = 16
-SETTLING_S = 15  # Time for the initial gossip of a hundred nodes to die down.
+SETTLING_S = 30  # Time for the initial gossip of a hundred nodes to die down.
 REST_S = 10  # Some tasks run every ten seconds; this window includes each once.
 SECTION = "chapter, DHT: linear scalability"
 
@@ -46,11 +48,11 @@ def run(bench: Bench) -> None:
     for index, size in enumerate(sizes):
         bench.report.progress(index, len(sizes), f"{size} nodes")
         with uncollected():
-            sent, most, idle = measure(bench, size, operations)
+            sent, most, idle, heartbeats = measure(bench, size, operations)
         per_operation[size] = sent
         at_rest.append(idle)
         shares[size] = share = share_extremes(size)
-        rows.append((size, sent, expected(size), most, share[0], share[1], idle))
+        rows.append((size, sent, expected(size), most, share[0], share[1], idle, heartbeats))
     bench.report.table(
         f"Writes and reads at QUORUM, {COPIES} copies, {operations} of each",
         (
@@ -61,13 +63,14 @@ def run(bench: Bench) -> None:
             "largest share of the keys, times the mean",
             "smallest",
             "messages a second and node at rest",
+            "and Raft's heartbeats",
         ),
         tuple(rows),
     )
     _promise(bench, per_operation, shares)
     bench.report.compare(
-        f"messages a second and node at rest: ratio of highest to lowest over {sizes[0]} to "
-        f"{sizes[-1]} nodes",
+        "messages a second and node at rest, without Raft's: ratio of highest to lowest over "
+        f"{sizes[0]} to {sizes[-1]} nodes",
         "1: flat",
         Estimate(max(at_rest) / min(at_rest)),
         SECTION,
@@ -86,13 +89,20 @@ def expected(size: int) -> float:
     return (COPIES - own) + (READ_COPIES - own)
 
 
-def measure(bench: Bench, size: int, operations: int) -> tuple[float, float, float]:
+def measure(bench: Bench, size: int, operations: int) -> tuple[float, float, float, float]:
+    """Return four figures of one ring.
+
+    Returns:
+        The messages per operation, the busiest node's requests as a multiple of the mean, and
+        what an idle node sends per second: first without Raft's heartbeats, then only those.
+    """
     made = ImaginedRing(size, bench.random("ring", size).getrandbits(32), COPIES, ASKED)
     world = made.world
     world.run(SETTLING_S * 1000)
-    before = world.by_kind.total()
+    world.by_kind.clear()
     world.run(REST_S * 1000)
-    idle = (world.by_kind.total() - before) / REST_S / size
+    heartbeats = sum(world.by_kind[kind] for kind in HEARTBEATS) / REST_S / size
+    idle = world.by_kind.total() / REST_S / size - heartbeats
     world.by_kind.clear()
     world.by_receiver.clear()
     random = bench.random("operations", size)
@@ -106,7 +116,7 @@ def measure(bench: Bench, size: int, operations: int) -> tuple[float, float, flo
     sent = sum(world.by_kind[kind] for kind in DATA)
     most = max(world.by_receiver.values())
     mean = world.by_receiver.total() / size
-    return sent / (2 * operations), most / mean, idle
+    return sent / (2 * operations), most / mean, idle, heartbeats
 
 
 def share_extremes(size: int) -> tuple[float, float]:
@@ -181,12 +191,12 @@ EXPERIMENT = Experiment(
     answer="""
 For plain tables yes, up to the sizes tried. An operation costs at most r + R messages for any n,
 and no node holds noticeably more than 1/n of the keys. What a node must *know* grows with the ring
-([onehop](onehop.md)), but its work for a request does not. An idle node sends the same few
-messages a second at any size.
+([onehop](onehop.md)), but its work for a request does not. For membership and repair, an idle
+node sends the same few messages a second at any size.
 
 Redis, DynamoDB and conditional writes go through Raft groups, and scale less well. Most of their
 requests must be forwarded in a large ring. With virtual nodes, fewer writes share a log entry,
-and an idle node has more groups to keep alive. The benchmarks
+and an idle node sends heartbeats to every node with which it shares a group. The benchmarks
 [count that path](../../../bench/README.md#counted-work-by-the-size-of-the-ring) for 3 to 48 nodes.
 """,
 )
