@@ -121,8 +121,11 @@ def test_messages_that_the_clients_nodes_send_come_in_another_order(monkeypatch)
     assert sorted(heard) == sorted(stored)
 
 
-def test_a_transaction_that_runs_tag_by_tag_publishes_once():
-    heard, stored = heard_and_stored(Doors(atomic_pipelines=False), "INCR other")
+def test_a_transaction_that_runs_tag_by_tag_publishes_once(monkeypatch):
+    monkeypatch.setattr(transaction, "TRANSACTION_PARTITIONS_MAX", 1)
+    ring = Doors()
+    heard, stored = heard_and_stored(ring, "INCR other")
+    assert ring.doors[0].statistics.non_atomic["too_large"]
     assert sorted(heard) == sorted(stored)
 
 

@@ -23,7 +23,7 @@ ONE, QUORUM = ConsistencyLevel.ONE, ConsistencyLevel.QUORUM
 
 
 @pytest.fixture(scope="module")
-def ring() -> SmallRing:
+def ring() -> ImaginedRing:
     return ImaginedRing(5, 3)
 
 
@@ -37,18 +37,20 @@ def test_what_is_written_or_decided_is_read_through_any_node(ring: SmallRing) ->
     assert ring.ask(1, learn(b"absent")) is None
 
 
-def test_a_partition_leaves_a_quorum_to_one_side_until_it_heals(ring: SmallRing) -> None:
+def test_a_partition_leaves_a_quorum_to_one_side_until_it_heals(ring: ImaginedRing) -> None:
     copies = ring.replicas(b"c")
     assert len(copies) == 3
     few = [copies[0], *(n for n in range(ring.size) if n not in copies)][:2]
     many = [n for n in range(ring.size) if n not in few]
     ring.split([few, many])
+    ring.world.run(5_000)  # A leader without a majority steps down.
     assert isinstance(ring.ask(few[0], write(b"c", b"x", QUORUM)), Unavailable)
     assert isinstance(ring.ask(few[0], decide(b"c", b"x")), Unavailable)
     assert ring.ask(many[0], write(b"c", b"y", QUORUM)) is None
     assert ring.ask(few[0], read(b"c", ONE)) is None
     ring.heal()
     assert ring.ask(few[0], read(b"c", ONE)) == b"y"
+    assert ring.ask(few[0], learn(b"c")) is None
 
 
 def test_pairs_across_groups_go_both_ways() -> None:
@@ -79,7 +81,7 @@ def test_an_operation_costs_what_is_expected() -> None:
     sent, most, idle, heartbeats = scale.measure(Bench(Findings(), name="scale"), 6, 60)
     assert sent == pytest.approx(scale.expected(6), abs=0.2)
     assert 1 <= most < 2.5
-    assert 3 < idle < 5
+    assert idle == pytest.approx(5.4)  # Probes, gossip, and the repair of two tables.
     assert heartbeats > 0
     largest, smallest = scale.share_extremes(6)
     assert 0.9 < smallest <= 1 <= largest < 1.1

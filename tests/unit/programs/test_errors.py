@@ -1,4 +1,4 @@
-"""A proposer's failure is the same failure where the program was asked."""
+"""A leader's failure is the same failure where the program was asked."""
 
 import pytest
 

@@ -10,11 +10,10 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.log_entry import EntryKind
 from anel.env import NodeId
 from anel.flow import pause
-from anel.internode.messages import Status
 from anel.limits import LEAVES
 from anel.metadata.log import Decided, Make
-from anel.paxos.ballot import NO_BALLOT, ballot_at
-from anel.paxos.messages import Accept, AcceptReply
+from anel.paxos.acceptor_state import AcceptorState
+from anel.paxos.ballot import ballot_at
 from anel.paxos.value import Change, pack_value
 from anel.repair.exchange import Exchange
 from anel.repair.leftovers import Leftovers
@@ -178,17 +177,13 @@ def test_a_deleted_row_does_not_come_back_with_its_range() -> None:
     assert [key for key in town.keys if town.read(key) is not None] == []
 
 
-def accepts(town: WholeRing, index: int, key: bytes) -> Callable[[], bool]:
-    """Have a node accept a change of a partition; give what tells whether it knows of it."""
+def takes_over(town: WholeRing, index: int, key: bytes) -> Callable[[], bool]:
+    """Hand a node a partition's Paxos state; return a function that says whether it is kept."""
     node = town.node(index)
     prefix = town.ring.prefix(town.ring.plain_table(node), key)
     ballot = ballot_at(node.clock.now(), node.settings.node)
     value = pack_value([Change(ballot, [])])
-    verdicts: list[AcceptReply] = []
-    accept = Accept(node.ring.epoch, ballot, value, NO_BALLOT, None, ballot, prefix)
-    node.acceptor.accept(accept, verdicts.append)
-    assert town.world.run(1_000, lambda: bool(verdicts))
-    assert verdicts[0].status is Status.OK
+    node.acceptor.take_over(prefix, AcceptorState(ballot, ballot, value), None)
     return lambda: node.acceptor.state(prefix).top >= ballot
 
 
@@ -206,13 +201,14 @@ def test_what_was_accepted_for_a_range_that_came_back_is_not_forgotten(
         return await clear(self, *args)
 
     monkeypatch.setattr(Leftovers, "_clear", slowly)
-    town = WholeRing(4, rows=0, agreement="rounds")
+    town = WholeRing(4, rows=0)
+    town.ring.create_plain_table()
     machine = town.ring.machines[0]
     keys = [b"p%d" % number for number in range(20)]
     keys = [key for key in keys if machine not in town.ring.replicas(key)]
     town.leave(3)
     town.becomes(0, 1, 2)
-    known = [accepts(town, 0, key) for key in keys]
+    known = [takes_over(town, 0, key) for key in keys]
     town.world.run(6_000)
     assert keys
     assert all(is_known() for is_known in known)

@@ -26,7 +26,11 @@ from anel.simulation.checkers.sequential import (
     State,
 )
 
-RELEASE = b"c3f8721cbb97f72bc19e972846bd7aaf91901658"  # redis-py's script to release a lock.
+RELEASE = (
+    b"if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
+    b"return 0"
+)
+"""The script that releases a lock."""
 _NIL = b"$-1\r\n"
 _OK = b"+OK\r\n"
 _NO_SUCH_KEY = b"-ERR no such key\r\n"
@@ -164,7 +168,7 @@ def _compare(key: bytes, expected: State, value: State) -> list[bytes]:
     if expected is None:
         return [b"set", key, written(value), b"NX"]
     if value is None:
-        return [b"evalsha", RELEASE, b"1", key, written(expected)]
+        return [b"eval", RELEASE, b"1", key, written(expected)]
     return [b"set", key, written(value), b"IFEQ", written(expected)]
 
 

@@ -1,8 +1,8 @@
 """Clients of a simulated ring that write conditionally and record a history.
 
 They send the Redis door's programs directly to a node: the DHT's four calls, compare-and-set,
-release of a lock, counters, SET mixed with INCR, MULTI and WATCH. The results become a history
-for `linearizability.check`:
+counters, SET mixed with INCR, MULTI and WATCH. The script that releases a lock goes through the
+door. The results become a history for `linearizability.check`:
 
     an answer                the operation ended at that time
     an unknown outcome       it never ends, and may take effect at any time
@@ -238,6 +238,9 @@ class ConditionalClients:
             payload = transaction(steps, (), protocol=PROTOCOL, is_read=not writes)
         else:
             words = words_of(action, partition.keys[0])
+            if words[0] == b"eval":
+                self.door.run(machine, words, partial(self._hear_reply, request))
+                return request
             payload = one_command(words, protocol=PROTOCOL, is_read=not writes)
         self._send(machine, request, payload)
         return request
@@ -368,6 +371,14 @@ class ConditionalClients:
             request.answer = answer
             if answer is not UNKNOWN and request.partition.workload in TABLES:
                 self._note(request)
+
+    def _hear_reply(self, request: Request, reply: bytes) -> None:
+        """Record the Redis door's reply to a command on one key."""
+        error = conditional_collections.error_in(reply)
+        if error is None and request.result is Result.NOTHING:
+            self._take(request, reply, is_watched=False)
+        else:
+            self._hear(request, error)
 
     def _result(self, request: Request, failure: AnelError) -> Result:
         is_cql = request.partition.workload in TABLES

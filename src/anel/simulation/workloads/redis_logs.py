@@ -23,6 +23,7 @@ from anel.simulation.checkers.appends import Request, check_appends
 from anel.simulation.checkers.bank import Result
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.client_flows import PATIENCE_MS, ClientFlows, Try
+from anel.simulation.workloads.conditional_actions import RELEASE
 from anel.simulation.workloads.conditional_collections import REFUSED, TURN, DoorCalls
 from anel.simulation.world import MS
 
@@ -385,6 +386,9 @@ class _Interpreter:
                 seconds, micros = parse(BytesIO(ask(("TIME",))))
                 ask(("SET", first, stamp := f"{seconds}{micros:0>6}"))
                 reply = bulk(stamp.encode())
+            elif script.text == RELEASE:
+                is_held = ask(("GET", first)) == bulk(script.arguments[0])
+                reply = ask(("DEL", first)) if is_held else b":0\r\n"
             elif script.text == TURN:
                 reply = ask(("RPOPLPUSH", first, first))
             elif script.text == PROLONG.encode():

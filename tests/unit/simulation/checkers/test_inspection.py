@@ -7,7 +7,6 @@ import pytest
 from anel.data import mutation, row
 from anel.simulation.checkers.inspection import (
     ALLOWANCE,
-    BEATS_PER_NODE,
     EVENTS_PER_NODE,
     asked,
     leftovers,
@@ -59,7 +58,7 @@ def test_clients_rows_and_the_tables_of_the_ring_do_not_count(ring: SimulatedRin
 
 
 def test_timers_that_pile_up_are_seen(ring: SimulatedRing) -> None:
-    for _ in range(3 * (EVENTS_PER_NODE + BEATS_PER_NODE) + 1):
+    for _ in range(3 * EVENTS_PER_NODE + 1):
         ring.world.schedule(10**15, lambda: None)
     assert any("timers wait" in complaint for complaint in leftovers(ring))
 

@@ -1,6 +1,7 @@
 """A run of conditional writes is judged, counted, told, and never ends without an answer."""
 
 from anel.node.node import Node
+from anel.simulation.checkers.sequential import CompareAndSet, Get, Put
 from anel.simulation.ring import Parts
 from anel.simulation.script import draw_script
 from anel.simulation.storms.conditional_script import (
@@ -29,6 +30,24 @@ def test_a_calm_run_is_good_and_everything_is_answered() -> None:
     assert verdict.counts["no answer"] == 0
     assert verdict.counts["answered"] == verdict.acknowledged + verdict.reads
     assert verdict.counts["answered"] > 0
+
+
+def test_a_lock_is_released_only_by_its_holder() -> None:
+    run = any_scripted(calm(Workload.REGISTER))
+    assert isinstance(run, ScriptedConditional)
+    run.ring.start_all()
+    answers = []
+    for action in (
+        Put(b"a"),
+        CompareAndSet(b"b", None),
+        Get(),
+        CompareAndSet(b"a", None),
+        Get(),
+    ):
+        request = run.asked.ask(run.ring.machines[0], run.partitions[0], action)
+        run.world.run(2_000)
+        answers.append(request.answer)
+    assert answers == [None, False, b"a", True, None]
 
 
 def test_a_script_says_of_which_kind_its_run_is() -> None:

@@ -61,7 +61,6 @@ def test_transactions_are_answered_by_the_model_as_by_the_door() -> None:
         PutIfPresent(b"7"),
         CompareAndSet(None, b"8"),
         CompareAndSet(b"4", b"9"),
-        CompareAndSet(b"4", None),
         GetAndDelete(),
     ],
 )
