@@ -138,12 +138,14 @@ class Stored(NamedTuple):
 
     Attributes:
         view: The latest one.
+        nodes: How many have a view. A newcomer without one could not return on other ports.
         unfinished: For each key, the values that were accepted above its highest commit, each
             with the number of nodes that accepted it in one ballot.
         is_opened: A Raft group has taken over some range of `KEYSPACE`.
     """
 
     view: ring_view.RingView
+    nodes: int
     unfinished: dict[str, list[tuple[bytes, int]]]
     is_opened: bool
 
@@ -173,7 +175,8 @@ class Stored(NamedTuple):
             )
             if votes:
                 unfinished[key] = [(value, nodes) for (_, value), nodes in votes.items()]
-        return cls(max(views, key=lambda view: view.epoch), unfinished, bool(numbers & opened))
+        latest = max(views, key=lambda view: view.epoch)
+        return cls(latest, len(views), unfinished, bool(numbers & opened))
 
     def flaw(self, recording: Recording) -> str:
         """Return how the stores differ from the wanted state; empty if they do not."""
@@ -182,6 +185,8 @@ class Stored(NamedTuple):
             return f"uses_raft is {view.uses_raft}, and is_switching {view.is_switching}"
         if (view.change is not None) != (recording.order in (_JOIN, _LEAVE)):
             return f"the pending change is {view.change}"
+        if self.nodes != recording.nodes:
+            return f"only {self.nodes} nodes have stored a view"
         if self.is_opened:
             return "the ranges have been opened"
         kinds = {kind_of(key) for key in self.unfinished}
@@ -254,6 +259,8 @@ def _give_order(ring: Ring, recording: Recording, code: Path, stack: ExitStack) 
         return sum(count > earlier for count, earlier in zip(now, before, strict=True)) >= 2
 
     _hurry_until(have_learnt)
+    if recording.order == _JOIN:
+        _hurry_until(lambda: "ring epoch" in (ring.data / "node3/anel.log").read_text())
 
 
 def _kill(ring: Ring) -> None:

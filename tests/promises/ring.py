@@ -149,7 +149,7 @@ class Ring:
             nodes = [each for each in status["nodes"] if not each.get("is_out")]
             states = [(each["state"], each["in_sync"]) for each in nodes]
             are_up = states == [("up", True)] * len(self.members)
-            return are_up and not (status["change"] or status["behind"])
+            return are_up and status["is_ready"] and not (status["change"] or status["behind"])
 
         try:
             wait_until(lambda: all(map(is_at_rest, self.members)), within_ms=self.patience_ms)

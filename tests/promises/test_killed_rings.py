@@ -3,9 +3,12 @@
 `tests.formats.make_killed_rings` says how they were recorded.
 """
 
+import json
+import re
 import shutil
 
 import pytest
+import redis
 from cassandra import ConsistencyLevel
 from cassandra.query import SimpleStatement
 
@@ -17,6 +20,10 @@ from tests.formats.make_killed_rings import (
     kind_of,
     unpack,
 )
+from tests.process.kit.up_process import environment
+from tests.process.kit.waiting import wait_until
+from tests.promises.clients import HttpError
+from tests.promises.life.life import MACHINES
 from tests.promises.ring import Ring
 from tests.promises.sample import samples
 
@@ -89,5 +96,42 @@ def test_it_loses_nothing_although_a_node_has_lost_its_disk(name, tmp_path):
     counts = unpack(name, tmp_path)
     shutil.rmtree(tmp_path / "data/node2/store")
     with ring_of(name, tmp_path) as ring:
+        check_counts(ring, counts)
+        check_groups(ring)
+
+
+def readiness(ring, node):
+    try:
+        return ring.clients(node).http("GET", "/readyz").body.decode()
+    except HttpError as refusal:
+        return refusal.args[1].decode()
+
+
+@pytest.mark.parametrize("name", ["passwords", "writes"])
+def test_the_ring_names_a_member_that_never_returns_and_serves_once_it_is_removed(
+    name, tmp_path
+):
+    counts = unpack(name, tmp_path)
+    (tmp_path / "data.machines").write_text(json.dumps({"node2": {"IS_OFF": "1"}}))
+    paths = f"{MACHINES}:{environment()['PYTHONPATH']}"
+    with ring_of(name, tmp_path, settles=False, PYTHONPATH=paths) as ring:
+        absent = ring.up.ring()["nodes"][ring.members.pop()]["node_id"][:8]
+        for node in ring.members:
+            wait_until(
+                lambda node=node: f"`anel remove {absent}`" in readiness(ring, node),
+                showing=lambda node=node: readiness(ring, node),
+            )
+            assert f"waits for node {absent}" in readiness(ring, node)
+            with ring.clients(node) as clients, pytest.raises(redis.ConnectionError):
+                clients.redis().ping()
+
+        status = ring._run("status")
+        print(status.stdout)
+        assert status.returncode == 1
+        assert "waits for node 2" in status.stdout
+        advice = re.search(r"`anel (remove [^`]*)`", status.stdout)
+        ring.anel(*advice[1].split())
+
+        ring.settle()
         check_counts(ring, counts)
         check_groups(ring)

@@ -15,7 +15,7 @@ from tests.process.kit.waiting import HANG_SECONDS, wait_until
 from tests.promises.life.things import LABELS
 from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring
 
-_MACHINES = Path(__file__).with_name("machines")
+MACHINES = Path(__file__).with_name("machines")
 _REPORTED_MS = 60_000  # A node names a loss within seconds.
 
 
@@ -98,7 +98,7 @@ class Life(ExitStack):
             sources=self.sources,
             has_roles=self.has_all,
             settles=False,
-            PYTHONPATH=f"{_MACHINES}:{self.sources}:{ROOT}",
+            PYTHONPATH=f"{MACHINES}:{self.sources}:{ROOT}",
             **LONG_SESSIONS | self.variables,
         )
         self._running.enter_context(ring)
