@@ -238,10 +238,7 @@ class LargeRing:
             )
             for n, tokens in enumerate(initial_tokens(64, 16))
         )
-        # Raft groups would take ten seconds to simulate, and these pages show none.
-        ring = SimulatedRing(
-            world, 64, view=ring_view(bytes(16), 1, members), agreement="rounds"
-        )
+        ring = SimulatedRing(world, 64, view=ring_view(bytes(16), 1, members))
         ring.anti_entropy = False
         for machine in ring.machines:
             machine.settings = replace(machine.settings, number=machine.index)

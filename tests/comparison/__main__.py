@@ -45,9 +45,8 @@ def main() -> int:
         for seed, door in runs:
             if options.cpu_minutes and _cpu_minutes() >= options.cpu_minutes:
                 break
-            if outcome := play(door, seed, tree):
-                outcomes.append(outcome)
-                print(f"[{_cpu_minutes():5.1f} CPU min] {outcome}", flush=True)
+            outcomes.append(outcome := play(door, seed, tree))
+            print(f"[{_cpu_minutes():5.1f} CPU min] {outcome}", flush=True)
     different = [each for each in outcomes if each.difference]
     undecided = [each for each in outcomes if each.answers is None and not each.difference]
     print(

@@ -6,14 +6,14 @@ from contextlib import contextmanager
 from tests.comparison.run import Difference, Disturbed, Run
 from tests.promises.sample import Sample, samples
 
-# A cheap sample of `tests.promises` for each door, and whether it needs Raft groups.
+# A cheap sample of `tests.promises` for each door.
 _SAMPLES = {
-    "redis": ("redis-string-db0", False),
-    "maps": ("buckets", False),
-    "cql": ("cql-plain", False),
-    "dynamodb": ("dynamodb-items", True),
-    "s3": ("s3-objects", True),
-    "kafka": ("kafka-topic", True),
+    "redis": "redis-string-db0",
+    "maps": "buckets",
+    "cql": "cql-plain",
+    "dynamodb": "dynamodb-items",
+    "s3": "s3-objects",
+    "kafka": "kafka-topic",
 }
 
 
@@ -22,11 +22,7 @@ def unchanged(run: Run, door: str) -> Iterator[None]:
     """Write samples of all doors but one, and compare them at another node after the block."""
     door = "redis" if door == "fields" else door
     by_name = {sample.name: sample for sample in samples()}
-    chosen = [
-        by_name[name]
-        for other, (name, needs_groups) in _SAMPLES.items()
-        if other != door and (run.kind.has_groups or not needs_groups)
-    ]
+    chosen = [by_name[name] for other, name in _SAMPLES.items() if other != door]
     with _disturbed_by_errors(), run.clients(0) as clients:
         if door != "cql":  # The sample would ask for three copies.
             clients.cql.execute(

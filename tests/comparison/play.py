@@ -42,7 +42,7 @@ class Outcome:
             verdict = "DIFFERENT" if self.difference else "NO VERDICT"
         kind = self.kind
         lines = [
-            f"{self.door}, seed {self.seed} ({kind.copies} of {kind.nodes}, {kind.agreement}, "
+            f"{self.door}, seed {self.seed} ({kind.copies} of {kind.nodes}, "
             f"{kind.durability}, {len(kind.thresholds)} thresholds shrunk): {verdict}",
             *(f"attempt given up: {each}" for each in self.disturbances),
         ]
@@ -53,8 +53,8 @@ class Outcome:
         return "\n    ".join(lines)
 
 
-def play(door: str, seed: int, sources: Path = SOURCES) -> Outcome | None:
-    """Compare a door on the seed's ring; return None if it does not serve on such a ring.
+def play(door: str, seed: int, sources: Path = SOURCES) -> Outcome:
+    """Compare a door on the seed's ring.
 
     Raises:
         LookupError: The table names a threshold that this checkout lacks.
@@ -62,8 +62,6 @@ def play(door: str, seed: int, sources: Path = SOURCES) -> Outcome | None:
     if unknown := thresholds.missing(thresholds.THRESHOLDS, SOURCES):
         raise LookupError(f"no such thresholds: {', '.join(unknown)}")
     module, kind = import_module(f"tests.comparison.doors.{door}"), rings.draw(seed)
-    if not module.runs_on(kind):
-        return None
     newer = thresholds.missing(kind.thresholds, sources)  # Than an earlier commit.
     shrunk = {name: value for name, value in kind.thresholds.items() if name not in newer}
     outcome = Outcome(door, seed, dataclasses.replace(kind, thresholds=shrunk))

@@ -16,7 +16,6 @@ from tests.clients.kit.redis_fuzz import (
     turns,
 )
 from tests.clients.kit.redis_mistakes import mistaken, spread
-from tests.comparison.rings import Kind
 
 DATABASES = 16
 COMMANDS = 200
@@ -144,27 +143,27 @@ class Workload:
                 yield from (Said(connection, words) for words in greeting)
 
 
-def draw(chance: random.Random, kind: Kind, *, is_short: bool) -> tuple[Workload, Workload]:
+def draw(chance: random.Random, *, is_short: bool) -> tuple[Workload, Workload]:
     """Return the workloads of two clients that work at the same time."""
     databases = chance.sample(range(1, DATABASES), 4)
     if chance.random() < 0.8:
         databases[0] = 0
-    groups = [_group(chance, kind) for _ in range(2)]
+    groups = [_group(chance) for _ in range(2)]
     # SORT of Redis fails if an earlier command, of any client, has read a number out of range.
     if "sort" in groups:
         groups = ["sort", "sort"]
     elif chance.random() < 0.3:  # Two instances of one application.
         groups[1] = groups[0]
     first, second = (
-        _workload(chance, kind, group, (databases[at], databases[at + 2]), is_short=is_short)
+        _workload(chance, group, (databases[at], databases[at + 2]), is_short=is_short)
         for at, group in enumerate(groups)
     )
     return first, second
 
 
-def contended(chance: random.Random, kind: Kind) -> list[Words]:
+def contended(chance: random.Random) -> list[Words]:
     """Return a request that many clients repeat at once. Any order gives the same set of replies."""
-    first, second = (b"a", b"b") if kind.has_groups else (b"{t}a", b"{t}b")
+    first, second = b"a", b"b"
     both = b"return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}"
     requests = [
         [[b"INCR", first]],
@@ -180,19 +179,17 @@ def contended(chance: random.Random, kind: Kind) -> list[Words]:
             [b"EXEC"],
         ],
     ]
-    return chance.choice(requests if kind.has_groups else requests[:3])
+    return chance.choice(requests)
 
 
-def _group(chance: random.Random, kind: Kind) -> str:
-    has_collections = kind.has_groups and chance.random() < 0.6
+def _group(chance: random.Random) -> str:
+    has_collections = chance.random() < 0.6
     return chance.choice(_COLLECTION_GROUPS if has_collections else _STRING_GROUPS)
 
 
 def _workload(
-    chance: random.Random, kind: Kind, group: str, databases: tuple[int, int], *, is_short: bool
+    chance: random.Random, group: str, databases: tuple[int, int], *, is_short: bool
 ) -> Workload:
-    # With rounds, most commands refuse keys of several hash tags.
-    takes_any_keys = kind.has_groups or databases[0] != 0 or kind.redis_database_0 == "single"
     return Workload(
         seed=chance.getrandbits(32),
         group=group,
@@ -201,12 +198,11 @@ def _workload(
         depth=chance.choice((1, 3, 20, 1_000, 1_000)),
         length=chance.randint(2, 8) if is_short else None,
         begins_with_flush=chance.random() < 0.5,
-        # One connection's last WATCH would then apply to the next one's keys.
-        stays=chance.random() < 0.3 and takes_any_keys,
+        stays=chance.random() < 0.3,
         read_share=chance.choice((0, 0.2, 0.6)),
-        is_wide=kind.has_groups and chance.random() < 0.6,
-        is_spread=takes_any_keys and chance.random() < 0.6,
-        has_mistakes=kind.has_groups and group != "sort" and chance.random() < 0.25,
+        is_wide=chance.random() < 0.6,
+        is_spread=chance.random() < 0.6,
+        has_mistakes=group != "sort" and chance.random() < 0.25,
     )
 
 

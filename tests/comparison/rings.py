@@ -11,14 +11,8 @@ from tests.comparison import thresholds
 from tests.comparison.launcher import sitecustomize
 from tests.promises.ring import Ring
 
-# Nodes, copies and agreement. Seeds take them in turn, so any five in a row have them all.
-SHAPES = (
-    (1, 1, "groups"),
-    (3, 3, "groups"),
-    (3, 1, "groups"),
-    (5, 3, "groups"),
-    (3, 3, "rounds"),
-)
+# Nodes and copies. Seeds take them in turn, so any five in a row have them all, the usual one twice.
+SHAPES = ((1, 1), (3, 3), (3, 1), (5, 3), (3, 3))
 
 
 @dataclass(frozen=True)
@@ -27,7 +21,6 @@ class Kind:
 
     nodes: int
     copies: int
-    agreement: str
     durability: str
     group_layout: str
     redis_database_0: str
@@ -37,15 +30,10 @@ class Kind:
     has_ordered_pipelines: bool = True
 
     @property
-    def has_groups(self) -> bool:
-        return self.agreement == "groups"
-
-    @property
     def options(self) -> list[str]:
         """The options of `anel up`, apart from the number of nodes."""
-        layout = f"--group-layout {self.group_layout}" * self.has_groups
         return (
-            f"--replication {self.copies} --agreement {self.agreement} {layout} "
+            f"--replication {self.copies} --group-layout {self.group_layout} "
             f"--durability {self.durability} --redis-database-0 {self.redis_database_0}"
         ).split()
 
@@ -64,15 +52,12 @@ class Kind:
 
 def draw(seed: int) -> Kind:
     chance = random.Random(f"ring {seed}")
-    nodes, copies, agreement = SHAPES[seed % len(SHAPES)]
-    if agreement == "rounds" and chance.random() < 0.3:
-        nodes = copies = 1
+    nodes, copies = SHAPES[seed % len(SHAPES)]
     # Reads below QUORUM may be stale, unless there is only one copy.
     levels = ("QUORUM", "QUORUM", "QUORUM", "ONE" if copies == 1 else "ALL")
     return Kind(
         nodes,
         copies,
-        agreement,
         durability=chance.choice(("group", "group", "periodic", "none")),
         group_layout=chance.choice(("per-set", "per-set", "per-primary")),
         redis_database_0=chance.choice(("spread", "spread", "spread", "single")),

@@ -80,7 +80,6 @@ class Stage(StreamRing):
             cluster_name="pairs",
             node_id=members[index].node_id,
             initial_ring=members,
-            agreement="groups",
             listen={
                 door: f"{machine.host}:{DOORS[door].port}",
                 INTERNODE: members[index].address,

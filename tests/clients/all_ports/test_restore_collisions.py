@@ -257,13 +257,6 @@ def test_a_table_with_rows_is_refused_before_any_table_is_created(site, backups)
     assert site.schema() == before
 
 
-def test_a_node_that_does_not_know_a_request_is_named_as_an_earlier_release(site):
-    link = RestoreLink(["{}:{}".format(*site.node.address("http"))])
-    with pytest.raises(CommandFailed, match="runs an earlier release than this command"):
-        link.send(b'{"do": "something of a later release"}')
-    link.close()
-
-
 def test_a_restore_names_the_databases_whose_limit_evicts_its_keys(site, tmp_path, capsys):
     limits = {
         1: ("50kb", "allkeys-lru"),

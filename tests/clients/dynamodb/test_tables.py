@@ -8,7 +8,6 @@ from uuid import UUID
 import pytest
 from cassandra import InvalidRequest
 
-from anel import testing
 from tests.clients.kit import cql_target
 from tests.kit import aws
 from tests.kit.aws import refused
@@ -83,15 +82,6 @@ def test_what_is_not_built_is_refused_by_name(db, table):
         db.create_backup(TableName=table, BackupName="backup")
     with refused("ReplicaUpdates is not supported"):
         db.update_table(TableName=table, ReplicaUpdates=[{"Create": {"RegionName": "there"}}])
-
-
-def test_a_ring_that_agrees_by_rounds_refuses_and_names_the_way_out():
-    with (
-        testing.cluster(1, store="memory", agreement="rounds") as ring,
-        closing(aws.connect(ring.nodes[0].url("aws"))) as client,
-        refused("anel ring --use-groups"),
-    ):
-        client.list_tables()
 
 
 def test_cql_reads_items_and_cannot_change_them(db, aws_ring):

@@ -38,7 +38,7 @@ def wire(anel_kafka):
 
 @pytest.fixture
 def unchecked(monkeypatch):
-    """Records are stored unread, as by release 0.3 or with `check_records = false`."""
+    """Records are stored unread, as with `check_records = false`."""
 
     async def check(self, header, *_):
         return header.max_timestamp

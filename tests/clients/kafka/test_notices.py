@@ -72,7 +72,7 @@ def test_an_internal_topic_is_unknown_and_cannot_be_created(client, given, name)
 
 
 def test_an_internal_topic_that_exists_is_served_and_can_be_deleted(wire, given, monkeypatch):
-    with monkeypatch.context() as patch:  # As an earlier release would have created it.
+    with monkeypatch.context() as patch:  # A stored catalog may have such a topic.
         patch.setattr(topic_requests, "INTERNAL_TOPICS", ())
         topic = wire.create("__share_group_state")
     wire.append(topic, b"kept")

@@ -325,13 +325,6 @@ def test_the_sweeper_finishes_a_deletion_that_failed_halfway(ring, wire):
     wait_until(lambda: ring.ask(0, code_of_log).code == Code.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def test_a_ring_that_agrees_by_rounds_refuses_and_says_why():
-    with LocalRing(1, agreement="rounds") as old, Wire(old.nodes[0].address("kafka")) as wire:
-        with pytest.raises(KafkaError, match="--use-groups"):
-            wire.create()
-        assert wire.describe("any", creates=True)["error_code"] == Code.UNSUPPORTED_VERSION
-
-
 @pytest.mark.parametrize(
     "sent",
     [

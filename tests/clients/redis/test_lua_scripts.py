@@ -26,7 +26,7 @@ while true do pcall(function() while true do end end) end
 
 @pytest.fixture(scope="module")
 def ring() -> Iterator[LocalRing]:
-    with testing.cluster(3, store="memory", agreement="groups") as ring:
+    with testing.cluster(3, store="memory") as ring:
         yield ring
 
 

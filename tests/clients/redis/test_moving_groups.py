@@ -1,4 +1,4 @@
-"""BullMQ loses no job while its ring is upgraded, moves Redis into one group, heals, and spreads it.
+"""BullMQ loses no job while its ring restarts node by node, moves Redis into one group, heals, and spreads it.
 
 ANEL_REDIS_MIB=1024 sets the size of the other keys. Less than 96 would fit into the smallest quota.
 """
@@ -19,13 +19,9 @@ from tests.process.kit.up_process import ROOT
 from tests.process.kit.waiting import wait_until
 from tests.promises.life import events
 from tests.promises.life.life import Life, Memory
-from tests.promises.old_release import RELEASE_0_12, is_in_history, sources
 from tests.promises.test_one_group import holders, redis_at
 
-pytestmark = [
-    pytest.mark.node,
-    pytest.mark.only_if(is_in_history(RELEASE_0_12), reason="the clone lacks release 0.12"),
-]
+pytestmark = pytest.mark.node
 
 SIZE_BYTES = int(os.environ.get("ANEL_REDIS_MIB", by_length(96, 1024))) * MIB
 VALUE_BYTES, AT_ONCE, JOBS = 16 * KIB, 32, 10
@@ -84,28 +80,23 @@ def check_that_a_move_must_fit(life):
 def test_no_job_or_key_is_lost(tmp_path, tmp_path_factory, monkeypatch):
     bullmq = f"node {install_node(tmp_path_factory.mktemp('nodejs'))}/tasks.mjs"
     monkeypatch.setenv("ANEL_SEND_PAUSE_MS", "500")
-    previous = sources(tmp_path, RELEASE_0_12)
-    with Life(tmp_path, [], Memory(), previous, has_all=False) as life:
+    with Life(tmp_path, [], Memory(), ROOT / "src", has_all=False) as life:
         life.start("data", 4)
         with redis_at(life.ring, 0) as client:
             assert all(map(client.mset, batches()))
-        for node in life.nodes:
-            life.set_machine(node, PYTHONPATH=str(previous))
-        life.sources = ROOT / "src"  # Of the commands, and of each node once it is upgraded.
-        life.start()
         ring = life.ring
         ring.patience_ms += SIZE_BYTES // KIB  # A busy machine moves at least a MiB a second.
         queue = life.enter_context(
             TaskQueue(ring.up, tmp_path, [f"{bullmq} work"], f"{bullmq} send")
         )
-        with sending(queue, "the upgrade"):
+        with sending(queue, "the restarts"):
             for node in life.nodes:
-                events.upgrade_node(life, node)
+                life.restart(node)
         queue.wait_for(range(queue.sent), queue.done)  # Full nodes would refuse them.
         check_that_a_move_must_fit(life)
 
         with sending(queue, "the move into one group"):
-            assert "0.9 cannot open" in life.succeed(*TO_ONE).text
+            life.succeed(*TO_ONE)
         check_keys(ring)
         leader = leader_of(ring.up)
         with sending(queue, "the healing"):

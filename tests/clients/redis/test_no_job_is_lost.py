@@ -1,4 +1,4 @@
-"""Celery, RQ and BullMQ run every acknowledged job through kill -9 and a rolling upgrade."""
+"""Celery, RQ and BullMQ run every acknowledged job through kill -9 and a rolling restart."""
 
 import os
 from contextlib import ExitStack, contextmanager
@@ -10,8 +10,7 @@ from tests.clients.kit.installing import install_node, install_python
 from tests.clients.kit.task_queue import WITHIN_MS, TaskQueue, leader_of
 from tests.process.kit.evidence import IS_LONG, tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_12, sources
-from tests.promises.ring import Ring, node_of_this_release
+from tests.promises.ring import Ring
 
 pytestmark = [
     pytest.mark.node,
@@ -88,16 +87,13 @@ def test_no_job_is_lost_when_the_leader_is_killed(nodes, commands, tmp_path):
             ring.start(leader)
 
 
-def test_no_job_is_lost_in_a_rolling_upgrade(commands, tmp_path):
-    old = sources(tmp_path, RELEASE_0_12)
+def test_no_job_is_lost_in_a_rolling_restart(commands, tmp_path):
     with (
-        Ring(tmp_path / "data", 3, sources=old, has_roles=False, **LEASES) as ring,
-        ExitStack() as upgraded,
+        Ring(tmp_path / "data", 3, has_roles=False, **LEASES) as ring,
         working(ring, commands, tmp_path) as send,
     ):
         for node in ring.members:
             send()
             ring.anel("stop", node)
-            upgraded.enter_context(node_of_this_release(ring, node, **LEASES))
-            ring.settle()
+            ring.start(node)
         send()

@@ -13,7 +13,9 @@ pytestmark = pytest.mark.redis_cli
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/resp.md"
 SECONDS_MAX = 120
 REQUESTS = 200
-CLIENTS = 5  # Pipelines of MSET from more are 3,200 rounds at once: too slow where others work.
+CLIENTS = (
+    5  # Pipelines of MSET from more are 3,200 programs at once: too slow where others work.
+)
 
 
 @pytest.mark.parametrize("pipeline", [1, 16])

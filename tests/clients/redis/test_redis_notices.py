@@ -89,29 +89,6 @@ def test_a_command_that_is_too_large_to_be_atomic(client, notices, monkeypatch):
     assert notices == {Notice.REDIS_SPLIT_COMMAND}
 
 
-def test_a_multi_that_an_upgraded_ring_runs_tag_by_tag(client, notices, monkeypatch):
-    monkeypatch.setattr(DoorBackend, "is_upgraded", True)
-    assert client.pipeline().incr("{a}1").incr("{a}2").execute() == [1, 1]
-    assert not notices
-    assert client.pipeline().incr("a").incr("b").execute() == [1, 1]
-    assert notices == {Notice.REDIS_TAG_BY_TAG}
-
-
-@pytest.mark.parametrize("is_multi", [False, True])
-def test_keys_of_several_tags_in_a_ring_that_agrees_by_rounds(is_multi):
-    with (
-        testing.cluster(1, store="memory", agreement="rounds") as ring,
-        redis_client(ring.nodes[0].address("resp")) as client,
-        noticed(ring) as notices,
-    ):
-        assert (
-            client.pipeline().incr("a").incr("b").execute()
-            if is_multi
-            else client.mset({"a": 1, "b": 1})
-        )
-    assert notices == {Notice.REDIS_TAG_BY_TAG}
-
-
 def test_a_pipeline_whose_order_nobody_has_given_up(client, notices, monkeypatch):
     def write():
         commands = [("SET", f"k{number}", 1) for number in range(40)]

@@ -40,7 +40,7 @@ class Worker(Thread):
 
 @pytest.mark.parametrize("dying", [0, 2])
 def test_workers_do_every_job_while_a_node_is_dead(dying: int) -> None:
-    with testing.cluster(3, agreement="groups") as ring:
+    with testing.cluster(3) as ring:
         first, second = (
             node.address("resp") for at, node in enumerate(ring.nodes) if at != dying
         )

@@ -25,7 +25,6 @@ from cassandra.util import OrderedMap, SortedSet
 from anel.limits import CQL_BATCH_BYTES_MAX
 from tests.comparison.cql_model import COLUMNS, Partition
 from tests.comparison.modelled import PATIENCE_S, ModelledClient, compare_clients
-from tests.comparison.rings import Kind
 from tests.comparison.run import Disturbed, Run
 
 _PARTITIONS, _CS, _DS, _NUMBERS = range(6), range(-2, 6), ("", "a", "b"), range(6)
@@ -46,10 +45,6 @@ _REFUSALS = (
     cassandra.protocol.ProtocolException,
     cassandra.protocol.ServerError,
 )
-
-
-def runs_on(kind: Kind) -> bool:
-    return True
 
 
 def compare(run: Run) -> int:

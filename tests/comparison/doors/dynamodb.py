@@ -10,7 +10,6 @@ from collections import defaultdict
 from tests.clients.dynamodb.kit.compare import canonical
 from tests.comparison.modelled import compare_clients
 from tests.comparison.pipelined_http import HttpClient, json_request
-from tests.comparison.rings import Kind
 from tests.comparison.run import Disturbed, Run
 from tests.kit import aws
 
@@ -19,10 +18,6 @@ _KEYS = [(p, s) for p in _PARTITIONS for s in _SORTS]
 _INDEXES = {None: ("p", "s"), "by_r": ("p", "r"), "by_g": ("g", "r")}
 _COMPARATORS = {"=": operator.eq, "<": operator.lt, "<=": operator.le, ">": operator.gt}
 _FAILED = "ConditionalCheckFailed"
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

@@ -19,7 +19,6 @@ from tests.clients.kit.redis_server import RedisServer
 from tests.comparison import event_cases
 from tests.comparison.doors.redis import Nodes
 from tests.comparison.event_cases import STATES, WORDS, Case
-from tests.comparison.rings import Kind
 from tests.comparison.run import Difference, Disturbed, Run
 
 _SENDINGS = ("alone", "pipeline", "multi", "script")
@@ -45,10 +44,6 @@ class _Event(NamedTuple):
 
 
 _Heard: TypeAlias = list[list[_Event]]  # For each case.
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

@@ -15,7 +15,6 @@ from tests.clients.kit.redis_compare import Connections, Server, answer, exchang
 from tests.clients.kit.redis_fuzz import CONNECTIONS, Said
 from tests.clients.kit.redis_server import ValkeyServer
 from tests.comparison.doors.redis import Nodes
-from tests.comparison.rings import Kind
 from tests.comparison.run import Difference, Run
 from tests.process.kit.waiting import wait_until
 
@@ -57,10 +56,6 @@ BITCOUNT any wrong 1|BITPOS absent 1 0 1 wrong
 )
 _UNORDERED = "HGETALL key|HKEYS key|HVALS key|HRANDFIELD key 100|HSCAN key 0 NOVALUES COUNT 3"
 _ALONE = (*_UNORDERED.split("|"), "COPY key key DB 9 REPLACE")
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

@@ -25,7 +25,6 @@ from anel.doors.kafka.groups.apis import OFFSET_COMMIT, OFFSET_FETCH
 from anel.doors.kafka.logs.batches import TRANSACTIONAL
 from anel.simulation.workloads.kafka_wire import consume
 from tests.comparison.modelled import ModelledClient, compare_clients
-from tests.comparison.rings import Kind
 from tests.comparison.run import Disturbed, Run
 from tests.kit.kafka import Wire, batch, first_partition, on_partition, records_in
 
@@ -39,10 +38,6 @@ _RETRIED = (
     Code.COORDINATOR_NOT_AVAILABLE,
     Code.NOT_COORDINATOR,
 )
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

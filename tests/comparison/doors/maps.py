@@ -5,15 +5,10 @@ from collections import defaultdict
 
 from tests.comparison.modelled import compare_clients
 from tests.comparison.pipelined_http import HttpClient, Request
-from tests.comparison.rings import Kind
 from tests.comparison.run import Run
 
 _KEYS = [f"key{number}" for number in range(8)]
 _TYPE = {"Content-Type": "text/plain"}
-
-
-def runs_on(kind: Kind) -> bool:
-    return True
 
 
 def compare(run: Run) -> int:

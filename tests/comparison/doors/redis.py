@@ -29,7 +29,6 @@ from tests.clients.kit.redis_scripts import CALLING, KEEPING, VALUES
 from tests.clients.kit.redis_server import RedisServer
 from tests.comparison import redis_workloads
 from tests.comparison.redis_workloads import DATABASES, LIBRARY, Workload
-from tests.comparison.rings import Kind
 from tests.comparison.run import Difference, Disturbed, Run
 from tests.vectors.conversations import array
 
@@ -52,10 +51,6 @@ _CONTENTS = {
     b"+zset\r\n": b"ZRANGE 0 -1 WITHSCORES",
     b"+stream\r\n": b"XRANGE - +",
 }
-
-
-def runs_on(kind: Kind) -> bool:
-    return True
 
 
 def compare(run: Run) -> int:
@@ -119,7 +114,7 @@ class _Mismatch(Exception):  # noqa: N818 - It is a verdict.
 def _play_round(
     run: Run, reference: Address, *, is_short: bool = False, is_first: bool = False
 ) -> int:
-    workloads = redis_workloads.draw(run.random, run.kind, is_short=is_short)
+    workloads = redis_workloads.draw(run.random, is_short=is_short)
     is_idle = not is_short and run.random.random() < _IDLE_SHARE
     onlooker = run.random.choice(_ONLOOKERS)
     with ExitStack() as stack:
@@ -127,7 +122,7 @@ def _play_round(
         clients = dict(zip(("first", "second", "keeper"), (*workers, keeper), strict=True))
         try:
             if is_first:
-                keeper.say(_preparations(run.kind))
+                keeper.say(_preparations())
             keeper.say([[b"FLUSHALL"]])
             for node in range(run.kind.nodes if onlooker else 0):
                 link = stack.enter_context(socket.create_connection(run.address("resp", node)))
@@ -153,19 +148,16 @@ def _play_round(
     return sum(len(answers) for client in clients.values() for answers in client.history)
 
 
-def _preparations(kind: Kind) -> Iterator[Words]:
+def _preparations() -> Iterator[Words]:
     yield [b"CONFIG", b"SET", b"notify-keyspace-events", b"KEA"]
-    if kind.has_groups:
-        yield [b"FUNCTION", b"LOAD", LIBRARY]
-        # Otherwise one client's EVAL would decide what the other's EVALSHA gets.
-        yield from (
-            [b"SCRIPT", b"LOAD", text.encode()] for text in (*CALLING, *VALUES, *KEEPING)
-        )
+    yield [b"FUNCTION", b"LOAD", LIBRARY]
+    # Otherwise one client's EVAL would decide what the other's EVALSHA gets.
+    yield from ([b"SCRIPT", b"LOAD", text.encode()] for text in (*CALLING, *VALUES, *KEEPING))
 
 
 def _contend(run: Run, reference: Address) -> int:
     """Let many clients repeat one request at the same time, and compare the sorted replies."""
-    request = [Said(0, words) for words in redis_workloads.contended(run.random, run.kind)]
+    request = [Said(0, words) for words in redis_workloads.contended(run.random)]
     select = Said(0, [b"SELECT", b"%d" % run.random.choice((0, 0, 0, 1))])
 
     def repeat(server: Connections) -> list[bytes]:

@@ -11,15 +11,10 @@ from xml.sax.saxutils import escape
 from tests.clients.s3.kit import compare as with_moto
 from tests.comparison.modelled import compare_clients
 from tests.comparison.pipelined_http import HttpClient, Request, signed
-from tests.comparison.rings import Kind
 from tests.comparison.run import Run
 
 _KEYS = [*with_moto.KEYS, *(f"{folder}/{n}" for folder in ("c", "d", "d/e") for n in range(25))]
 _PREFIXES = ["", "", "a", "b", "c/", "d/", "d/e/1", "é", "z"]
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

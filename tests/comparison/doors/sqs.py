@@ -14,7 +14,6 @@ from urllib.parse import urlencode
 from tests.clients.sqs.kit.compare import COUNTS
 from tests.comparison.modelled import compare_clients
 from tests.comparison.pipelined_http import HttpClient, Request, json_request, signed
-from tests.comparison.rings import Kind
 from tests.comparison.run import Disturbed, Run
 
 _LONG_S = 900  # No run takes so long.
@@ -22,10 +21,6 @@ _RECEIVES_MAX = 3  # Before a message becomes a dead letter.
 _WAITING, _IN_FLIGHT, _DELAYED = _PHASES = "waiting", "in flight", "delayed"
 _ARN = "arn:aws:sqs:us-east-1:000000000000:"
 _REFUSED = "InvalidParameterValue"
-
-
-def runs_on(kind: Kind) -> bool:
-    return kind.has_groups
 
 
 def compare(run: Run) -> int:

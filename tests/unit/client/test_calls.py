@@ -46,8 +46,8 @@ def test_other_answers_are_nobodys(line: bytes) -> None:
         ("UNKNOWN X12: it may", OutcomeUnknown),
         ("NOREPLICAS X2: too few", Unavailable),
         ("ERR Q3: too long", InvalidRequest),
-        ("ERR X999: of a later release", RequestFailed),
-        ("ERR Q999: of a later release", RequestRefused),
+        ("ERR X999: an unknown code", RequestFailed),
+        ("ERR Q999: an unknown code", RequestRefused),
         ("WRONGTYPE Operation against", RequestRefused),
     ],
 )

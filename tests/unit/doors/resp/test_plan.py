@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from anel.doors.resp.databases import SPREAD
-from anel.doors.resp.plan import Part, Spread, items_of, plan_of
+from anel.doors.resp.plan import ACROSS_TAGS, Part, Spread, items_of, plan_of
 from anel.errors import InvalidRequest
 
 spread_plan = partial(plan_of, database=SPREAD)
@@ -72,7 +72,7 @@ def test_the_first_error_is_the_reply() -> None:
 
 def test_a_command_that_needs_several_tags_at_once_is_one_part() -> None:
     plan = spread_plan([b"rename", b"a", b"b"], [b"a", b"b"], writes=True)
-    assert plan.is_across_tags
+    assert plan.parts[0].tag == ACROSS_TAGS
     assert [part.words for part in plan.parts] == [[b"rename", b"a", b"b"]]
 
 

@@ -44,6 +44,7 @@ def test_answers_to_one_chunk_leave_together(client: FakeConnection) -> None:
 
 
 def test_replies_keep_the_order_of_the_commands(slow: FakeConnection) -> None:
+    slow.node.transactions.has_one_group = False
     assert slow.send(b"ANEL.ORDER OFF", b"SET a 1", b"SET b 2", b"ECHO x") == b"+OK\r\n"
     slow.node.answer(1)
     assert slow.take() == b""
@@ -52,6 +53,7 @@ def test_replies_keep_the_order_of_the_commands(slow: FakeConnection) -> None:
 
 
 def test_a_command_waits_for_all_before_it(slow: FakeConnection) -> None:
+    slow.node.transactions.has_one_group = False
     slow.send(b"SET a 1", b"SET b 2", b"GET c")
     for reply in (b"+OK\r\n", b"+OK\r\n", b"$-1\r\n"):
         assert len(slow.node.under_way) == 1
@@ -82,6 +84,7 @@ def test_a_command_without_its_words_fails_alone(slow: FakeConnection, words: in
 
 
 def test_the_keys_of_mget_and_mset_count_too(slow: FakeConnection) -> None:
+    slow.node.transactions.has_one_group = False
     slow.send(b"MSET a 1 b 2", b"MGET c b")
     assert len(slow.node.under_way) == 2
     slow.node.settle()
@@ -102,6 +105,7 @@ def test_a_barrier_waits_for_all_before_it_and_holds_back_all_after(
 
 
 def test_no_more_are_under_way_than_the_bound(slow: FakeConnection) -> None:
+    slow.node.transactions.has_one_group = False
     slow.send(b"ANEL.ORDER OFF")
     slow.send(*(b"SET k%d v" % each for each in range(2 * RESP_IN_FLIGHT_MAX)))
     assert len(slow.node.under_way) == RESP_IN_FLIGHT_MAX
@@ -310,6 +314,7 @@ def test_nothing_is_said_to_a_connection_that_is_gone(slow: FakeConnection) -> N
 
 
 def stored_after_a_reset(slow, meanwhile):
+    slow.node.transactions.has_one_group = False
     """Return how many of a pipeline's hundred writes are done, although its connection is reset."""
     keys = [b"k%d" % number for number in range(100)]
     slow.send(*(b"SET %b 1" % key for key in keys), b"RPUSH q x", b"BLPOP q 0")

@@ -33,7 +33,8 @@ def test_commands_of_one_tag_are_one_program(client: FakeConnection) -> None:
     assert count_programs(client) == 1
 
 
-def test_commands_of_many_tags_are_a_program_for_each(client: FakeConnection) -> None:
+def test_a_split_transaction_is_a_program_for_each_tag(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.send(b"MULTI", b"MSET a 1 b 2 {t}c 3", b"DEL a b none", b"MGET a {t}c b", b"PING")
     assert client.send(b"EXEC") == (
         b"*4\r\n+OK\r\n:2\r\n*3\r\n$-1\r\n$1\r\n3\r\n$-1\r\n+PONG\r\n"
@@ -51,7 +52,7 @@ def test_an_error_of_one_command_leaves_the_others(client: FakeConnection) -> No
 
 @pytest.mark.parametrize(
     "wrong",
-    [b"NONSENSE", b"GET", b"XGROUP CREATE a b", b"KEYS *", b"FLUSHALL", b"RENAME a b"],
+    [b"NONSENSE", b"GET", b"XGROUP CREATE a b", b"FLUSHALL"],
 )
 def test_a_command_that_cannot_be_kept_undoes_all(client: FakeConnection, wrong: bytes) -> None:
     client.send(b"MULTI", b"SET a 1")
@@ -148,15 +149,6 @@ def test_unwatch_and_discard_forget_the_keys(
     assert one.send(b"EXEC") == b"*1\r\n+PONG\r\n"
 
 
-def test_watching_across_tags_is_refused(client: FakeConnection) -> None:
-    assert b"WATCH: all keys must have the same hash tag" in client.send(b"WATCH a b")
-    assert client.send(b"WATCH a") == b"+OK\r\n"
-    assert client.send(b"WATCH b").startswith(b"-ERR Q3")
-    client.send(b"MULTI", b"GET a")
-    assert client.send(b"SET b 1").startswith(b"-ERR Q3")
-    assert client.send(b"EXEC") == ABORTED
-
-
 def test_watch_inside_a_transaction_is_refused_and_harms_nothing(
     client: FakeConnection,
 ) -> None:
@@ -171,7 +163,8 @@ def test_an_unknown_outcome_is_the_whole_reply_of_one_tag(client: FakeConnection
     assert client.send(b"EXEC").startswith(b"-UNKNOWN X12: ")
 
 
-def test_of_several_tags_each_command_says_how_it_ended(client: FakeConnection) -> None:
+def test_in_a_split_transaction_each_command_says_how_it_ended(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.send(b"MULTI", b"SET a 1", b"SET b 1", b"DEL a b")
     client.node.is_slow = True
     client.send(b"EXEC")
@@ -221,17 +214,6 @@ def test_a_transaction_has_bounds(
     assert client.send(b"WATCH {t}a {t}b {t}c").startswith(b"-ERR Q3")
 
 
-def test_too_many_keys_of_one_tag_are_refused(client: FakeConnection) -> None:
-    pairs = [word for index in range(5_000) for word in (b"{t}%d" % index, b"")]
-    answer = client.send([b"MSETNX", *pairs])
-    assert answer.startswith(b"-ERR Q3: one command may have at most 4096 keys")
-    many = [b"DEL", *pairs[:6_000:2]]
-    client.send(b"WATCH {t}0", b"MULTI", many, [key.replace(b"}", b"}y") for key in many])
-    assert client.send(b"EXEC").startswith(
-        b"-ERR Q3: one transaction with WATCH may have at most 4096 keys"
-    )
-
-
 def test_replies_that_pass_the_bound_are_not_sent(
     client: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -267,6 +249,7 @@ def test_a_wrong_subcommand_aborts_too(client: FakeConnection, wrong: bytes) -> 
 def test_replies_that_are_too_large_are_those_of_one_tag(
     client: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    client.node.transactions.has_one_group = False
     monkeypatch.setattr("anel.doors.resp.programs.execution.RESP_ANSWER_BYTES_MAX", 100)
     client.send([b"SET", b"a", b"x" * 200])
     answer = client.send(b"MULTI", b"GET a", b"SET b 1", b"EXEC", b"GET b")

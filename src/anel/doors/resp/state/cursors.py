@@ -10,7 +10,7 @@ the row by scanning from the first token with those 20 bits. That scan reads onl
 unless many keys share one hash tag.
 
 If the row is gone, as a deleted one may be, the scan continues from that first token. It may then
-return keys twice, but misses none. A cursor that has more than 53 bits is itself read as the token.
+return keys twice, but misses none. A cursor that has more than 53 bits begins a scan, as 0 does.
 """
 
 from anel.data.mutation import KEY_TOKEN

@@ -108,7 +108,7 @@ def test_a_reading_program_gives_rows_as_they_are() -> None:
 
 
 def test_a_program_that_writes_nothing_is_applied_at_any_time() -> None:
-    # Of a partition without rounds: time_of(NO_BALLOT), which is before all timestamps.
+    # A time before all timestamps.
     payload = encode_payload(Payload(checks=(Check(FIRST, Wanted.ABSENT),)))
     answer = decode_answer(evaluate(payload, {FIRST: b""}, moment(-(1 << 63))).answer)
     assert answer.status is Status.APPLIED

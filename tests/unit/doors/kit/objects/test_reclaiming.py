@@ -136,8 +136,8 @@ def writes_are_not_synced(patch):
     patch.setattr(DoorBackend, "waits_for_fsync", False)
 
 
-def release_0_6_has_stored_it(patch):
-    """A restore of that release may have given it a second reference without a renewal."""
+def its_parts_are_keyed_by_number(patch):
+    """Such a stored version may have a second reference without a renewal."""
     patch.setattr(parts_module, "stamped_key", lambda version, _: version + b"0")
 
 
@@ -149,7 +149,7 @@ def too_many_versions_wait(patch):
     "reason",
     [
         writes_are_not_synced,
-        release_0_6_has_stored_it,
+        its_parts_are_keyed_by_number,
         too_many_versions_wait,
     ],
 )

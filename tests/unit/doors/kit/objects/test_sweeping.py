@@ -100,7 +100,6 @@ def test_a_copy_that_commits_after_a_scan_delays_the_sweep_by_its_lease(site):
 
 
 def test_the_sweeper_of_files_leaves_an_object_with_the_same_bytes(site):
-    """It reads and deletes what the sweeper of release 0.3 does."""
     files = FileStore(site.store.backend, site.store.parts.draw)
     files.make_tables()
     files.lease_ms = 0

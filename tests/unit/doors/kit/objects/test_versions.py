@@ -3,7 +3,6 @@
 from random import Random
 
 import pytest
-from msgspec.structs import replace
 
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.backup.restoring.preflight import Preflight
@@ -181,12 +180,6 @@ def test_no_id_returns_above_a_version_whose_stamp_is_ahead_of_the_clock(site, m
     bucket.put("key", 2)
     bucket.delete("key", deleted)  # A late retry.
     assert bucket.sizes("key") == [2, 0]
-
-
-def test_a_setting_may_be_expected_with_the_rules_that_release_0_6_reads(site):
-    Bucket(site, "expected").apply(Rule(noncurrent_after_ms=1))
-    read = replace(site.run(site.store.get_bucket("expected")), rules=(Rule(),))
-    site.run(site.store.configure("expected", "policy", b"{}", expected=read))
 
 
 class Backup:

@@ -27,6 +27,7 @@ def test_a_read_that_fails_is_told(client: FakeConnection, command: bytes) -> No
 
 
 def test_keys_of_one_tag_are_deleted_by_one_program(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.send(b"MSET {t}a 1 {t}b 2 c 3", b"SET e 1 PX 10")
     client.node.pass_ms(10)
     client.node.programs.programs.clear()

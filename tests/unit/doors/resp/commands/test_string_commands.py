@@ -7,7 +7,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.redis_rows import TYPE
 from anel.doors.resp.layout import place
 from anel.errors import OutcomeUnknown, Unavailable
-from anel.limits import RESP_PROGRAM_KEYS_MAX, RESP_REPLY_BYTES_MAX
+from anel.limits import RESP_REPLY_BYTES_MAX
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 
 QUORUM, ONE, ANY = ConsistencyLevel.QUORUM, ConsistencyLevel.ONE, ConsistencyLevel.ANY
@@ -27,7 +27,7 @@ def test_whatever_the_doors_level_writes_and_strong_reads_are_programs(
     for command in (b"SET a 1", b"GET a", b"MGET a b", b"MSET a 1"):
         client.send(command)
     assert node.levels == []
-    assert len(node.programs.programs) == 5
+    assert len(node.programs.programs) == 4
 
 
 def test_at_any_reads_are_at_one() -> None:
@@ -63,18 +63,11 @@ def test_a_wrong_time_is_told_before_the_condition(client: FakeConnection) -> No
     assert client.send(b"SET a 1 NX EX 0") == b"-ERR invalid expire time in 'set' command\r\n"
 
 
-def test_mset_is_one_program_for_each_tag(client: FakeConnection) -> None:
+def test_a_split_mset_is_one_program_for_each_tag(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.send(b"MSET {t}a 1 {t}b 2 {u}c 3 d 4 {t}a 5")
     assert [len(each.suffixes) for each in client.node.programs.programs] == [2, 1, 1]
     assert client.send(b"GET {t}a") == b"$1\r\n5\r\n"
-
-
-def test_msetnx_past_the_bound_of_one_step_writes_nothing(client: FakeConnection) -> None:
-    words = [word for at in range(RESP_PROGRAM_KEYS_MAX + 1) for word in (b"{t}%d" % at, b"")]
-    assert client.send([b"MSETNX", *words]).startswith(b"-ERR Q3: ")
-    assert client.node.programs.programs == []
-    assert client.send([b"MSET", *words]) == b"+OK\r\n"
-    assert len(client.node.programs.programs) == 2
 
 
 def test_mget_past_the_bound_is_an_error(client: FakeConnection) -> None:

@@ -108,16 +108,6 @@ def test_walks_show_no_lock_and_no_record(ring):
     assert sorted(found) == ["a", "b"]
 
 
-def test_without_atomic_pipelines_only_a_plain_multi_runs_tag_by_tag():
-    ring = Doors(atomic_pipelines=False)
-    locks = count_steps(ring, TakeLock)
-    assert ring.ask(0, "MULTI", "INCR a", "INCR b", "EXEC") == ["1", "1"]
-    assert (locks(), ring.doors[0].statistics.non_atomic["pipeline"]) == (0, 1)
-    assert ring.ask(0, "WATCH a", "MULTI", "INCR b", "EXEC") == ["2"]
-    assert ring.ask(0, "MULTI", "RENAME a c", "INCR c", "EXEC") == ["OK", "2"]
-    assert locks() == 4
-
-
 def test_too_many_tags_run_one_by_one_if_they_can(ring, monkeypatch):
     monkeypatch.setattr(coordinator, "TRANSACTION_PARTITIONS_MAX", 2)
     assert ring.ask(0, "MSET a 1 b 2 c 3") == "OK"

@@ -8,7 +8,6 @@ from anel.programs import rows, runner
 from anel.raft.long_program import LongProgram
 from tests.kit.redis_doors import Doors
 from tests.kit.slicing import slice_finely
-from tests.unit.doors.resp.fake_node import FakeConnection
 
 KEYS_MAX = 4
 KEYS = [f"{{t}}{number}" for number in range(2 * KEYS_MAX + 1)]
@@ -87,20 +86,3 @@ def test_a_command_that_is_too_large_for_one_step_is_split_in_its_own_database(m
     assert ring.doors[1].statistics.non_atomic["too_large"] == 1
     assert values_of(ring, client) == {None}
     assert values_of(ring, bystander) == {"other"}
-
-
-@pytest.mark.parametrize("database", [0, 1])
-def test_with_rounds_commands_and_transactions_are_split_and_keep_their_order(database):
-    client = FakeConnection()
-    client.send(b"SELECT %d" % database, f"MSET {pairs(0)}".encode())
-    counts = [b"INCR %b" % key.encode() for key in KEYS]
-    client.send(b"MULTI", *counts, *counts)
-    client.node.is_slow = True
-    client.send(b"EXEC")
-    while client.node.under_way:
-        client.node.answer(-1)
-    client.node.is_slow = False
-    assert client.take() == b"*18\r\n" + b":1\r\n" * 9 + b":2\r\n" * 9
-    assert client.door.statistics.non_atomic["old_ring"] == 2
-    assert max(len(each.suffixes) for each in client.node.programs.programs) == KEYS_MAX
-    assert client.send(b"SELECT %d" % (1 - database), b"DBSIZE") == b"+OK\r\n:0\r\n"

@@ -32,6 +32,7 @@ def test_a_write_is_a_program_on_its_tag(client: FakeConnection) -> None:
 
 
 def test_a_read_is_a_program_that_writes_nothing(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.send(b"SET a 1")
     assert client.send(b"GET a", b"MGET a b") == b"$1\r\n1\r\n*2\r\n$1\r\n1\r\n$-1\r\n"
     assert [program.writes for program in programs(client).programs] == [True, *[False] * 3]
@@ -82,6 +83,7 @@ def test_an_unknown_outcome_has_a_word_of_its_own(client: FakeConnection) -> Non
 
 def test_keys_of_many_tags_are_asked_for_at_once() -> None:
     client = FakeConnection()
+    client.node.transactions.has_one_group = False
     client.node.is_slow = True
     client.send(b"MSET a 1 b 2 c 3")
     assert len(client.node.under_way) == 3
@@ -92,6 +94,7 @@ def test_keys_of_many_tags_are_asked_for_at_once() -> None:
 def test_a_reply_past_the_bound_is_refused(
     client: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    client.node.transactions.has_one_group = False
     monkeypatch.setattr(failure, "RESP_REPLY_BYTES_MAX", 100)
     client.send(b"SET a " + b"v" * 40, b"SET b " + b"v" * 40)
     assert client.send(b"MGET a b").startswith(b"-ERR Q3")
@@ -101,6 +104,7 @@ def test_a_reply_past_the_bound_is_refused(
 
 
 def test_commands_on_one_key_run_in_their_order(client: FakeConnection) -> None:
+    client.node.transactions.has_one_group = False
     client.node.is_slow = True
     client.send(b"ANEL.ORDER OFF")
     client.send(b"SET a 1", b"INCR a", b"SET b 5", b"GET a", b"INCR b")
@@ -117,6 +121,7 @@ def test_commands_on_one_key_run_in_their_order(client: FakeConnection) -> None:
 def test_nothing_was_done_is_said_only_where_no_tag_was_written(
     slow: FakeConnection, command: bytes, failure: AnelError
 ) -> None:
+    slow.node.transactions.has_one_group = False
     assert slow.send(command, b"GET a") == b""
     slow.node.failure = failure
     slow.node.answer(0)
@@ -133,6 +138,7 @@ def test_nothing_was_done_is_said_only_where_no_tag_was_written(
 
 
 def test_after_a_failure_no_other_tag_is_written(slow: FakeConnection) -> None:
+    slow.node.transactions.has_one_group = False
     count = 3 * FANOUT_MAX
     slow.send([b"DEL", *(b"%d" % number for number in range(count))])
     slow.node.failure = Overloaded("nothing was done")
@@ -146,6 +152,7 @@ def test_after_a_failure_no_other_tag_is_written(slow: FakeConnection) -> None:
 
 def test_a_split_mset_is_not_acknowledged_while_its_only_copy_is_not_on_disk() -> None:
     client = FakeConnection()
+    client.node.transactions.has_one_group = False
 
     def time_out(*arguments) -> bool:
         arguments[-1](OutcomeUnknown(ConsistencyLevel.SERIAL, 1, 0))

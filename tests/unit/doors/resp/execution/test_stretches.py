@@ -65,6 +65,8 @@ def test_without_the_order_between_groups_each_group_takes_one_program(answers):
 
 
 def test_a_connection_overrides_the_setting_until_its_reset(slow):
+    slow.node.transactions.has_one_group = False
+
     def running_after(*commands):
         slow.node.settle()
         slow.send(*commands, b"SET a 1", b"SET b 1")
@@ -113,6 +115,7 @@ def test_on_a_full_disk_each_command_is_judged_alone(client):
 
 
 def test_an_unknown_outcome_is_not_repeated_and_stops_no_later_command(slow):
+    slow.node.transactions.has_one_group = False
     slow.send(b"INCR a", b"INCR a", b"INCR b", b"GET a")
     slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
     slow.node.answer()

@@ -200,6 +200,7 @@ def test_who_leaves_between_two_of_its_keys_takes_nothing_and_passes_the_news_on
     first = FakeConnection()
     second, writer = (FakeConnection(first.node, first.door) for _ in range(2))
     node = first.node
+    node.transactions.has_one_group = False
     first.send(b"BLPOP other k 0")
     second.send(b"BLPOP k 0")
     node.is_slow = True

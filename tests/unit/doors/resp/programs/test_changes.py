@@ -10,9 +10,6 @@ GONE = Touch(b"a", True, False, None)
 @pytest.mark.parametrize(
     ("words", "touch", "events"),
     [
-        (b"eval", GONE, [b"del"]),
-        (b"evalsha", Touch(b"a", True, True, 5_000), [b"expire"]),
-        (b"eval", Touch(b"a", True, True, None, (b"incrby",)), [b"incrby"]),
         (b"lpop a", GONE, [b"lpop", b"del"]),
         (b"brpop a 0", GONE, [b"rpop", b"del"]),
         (b"bzpopmin a 0", GONE, [b"zpopmin", b"del"]),

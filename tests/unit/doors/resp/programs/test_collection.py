@@ -1,4 +1,4 @@
-"""What all collections share: types, expiry, and rings that cannot keep them."""
+"""What all collections share: types, expiry, and elements apart from the head."""
 
 import pytest
 
@@ -10,9 +10,9 @@ from anel.programs.program import Moment
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 
-def test_a_ring_that_agrees_by_rounds_names_the_setting() -> None:
+def test_a_program_that_has_only_heads_is_refused_elements() -> None:
     asked = one_command([b"rpush", b"k", b"v"], protocol=2, is_read=False)
-    with pytest.raises(NotSupported, match="agreement"):
+    with pytest.raises(NotSupported, match="heads alone"):
         evaluate(asked, {suffix_of(b"k"): b""}, Moment(1, 1, 0))
 
 

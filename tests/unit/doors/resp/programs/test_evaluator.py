@@ -18,7 +18,7 @@ def client() -> FakeConnection:
     return FakeConnection()
 
 
-def test_a_command_of_a_later_release_is_answered_and_changes_nothing() -> None:
+def test_an_unknown_command_is_answered_and_changes_nothing() -> None:
     asked = payload.one_command([b"frobnicate", b"k"], protocol=2, is_read=False)
     outcome = evaluate(asked, {suffix_of(b"k"): b""}, MOMENT)
     assert outcome.answer.startswith(b"-ERR frobnicate is not supported ")

@@ -41,7 +41,7 @@ def test_a_payload_cut_or_lengthened_anywhere_is_refused() -> None:
 
 
 @pytest.mark.parametrize("head", [b"\2\1\2\0", b"\1\4\2\0", b"\1\1\1\0"])
-def test_what_a_later_release_may_send_is_refused(head: bytes) -> None:
+def test_an_unknown_format_kind_or_protocol_is_refused(head: bytes) -> None:
     with pytest.raises(CorruptData):
         payload.read(head + payload.one_command([b"get"], protocol=2, is_read=True)[4:])
 

@@ -9,8 +9,6 @@ from anel.doors.resp.pubsub.keyspace_events import RENEWAL_MS
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 
 EVERYTHING = b"CONFIG SET notify-keyspace-events KEA"
-DJANGO_INCR = b"4d15273b16b10c15e1d9202cbe93c959ab7d250b"
-CELERY_BIND = b"ef7a9e205fbaf46bf959e1522ff796622fc676c7"
 
 
 @pytest.fixture
@@ -135,9 +133,6 @@ def heard_after(command: bytes, *before: bytes, classes: bytes = b"EAn") -> list
         (b"ZADD k 1 a", b"ZMPOP 1 k max COUNT 2", b"zpopmax del"),
         (b"ZADD k 1 a 2 b", b"BZMPOP 1 1 k MIN", b"zpopmin"),
         (b"RPUSH left a b", b"LMPOP 1 left RIGHT", b"rpop"),
-        (b"SET k 1 EX 99", b"EVALSHA %b 1 k 1" % DJANGO_INCR, b"incrby"),
-        (b"PING", b"EVALSHA %b 2 k {k}z 1 a 9" % CELERY_BIND, b"new sadd new zadd"),
-        (b"SADD k 1", b"EVALSHA %b 2 k {k}z 1 a 9" % CELERY_BIND, b"new zadd"),
     ],
 )
 def test_a_write_causes_the_events_that_it_causes_in_redis(before, command, events) -> None:

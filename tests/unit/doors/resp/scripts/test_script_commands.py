@@ -1,9 +1,10 @@
-"""EVAL, EVALSHA, SCRIPT: the scripts that every node has built in, and what is said of others."""
+"""EVAL, EVALSHA, SCRIPT: how scripts are named, loaded and queued."""
 
 import pytest
 from redis.lock import Lock
 
 from anel.doors.resp.scripts.script_commands import digest_of
+from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 TEXT = Lock.LUA_RELEASE_SCRIPT.encode()
@@ -13,7 +14,11 @@ OTHER = b"0" * 40
 
 @pytest.fixture
 def client() -> FakeConnection:
-    return FakeConnection()
+    """Return a connection to a node that has loaded `TEXT`."""
+    connection = FakeConnection()
+    serve_scripts(connection.node, Interpreters())
+    assert connection.send([b"SCRIPT", b"LOAD", TEXT]) == b"$40\r\n" + KNOWN + b"\r\n"
+    return connection
 
 
 def test_a_known_script_runs_by_text_and_by_digest(client: FakeConnection) -> None:
@@ -22,7 +27,8 @@ def test_a_known_script_runs_by_text_and_by_digest(client: FakeConnection) -> No
     assert client.send([b"EVALSHA", KNOWN.upper(), b"1", b"lock", b"me"]) == b":1\r\n"
 
 
-def test_a_node_without_lua_says_so(client: FakeConnection) -> None:
+def test_a_node_without_lua_says_so() -> None:
+    client = FakeConnection()
     assert b"runs no Lua scripts" in client.send([b"SCRIPT", b"LOAD", b"return 1"])
     assert b"runs no Lua scripts" in client.send([b"EVAL", b"return 1", b"0"])
     refusal = b"-NOSCRIPT No matching script. Please use EVAL.\r\n"
@@ -30,10 +36,10 @@ def test_a_node_without_lua_says_so(client: FakeConnection) -> None:
     assert client.send([b"EVALSHA", b"abc", b"1"]) == refusal
 
 
-def test_a_script_is_loaded_and_known(client: FakeConnection) -> None:
-    assert client.send([b"SCRIPT", b"LOAD", TEXT]) == b"$40\r\n" + KNOWN + b"\r\n"
-    assert client.send([b"SCRIPT", b"FLUSH"]) == b"+OK\r\n"
+def test_a_script_is_known_until_a_flush(client: FakeConnection) -> None:
     assert client.send([b"SCRIPT", b"EXISTS", KNOWN, OTHER]) == b"*2\r\n:1\r\n:0\r\n"
+    assert client.send([b"SCRIPT", b"FLUSH"]) == b"+OK\r\n"
+    assert client.send([b"SCRIPT", b"EXISTS", KNOWN]) == b"*1\r\n:0\r\n"
     assert client.send(b"SCRIPT FLUSH x").startswith(b"-ERR SCRIPT FLUSH only")
 
 
@@ -43,8 +49,6 @@ def test_a_script_is_loaded_and_known(client: FakeConnection) -> None:
         (b"x", b"-ERR value is not an integer or out of range\r\n"),
         (b"-1", b"-ERR Number of keys can't be negative\r\n"),
         (b"5", b"-ERR Number of keys can't be greater than number of args\r\n"),
-        (b"0", b"-ERR this script needs 1 key and 1 arguments\r\n"),
-        (b"2", b"-ERR this script needs 1 key and 1 arguments\r\n"),
     ],
 )
 def test_keys_are_counted_as_in_redis(

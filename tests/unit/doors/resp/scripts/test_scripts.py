@@ -184,8 +184,6 @@ def test_a_script_lists_its_database_as_it_left_it(client: FakeConnection) -> No
     assert run(client, text) == b"*4\r\n:90\r\n:91\r\n:11\r\n*1\r\n$3\r\nnew\r\n"
     assert run(client, "return #redis.call('RANDOMKEY')")[:1] == b":"
     assert run(client, "return redis.call('SELECT', 1)") == b"+OK\r\n"
-    client.send(b"SELECT 0")
-    assert b"or a database in one partition" in run(client, "return redis.call('DBSIZE')")
 
 
 def test_a_script_lists_collections_in_one_walk(
@@ -293,14 +291,15 @@ def test_nothing_else_is_within_reach(client: FakeConnection, text: str) -> None
     assert run(client, text).startswith(b"-ERR user_script:1: ")
 
 
-def test_keys_of_database_0_have_one_hash_tag(client: FakeConnection) -> None:
+def test_a_script_in_database_0_uses_keys_of_any_hash_tag(client: FakeConnection) -> None:
     client.send(b"SELECT 0")
     text = "return redis.call('SET', ARGV[1], 1)"
     assert run(client, text, b"1", b"{a}x", b"{a}y") == b"+OK\r\n"
-    refusal = run(client, text, b"1", b"{a}x", b"y")
-    assert b"must have the same hash tag" in refusal
-    assert b"use a database from 1 to 15 (redis://host/1)" in refusal
-    assert run(client, "return 1", b"2", b"a", b"b").startswith(b"-ERR Q3: a script, in ")
+    assert run(client, text, b"1", b"{a}x", b"y") == b"+OK\r\n"
+    assert (
+        run(client, "return redis.call('EXISTS', unpack(KEYS))", b"2", b"{a}y", b"y")
+        == b":2\r\n"
+    )
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.unit.doors.resp.acl.people import People, role
+from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import pack
 
 NOAUTH = b"-NOAUTH Authentication required.\r\n"
@@ -140,10 +141,10 @@ def test_a_login_is_no_part_of_a_transaction(people: People, login: bytes) -> No
 
 
 def test_a_script_needs_the_right_to_the_commands_it_calls() -> None:
-    release = b"c3f8721cbb97f72bc19e972846bd7aaf91901658"  # redis-py's: GET, then DEL.
-    people = People(role("ana", "a", redis="~* -@all +evalsha +get"))
-    command = [b"EVALSHA", release, b"1", b"lock", b"token"]
+    people = People(role("ana", "a", redis="~* -@all +eval +get"))
+    serve_scripts(people.node, Interpreters())
+    command = [b"EVAL", b"redis.call('GET', 'k') return redis.call('DEL', 'k')", b"0"]
     client = people.connect("ana", "a")
     assert b"to run the 'del' command" in client.send(command)
-    people.roles.take({"ana": role("ana", "a", redis="~* -@all +evalsha +get +del")})
+    people.roles.take({"ana": role("ana", "a", redis="~* -@all +eval +get +del")})
     assert client.send(command) == b":0\r\n"

@@ -106,15 +106,12 @@ def test_a_scan_over_deleted_keys_answers_now_and_then(
     assert scan(client) == [*([[]] * 9), [keys[-1]]]
 
 
-def test_a_cursor_that_a_node_of_the_first_release_gave_is_the_token_to_go_on_from(
-    client: FakeConnection,
+@pytest.mark.parametrize("cursor", [1 << 53, (1 << 64) - 1])
+def test_a_cursor_of_more_than_53_bits_begins_a_scan(
+    client: FakeConnection, cursor: int
 ) -> None:
-    keys = [b"k%d" % at for at in range(100)]
-    fill(client, keys)
-    tokens = {key: murmur3_token(key) + (1 << 63) for key in keys}
-    for key, token in tokens.items():
-        answer = BULK.findall(client.send([b"SCAN", b"%d" % token, b"COUNT", b"100"]))
-        assert set(answer[1:]) == {each for each in keys if tokens[each] >= tokens[key]}
+    fill(client, [b"k%d" % at for at in range(100)])
+    assert client.send(b"SCAN %d" % cursor) == client.send(b"SCAN 0")
 
 
 def test_a_cursor_whose_row_is_gone_misses_no_key_and_does_not_begin_again(

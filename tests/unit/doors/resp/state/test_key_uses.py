@@ -19,9 +19,6 @@ from tests.unit.raft.test_clock_skew import PostedInterpreters
 
 IDLE_S = 5
 ASK = "return redis.call('OBJECT', 'IDLETIME', KEYS[1])"
-RELEASE_LOCK = (
-    "c3f8721cbb97f72bc19e972846bd7aaf91901658"  # A script of redis-py that is built in.
-)
 CLEAN_UP = """
 local deleted = 0
 for _, key in ipairs(redis.call('KEYS', '*')) do
@@ -38,7 +35,6 @@ USES = {
     "multi": ["MULTI", "STRLEN multi", "EXEC"],
     "multi_mget": ["MULTI", "MGET missing multi_mget", "EXEC"],
     "unnamed": [["EVAL", "return redis.call('GET', 'unnamed')", 0]],
-    "built_in": [f"EVALSHA {RELEASE_LOCK} 1 built_in token"],
     "weight_1": ["RPUSH list 1", "SORT list BY weight_*"],
     "name_1": [
         [
@@ -117,13 +113,11 @@ def test_a_pipeline_asks_each_peer_once():
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize("doubt", ["silence", "an earlier release", "a restart"])
+@pytest.mark.parametrize("doubt", ["silence", "a restart"])
 def test_a_node_whose_notes_are_missing_lowers_the_answer_with_a_notice(way, doubt):
     ring = ring_with_idle("a")
     if doubt == "silence":
         ring.loses = lambda _, __, message: message[0] == MessageType.DOOR
-    elif doubt == "an earlier release":
-        del ring.node(2).door_calls.answerers["uses"]
     else:
         ring.stop(2)
         ring.start(2)

@@ -131,7 +131,7 @@ def test_redis_data_is_written_by_its_rules(client: ProgramsClient) -> None:
     client.run(insert.format("0x61", "0x"))
     name, program, _, _ = client.port.ran[-1]
     assert name == "data"
-    assert len(program.suffixes) == 1  # Older than its rounds: what it holds must be seen.
+    assert len(program.suffixes) == 1  # Older than its program: what it holds must be seen.
     assert client.rows("SELECT key, value FROM redis.data") == [["0x61", "0x62"]]
     insert += " IF NOT EXISTS"
     assert client.rows(insert.format("0x61", "0x"))[0][0] == "false"

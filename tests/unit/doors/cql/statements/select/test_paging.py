@@ -1,8 +1,5 @@
 """The paging state: what a node gave is read back, anything else is refused."""
 
-from struct import pack
-from zlib import crc32
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -19,9 +16,9 @@ states = st.builds(
 )
 
 
-@given(states, st.integers(0, (1 << 32) - 1))
-def test_a_state_comes_back_as_it_was(state: Bookmark, plan: int) -> None:
-    assert decode(encode(state), plan) == state
+@given(states)
+def test_a_state_comes_back_as_it_was(state: Bookmark) -> None:
+    assert decode(encode(state)) == state
 
 
 @given(states, st.data())
@@ -31,23 +28,15 @@ def test_a_state_with_one_flipped_bit_is_refused(state: Bookmark, data: st.DataO
     bad = bytearray(good)
     bad[bit // 8] ^= 1 << bit % 8
     with pytest.raises(InvalidRequest, match="Invalid value for the paging state"):
-        decode(bytes(bad), 7)
+        decode(bytes(bad))
 
 
 @given(st.binary(max_size=60))
 def test_bytes_of_a_stranger_are_refused(data: bytes) -> None:
     with pytest.raises(InvalidRequest, match="Invalid value for the paging state"):
-        decode(data, 0)
-
-
-def test_the_state_of_another_statement_is_refused() -> None:
-    body = pack(">BIIQQ", 1, 1, 0, 5, 0) + b"key"  # Format 1, of the statement with digest 1.
-    state = pack(">I", crc32(body)) + body
-    assert decode(state, 1).key == b"key"
-    with pytest.raises(InvalidRequest):
-        decode(state, 2)
+        decode(data)
 
 
 def test_a_key_longer_than_any_is_refused() -> None:
     with pytest.raises(InvalidRequest):
-        decode(encode(Bookmark(b"k" * (STORE_KEY_BYTES_MAX + 2), 5, 0)), 1)
+        decode(encode(Bookmark(b"k" * (STORE_KEY_BYTES_MAX + 2), 5, 0)))

@@ -239,13 +239,13 @@ def test_a_paging_state_of_another_table_is_refused(client: Client) -> None:
         client.call(client.plan("SELECT * FROM other"), paging_state=state)
 
 
-def test_a_state_of_format_1_is_read(client: Client) -> None:
+def test_a_state_of_format_1_is_refused(client: Client) -> None:
     state = bytes.fromhex(
         "b2baf8050185757793000000007fffffffffffffff000000000000000205afab"
         "31e81236faf516060f49baf689478499982ae4e0cf000400000001040180000001018000000200"
     )
-    rest = client.call(client.plan("SELECT * FROM t"), paging_state=state)
-    assert literals(rest) == client.rows("SELECT * FROM t")[2:]
+    with pytest.raises(InvalidRequest, match="Invalid value for the paging state"):
+        client.call(client.plan("SELECT * FROM t"), paging_state=state)
 
 
 def test_a_row_written_between_pages_is_neither_lost_nor_repeated(client: Client) -> None:

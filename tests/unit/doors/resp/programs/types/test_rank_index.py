@@ -90,7 +90,7 @@ def play(seed: int, old_share: float) -> None:
             for each in change(scores, chance, score_max)
         ]
         with pytest.MonkeyPatch.context() as patch:
-            if chance.random() < old_share:  # As release 0.2, which knows no index.
+            if chance.random() < old_share:  # Store the set without updating its index.
                 patch.setattr(SortedSet, "save", Collection.save)
                 patch.setattr(SortedSet, "reindex", lambda _: None)
                 patch.setattr(rank_index.RankIndex, "find", lambda *_: None)
