@@ -318,7 +318,7 @@ def _same_lines(theirs: Words, ours: Words, slack: float) -> bool:
 def _is_scripts_error(theirs: bytes, ours: bytes) -> bool:
     """Return whether both are an error of a script.
 
-    Those built in don't tell its line; one that does not compile is found by EVALSHA.
+    The texts may differ, and a script that does not compile is found by EVALSHA.
     """
     if b"Error compiling script" in ours:
         return theirs.startswith((b"-NOSCRIPT", b"-ERR Error compiling script"))

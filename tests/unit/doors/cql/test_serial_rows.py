@@ -47,10 +47,10 @@ def test_serial_reads_see_what_was_begun(client: ProgramsClient, table: str) -> 
     assert ask(client, SCAN.format(table), SERIAL) == "page at QUORUM"
 
 
-def test_local_serial_reads_of_plain_tables_ask_one_datacenter(client: ProgramsClient) -> None:
+def test_local_serial_reads_of_plain_tables_are_serial(client: ProgramsClient) -> None:
     local = ConsistencyLevel.LOCAL_SERIAL
-    assert ask(client, ROW.format("plain"), local) == "program at LOCAL_SERIAL"
-    assert ask(client, RANGE.format("plain"), local) == "settled, page at LOCAL_QUORUM"
+    assert ask(client, ROW.format("plain"), local) == "program at SERIAL"
+    assert ask(client, RANGE.format("plain"), local) == "settled, page at QUORUM"
 
 
 @pytest.mark.parametrize("level", ["LOCAL_SERIAL", "LOCAL_QUORUM"])

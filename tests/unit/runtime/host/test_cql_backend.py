@@ -1,7 +1,11 @@
 """Under test: anel.runtime.host.cql_backend: what CQL clients are told of nodes that come and go."""
 
-from anel.node.own_states import Feature
+import pytest
+
+from anel.ring.ring_view import Location
 from anel.runtime.host.cql_backend import CqlNode
+from anel.simulation.ring import view_of
+from anel.simulation.world import World
 from tests.kit.logins import logins
 from tests.kit.ring import WholeRing
 
@@ -32,14 +36,11 @@ def test_clients_hear_of_every_node_whose_tokens_have_moved() -> None:
     assert [each for each in told if each[0] != "up"] == [("moved", 1)] * 4
 
 
-def test_a_member_of_the_previous_release_closes_the_gate() -> None:
-    town = WholeRing(3, rows=0)
-    env = town.ring.machines[0].env
-    assert env is not None
-    backend = CqlNode(town.node(0), env, "c", logins())
-    assert backend.all_nodes_support(max(Feature).name)
-    other = town.node(0).membership.endpoint(town.ring.machines[2].settings.node)
-    assert other is not None
-    other.states["level"] = max(Feature) - 1
-    town.node(0).history.update()  # As gossip would have it do.
-    assert not backend.all_nodes_support(max(Feature).name)
+@pytest.mark.parametrize(("sites", "is_ordered"), [("aaa", True), ("aab", False)])
+def test_pipelines_are_ordered_by_default_in_one_datacenter(
+    sites: str, is_ordered: bool
+) -> None:
+    places = [Location(site, "rack1") for site in sites]
+    town = WholeRing(view=view_of(World(11), 3, locations=places), rows=0)
+    backend = CqlNode(town.node(0), town.ring.machines[0].env, "c", logins())
+    assert backend.has_ordered_pipelines is is_ordered
