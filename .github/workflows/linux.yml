@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # The rolling upgrades start earlier releases from the history.
+          fetch-depth: 0 # The tests of upgrades start recorded releases from the history.
       - uses: ./.github/actions/programs
       - run: .ci/run ${{ matrix.short }}
       - uses: actions/upload-artifact@v4

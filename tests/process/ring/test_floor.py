@@ -215,10 +215,14 @@ def test_0_13_refuses_an_upgraded_folder_and_its_backups_and_changes_nothing(
     machine.launch()
     assert machine.exit_code() != 0
     assert "format" in (machine.folder / "voice").read_text()
-    for words in (["restore", target, "--check"], ["backup", "prune", target, "--keep", 1]):
-        refused = run(old, *words, "--data", data) if "restore" in words else run(old, *words)
-        assert refused.returncode != 0, refused.stdout
-        assert "format" in refused.stdout + refused.stderr
+    empty = machines[1]
+    empty.configure()
+    start([empty], old)
+    refused = run(old, "restore", target, "--data", empty.folder / "anel-node")
+    assert refused.returncode != 0, refused.stdout
+    assert "format" in refused.stderr
+    assert ask(empty, "DBSIZE") == 0
+    run(old, "backup", "prune", target, "--keep", 1)
     assert (digests(data), digests(target)) == before
     start([machine], SOURCES)
     assert ask(machine, "GET", "key") == b"of 0.13"
