@@ -91,7 +91,7 @@ def test_a_killed_ring_switches_by_itself_and_loses_nothing(name, tmp_path):
         check_groups(ring)
 
 
-@pytest.mark.parametrize("name", ["passwords", "writes", "join", "leave", "switch"])
+@pytest.mark.parametrize("name", RECORDINGS)
 def test_it_loses_nothing_although_a_node_has_lost_its_disk(name, tmp_path):
     counts = unpack(name, tmp_path)
     shutil.rmtree(tmp_path / "data/node2/store")
