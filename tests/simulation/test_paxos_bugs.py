@@ -1,40 +1,47 @@
-"""Each bug planted into the rounds of conditional writes is caught within its number of seeds.
+"""Each bug planted into Paxos is caught by a storm of the ring's log, within its number of seeds.
 
-`BUGS` is the table: the bug, in how many seeds, and in which storm. What random seeds seldom
-meet has a case of its own in `test_paxos_cases.py`.
+`BUGS` is the table: the bug, the storm, and the complaint. What random seeds seldom meet has a case
+of its own in `test_paxos_cases.py`.
 """
 
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
-from random import Random
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import pytest
 
 from anel.env import NodeId
 from anel.errors import Overloaded
+from anel.metadata.log import RingLog
 from anel.paxos import batch, forward
 from anel.paxos.acceptor import Acceptor
 from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import NO_BALLOT
 from anel.paxos.forward import DuplicateFilter
+from anel.paxos.known_rows import KnownRows
 from anel.paxos.messages import Report
 from anel.paxos.proposal import Lead, Proposal
 from anel.paxos.proposer import Proposer
-from anel.paxos.proposers import Proposers
 from anel.paxos.round import Scope
 from anel.paxos.serial_read import SerialRead
 from anel.paxos.value import noted, pack_value, records_of
-from anel.simulation.script import Kind, Step, draw_step
-from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
-from anel.simulation.storms.conditional_storm import any_scripted
-from anel.simulation.workloads.conditional_clients import Workload
-from anel.simulation.world import CALM, Weather
+from tests.simulation.acceptor_storm import (
+    DENIED,
+    FORKED,
+    STALE,
+    STORMS,
+    Storm,
+    with_crashes,
+    with_doubles,
+    with_duels,
+    with_losses,
+    with_lost_disks,
+    with_new_voters,
+    with_power_cuts,
+)
 
 Patch = pytest.MonkeyPatch
-Play: TypeAlias = Callable[[int], list[str]]
+SEEDS = 20
 
 
 @pytest.fixture(autouse=True)
@@ -110,19 +117,19 @@ def next_round_begun_before_the_last_is_chosen(patch: Patch) -> None:
 
     def accept(self: Proposer, batch: Any, proposal: Proposal) -> None:
         real(self, batch, proposal)
-        view = proposal.view.copy()
-        view.merge(records_of(proposal.value, proposal.scope.truncated_at).items())
+        rows = KnownRows(proposal.rows)
+        rows.merge(records_of(proposal.value).items())
         following = self._ballot()
         self.lead = Lead(
             proposal.scope,
             proposal.ballot,
             following,
-            view,
+            rows,
             noted(proposal.ledger, proposal.value),
             pack_value(proposal.value),
         )
         self._is_busy = False
-        self._services.env.post(partial(self._go))
+        self._services.env.post(self._go)
 
     patch.setattr(Proposer, "_accept", accept)
 
@@ -139,155 +146,50 @@ def read_of_replicas_that_disagree(patch: Patch) -> None:
 
 
 def quorum_of_one(patch: Patch) -> None:
-    real = Proposers.scope
+    real = RingLog.scope
 
-    def scope(self: Any, prefix: bytes, level: Any) -> Scope | None:
-        found = real(self, prefix, level)
+    def scope(self: RingLog, prefix: bytes) -> Scope | None:
+        found = real(self, prefix)
         return None if found is None else found._replace(required=1)
 
-    patch.setattr(Proposers, "scope", scope)
-
-
-# Storms.
-
-
-def ordinary(seed: int) -> list[str]:
-    return any_scripted(draw_conditional_script(seed, agreement="rounds")).run().complaints
-
-
-@dataclass(frozen=True)
-class Storm:
-    """A storm of one kind.
-
-    Attributes:
-        kinds: Of the trouble.
-        weather: All the time.
-        sync_ms: The slowest fsync.
-        workloads: What clients do.
-        every_ms: How often trouble comes, about.
-        home: The chance that a client asks the first replica.
-        duel: Every node proposes.
-        bursts: How often requests come, many at once, so that they wait for each other; 0:
-            whenever.
-        requests: How many.
-    """
-
-    kinds: tuple[Kind, ...]
-    weather: Weather = CALM
-    sync_ms: float = 4.0
-    workloads: tuple[Workload, ...] = (Workload.COUNT,)
-    every_ms: int = 100
-    home: float = 0.5
-    duel: bool = False
-    bursts: int = 0
-    requests: int = 200
-
-    def __call__(self, seed: int) -> list[str]:
-        return any_scripted(self.script(seed)).run().complaints
-
-    def script(self, seed: int) -> ConditionalScript:
-        drawn = draw_conditional_script(
-            seed,
-            agreement="rounds",
-            nodes=3,
-            duration_ms=3_000,
-            faults=(),
-            workloads=self.workloads,
-        )
-        random = Random(seed)
-        times = [random.random() * 3_000 for _ in range(self.requests)]
-        if self.bursts:
-            times = [
-                times[number % self.bursts] + number / 100 for number in range(self.requests)
-            ]
-        clients = [Step(round(at, 3), Kind.CLIENT, n) for n, at in enumerate(times)]
-        trouble = []
-        count = 3_000 // self.every_ms if self.kinds else 0
-        for number in range(1 << 32, (1 << 32) + count):
-            when = round(random.random() * 3_000, 3), number
-            step = draw_step(random, when, random.choice(self.kinds), 3)
-            trouble.append(replace(step, ms=step.ms if step.ms < 500 else 50))
-        steps = sorted(clients + trouble, key=lambda step: (step.at_ms, step.number))
-        return replace(
-            drawn,
-            options=replace(drawn.options, weather=self.weather, sync_ms=self.sync_ms),
-            steps=tuple(steps),
-            home=self.home,
-            duel=self.duel,
-        )
-
-
-CALLS = (Workload.COUNT, Workload.DHT)
-with_crashes = Storm((Kind.CRASH, Kind.CRASH, Kind.POWER_CUT), sync_ms=40.0)
-with_power_cuts = Storm((Kind.POWER_CUT,), sync_ms=200.0, every_ms=300)
-with_losses = Storm(
-    (Kind.CRASH, Kind.CUT, Kind.CUT_ONE_WAY), Weather(drop=0.25), workloads=CALLS
-)
-with_queues = Storm((Kind.CRASH, Kind.CUT), Weather(drop=0.3), workloads=CALLS, bursts=12)
-with_doubles = Storm((Kind.CUT,), Weather(duplicate=0.3))
-with_stalls = Storm((Kind.CRASH, Kind.CUT, Kind.STALL), workloads=CALLS)
-in_cql = Storm(
-    (Kind.CRASH, Kind.CUT, Kind.CUT_ONE_WAY),
-    Weather(drop=0.25),
-    workloads=(Workload.PLAIN, Workload.COUNTER),
-)
-with_duels = Storm((Kind.CUT, Kind.STALL), Weather(drop=0.1), duel=True, home=0.0)
+    patch.setattr(RingLog, "scope", scope)
 
 
 class Plant(NamedTuple):
     """How one bug is looked for.
 
     Attributes:
-        bug: Plants it.
-        within: In how many seeds it must be caught.
-        play: Which storm.
+        sign: Words of the complaint that it must cause.
     """
 
     bug: Callable[[Patch], None]
-    within: int
-    play: Play = ordinary
+    storm: Storm
+    sign: str
 
 
 BUGS = (
-    Plant(promise_skipped, 20, with_duels),
-    Plant(accepted_value_forgotten_at_restart, 20, with_crashes),
-    Plant(answered_before_the_sync, 20, with_crashes),
-    Plant(unsynced_read, 20, with_power_cuts),
-    Plant(unfinished_round_ignored, 20, with_losses),
-    Plant(unknown_told_as_failed, 20, with_losses),
-    Plant(answered_from_memory, 20, with_stalls),
-    Plant(attempts_not_looked_for, 20, with_losses),
-    Plant(next_round_begun_before_the_last_is_chosen, 20, with_losses),
-    Plant(message_that_comes_twice_run_twice, 20, with_doubles),
-    Plant(read_of_replicas_that_disagree, 20, with_losses),
-    Plant(quorum_of_one, 20, with_losses),
-    Plant(promise_skipped, 20, in_cql),
-    Plant(unfinished_round_ignored, 20, in_cql),
-    Plant(attempts_not_looked_for, 20, in_cql),
+    Plant(promise_skipped, with_duels, FORKED),
+    Plant(accepted_value_forgotten_at_restart, with_crashes, FORKED),
+    Plant(answered_before_the_sync, with_crashes, FORKED),
+    Plant(unsynced_read, with_power_cuts, FORKED),
+    Plant(unfinished_round_ignored, with_losses, FORKED),
+    Plant(unknown_told_as_failed, with_losses, DENIED),
+    Plant(answered_from_memory, with_duels, STALE),
+    Plant(attempts_not_looked_for, with_losses, DENIED),
+    Plant(next_round_begun_before_the_last_is_chosen, with_losses, DENIED),
+    Plant(message_that_comes_twice_run_twice, with_doubles, DENIED),
+    Plant(read_of_replicas_that_disagree, with_losses, STALE),
+    Plant(quorum_of_one, with_losses, FORKED),
+    Plant(promise_skipped, with_new_voters, FORKED),
+    Plant(unfinished_round_ignored, with_new_voters, FORKED),
+    Plant(attempts_not_looked_for, with_lost_disks, DENIED),
 )
-GOOD = (
-    with_crashes,
-    with_power_cuts,
-    with_losses,
-    with_queues,
-    with_doubles,
-    with_stalls,
-    with_duels,
-)
+NAMES = {storm: name for name, storm in STORMS.items()}
 
 
-def name_of(plant: Plant) -> str:
-    return plant.bug.__name__ + ("_in_cql" if plant.play is in_cql else "")
-
-
-@pytest.mark.parametrize("plant", BUGS, ids=name_of)
+@pytest.mark.parametrize("plant", BUGS, ids=lambda it: f"{it.bug.__name__}-{NAMES[it.storm]}")
 def test_a_planted_bug_is_caught(plant: Plant, monkeypatch: Patch) -> None:
     plant.bug(monkeypatch)
-    assert any(plant.play(seed) for seed in range(plant.within)), (
-        f"{plant.within} seeds did not notice: {plant.bug.__name__}"
+    assert any(plant.sign in "\n".join(plant.storm(seed)) for seed in range(SEEDS)), (
+        f"{SEEDS} seeds did not notice: {plant.bug.__name__}"
     )
-
-
-@pytest.mark.parametrize("storm", GOOD)
-def test_storms_that_look_for_a_bug_are_good_without_it(storm: Play) -> None:
-    assert [storm(seed) for seed in range(2)] == [[]] * 2

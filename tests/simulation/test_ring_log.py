@@ -12,10 +12,8 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from anel.config import Agreement
 from anel.data.log_entry import Position
 from anel.errors import AnelError, RequestRefused, Unavailable
-from anel.internode.messages import Status
 from anel.metadata import log_program
 from anel.metadata.log import RingLog
 from anel.metadata.log_gossip import LogGossip, LogReport
@@ -189,47 +187,13 @@ def test_a_planted_bug_is_caught(plant: Plant, monkeypatch: Patch) -> None:
 class Three(WholeRing):
     """Three nodes, and what their clients were told."""
 
-    def __init__(self, seed: int, agreement: Agreement = "groups") -> None:
-        super().__init__(3, seed=seed, rows=0, settle_ms=0, agreement=agreement)
+    def __init__(self, seed: int) -> None:
+        super().__init__(3, seed=seed, rows=0, settle_ms=0)
         self.outcomes: list[AnelError | None] = []
 
     def make(self, number: int, name: str) -> None:
         """Create a keyspace and wait for what is said of it."""
         self.outcomes.append(self.create(number, name))
-
-    def position(self, number: int) -> Position:
-        position = self.node(number).log.position
-        assert position is not None
-        return position
-
-
-def test_a_voter_without_its_disk_that_votes_on_forks_the_log(patch: Patch) -> None:
-    """What the store's incarnation in a configuration is there for."""
-    assert not is_forked()
-    real = RingLog.refusal
-
-    def votes(self: RingLog, prefix: bytes) -> Status:
-        status = real(self, prefix)
-        return Status.OK if status is Status.RECOVERING else status
-
-    patch.setattr(RingLog, "refusal", votes)
-    assert is_forked()
-
-
-def is_forked() -> bool:
-    """Decide with a voter that then loses its disk, and ask it and one that knows less."""
-    three = Three(11, "rounds")  # With groups the new disk would add an entry of its own.
-    three.make(0, "a")
-    three.cut((0, 2), (2, 0), (1, 2), (2, 1))
-    three.make(0, "b")
-    decided = three.position(0)
-    three.ring.crash(0)
-    three.ring.lose_disk(1)
-    three.world.heal()
-    three.node(2).schema.create_keyspace("c", 3, done=lambda _: None)
-    three.world.run(15_000)
-    position = three.position(2)
-    return position.index == decided.index and position.digest != decided.digest
 
 
 def test_a_change_whose_answers_are_lost_is_not_said_to_be_undone(patch: Patch) -> None:

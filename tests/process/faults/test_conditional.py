@@ -59,11 +59,8 @@ def has_done_everything(rivals: Rivals) -> bool:
     )
 
 
-@pytest.mark.parametrize("agreement", ["rounds", "groups"])
-def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(
-    tmp_path: Path, agreement: str
-) -> None:
-    with started(tmp_path / "data", NODES, "--agreement", agreement) as up:
+def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(tmp_path: Path) -> None:
+    with started(tmp_path / "data", NODES) as up:
         wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(KEYSPACE)
@@ -106,7 +103,7 @@ def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(
     records, leaves, rows = differences(up.data, NODES)
     tokens = sum(hold.token is not None for hold in rivals.holds)
     tell(
-        f"conditional, {agreement}: {seconds:.0f} s, {kills} kills and stops, {RIVALS} clients; INCR: {done} "
+        f"conditional: {seconds:.0f} s, {kills} kills and stops, {RIVALS} clients; INCR: {done} "
         f"acknowledged, {unknown} unknown, value {value}; {len(reads)} GETs; "
         f"CQL counter: {added} acknowledged, {unsure} unknown; {len(rivals.holds)} holds of the lock, {tokens} tokens; "
         f"{len(winners)} first puts, {sum(map(bool, winners.values()))} with a winner; "

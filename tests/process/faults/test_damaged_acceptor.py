@@ -7,7 +7,6 @@ import signal
 from functools import partial
 from pathlib import Path
 
-import pytest
 import redis
 
 from tests.process.faults.test_damaged_folders import (
@@ -45,10 +44,9 @@ def is_served(up: UpProcess, node: int) -> bool:
     return True
 
 
-@pytest.mark.parametrize("agreement", ["rounds", "groups"])
-def test_a_damaged_node_is_refilled_and_votes_again(tmp_path: Path, agreement: str) -> None:
+def test_a_damaged_node_is_refilled_and_votes_again(tmp_path: Path) -> None:
     data = tmp_path / "data"
-    with started(data, 3, "--agreement", agreement) as up:
+    with started(data, 3) as up:
         wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
         assert add_to_all(up, [0, 1, 2]) == [1] * len(COUNTERS)
         stop_node(up, DAMAGED, AT_ONCE)
@@ -58,8 +56,6 @@ def test_a_damaged_node_is_refilled_and_votes_again(tmp_path: Path, agreement: s
             lambda: is_at_rest(up) and metric(up, DAMAGED, "anel_store_recovering") == 0,
             within_ms=PATIENCE_MS,
         )
-        if agreement == "rounds":
-            assert metric(up, DAMAGED, "anel_paxos_states_copied_total") >= len(COUNTERS)
         stop_node(up, OTHER, signal.SIGKILL)  # Now nothing is decided without its vote.
         wait_until(lambda: is_dead_for_all(up, OTHER), within_ms=PATIENCE_MS)
         for node in (DAMAGED, WHOLE):

@@ -1,111 +1,87 @@
-"""A Paxos acceptor that has lost its disk votes only when it has its state back."""
+"""A voter of the ring's log that has lost its disk votes only once new voters name it again."""
 
-import pytest
-
-from anel.coordinator.replica import Replica
 from anel.internode.messages import MessageType, Status
-from anel.paxos.acceptor import Acceptor
-from anel.simulation.checkers.sequential import Add
-from anel.simulation.workloads.conditional_clients import (
-    ConditionalClients,
-    Result,
-    Workload,
-    partition_of,
-)
+from anel.metadata.log import RingLog
+from anel.metadata.log_program import LogOutcome
+from anel.metadata.log_store import LogStore
 from tests.kit.links import of_kind
-from tests.kit.ring import WAIT_MS, WholeRing
-from tests.simulation.acceptor_storm import AcceptorStorm, prune_soon
+from tests.kit.ring import WAIT_MS
+from tests.simulation.acceptor_storm import FORKED, WatchedLog, with_lost_disks
 from tests.simulation.stories.bug import Bug
 
-REPEATED = "two increments were answered with 1"
 
+def append_at_the_new_disk(log):
+    """Wait until the second node has a log again and can ask the third; then try to append."""
+    machine = log.ring.machines[1]
 
-class Counter(WholeRing):
-    """Three nodes that agree by Paxos rounds, and one key that is counted up."""
+    def is_back():
+        node = machine.node
+        return node.log.position is not None and node.membership.is_alive(log.ids[2])
 
-    def __init__(self):
-        super().__init__(rows=0, agreement="rounds")
-        self._clients = ConditionalClients(self.ring)
-
-    def add(self, *, through):
-        """Return the new count, or UNKNOWN if the increment fails."""
-        machine = self.ring.machines[through]
-        request = self._clients.ask(machine, partition_of(0, Workload.COUNT), Add(1))
-        assert self.world.run(WAIT_MS, lambda: request.result is not Result.NOTHING)
-        return request.answer
+    assert log.world.run(WAIT_MS, is_back)
+    log.decides(1)
 
 
 def the_node_that_two_quorums_share_loses_its_disk_between_them(_):
-    town = Counter()
-    town.cut_off(2)
-    assert town.add(through=0) == 1
-    town.ring.crash(0)
-    town.ring.lose_disk(1)
-    town.heal()
-    machine = town.ring.machines[1]
-    assert town.world.run(
-        WAIT_MS, lambda: machine.serves and town.node(1).membership.is_alive(town.ids[2])
-    )
-    count = town.add(through=1)
-    assert machine.store.recovering
-    return [REPEATED] if count == 1 else []
+    log = WatchedLog()
+    log.cut_off(2)
+    assert log.decides(0)
+    log.ring.crash(0)
+    log.ring.lose_disk(1)
+    log.heal()
+    append_at_the_new_disk(log)
+    return log.settle()
 
 
 def an_empty_disk_votes_at_once(patch):
-    real = Acceptor.obstacle
+    real = RingLog.refusal
 
-    def obstacle(*arguments):
+    def refusal(*arguments):
         status = real(*arguments)
         return Status.OK if status is Status.RECOVERING else status
 
-    patch.setattr(Acceptor, "obstacle", obstacle)
-    patch.setattr(Replica, "is_recovering", False)
-    a_refill_leaves_out_the_acceptors_state(patch)
+    patch.setattr(RingLog, "refusal", refusal)
 
 
-def a_disk_is_refilled_while_a_chosen_value_is_in_no_other_nodes_rows(_):
-    """The first node has accepted the value, and the third has not heard of it."""
-    town = Counter()
+def a_disk_is_refilled_while_a_chosen_entry_is_in_no_other_nodes_rows(_):
+    """The first node has accepted the entry, and the third has not heard of it."""
+    log = WatchedLog(duel=True)
+    log.world.run(1_500)
     commits = of_kind(MessageType.PAXOS_COMMIT)
     accepts = of_kind(MessageType.PAXOS_ACCEPT, to=2)
-    town.loses = lambda *message: commits(*message) or accepts(*message)
-    assert town.add(through=1) == 1
-    town.ring.lose_disk(1)
-    town.loses = of_kind(
-        MessageType.PAXOS_PREPARE, MessageType.PAXOS_COMMIT
-    )  # Nobody finishes it.
-    machine = town.ring.machines[1]
-    assert town.world.run(WAIT_MS, lambda: machine.serves and not machine.store.recovering)
-    assert town.world.run(WAIT_MS, lambda: not town.node(1).acceptor.has_lost)
-    town.ring.crash(0)
-    town.heal()
-    count = town.add(through=1)
-    assert count in (1, 2)
-    return [REPEATED] if count == 1 else []
+    log.loses = lambda *message: commits(*message) or accepts(*message)
+    call = log.append(1)
+    assert log.world.run(WAIT_MS, lambda: bool(call.ended))
+    assert call.verdict == LogOutcome.DONE
+    log.ring.lose_disk(1)
+    log.cut_off(0)  # It cannot finish the entry for now.
+    append_at_the_new_disk(log)
+    log.heal()
+    store = log.ring.machines[1].store
+    assert log.world.run(WAIT_MS, lambda: log.complaints() or not store.recovering)
+    if complaints := log.settle():
+        return complaints
+    log.ring.crash(0)
+    assert log.decides(1)
+    return log.complaints()
 
 
-def a_refill_leaves_out_the_acceptors_state(patch):
-    never = property(lambda _: False, lambda *_: None)
-    patch.setattr(Acceptor, "has_lost", never, raising=False)
-
-
-def storm(seed):
-    with pytest.MonkeyPatch.context() as patch:
-        prune_soon(patch)
-        return AcceptorStorm(seed).play()
+def a_new_disk_passes_for_the_lost_one(patch):
+    real = LogStore.load
+    patch.setattr(LogStore, "load", lambda store, _: real(store, b""))
 
 
 BUGS = (
     Bug(
         an_empty_disk_votes_at_once,
         the_node_that_two_quorums_share_loses_its_disk_between_them,
-        REPEATED,
-        storm,
+        FORKED,
+        with_lost_disks,
     ),
     Bug(
-        a_refill_leaves_out_the_acceptors_state,
-        a_disk_is_refilled_while_a_chosen_value_is_in_no_other_nodes_rows,
-        REPEATED,
-        storm,
+        a_new_disk_passes_for_the_lost_one,
+        a_disk_is_refilled_while_a_chosen_entry_is_in_no_other_nodes_rows,
+        FORKED,
+        with_lost_disks,
     ),
 )

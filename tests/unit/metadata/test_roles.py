@@ -24,7 +24,6 @@ class RoleRing(WholeRing):
     """A ring of three whose roles change."""
 
     def __init__(self, seed: int = 3, count: int = 3) -> None:
-        # They have told each other their releases.
         super().__init__(count, seed=seed, rows=0, settle_ms=5_000)
 
     def start_making(self, number: int, role: Role) -> list[AnelError | None]:

@@ -1,20 +1,21 @@
 """The schema book: changes reach every node, meet, and are refused where rows would be lost."""
 
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
 from anel.data import row
 from anel.data.mutation import one_row, prefix_of
 from anel.data.replication import Replication
-from anel.data.schema import schema_view
+from anel.data.schema import schema_bytes, schema_view
 from anel.data.schema.built_in import RANK_CHOSEN
 from anel.data.schema.schema import (
     REDIS_TABLE_ID,
     Column,
     TableDefinition,
 )
-from anel.data.schema.schema_bytes import StatesEncoder
+from anel.data.schema.schema_state import TableState
 from anel.env import NodeId, short
 from anel.errors import (
     AlreadyExists,
@@ -128,11 +129,11 @@ def town() -> Town:
 def test_an_answer_that_cannot_be_read_confirms_nothing(town: Town) -> None:
     later = town.nodes[2]
 
-    def answer_as_a_later_release(peer: NodeId, message: bytes) -> None:
+    def answer_in_an_unknown_form(peer: NodeId, message: bytes) -> None:
         kind = MessageType.SCHEMA_PUSH | REPLY
         later.env.send(peer, pack_control(kind, request_of(message), Known(b"\x7f")))
 
-    later.handlers[MessageType.SCHEMA_PUSH] = answer_as_a_later_release
+    later.handlers[MessageType.SCHEMA_PUSH] = answer_in_an_unknown_form
     (outcome,) = town.ask(town.create(0, "shop"))
     assert isinstance(outcome, Unconfirmed)
     assert short(later.id) in str(outcome)
@@ -512,9 +513,15 @@ def test_a_change_builds_and_encodes_only_its_own_table(monkeypatch) -> None:
         assert town.ask(lambda done: book.change("create", change, done)) == [None]
 
     calls = []
-    for owner in (schema_view, StatesEncoder):
-        work = owner._table
-        monkeypatch.setattr(owner, "_table", lambda *a, work=work: calls.append(a) or work(*a))
+    build, encoder = schema_view._table, schema_bytes._encoder
+
+    def encode(value):
+        if isinstance(value, TableState):
+            calls.append(value)
+        return encoder.encode(value)
+
+    monkeypatch.setattr(schema_view, "_table", lambda *a: calls.append(a) or build(*a))
+    monkeypatch.setattr(schema_bytes, "_encoder", SimpleNamespace(encode=encode))
     town.ask(town.create(0, "app"))
     for number in range(40):
         create(f"t{number}")

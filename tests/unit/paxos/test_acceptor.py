@@ -5,12 +5,11 @@ import pytest
 from anel.data import row
 from anel.errors import CorruptData
 from anel.internode.messages import Status
-from anel.paxos.acceptor import Acceptor
 from anel.paxos.ballot import NO_BALLOT, ballot_at
-from anel.paxos.messages import Accept, AcceptReply, Ask, Report, pack_accept
+from anel.paxos.messages import Accept, AcceptReply, Ask, Commit, Report, pack_accept
 from anel.paxos.value import Change, pack_value
-from tests.unit.coordinator.cluster import SERIAL_TABLE, START_US, Cluster, Node, node_id
-from tests.unit.paxos.toy import SUFFIX, cluster, prefix
+from tests.unit.coordinator.cluster import START_US, Cluster, Node, node_id
+from tests.unit.paxos.toy import SUFFIX, cluster, prefix, restart
 
 OTHER = node_id(7)
 BALLOTS = [ballot_at(START_US + k * 1_000, OTHER) for k in range(6)]
@@ -32,13 +31,12 @@ class Asking:
         self.reports: list[Report] = []
 
     def prepare(self, number: int) -> Report | None:
-        ask = Ask(1, BALLOTS[number], self.prefix, [SUFFIX])
+        ask = Ask(BALLOTS[number], self.prefix, [SUFFIX])
         self.node.acceptor.prepare(ask, self.reports.append)
         return self.reports[-1] if self.reports else None
 
     def accept(self, number: int, before: int = 0, following: int = 0) -> Status | None:
         accept = Accept(
-            1,
             BALLOTS[number],
             value_at(number),
             BALLOTS[before] if before else NO_BALLOT,
@@ -50,8 +48,8 @@ class Asking:
         return self.verdicts[-1].status if self.verdicts else None
 
     def commit(self, number: int) -> None:
-        ask = Ask(1, BALLOTS[number], self.prefix, (), value_at(number))
-        self.node.acceptor.commit(ask, None)
+        commit = Commit(BALLOTS[number], self.prefix, value_at(number))
+        self.node.acceptor.commit(commit)
 
 
 def test_an_equal_ballot_is_refused_with_what_was_promised() -> None:
@@ -65,7 +63,7 @@ def test_an_equal_ballot_is_refused_with_what_was_promised() -> None:
 @pytest.mark.parametrize("value", [b"", b"\0", b"\xff\xff", value_at(1) + b"x"])
 def test_a_value_that_nobody_could_read_is_not_kept(value: bytes) -> None:
     asking = Asking()
-    accept = Accept(1, BALLOTS[1], value, NO_BALLOT, None, BALLOTS[1], asking.prefix)
+    accept = Accept(BALLOTS[1], value, NO_BALLOT, None, BALLOTS[1], asking.prefix)
     with pytest.raises(CorruptData):
         asking.node.acceptor.on_accept(OTHER, pack_accept(7, accept))
     report = asking.prepare(2)
@@ -106,63 +104,43 @@ def test_neither_promise_nor_acceptance_is_answered_before_it_is_on_disk() -> No
     asking.node.disk.resume()
     asking.node.disk.pause()
     assert asking.accept(1) is None
-    asking.node.acceptor.read(Ask(1, NO_BALLOT, asking.prefix, [SUFFIX]), asking.reports.append)
+    asking.node.acceptor.read(Ask(NO_BALLOT, asking.prefix, [SUFFIX]), asking.reports.append)
     assert len(asking.reports) == 1  # The read waits as well.
     asking.node.disk.resume()
     assert len(asking.reports) == 2
 
 
-def test_a_recovering_node_does_not_vote() -> None:
+def test_a_node_that_the_log_does_not_admit_does_not_vote() -> None:
     asking = Asking()
-    asking.node.store.recovering = True
+    asking.node.refusal = Status.RECOVERING
+    asking.commit(1)
+    assert asking.node.store.get(asking.prefix + SUFFIX) is None
     assert asking.accept(1) is Status.RECOVERING
     report = asking.prepare(1)
     assert report is not None
     assert report.status is Status.RECOVERING
 
 
-def test_a_node_whose_promises_were_lost_does_not_vote_after_its_refill() -> None:
+def test_a_late_commit_does_not_replace_a_later_one() -> None:
+    asking = Asking()
+    asking.commit(2)
+    asking.commit(1)
+    assert asking.node.acceptor.state(asking.prefix).committed == BALLOTS[2]
+
+
+def test_the_states_of_the_log_are_counted_once_and_again_after_a_restart() -> None:
     asking = Asking()
     node = asking.node
-    node.store.recovering = True
-    Acceptor(node.env, node.store, node.ring, node.schema, replica=node.replica)
-    node.store.recovered()
-    node.acceptor = Acceptor(node.env, node.store, node.ring, node.schema, replica=node.replica)
-    assert asking.accept(1) is Status.RECOVERING
-
-
-def test_a_pruned_state_still_refuses_what_was_promised() -> None:
-    asking = Asking()
-    asking.accept(1, following=3)
-    asking.commit(1)
-    asking.node.acceptor.prune([Ask(1, BALLOTS[1], asking.prefix)])
-    assert asking.node.acceptor.state(asking.prefix).promised is None
-    assert asking.node.acceptor.floor == BALLOTS[3]
-    assert asking.accept(2) is Status.OUTBID
-    report = asking.prepare(4)
-    assert report is not None
-    assert (report.status, report.committed) == (Status.OK, BALLOTS[1])
-
-
-def test_what_is_accepted_above_the_commit_is_not_pruned() -> None:
-    asking = Asking()
-    asking.accept(2, before=1)
-    asking.node.acceptor.prune([Ask(1, BALLOTS[1], asking.prefix)])
-    assert asking.node.acceptor.state(asking.prefix).accepted == BALLOTS[2]
-
-
-def test_nothing_of_before_a_truncation_is_begun_or_applied() -> None:
-    asking = Asking()
+    asking.prepare(1)
     asking.accept(1)
-    asking.node.schema.truncated(SERIAL_TABLE.id, START_US + 2_500)
-    assert asking.accept(2, before=1) is Status.OUTBID
-    asking.commit(1)
-    assert asking.node.store.get(asking.prefix + SUFFIX) is None
-    assert asking.accept(4) is Status.OK
+    assert node.acceptor.held == 1
+    restart(node, node.store.reopen(sync=node.disk.sync))
+    node.acceptor.count_log_states()
+    assert node.acceptor.held == 1
 
 
-def test_a_node_that_lacks_what_all_had_refuses_to_go_on_without_it() -> None:
+def test_an_accept_without_the_value_that_was_chosen_before_it_is_refused() -> None:
     asking = Asking()
-    accept = Accept(1, BALLOTS[3], value_at(3), BALLOTS[2], None, BALLOTS[4], asking.prefix)
+    accept = Accept(BALLOTS[3], value_at(3), BALLOTS[2], None, BALLOTS[4], asking.prefix)
     asking.node.acceptor.accept(accept, asking.verdicts.append)
     assert asking.verdicts[-1].status is Status.DAMAGED

@@ -1,5 +1,6 @@
-"""An acceptor that lost its store comes back with what all others know, and not before."""
+"""A node that lost its store gets back the states of tables that all others have."""
 
+from functools import partial
 from random import Random
 
 import pytest
@@ -14,15 +15,18 @@ from anel.paxos.acceptor_refill import FAR_US, AcceptorRefill, merged
 from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import NO_BALLOT, Ballot, ballot_at, time_of
 from anel.paxos.messages import Accept, AcceptReply, Ask, Report
+from anel.paxos.state_store import STATE
 from anel.paxos.value import Change, pack_value
-from anel.programs.program import Language
 from anel.ring.next_members import removed
 from anel.ring.ring_view import ring_view
 from anel.ring.token_map import TokenMap
 from anel.storage.memory import MemoryStore
-from tests.unit.coordinator.cluster import START_US, Cluster, Node, node_id
-from tests.unit.paxos.toy import SUFFIX, cluster, evaluate, prefix, run
+from tests.unit.coordinator.cluster import SERIAL_TABLE, START_US, Cluster, Node, node_id
+from tests.unit.paxos import toy
+from tests.unit.paxos.toy import SUFFIX, cluster, restart
 
+prefix = partial(toy.prefix, table=SERIAL_TABLE.id)
+run = partial(toy.run, table=SERIAL_TABLE.id)
 ME, YOU = NodeId(b"m" * 16), NodeId(b"y" * 16)
 FIRST, SECOND, THIRD = (ballot_at(k * 1_000, ME) for k in (1, 2, 3))
 YOURS = ballot_at(2_500, YOU)
@@ -31,18 +35,17 @@ LATE_US = START_US + 1_400_000  # Within the drift of clocks at the damage.
 
 
 def damage(made: Cluster, number: int) -> Node:
-    """Let a node lose its store, and start again."""
+    """Restart a node with an empty store in place of a damaged one."""
     node = made.nodes[number]
     store = MemoryStore(node.env.now_ns, sync=node.disk.sync)
     store.found_corrupt = True
     store.damage = "a test broke it"
-    node.use(store.crash(Random(1), sync=node.disk.sync))
-    node.programs.register_evaluator(Language.RESP, evaluate)
+    restart(node, store.crash(Random(1), sync=node.disk.sync))
     return node
 
 
 def copy(node: Node) -> list[str]:
-    """Let a node copy states; the list gets what is missing."""
+    """Begin to copy states to a node; the list gets what is missing."""
     missing: list[str] = []
 
     async def copying() -> None:
@@ -53,37 +56,44 @@ def copy(node: Node) -> list[str]:
 
 
 def refill(made: Cluster, node: Node) -> None:
-    missing = copy(node)
-    made.advance(2 * CLOCK_DRIFT_MS_MAX)
-    assert missing == [""]
+    """Take the steps of `anel.repair.refill` that concern the acceptor."""
+    if node.acceptor_refill.is_needed:
+        missing = copy(node)
+        made.advance(2 * CLOCK_DRIFT_MS_MAX)
+        assert missing == [""]
     node.acceptor_refill.finish()
     node.store.recovered()
 
 
 def accept(node: Node, partition: bytes, ballot: Ballot, number: int = 1) -> Status:
-    """Have a node accept a value; tell how it answered."""
+    """Ask a node to accept a value, and return its answer."""
     record = row.encode([row.cell(b"value", b"%d" % number, time_of(ballot))])
     value = pack_value([Change(ballot, [(SUFFIX, record)])])
     verdicts: list[AcceptReply] = []
-    message = Accept(1, ballot, value, NO_BALLOT, None, ballot, partition)
+    message = Accept(ballot, value, NO_BALLOT, None, ballot, partition)
     node.acceptor.accept(message, verdicts.append)
     return verdicts[0].status
 
 
 def promise(node: Node, partition: bytes, ballot: Ballot) -> Status:
     reports: list[Report] = []
-    node.acceptor.prepare(Ask(1, ballot, partition), reports.append)
+    node.acceptor.prepare(Ask(ballot, partition), reports.append)
     return reports[0].status
 
 
-def test_what_any_other_has_comes_back_and_the_node_votes_again() -> None:
+def held(node: Node) -> int:
+    return len(node.store.metas(STATE, STATE, 1 << 30))
+
+
+def test_what_any_other_has_comes_back() -> None:
     made = cluster()
     for k in range(5):
         run(made, 0, b"set %d" % k, key=b"key%d" % k)
         made.run()
     node = damage(made, 1)
-    assert promise(node, prefix(made), ballot_at(LATE_US, ME)) is Status.RECOVERING
+    assert node.acceptor.has_lost
     refill(made, node)
+    assert not node.acceptor.has_lost
     for k in range(5):
         partition = prefix(made, b"key%d" % k)
         state = node.acceptor.state(partition)
@@ -143,10 +153,18 @@ def test_without_the_guard_it_might_be_chosen_too_late(monkeypatch: pytest.Monke
     assert accept(made.nodes[2], prefix(made), ballot) is Status.OK
 
 
+@pytest.mark.parametrize(
+    "bug",
+    [
+        (AcceptorRefill, "_copy_from", _nothing),
+        (Acceptor, "has_lost", property(lambda _: False, lambda *_: None)),
+    ],
+    ids=["nothing_is_copied", "a_refill_leaves_out_the_acceptors_state"],
+)
 def test_without_the_copies_a_chosen_value_would_be_gone(
-    monkeypatch: pytest.MonkeyPatch,
+    bug, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(AcceptorRefill, "_copy_from", _nothing)
+    monkeypatch.setattr(*bug, raising=False)
     made = cluster()
     for number in (0, 1):
         accept(made.nodes[number], prefix(made), ballot_at(LATE_US, ME))
@@ -207,7 +225,7 @@ def test_more_states_than_fit_into_one_answer_all_come() -> None:
         accept(made.nodes[2], prefix(made, b"key%d" % k), ballot_at(LATE_US, ME))
     node = damage(made, 1)
     refill(made, node)
-    assert node.acceptor.held == node.acceptor_refill.copied == count
+    assert held(node) == node.acceptor_refill.copied == count
 
 
 def test_states_that_moved_to_a_node_asked_before_are_copied_all_the_same() -> None:
@@ -243,14 +261,14 @@ def test_partitions_of_others_are_not_copied() -> None:
     assert 0 < len(own) < len(keys)
     node = damage(made, 1)
     refill(made, node)
-    assert node.acceptor.held == len(own)
+    assert held(node) == len(own)
 
 
 def test_a_guard_outlasts_a_restart() -> None:
     made = cluster()
     node = made.nodes[2]
     refill(made, damage(made, 1))
-    node.use(node.store.reopen(sync=node.disk.sync))
+    restart(node, node.store.reopen(sync=node.disk.sync))
     assert accept(node, prefix(made), ballot_at(LATE_US, ME)) is Status.OUTBID
 
 
@@ -263,8 +281,15 @@ def test_a_refill_that_a_crash_cuts_short_begins_anew() -> None:
     node.acceptor_refill.finish()
     node.store.recovered()
     assert node.acceptor.has_lost
-    node.use(node.store.crash(Random(1), sync=node.disk.sync))
+    restart(node, node.store.crash(Random(1), sync=node.disk.sync))
     assert node.acceptor.has_lost == node.store.recovering
+
+
+def test_the_loss_is_remembered_until_the_states_are_back_even_if_the_rows_are() -> None:
+    node = damage(cluster(), 1)
+    node.store.recovered()
+    restart(node, node.store.reopen(sync=node.disk.sync))
+    assert node.acceptor_refill.is_needed
 
 
 def test_after_the_loss_was_accepted_it_votes_on_what_is_new() -> None:
@@ -274,24 +299,6 @@ def test_after_the_loss_was_accepted_it_votes_on_what_is_new() -> None:
     node.store.recovered()
     assert promise(node, prefix(made), ballot_at(LATE_US, ME)) is Status.OUTBID
     assert promise(node, prefix(made), ballot_at(START_US + 60_000_000, YOU)) is Status.OK
-
-
-def test_after_the_loss_was_accepted_another_may_come_back_that_knows_more() -> None:
-    made = cluster(2, 2)
-    for node in made.nodes:
-        node.pruning.start()
-    run(made, 0, b"set 1")
-    made.advance(20_000)
-    assert made.nodes[1].acceptor.state(prefix(made)).is_pruned
-    made.dead = [1]
-    node = damage(made, 0)
-    node.acceptor_refill.accept_loss()
-    node.store.recovered()
-    made.advance(1_000)
-    made.dead = []
-    answers = run(made, 0, b"incr")
-    made.advance(10_000)
-    assert answers == [b"2"]
 
 
 def test_states_are_put_together_from_the_greatest_of_each() -> None:

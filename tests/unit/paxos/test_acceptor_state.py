@@ -6,7 +6,6 @@ from anel.env import NodeId
 from anel.errors import CorruptData, UnknownFormat
 from anel.paxos.acceptor_state import (
     AcceptorState,
-    is_pruned,
     pack_state,
     unpack_state,
 )
@@ -60,21 +59,18 @@ def test_a_commit_drops_what_was_accepted_up_to_it() -> None:
     assert (state.accepted, state.committed, state.ledger) == (NO_BALLOT, SECOND, {ME: FIRST})
 
 
-def test_a_late_commit_leaves_a_pruned_states_floor_standing() -> None:
+def test_a_late_commit_leaves_the_floor_standing() -> None:
     state = AcceptorState()
     state.commit(SECOND, VALUE, unpack_value(VALUE), THIRD)
     assert state.limit(NO_BALLOT) == THIRD
 
 
-def test_a_pruned_state_keeps_the_last_commit_and_the_ledger_in_few_bytes() -> None:
-    state = AcceptorState(THIRD, SECOND, VALUE, SECOND, VALUE, {ME: SECOND})
-    assert not is_pruned(packed(state))
-    state.prune()
-    assert is_pruned(packed(state))
-    assert unpack_state(packed(state)) == AcceptorState(committed=SECOND, ledger={ME: SECOND})
-    assert len(packed(state)) == 26
-    state.ledger = {ME: SECOND, YOU: YOURS}
-    assert len(packed(state)) == 26 + 2 + 2 * 24
+def test_a_pruned_state_is_read_as_its_last_commit_and_its_ledger() -> None:
+    assert unpack_state(b"\x01\x08" + SECOND) == AcceptorState(
+        committed=SECOND, ledger={ME: SECOND}
+    )
+    state = unpack_state(b"\x01\x18" + SECOND + b"\x00\x02" + SECOND + YOURS)
+    assert state == AcceptorState(committed=SECOND, ledger={ME: SECOND, YOU: YOURS})
 
 
 def test_what_was_begun_before_a_truncation_is_void() -> None:

@@ -1,4 +1,4 @@
-"""Every message of conditional writes is read as it was written."""
+"""Every Paxos message is read as it was written."""
 
 import pytest
 
@@ -9,6 +9,7 @@ from anel.paxos.messages import (
     Accept,
     AcceptReply,
     Ask,
+    Commit,
     Report,
     Run,
     pack_accept,
@@ -26,7 +27,6 @@ from anel.paxos.messages import (
     unpack_run,
     unpack_verdict,
 )
-from anel.programs.program import Language
 
 LOW, HIGH, NEXT = (bytes((n,)) * 24 for n in (1, 2, 3))
 PREFIX = prefix_of(bytes(16), 1, b"key")
@@ -37,7 +37,7 @@ PREFIX = prefix_of(bytes(16), 1, b"key")
     "suffixes", [[], [b""], [b"\x04a", b"\x03"], [b"\x04" * 140_000, b"\x03"]]
 )
 def test_what_asks_for_a_state(prefix: bytes, suffixes: list[bytes]) -> None:
-    ask = Ask(3, HIGH, prefix, suffixes)
+    ask = Ask(HIGH, prefix, suffixes)
     packed = pack_ask(MessageType.PAXOS_PREPARE, 7, ask)
     assert (packed[0], request_of(packed)) == (MessageType.PAXOS_PREPARE, 7)
     assert unpack_ask(packed) == ask
@@ -45,22 +45,22 @@ def test_what_asks_for_a_state(prefix: bytes, suffixes: list[bytes]) -> None:
 
 @pytest.mark.parametrize("value", [None, b"", b"value"])
 def test_what_tells_of_a_chosen_value(value: bytes | None) -> None:
-    ask = Ask(3, HIGH, PREFIX, (), value)
-    packed = pack_commit(7, ask)
-    assert (packed[0], request_of(packed)) == (MessageType.PAXOS_COMMIT, 7)
-    assert unpack_commit(packed) == ask
+    commit = Commit(HIGH, PREFIX, value)
+    packed = pack_commit(commit)
+    assert packed[0] == MessageType.PAXOS_COMMIT
+    assert unpack_commit(packed) == commit
 
 
 @pytest.mark.parametrize("before", [None, b"", b"before"])
 def test_what_asks_to_accept(before: bytes | None) -> None:
-    accept = Accept(3, HIGH, b"value", LOW, before, NEXT, PREFIX)
+    accept = Accept(HIGH, b"value", LOW, before, NEXT, PREFIX)
     packed = pack_accept(7, accept)
     assert (packed[0], request_of(packed)) == (MessageType.PAXOS_ACCEPT, 7)
     assert unpack_accept(packed) == accept
 
 
 def test_a_verdict() -> None:
-    packed = pack_verdict(MessageType.PAXOS_ACCEPT, 7, AcceptReply(Status.OUTBID, HIGH))
+    packed = pack_verdict(7, AcceptReply(Status.OUTBID, HIGH))
     assert packed[0] == MessageType.PAXOS_ACCEPT | REPLY
     assert unpack_verdict(packed) == AcceptReply(Status.OUTBID, HIGH)
 
@@ -81,9 +81,9 @@ def test_a_report(report: Report) -> None:
 
 
 @pytest.mark.parametrize("deadline", [0, 1 << 50])
-@pytest.mark.parametrize("language", [min(Language), max(Language)])
-def test_a_program_and_its_answer(language: int, deadline: int) -> None:
-    run = Run(7, 3, bytes(16), 8, 4, language, True, PREFIX, [b"\x04a"], b"payload", deadline)
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_program_and_its_answer(writes: bool, deadline: int) -> None:
+    run = Run(7, deadline, writes, PREFIX, [b"\x04a"], b"payload")
     assert unpack_run(pack_run(run)) == run
     assert unpack_ran(pack_ran(7, Status.FAILED, b"why")) == (Status.FAILED, b"why")
 
@@ -91,8 +91,8 @@ def test_a_program_and_its_answer(language: int, deadline: int) -> None:
 @pytest.mark.parametrize("prefix", [b"", b"prefix", PREFIX[:-1], PREFIX + b"!"])
 def test_what_names_no_partition_is_refused(prefix: bytes) -> None:
     """A program for it would be decided, and could not be written by the node that proposed it."""
-    run = Run(7, 3, bytes(16), 8, 4, 1, True, prefix, [b"\x04a"], b"payload")
+    run = Run(7, 0, True, prefix, [b"\x04a"], b"payload")
     with pytest.raises(CorruptData):
         unpack_run(pack_run(run))
     with pytest.raises(CorruptData):
-        unpack_commit(pack_commit(7, Ask(3, HIGH, prefix, (), b"")))
+        unpack_commit(pack_commit(Commit(HIGH, prefix, b"")))

@@ -5,16 +5,14 @@ from collections.abc import Mapping
 import pytest
 
 from anel.data import row
-from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import ROW, one_row
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown, Overloaded
-from anel.internode.messages import MessageType
-from anel.limits import CLOCK_DRIFT_MS_MAX, PROGRAM_ROWS_MAX, PROGRAM_RUNNING_MAX
+from anel.internode.messages import MessageType, Status
+from anel.limits import PAXOS_BATCH_MAX
 from anel.paxos.ballot import time_of
-from anel.programs import partition_rows
-from anel.programs.program import Language, Moment, Outcome, Program
-from tests.unit.coordinator.cluster import SERIAL_TABLE, START_US, Cluster, value_of
-from tests.unit.paxos.toy import SUFFIX, cluster, evaluate, lease, prefix, run
+from anel.programs.program import Moment, Outcome
+from tests.unit.coordinator.cluster import START_US, Cluster, value_of
+from tests.unit.paxos.toy import SUFFIX, cluster, evaluate, prefix, run
 
 
 def proposer_of(made: Cluster) -> int:
@@ -41,9 +39,9 @@ def test_the_second_write_costs_one_round_trip() -> None:
 def test_programs_that_wait_share_a_round_and_see_each_other() -> None:
     made = cluster()
     first = proposer_of(made)
-    answers = [run(made, first, b"incr") for _ in range(PROGRAM_RUNNING_MAX)]
+    answers = [run(made, first, b"incr") for _ in range(1 + PAXOS_BATCH_MAX)]
     made.run()
-    assert answers == [[b"%d" % (n + 1)] for n in range(PROGRAM_RUNNING_MAX)]
+    assert answers == [[b"%d" % (n + 1)] for n in range(1 + PAXOS_BATCH_MAX)]
     assert made.nodes[first].proposers.counters.accepts == 2  # The first went alone.
 
 
@@ -174,31 +172,6 @@ def test_a_row_from_the_end_of_time_stops_no_node() -> None:
     assert stored(made, proposer_of(made)) == b"8"
 
 
-def test_what_others_timed_is_judged_with_the_greatest_skew() -> None:
-    made = cluster()
-    first, second, third = made.replicas(b"cart", 3)
-    skews: list[int] = []
-
-    def noting(payload: bytes, rows: dict[bytes, bytes], moment: Moment) -> Outcome:
-        skews.append(moment.skew_ms)
-        return evaluate(payload, rows, moment)
-
-    for node in made.nodes:
-        node.programs.register_evaluator(Language.RESP, noting)  # type: ignore[arg-type]
-    run(made, first, b"incr")
-    made.run()
-    run(made, first, b"incr")
-    made.run()
-    made.dead.append(first)
-    made.cut(first, second)
-    made.cut(first, third)
-    run(made, second, b"incr")
-    made.advance(50)
-    run(made, second, b"incr")
-    made.advance(50)
-    assert skews == [0, 0, CLOCK_DRIFT_MS_MAX, 0]
-
-
 def test_a_program_that_waited_too_long_for_its_turn_was_not_done() -> None:
     made = cluster()
     first, *others = made.replicas(b"cart", 3)
@@ -218,42 +191,55 @@ def test_a_program_that_waited_too_long_for_its_turn_was_not_done() -> None:
     assert after == [b"1"]
 
 
-def test_what_has_expired_by_some_clocks_only_is_waited_for() -> None:
-    """Readers may see it gone; its holder, by the clock that timed it, may still have it."""
-    made = cluster()
+def test_an_attempt_is_shut_out_when_the_next_one_writes_nothing() -> None:
+    """Only the proposer has accepted the first attempt, and it does not hear of the second."""
+    is_open = True
+
+    def until_closed(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
+        return evaluate(payload if is_open else b"get", rows, moment)
+
+    made = cluster(evaluator=until_closed)
     first, second, third = made.replicas(b"cart", 3)
-    for node in made.nodes:
-        node.programs.register_evaluator(Language.RESP, lease)
-    ends_ms = made.nodes[first].env.wall_us() // 1000 + 100
-    held = run(made, first, b"%d" % ends_ms)
+    run(made, first, b"set 1")
     made.run()
-    made.dead.append(first)
-    made.cut(first, second)
+    for number in (second, third):
+        made.hold(first, number)
+    answers = run(made, first, b"set 2")
+    made.wire.clear()
+    for number in (second, third):
+        made.release(first, number)
+    is_open, made.nodes[first].refusal = False, Status.RECOVERING
+    made.advance(1_500)
+    assert answers == [b"1"]
+    made.nodes[first].refusal, made.dead = Status.OK, [third]
     made.cut(first, third)
-    early = run(made, second, b"0")
-    made.advance(100)
-    late = run(made, second, b"%d" % (ends_ms + 10_000))
-    made.advance(CLOCK_DRIFT_MS_MAX - 10)
-    assert (held, early, late) == ([b"yes"], [b"no"], [])
-    made.advance(50)
-    assert late == [b"yes"]
+    read = run(made, first, b"get")
+    made.advance(1_500)
+    assert read == [b"1"]
+
+
+def test_a_write_whose_voters_are_forgotten_meanwhile_has_an_unknown_outcome() -> None:
+    made = cluster()
+    first, *others = made.replicas(b"cart", 3)
+    run(made, first, b"incr")
+    made.run()
+    for number in others:
+        made.hold(number, first)
+    answers = run(made, first, b"incr")
+    made.nodes[first].proposers.context.scope_of = lambda _: None
+    made.advance(1_500)
+    assert isinstance(answers[0], OutcomeUnknown)
 
 
 def ask(made: Cluster, payload: bytes, *names: bytes) -> list[bytes | AnelError]:
-    """Have a program of `fill_or_measure` run on rows; the list gets the answer."""
-    suffixes = tuple(ROW + name for name in names)
-    program = Program(Language.RESP, prefix(made), suffixes, payload, payload != b"measure")
-    answers: list[bytes | AnelError] = []
-    made.nodes[proposer_of(made)].programs.run(
-        SERIAL_TABLE, program, ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM, answers.append
-    )
-    return answers
+    """Run a program of `fill_or_measure` on rows; the list gets the answer."""
+    return run(made, proposer_of(made), payload, suffixes=tuple(ROW + name for name in names))
 
 
 def fill_or_measure(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Outcome:
-    """Tell how many thousand bytes the rows had, and perhaps write 30 into each."""
+    """Return how many thousand bytes the rows had, and perhaps write 30 into each."""
     answer = b"%d" % (sum(map(len, rows.values())) // 1_000)
-    if payload == b"measure":
+    if payload == b"get":
         return Outcome(answer)
     written = row.encode([row.cell(b"value", bytes(30_000), moment.timestamp)])
     return Outcome(answer, tuple((suffix, written) for suffix in rows))
@@ -262,17 +248,15 @@ def fill_or_measure(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment)
 @pytest.fixture
 def large(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """Make a cluster with three large rows, of which a program may read one."""
-    made = cluster()
-    for node in made.nodes:
-        node.programs.register_evaluator(Language.RESP, fill_or_measure)
+    made = cluster(evaluator=fill_or_measure)
     for name in (b"a", b"b", b"c"):
         ask(made, b"fill", name)
         made.run()
-    monkeypatch.setattr(partition_rows, "PROGRAM_ROWS_BYTES_MAX", 50_000)
+    monkeypatch.setattr("anel.paxos.acceptor.PAXOS_ROWS_BYTES_MAX", 50_000)
     return made
 
 
-@pytest.mark.parametrize("payload", [b"measure", b"fill"])
+@pytest.mark.parametrize("payload", [b"get", b"fill"])
 def test_a_program_that_reads_too_much_is_refused_and_not_tried_again(
     large: Cluster, payload: bytes
 ) -> None:
@@ -287,14 +271,3 @@ def test_programs_that_read_too_much_together_go_one_by_one(large: Cluster) -> N
     answers = [ask(large, b"fill", name) for name in (b"a", b"b", b"c", b"a")]
     large.run()
     assert answers == [[b"30"]] * 4
-
-
-def test_a_round_takes_no_more_rows_than_one_program_may_name() -> None:
-    made = cluster()
-    others = range(1, PROGRAM_ROWS_MAX)
-    answers = [
-        ask(made, b"cas 1 2", b"n", *(b"%d-%d" % (asked, at) for at in others))
-        for asked in range(20)
-    ]
-    made.run()
-    assert answers == [[b"no"]] * 20

@@ -3,13 +3,12 @@
 import pytest
 
 from anel.data import row
-from anel.data.mutation import ROW, decode, prefix_of
+from anel.data.mutation import ROW
 from anel.env import NodeId
 from anel.errors import CorruptData
 from anel.paxos.ballot import ballot_at
 from anel.paxos.value import (
     Change,
-    mutation_of,
     noted,
     pack_value,
     records_of,
@@ -48,10 +47,3 @@ def test_the_ledger_has_the_latest_origin_of_each_node() -> None:
 def test_changes_of_before_a_truncation_are_void() -> None:
     assert records_of(VALUE, 0) == {SUFFIX: raw(b"2", 2_048)}
     assert records_of(VALUE[:1], 1_500) == {}
-    assert mutation_of(prefix_of(bytes(16), 1, b"p"), VALUE[:1], 1_500) is None
-
-
-def test_the_mutation_of_a_value_holds_its_merged_records() -> None:
-    mutation = mutation_of(prefix_of(bytes(16), 1, b"p"), VALUE, 0)
-    assert mutation is not None
-    assert decode(mutation).records == [(SUFFIX, raw(b"2", 2_048))]
