@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+import redis
 
 from tests.kit.s3 import BUCKET, VARIABLES, s3_server
 from tests.kit.targets import KEY
@@ -157,3 +158,18 @@ def test_the_commands_refuse_a_running_ring_of_release_0_13(tmp_path, previous):
             assert done.returncode == 1, words
             assert "the ring runs release 0.13.0, and this command" in done.stderr, words
     assert (files_in(target), files_in(new)) == (before, {})
+
+
+def test_the_twin_of_a_backup_with_paxos_rounds_switches_to_groups(tmp_path, previous):
+    options = "--agreement", "rounds"
+    with Ring(tmp_path / "data", 3, *options, sources=previous, has_roles=False) as ring:
+        with redis.Redis(*ring.clients().address("resp")) as door:
+            door.incrby("count", 7)
+        ring.anel("backup", "--to", tmp_path / "backup")
+    done = anel("branch", str(tmp_path / "twin"), "--from", str(tmp_path / "backup"))
+    assert done.returncode == 0, done.stderr
+    with (
+        Ring(tmp_path / "twin", 3, has_roles=False) as twin,
+        redis.Redis(*twin.clients().address("resp")) as door,
+    ):
+        assert (door.incr("count"), door.rpush("list", "a")) == (8, 1)

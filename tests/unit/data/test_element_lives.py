@@ -11,16 +11,29 @@ from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffi
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
 from anel.programs.program import Moment
-from anel.rounds.unreplicated import HeldRows
+from anel.programs.rows import Rows
 from anel.storage.memory import MemoryStore
 
 PREFIX = prefix_of_tag(REDIS_TABLE_ID, b"t")
 
 
+class StoredRows(Rows):
+    def __init__(self, store, named):
+        self._store = store
+        super().__init__({named: self._read(named)})
+
+    def _read(self, suffix):
+        return self._store.get(PREFIX + suffix) or b""
+
+    def _scan(self, start, end, backward, _bytes_max):
+        found = self._store.page(PREFIX + start, PREFIX + end, 1_000, 1 << 20).records
+        return iter(sorted(((key[len(PREFIX) :], raw) for key, raw in found), reverse=backward))
+
+
 def run(store: MemoryStore, stamp: int, text: str) -> None:
     words = text.encode().split()
     key = words[1]
-    rows = HeldRows(store, PREFIX, {suffix_of(key): store.get(PREFIX + suffix_of(key)) or b""})
+    rows = StoredRows(store, suffix_of(key))
     payload = one_command(words, protocol=2, is_read=False)
     outcome = evaluate(payload, rows, Moment(stamp, stamp // 1000, 0))
     store.apply(mutation.encode(stamp, PREFIX, outcome.records))
