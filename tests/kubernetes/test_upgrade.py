@@ -14,7 +14,7 @@ TARGET = "/var/lib/anel/backups"
 
 def refusal_of(release, **values):
     """Run an upgrade that the hook must refuse, and return what it says."""
-    refused = release.upgrade(check=False, image=NEW, **values)
+    refused = release.upgrade(check=False, timeout="2m", image=NEW, **values)
     assert refused.returncode
     return refused.stdout + refused.stderr
 

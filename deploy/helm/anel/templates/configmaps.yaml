@@ -16,4 +16,4 @@ kind: ConfigMap
 metadata:
   {{- include "anel.metadata" (list . "-scripts") | nindent 2 }}
 data:
-  {{- (.Files.Glob "scripts/*.py").AsConfig | nindent 2 }}
+  {{- (.Files.Glob "scripts/{prepare_volume,kubernetes_api}.py").AsConfig | nindent 2 }}

@@ -40,8 +40,16 @@ spec:
       containers:
         - name: hook
           {{- include "anel.container" $ | nindent 10 }}
-          command: [python, -u, /scripts/{{ $script }}.py, {{ $name }}]
+          # The hook brings its scripts along, because before a change a ConfigMap would have the former chart's.
+          command: [sh, -ec]
+          args:
+            - |
+              echo "$SCRIPT" | base64 -d >/tmp/{{ $script }}.py
+              echo "$API_SCRIPT" | base64 -d >/tmp/kubernetes_api.py
+              exec python -u /tmp/{{ $script }}.py {{ $name }}
           env:
+            - {name: SCRIPT, value: {{ $.Files.Get (printf "scripts/%s.py" $script) | b64enc }}}
+            - {name: API_SCRIPT, value: {{ $.Files.Get "scripts/kubernetes_api.py" | b64enc }}}
             - {name: ANEL_TLS_CA, value: /release/ca.crt}
             {{- if eq $script "before_change" }}
             - {name: ANEL_USER, value: admin}
@@ -54,14 +62,11 @@ spec:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 256Mi}
           volumeMounts:
-            - {name: scripts, mountPath: /scripts}
             - {name: release, mountPath: /release}
             - {name: tmp, mountPath: /tmp}
             # The image's working directory, which only the image's own user may enter.
             - {name: tmp, mountPath: /var/lib/anel}
       volumes:
-        - name: scripts
-          configMap: {name: {{ $name }}-scripts}
         - name: tmp
           emptyDir: {}
         # Before a change, these are still the former release's. A secret that the change will create is missing.
