@@ -1,7 +1,6 @@
 """A small ring of test nodes in the simulated world: components are hung on by each test."""
 
 from collections.abc import Callable
-from functools import partial
 
 from anel.data.timestamp import FrameClock
 from anel.env import Address, Callback, NodeId
@@ -105,9 +104,7 @@ class RingNode(BareNode):
         super().__init__(world, number)
         self.store = store or MemoryStore(self.env.now_ns)
         self.ring = Ring(self.env, self.store, self.id, self.requests)
-        self.handlers[MessageType.RING_PULL] = partial(
-            self.ring.on_ring_pull, lambda: (0, True)
-        )
+        self.handlers[MessageType.RING_PULL] = self.ring.on_ring_pull
 
 
 class CountingEnv(SimEnv):

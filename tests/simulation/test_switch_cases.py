@@ -9,7 +9,7 @@ from anel.runtime.admin.readiness import Readiness
 from anel.simulation.ring import PLAIN, table_of
 from tests.kit.links import of_kind
 from tests.kit.ring import hold_up_transfers
-from tests.simulation.rounds_ring import RoundsRing
+from tests.kit.rounds_ring import RoundsRing
 
 LONG_MS = 30_000
 
@@ -92,6 +92,24 @@ def test_a_lost_disk_is_refilled_first():
     town.heal()
     town.until(town.has_switched)
     assert town.values(b"key") == {b"kept"}
+
+
+def test_a_member_that_missed_a_table_learns_of_it_first():
+    town = RoundsRing()
+    town.ring.crash(0)
+    town.until(lambda: town.ids[0] in town.node(1).membership.dead)
+    assert town.create(1, "missed") is None
+    town.kill()
+    town.loses = of_kind(
+        MessageType.SCHEMA_PUSH, MessageType.SCHEMA_PULL, MessageType.LOG_TELL, to=0
+    )
+    town.delays = of_kind(MessageType.SCHEMA_PULL, MessageType.LOG_PULL, source=0)
+    town.start(0, 1, 2)
+    assert_waits(town)
+    assert "agree on the schema" in reason_of(town.node(1))
+    town.heal()
+    town.deliver()
+    town.until(town.has_switched)
 
 
 @pytest.mark.parametrize("holder", range(3))

@@ -11,7 +11,7 @@ from anel.data.schema.schema import REDIS
 from anel.paxos.value import records_of, unpack_value
 from anel.rounds_migration.takeover import Takeover
 from anel.simulation.ring import PLAIN
-from tests.simulation.rounds_ring import RoundsRing
+from tests.kit.rounds_ring import RoundsRing
 from tests.simulation.seeds import seeds
 
 PARTITIONS = 12

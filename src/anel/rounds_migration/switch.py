@@ -95,10 +95,16 @@ class AgreementSwitch:
         endpoints = self._membership.endpoints()
         return [it.node for it in endpoints if it.is_alive and it.states.get("recovering")]
 
+    def has_one_schema(self) -> bool:
+        """Return whether all nodes gossip the same schema. No group takes over an unknown table."""
+        endpoints = self._membership.endpoints()
+        return len({each.states.get("schema") for each in endpoints if each.is_alive}) == 1
+
     def _may_begin(self) -> bool:
         view = self._ring.view
         is_due = not view.uses_raft and view.change is None and not self._ring.has_left
-        return is_due and not self.absent_members() and not self.refilling_members()
+        is_whole = not self.absent_members() and not self.refilling_members()
+        return is_due and is_whole and self.has_one_schema()
 
     def _first_entry(self, _: Stamp) -> tuple[str, bytes] | None:
         if not self._may_begin():

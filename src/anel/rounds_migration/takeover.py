@@ -28,6 +28,7 @@ from typing import Protocol
 
 import msgspec
 
+from anel.data.log_entry import LOG_TABLE_ID
 from anel.env import NodeId
 from anel.errors import CorruptData, UnknownFormat
 from anel.flow import Flow, pause
@@ -150,7 +151,7 @@ class Takeover:
         if not self._knows_all():
             return
         chosen: list[tuple[int, Record]] = []  # With their leaves.
-        for table in self._tables():
+        for table in self._services.tables.all():
             number = self._groups.number_of(table.keyspace)
             own = tuple(span for each, span in by_keyspace(spans) if each == number)
             found = await self._learn(member.group, table, own) if own else []
@@ -167,11 +168,6 @@ class Takeover:
         await pause(self._env, 1)
         while member.lead is lead and member.log.last > member.log.applied:
             await pause(self._env, LOOK_MS)
-
-    def _tables(self) -> list[RepairTable]:
-        return [
-            table for table in self._services.tables.all() if self._acceptor.is_over(table.id)
-        ]
 
     async def _learn(
         self, group: Group, table: RepairTable, spans: tuple[Span, ...]
@@ -301,7 +297,7 @@ class Takeover:
         if body.epoch != services.ring.epoch:
             services.ring.pull(peer)
             reported = RoundsReply(Status.WRONG_EPOCH)
-        elif not self._knows_all() or not self._acceptor.is_over(body.table):
+        elif not self._knows_all() or services.tables.get(body.table) is None:
             reported = RoundsReply(Status.RECOVERING)
         else:
             try:
@@ -339,15 +335,15 @@ class Takeover:
     # ------------------------------------------------------------------ afterwards
 
     async def _forget_states(self) -> None:
-        """Delete the Paxos states, which the Raft logs have superseded."""
+        """Delete the Paxos states of all tables, dropped ones too. The Raft logs have superseded them."""
         acceptor, slices = self._acceptor, Slices(self._env)
         while not acceptor.pending.is_whole:
             await pause(self._env, LOOK_MS)
-        for table in self._tables():
-            name = STATE + table.id
-            while states := self._services.store.metas(name, name, PAXOS_STATES_AT_ONCE):
-                acceptor.forget(states)
-                await slices.breathe()
+        start = STATE
+        while states := self._services.store.metas(STATE, start, PAXOS_STATES_AT_ONCE):
+            acceptor.forget([it for it in states if not it[0].startswith(STATE + LOG_TABLE_ID)])
+            start = states[-1][0] + b"\0"
+            await slices.breathe()
 
 
 def _names(reported: Iterable[dict[bytes, AcceptorState]]) -> dict[bytes, None]:

@@ -10,6 +10,8 @@ import pytest
 from anel.config import NodeConfig, check, default_text, load, setting_paths, variable_of
 from anel.errors import ConfigurationError
 
+DOCUMENTED = [path for path in setting_paths() if path != "agreement"]
+
 
 def checked(text: str, **variables: str) -> NodeConfig:
     return check(tomllib.loads(text), variables)
@@ -21,7 +23,7 @@ def test_the_default_file_says_what_no_file_means() -> None:
 
 def test_the_default_file_holds_every_setting() -> None:
     settings = tomllib.loads(default_text())
-    for path in setting_paths():
+    for path in DOCUMENTED:
         table, _, name = path.rpartition(".")
         assert name in (settings[table] if table else settings), path
 
@@ -68,7 +70,7 @@ def outcome(settings: dict, variables: dict[str, str]) -> dict | str:
         return str(refusal)
 
 
-@pytest.mark.parametrize("path", [path for path in setting_paths() if path != "advertise"])
+@pytest.mark.parametrize("path", [path for path in DOCUMENTED if path != "advertise"])
 def test_every_setting_means_the_same_as_a_variable(path: str) -> None:
     default = value_at(tomllib.loads(default_text()), path)
     match default:
@@ -133,8 +135,8 @@ MEMBER = '[[initial_ring]]\nnode_id = "{}"\naddress = "127.0.0.1:1"\ntokens = [1
         ('advertise = "here"', "advertise.internode is 'here'", "an address"),
         ('seeds = ["http://localhost:7000/"]', "seeds[0]", "not a URL"),
         (
-            '[resp]\natomic_pipelines = "yes"',
-            "resp.atomic_pipelines: 'yes'",
+            '[resp]\nordered_pipelines = "yes"',
+            "resp.ordered_pipelines: 'yes'",
             "true, false, auto",
         ),
         ('routing = "fast"', "routing: 'fast'", "one-hop, chord"),
@@ -237,3 +239,15 @@ def test_a_file_that_is_absent_or_no_toml_is_named(tmp_path: Path) -> None:
     broken.write_text("x = ")
     with pytest.raises(ConfigurationError, match=r"broken\.toml is not valid TOML"):
         load(broken)
+
+
+@pytest.mark.parametrize(
+    ("settings", "variables", "name"),
+    [
+        ({"resp": {"atomic_pipelines": True}}, {}, "resp.atomic_pipelines"),
+        ({}, {"ANEL_RESP_ATOMIC_PIPELINES": "true"}, "ANEL_RESP_ATOMIC_PIPELINES"),
+    ],
+)
+def test_a_removed_setting_is_refused_by_name_with_its_step(settings, variables, name):
+    with pytest.raises(ConfigurationError, match=f"{name} was removed: delete it"):
+        check(settings, variables)

@@ -1,4 +1,4 @@
-"""READ_PAGE and its answer: as ever for keys that earlier releases knew, longer ones too."""
+"""READ_PAGE and its answer, for short keys and for long ones."""
 
 import pytest
 

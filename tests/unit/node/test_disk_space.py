@@ -112,12 +112,9 @@ def knows_nothing_of_disks(payload, _rows, moment):
     return Outcome(b"done", ((suffix_of(b"key"), row.encode([cell])),))
 
 
-@pytest.mark.parametrize("way", ["alone", "bundled", "locked", "rounds"])
+@pytest.mark.parametrize("way", ["alone", "bundled", "locked"])
 def test_a_door_that_knows_nothing_of_full_disks_can_shrink_but_not_grow(disks, way):
-    if way == "rounds":
-        ring = WholeRing(3, rows=0, agreement="rounds", parts=disks.parts)
-    else:
-        ring = Doors(ring={"parts": disks.parts, "group_layout": "per-set", "bundles": True})
+    ring = Doors(ring={"parts": disks.parts, "group_layout": "per-set", "bundles": True})
     for index in range(3):
         ring.node(index).programs.register_evaluator(Language.EXTERNAL, knows_nothing_of_disks)
     node, serial = ring.node(0), ConsistencyLevel.SERIAL
@@ -215,8 +212,8 @@ def test_rows_for_which_a_follower_has_no_room_end_up_equal(ring):
 
 
 @pytest.mark.parametrize("copies", [1, 3])
-def test_a_ring_that_agrees_by_rounds_refuses_growth_too(disks, copies):
-    ring = WholeRing(3, replication=copies, rows=0, agreement="rounds", parts=disks.parts)
+def test_redis_is_refused_growth_with_one_copy_and_with_three(disks, copies):
+    ring = WholeRing(3, replication=copies, rows=0, parts=disks.parts)
     node, env = ring.node(0), ring.ring.machines[0].env
     logins = Logins(env, node.roles, ImmediateSyncer())
     users = AclUsers(logins, BY_NAME, env.random.randbytes)

@@ -8,7 +8,7 @@ from tests.kit.ring import WAIT_MS, WholeRing
 
 
 def test_a_scan_waits_for_its_groups_and_learns_the_replicas() -> None:
-    town = WholeRing(3, agreement="groups")
+    town = WholeRing(3)
     node = town.node(0)
     assert isinstance(node.programs.engine, RaftEngine)
     table, outcomes = table_of(node), []
@@ -20,7 +20,7 @@ def test_a_scan_waits_for_its_groups_and_learns_the_replicas() -> None:
 
 
 def test_a_scan_of_an_empty_range_does_not_wait() -> None:
-    node = WholeRing(3, agreement="groups").node(0)
+    node = WholeRing(3).node(0)
     table, outcomes = table_of(node), []
     extent = table.id, table.id + bytes(8)
     assert not node.programs.before_page(table, extent, ConsistencyLevel.ALL, outcomes.append)

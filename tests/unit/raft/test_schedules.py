@@ -555,10 +555,10 @@ def test_it_catches_a_planted_bug(monkeypatch: Patch, schedule: Schedule, plant:
 
 
 @pytest.mark.parametrize(
-    "older_release", [followers_echo_old_heartbeats, sequences_restart_in_each_term]
+    "lost_guard", [followers_echo_old_heartbeats, sequences_restart_in_each_term]
 )
-def test_reads_are_fresh_beside_a_node_of_the_older_release(
-    monkeypatch: Patch, older_release: Plant
+def test_either_guard_against_late_heartbeats_keeps_reads_fresh(
+    monkeypatch: Patch, lost_guard: Plant
 ) -> None:
-    older_release(monkeypatch)
+    lost_guard(monkeypatch)
     assert a_heartbeat_of_an_old_term_comes_late(monkeypatch) == []

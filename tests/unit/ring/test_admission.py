@@ -101,7 +101,7 @@ def test_an_answer_that_a_newcomer_cannot_read_is_told_and_asked_for_again(
 
     def answer_as_a_later_release(peer: NodeId, message: bytes) -> None:
         kind = MessageType.RING_PULL | REPLY
-        first.env.send(peer, pack_control(kind, request_of(message), Pulled(b"\x7f", 0, False)))
+        first.env.send(peer, pack_control(kind, request_of(message), Pulled(b"\x7f")))
 
     first.handlers[MessageType.RING_PULL] = answer_as_a_later_release
     newcomer = node_of(town.add(0)).admission

@@ -35,7 +35,7 @@ def test_copies_go_to_distinct_datacenters_and_racks(
 @pytest.mark.parametrize(
     ("present", "copies", "nodes", "placement"),
     [
-        (simple(3), 3, "aabbc", simple(3)),  # A ring of an earlier release.
+        (simple(3), 3, "aabbc", simple(3)),  # A ring that was never spread.
         (simple(2), 3, "abc", by_datacenter({"dc1": 3})),
         (by_datacenter({"dc1": 3}), 3, "aabbcx", by_datacenter({"dc1": 3})),
         (by_datacenter({"dc1": 3}), 2, "ab", by_datacenter({"dc1": 2})),

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 from anel.data.token import prefix_of
 from anel.internode.messages import MessageType, pack_control
 from anel.paxos.acceptor_state import AcceptorState
@@ -35,11 +37,13 @@ def test_its_message_loads_it():
     assert node.malformed == 0
 
 
-def test_states_that_are_left_in_the_store_are_deleted_at_the_next_ring_change():
+@pytest.mark.parametrize("is_dropped", [False, True])
+def test_states_that_are_left_in_the_store_are_deleted_at_the_next_ring_change(is_dropped):
     town = WholeRing(3, rows=0)
     node = town.node(0)
     state = AcceptorState(promised=ballot_at(1, town.ids[1]))
-    node.acceptor.take_over(prefix_of(table_of(node).id, 1, b"key"), state, None)
+    table = b"\xee" * 16 if is_dropped else table_of(node).id
+    node.acceptor.take_over(prefix_of(table, 1, b"key"), state, None)
     assert node.acceptor.has_table_states()
     town.ring.add()
     assert town.world.run(WAIT_MS, lambda: not node.acceptor.has_table_states())

@@ -15,7 +15,6 @@ from anel.simulation.world import World
 LISTED = [InitialMember(f"{n:02}" * 16, f"127.0.0.1:700{n}", [leaf_end(n)]) for n in (1, 2, 3)]
 CONFIG = NodeConfig(initial_ring=LISTED, node_id=LISTED[0].node_id)
 SECOND, THIRD, JOINED_LATER = LISTED[1].id, LISTED[2].id, b"\x04" * 16
-OF_0_6 = None
 
 
 def hello(sender, agreement, marks):
@@ -29,10 +28,14 @@ def hello(sender, agreement, marks):
         ([], "auto", False),
         ([hello(SECOND, "groups", (0, 7, 8))], "auto", False),
         ([hello(SECOND, "groups", (6, 7, 8))], "auto", True),
-        ([hello(SECOND, "groups", OF_0_6)], "auto", True),
-        ([hello(SECOND, "groups", (0, 7, 0)), hello(THIRD, "rounds", OF_0_6)], "rounds", True),
+        ([hello(SECOND, "groups", UNMARKED)], "auto", True),
+        (
+            [hello(SECOND, "groups", (0, 7, 0)), hello(THIRD, "rounds", UNMARKED)],
+            "rounds",
+            True,
+        ),
         ([hello(SECOND, "groups", ()), hello(THIRD, "rounds", UNMARKED)], "rounds", True),
-        ([hello(SECOND, "groups", (6, 7, 0)), hello(THIRD, "rounds", OF_0_6)], "auto", True),
+        ([hello(SECOND, "groups", (6, 7, 0)), hello(THIRD, "rounds", UNMARKED)], "auto", True),
     ],
 )
 def test_the_running_members_tell_which_ring_exists_and_whether_the_node_was_in_it(
@@ -55,10 +58,9 @@ def started(founders, after_s):
 @pytest.mark.parametrize(
     ("founders", "after_s", "sender", "marks", "agreement"),
     [
-        (1, 20, THIRD, OF_0_6, "rounds"),
+        (1, 20, THIRD, UNMARKED, "rounds"),
         (2, 2, THIRD, UNMARKED, "rounds"),
-        (2, 2, JOINED_LATER, OF_0_6, "rounds"),
-        (2, 2, THIRD, OF_0_6, "auto"),
+        (2, 2, JOINED_LATER, (), "rounds"),
         (2, 2, THIRD, (0, 0, 9), "auto"),
         (2, 20, JOINED_LATER, UNMARKED, "auto"),
     ],
@@ -72,10 +74,12 @@ def test_a_survivor_with_rounds_corrects_a_guess_that_is_new_or_not_shared(
     assert founding.config.agreement == agreement
 
 
-def test_a_founder_with_release_0_6_is_admitted_only_if_its_disk_is_known():
-    node = started(2, 2)
-    ring_id = node.ring.view.ring_id
-    assert node.first_disks.admits(SECOND, ring_id, OF_0_6)
-    assert node.first_disks.admits(JOINED_LATER, ring_id, OF_0_6)
-    assert not node.first_disks.admits(THIRD, ring_id, OF_0_6)
-    assert not node.store.damage
+@pytest.mark.parametrize("settings", [{"redis_groups": "one"}, {"redis_database_0": "single"}])
+def test_a_ring_over_several_datacenters_begins_with_groups_if_a_setting_needs_them(settings):
+    listed = [replace(each, datacenter=each.node_id) for each in LISTED]
+    assert replace(CONFIG, initial_ring=listed).begins_without_groups
+    assert not replace(CONFIG, initial_ring=listed, **settings).begins_without_groups
+
+
+def test_agreement_has_no_effect_without_an_initial_ring():
+    assert not NodeConfig(agreement="rounds").begins_without_groups

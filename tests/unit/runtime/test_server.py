@@ -57,7 +57,6 @@ class Ring:
                 data=str(self.folder / f"node{index}"),
                 node_id=member.node_id,
                 initial_ring=members,
-                agreement="groups",
                 listen={
                     "resp": "127.0.0.1:0",
                     "http": "127.0.0.1:0",

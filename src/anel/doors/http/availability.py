@@ -14,6 +14,8 @@ def is_hindered(keyspace: KeyspaceReport) -> bool:
 
 
 def what_works(keyspace: KeyspaceReport) -> str:
+    if keyspace.levels and not any(keyspace.levels.values()):
+        return "nothing"
     words = _requests(keyspace) if keyspace.needs_majority else _levels(keyspace.levels)
     if (full := keyspace.full_share) > 0:
         keys = "" if full >= 1 else f" for {share_text(full)} of keys"

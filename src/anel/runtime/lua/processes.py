@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
+from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.doors.resp.scripts.runs import Script
 from anel.errors import AnelError, Overloaded
 from anel.limits import RESP_SCRIPT_BYTES_MAX, RESP_SCRIPTS_WAITING_MAX
@@ -51,7 +52,7 @@ class LuaProcesses:
             script.keys,
             script.arguments,
             null,
-            script.redis_version.encode(),
+            REDIS_VERSION.encode(),
             self._seconds_max(),
             RESP_SCRIPT_BYTES_MAX,
             script.only_compiles,

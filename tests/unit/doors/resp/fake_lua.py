@@ -6,6 +6,7 @@ from functools import partial
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import in_group
 from anel.doors.resp.programs.evaluator import evaluate
+from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.rehearsal import run_commands
 from anel.doors.resp.scripts.runner import ScriptRunner
@@ -46,7 +47,7 @@ class Interpreters:
             script.keys,
             script.arguments,
             null,
-            script.redis_version.encode(),
+            REDIS_VERSION.encode(),
             1,
             1 << 24,
             script.only_compiles,

@@ -131,9 +131,9 @@ def test_a_keyspace_is_not_taken_for_one_that_was_dropped(shop: Shop) -> None:
         shop.ask(KEYSPACE.replace("shop", name))
         shop.ask(TABLE.replace("shop", name))
         shop.ask(f"UPDATE {name}.stock SET count = count + 1 WHERE item = 1")
-        stages.append(node.rounds.switch.stage)
+        stages.append(node.load_migration().switch.stage)
     shop.ask("DROP KEYSPACE old")
-    stages.append(node.rounds.switch.stage)
+    stages.append(node.load_migration().switch.stage)
     assert stages[2] != stages[0]
 
 

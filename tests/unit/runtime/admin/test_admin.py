@@ -15,13 +15,12 @@ from anel.simulation.workloads.conditional_clients import (
     partition_of,
 )
 from tests.kit.ring import WAIT_MS, WholeRing
+from tests.kit.rounds_ring import RoundsRing
 
 
 class ObservedRing(WholeRing):
-    def __init__(self, nodes=3, agreement="groups", view=None):
-        super().__init__(
-            nodes, rows=0, replication=min(nodes, 3), agreement=agreement, view=view
-        )
+    def __init__(self, nodes=3, view=None):
+        super().__init__(nodes, rows=0, replication=min(nodes, 3), view=view)
         self.counters = ConditionalClients(self.ring)
 
     def result(self, number, action, through=0):
@@ -130,10 +129,9 @@ def test_a_log_that_lost_its_majority_is_named_with_its_remedy():
     assert (status.problems, status.next_step, status.behind) == ([], "", [])
 
 
-@pytest.mark.parametrize("agreement", ["groups", "rounds"])
 @pytest.mark.parametrize("nodes", [1, 3])
-def test_every_request_is_counted_once_whatever_serves_it(agreement, nodes):
-    ring = ObservedRing(nodes, agreement=agreement)
+def test_every_request_is_counted_once_whatever_serves_it(nodes):
+    ring = ObservedRing(nodes)
     before = ring.measured("anel_requests_total")
     ring.add(5)
     for number in range(5):
@@ -147,9 +145,8 @@ def test_every_request_is_counted_once_whatever_serves_it(agreement, nodes):
     assert not any(ring.measured("anel_requests_failed_total").values())
 
 
-@pytest.mark.parametrize("agreement", ["groups", "rounds"])
-def test_every_failure_is_counted_once_whatever_serves_it(agreement):
-    ring = ObservedRing(agreement=agreement)
+def test_every_failure_is_counted_once_whatever_serves_it():
+    ring = ObservedRing()
     ring.cut((0, 1), (0, 2), (1, 0), (2, 0))
     assert Result.ANSWER not in ring.add(6)  # First they time out, then they are refused.
     assert sum(ring.measured("anel_requests_failed_total").values()) == 6
@@ -187,3 +184,9 @@ def test_during_a_leave_the_next_step_is_to_let_it_end():
     change_ring(town.node(0), "leave", town.node(3).settings.node.hex(), lambda _: None)
     assert town.world.run(WAIT_MS, lambda: town.node(0).ring.view.change is not None)
     assert town.status(0).next_step == "keep all nodes running until the ring change has ended"
+
+
+def test_nothing_is_said_to_work_before_the_switch_to_raft_groups():
+    status = ObservedRing.status(RoundsRing(), 0)
+    assert not status.is_ready
+    assert {keyspace.works for keyspace in status.keyspaces} == {"nothing"}

@@ -19,6 +19,7 @@ from anel.runtime.leaving import departure_of
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 from tests.kit.ring import WholeRing
+from tests.kit.rounds_ring import RoundsRing
 
 
 def test_a_node_leaves_and_its_ring_tells_how_far_it_is() -> None:
@@ -141,7 +142,9 @@ def test_a_plan_is_not_blamed_for_what_the_change_in_progress_loses():
 
 
 def test_a_layout_of_groups_can_be_asked_for_again_during_the_switch_to_them():
-    town = WholeRing(agreement="rounds", rows=0)
+    town = RoundsRing()
+    town.kill()
+    town.start(0, 1, 2)
     node = town.node(0)
 
     def outcome_of(wish):
@@ -150,8 +153,7 @@ def test_a_layout_of_groups_can_be_asked_for_again_during_the_switch_to_them():
         assert town.world.run(20_000, lambda: bool(answers))
         return answers[0]
 
-    assert "--use-groups" in str(outcome_of("groups_per_set"))
-    assert outcome_of("use_groups") is None
+    town.until(lambda: node.ring.view.is_switching)
     assert isinstance(outcome_of("groups_per_set"), NotReady)
     assert town.world.run(60_000, lambda: not node.ring.view.is_switching)
     assert outcome_of("groups_per_set") is None
