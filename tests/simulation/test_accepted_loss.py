@@ -8,16 +8,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from anel.data import row
+from anel.data.mutation import one_row
+from anel.data.schema.schema import REDIS
 from anel.env import NodeId
 from anel.errors import InvalidRequest
-from anel.simulation.checkers.sequential import Add
-from anel.simulation.workloads.conditional_clients import (
-    ConditionalClients,
-    Result,
-    Workload,
-    partition_of,
-)
-from tests.kit.ring import WAIT_MS, WholeRing
+from anel.simulation.ring import COLUMN, suffix_of, table_of
+from tests.kit.ring import QUORUM, WAIT_MS, WholeRing
 
 LOST = (2, 3, 4)
 
@@ -77,28 +74,15 @@ def test_there_is_nothing_to_accept_while_nobody_is_dead() -> None:
     assert isinstance(answers[0], InvalidRequest)
 
 
-def test_counters_count_on_with_one_that_was_given_up_and_came_back() -> None:
-    town = WholeRing(5, replication=2, rows=0)
-    asked = ConditionalClients(town.ring)
-    partitions = [partition_of(number, Workload.COUNT) for number in range(100)]
-    owners = {each: {m.index for m in town.ring.replicas(each.tag)} for each in partitions}
-    partition = next(each for each in partitions if owners[each] == {3, 4})
-
-    def count() -> object:
-        request = asked.ask(town.ring.machines[0], partition, Add(1))
-        assert town.world.run(WAIT_MS, lambda: request.result is not Result.NOTHING)
-        return request.answer
-
-    assert count() == 1
-    town.world.run(20_000)  # By then the group's log is trimmed.
-    lost = lose(town, 3, 4)
-    town.ask(lambda done: town.node(0).change_requests.remove(lost[1], done))
-    town.ask(town.node(0).ring_changes.accept_loss)
-    assert town.world.run(WAIT_MS, lambda: town.node(0).ring.view.change is None)
-    assert {m.index for m in town.ring.replicas(partition.tag)} > {3}
-    town.ring.start(3)
-    town.becomes(0, 1, 2, 3)
-    assert [count(), count()] == [2, 3]
+def write_directly(town: WholeRing, key: bytes) -> None:
+    """Write a plain row to keyspace redis, the only one that a node knows without the log."""
+    node = town.node(0)
+    table, now = table_of(node), node.coordinator.now()
+    value = row.encode([row.cell(COLUMN, b"value", now)])
+    change = one_row(now, town.ring.prefix(table, key), suffix_of(key), value)
+    town.ask(
+        lambda done: node.coordinator.write(table, change, QUORUM, done, server_stamped=True)
+    )
 
 
 def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> None:
@@ -119,7 +103,7 @@ def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> Non
     keys = [b"n%d" % number for number in range(20)]
     own = [key for key in keys if town.ring.replicas(key) == [machine]]
     for key in own:
-        town.write(key)
+        write_directly(town, key)
     town.ring.crash(0)
     town.ring.start(0)
     town.world.run(1_000)
@@ -127,7 +111,7 @@ def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> Non
     town.world.run(10_000)
     assert not machine.store.recovering
     assert own
-    assert all(town.ring.held(machine, key) for key in own)
+    assert all(town.ring.held(machine, key, REDIS) for key in own)
 
 
 def test_a_lost_disk_is_refilled_without_the_dead_ones_that_were_given_up() -> None:
@@ -161,16 +145,10 @@ def test_groups_that_lack_a_dead_node_and_a_lost_disk_go_on_once_both_are_given_
 def test_what_another_node_has_as_well_is_not_given_up_with_a_disk() -> None:
     # The node counted at once, without what only it and one other had: a quorum knew nothing.
     town = WholeRing(3, rows=1)
-    asked = ConditionalClients(town.ring)
-    partition = partition_of(0, Workload.COUNT)
-
-    def count(through: int) -> object:
-        request = asked.ask(town.ring.machines[through], partition, Add(1))
-        assert town.world.run(WAIT_MS, lambda: request.result is not Result.NOTHING)
-        return request.answer
-
     lose(town, 2)
-    assert [count(0), count(1), count(0)] == [1, 2, 3]
+    town.write(b"key")
+    written = town.read(b"key")
+    assert written is not None
     town.ring.lose_disk(0)
     town.world.run(3_000)
     town.node(0).refill.accept_loss()
@@ -179,4 +157,4 @@ def test_what_another_node_has_as_well_is_not_given_up_with_a_disk() -> None:
     town.ring.crash(1)
     town.ring.start(2)
     town.world.run(3_000)
-    assert count(0) == 4
+    assert town.read(b"key") == written

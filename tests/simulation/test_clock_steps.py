@@ -103,8 +103,9 @@ def test_the_storms_notice_a_planted_bug(monkeypatch, plant):
 
 
 class SteppedRing(WholeRing):
-    def __init__(self, rows=0):
-        super().__init__(rows=rows)
+    def __init__(self):
+        super().__init__(rows=0)
+        self.ring.create_plain_table()
 
     def step(self, nodes, by_us, ms=3_000):
         """Set some clocks wrong for a while, and give the ring time to recover."""

@@ -328,10 +328,10 @@ def test_one_copy_in_each_site_heals_only_without_local_writes():
     town.ring.crash(5)
     town.has_out(5)
     town.is_whole()
-    town.ask(lambda done: town.first.change_requests.place(plain, everywhere, done))
+    town.ask(lambda done: town.first.change_requests.place(PLAIN, everywhere, done))
     town.has_out(5)
     town.ring.crash(3)
-    town.stays(f"may have some writes at LOCAL_QUORUM to keyspace {plain}")
+    town.stays(f"may have some writes at LOCAL_QUORUM to keyspace {PLAIN}")
 
 
 def test_a_leaver_that_has_died_holds_up_no_refill_and_no_other_leaver(monkeypatch):

@@ -12,7 +12,6 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import prefix_of_key, suffix_in
 from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.statements.select import partition_reads
-from anel.programs import partition_rows
 from anel.simulation.workloads.cql_clients import decode_rows, number
 from anel.storage import gaps
 from anel.storage.summary import after
@@ -194,7 +193,7 @@ def test_joined_ranges_give_the_rows_of_separate_reads_beyond_every_bound(
 
 
 def test_two_rows_that_are_too_large_for_one_program_are_read_as_a_page(monkeypatch):
-    monkeypatch.setattr(partition_rows, "PROGRAM_ROWS_BYTES_MAX", 1_500)
+    monkeypatch.setattr("anel.programs.rows.GROUP_READ_BYTES_MAX", 1_500)
     ring = Shop()
     copies = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
     ring.ask(f"CREATE KEYSPACE k WITH replication = {copies}")

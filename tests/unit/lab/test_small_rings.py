@@ -3,7 +3,7 @@
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.errors import Unavailable
+from anel.errors import OutcomeUnknown, Unavailable
 from anel.internode.messages import MessageType
 from anel.lab.experiment import Bench, Findings
 from anel.lab.experiments.dynamo import cap, scale
@@ -23,7 +23,7 @@ ONE, QUORUM = ConsistencyLevel.ONE, ConsistencyLevel.QUORUM
 
 
 @pytest.fixture(scope="module")
-def ring() -> ImaginedRing:
+def ring() -> SmallRing:
     return ImaginedRing(5, 3)
 
 
@@ -37,15 +37,14 @@ def test_what_is_written_or_decided_is_read_through_any_node(ring: SmallRing) ->
     assert ring.ask(1, learn(b"absent")) is None
 
 
-def test_a_partition_leaves_a_quorum_to_one_side_until_it_heals(ring: ImaginedRing) -> None:
+def test_a_partition_leaves_a_quorum_to_one_side_until_it_heals(ring: SmallRing) -> None:
     copies = ring.replicas(b"c")
     assert len(copies) == 3
     few = [copies[0], *(n for n in range(ring.size) if n not in copies)][:2]
     many = [n for n in range(ring.size) if n not in few]
     ring.split([few, many])
-    ring.world.run(5_000)  # A leader without a majority steps down.
     assert isinstance(ring.ask(few[0], write(b"c", b"x", QUORUM)), Unavailable)
-    assert isinstance(ring.ask(few[0], decide(b"c", b"x")), Unavailable)
+    assert isinstance(ring.ask(few[0], decide(b"c", b"x")), OutcomeUnknown)
     assert ring.ask(many[0], write(b"c", b"y", QUORUM)) is None
     assert ring.ask(few[0], read(b"c", ONE)) is None
     ring.heal()

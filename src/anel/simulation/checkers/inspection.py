@@ -23,6 +23,7 @@ from anel.data.dynamodb_rows import KEYSPACE as DYNAMODB
 from anel.data.schema.schema import AWS, KAFKA, REDIS, S3
 from anel.data.schema.table_shape import shape_of
 from anel.derived.index_entries import IndexEntries
+from anel.limits import LOG_SLOTS
 from anel.node.node import Node
 from anel.repair.anti_entropy import ROUND_MS
 from anel.simulation.ring import SimulatedRing
@@ -167,6 +168,8 @@ def _more_allowed(node: Node, path: str) -> int:
         return len(tables)
     if path in ("indexes._known", "indexes._followed[]"):
         return sum(len(table.indexes) + len(table.views) for table in tables)
+    if path == "proposers._proposers[].lead.rows":  # The slots, head and snapshot of each log.
+        return (LOG_SLOTS + 2) * len(node.proposers._proposers)
     return GROUPS_MAX * path.startswith("groups.")
 
 
