@@ -7,7 +7,7 @@ from tests.kit import aws
 from tests.kit.queues import Queue
 
 sqs = aws.connect(os.environ["AWS_URL"], "sqs", key=os.environ["AWS_KEY"].split())
-queue = Queue(sqs, "orders", VisibilityTimeout=15)
+queue = Queue(sqs, "jobs", VisibilityTimeout=15)
 received = set()
 
 
