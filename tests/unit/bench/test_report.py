@@ -99,7 +99,7 @@ def missed(run: dict[str, Any]) -> list[str]:
 
 
 def test_aims_that_are_just_reached_are_reached(run: dict[str, Any]) -> None:
-    assert len(list(aims.aims(run))) == 17
+    assert len(list(aims.aims(run))) == 19
     assert missed(run) == []
 
 

@@ -34,6 +34,7 @@ def test_every_option_is_read_in_both_forms() -> None:
     assert options is not None
     assert as_dict(options) == {
         "nodes": 5,
+        "check": False,
         "protocols": None,
         "config": "mine.toml",
         "settings": {},

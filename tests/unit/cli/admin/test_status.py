@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 import anel
+from anel import manual
 from anel.cli.admin import status
 from anel.doors.http.backend import KeyspaceReport, NodeReport, StatusReport
 from anel.errors import CommandFailed
@@ -348,3 +349,16 @@ def test_a_status_that_may_lack_fields_is_refused_with_the_next_step(folder):
     answer = {"node": "a" * 32, "release": "0.8.0"}
     with pytest.raises(CommandFailed, match=r"runs Anel 0\.8\.0.*use that node's `anel`"):
         status.gather(contact_of(answer), folder)
+
+
+def test_a_ring_that_waits_for_its_switch_says_how_to_go_on_without_a_stopped_node(
+    folder, gathered, monkeypatch
+):
+    folder.write({"format": 1, "nodes": [{"node": 2, "node_id": "b" * 32, "pid": None}]})
+    monkeypatch.setattr(folder, "is_locked", lambda: True)
+    seen = report(node("a", is_self=True), node("b", "dead")) | {"is_ready": False}
+    cause = {"text": "it waits", "remedy": "`anel remove bbbbbbbb`", "page": manual.ROUNDS}
+    seen["health"]["causes"] = [cause | {"absent": [], "splits_ring": False}]
+    joined = gathered(seen)
+    assert joined["next_step"] == "`anel remove 2`"
+    assert dict(status.facts_of(joined, joined["nodes"]))["works now"].startswith("nothing")
