@@ -174,6 +174,7 @@ def test_a_node_that_dies_meanwhile_fails_the_backup_and_the_next_goes_on_withou
             ("1", "/node.json"),
         ):
             body = {"do": "read", "node": own, "instant": instant, "path": path, "offset": 0}
+            body["size"] = 1
             with pytest.raises(InvalidRequest, match="invalid request body"):
                 ask(contact.answered, "POST", "/backup", body=body, seconds=60)
     assert run("restore", tmp_path / "t", "--check", "--contact", "127.0.0.1:1")["taken_at"]

@@ -19,5 +19,3 @@ class StoreFormat(IntEnum):
 
 
 CURRENT_FORMAT = max(StoreFormat)
-
-PACKED_HASHES_FLAG = b"forms-of-0.8"
