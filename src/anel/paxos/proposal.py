@@ -21,14 +21,14 @@ class Lead:
         scope: The acceptors of that round.
         last: The last ballot that was chosen.
         next: The ballot that a quorum has already promised to this proposer.
-        rows, ledger: The rows and the ledger as of `last`.
+        known_rows, ledger: The rows and the ledger as of `last`.
         value: The value chosen at `last`, or None if there is none yet.
     """
 
     scope: Scope
     last: Ballot
     next: Ballot
-    rows: KnownRows
+    known_rows: KnownRows
     ledger: Ledger
     value: bytes | None
 

@@ -296,14 +296,14 @@ class Proposer:
     # ------------------------------------------------------------------ the fast path
 
     def _fast(self, batch: Batch, lead: Lead) -> None:
-        missing = lead.rows.missing(batch.suffixes)
+        missing = lead.known_rows.missing(batch.suffixes)
         if missing:
             self._confirm(batch, lead, missing)
             return
         self._fast_known(batch, lead, is_confirmed=False)
 
     def _fast_known(self, batch: Batch, lead: Lead, *, is_confirmed: bool) -> None:
-        evaluated = self._evaluate(batch, lead.rows, lead.next)
+        evaluated = self._evaluate(batch, lead.known_rows, lead.next)
         if evaluated is None:
             self._full(batch, lead.scope)
         elif evaluated.records:
@@ -318,7 +318,7 @@ class Proposer:
                     value,
                     lead.last,
                     lead.value,
-                    lead.rows,
+                    lead.known_rows,
                     lead.ledger,
                     evaluated,
                 ),
@@ -359,11 +359,11 @@ class Proposer:
         missing: Sequence[bytes],
         reports: Mapping[NodeId, Report],
     ) -> None:
-        lead.rows.learn(missing, [report.records for report in reports.values()])
+        lead.known_rows.learn(missing, [report.records for report in reports.values()])
         for report in reports.values():
             if report.accepted == lead.last and report.accepted_value is not None:
                 value = unpack_value(report.accepted_value)
-                lead.rows.merge(records_of(value).items())
+                lead.known_rows.merge(records_of(value).items())
         self._fast_known(batch, lead, is_confirmed=True)
 
     # ------------------------------------------------------------------ accepting

@@ -71,6 +71,7 @@ BOUNDED = {
     "swept": "by tables and members",
     "pulled": "by tables and members",
     "ledger": "of a partition, by members",
+    "known_rows": "of the ring's log, by PAXOS_CACHE_BYTES_MAX",
     "schema": "by tables",
     "by_id": "by tables",
     "defined": "by tables",
