@@ -1,4 +1,4 @@
-"""Three nodes that agree by groups, and a key counted up through them while messages are lost."""
+"""Three nodes with a Raft group, and a key counted up through them while messages are lost."""
 
 from random import Random
 

@@ -1,7 +1,7 @@
 """Storms of lists, sorted sets and streams: each element is taken once, whoever waits and dies.
 
-Clients push, pop, wait for elements and run scripts through the Redis doors of a ring that agrees
-by groups; what they are told could have come from one redis-server.
+Clients push, pop, wait for elements and run scripts through the Redis doors of a ring. What
+they are told could have come from one redis-server.
 """
 
 import logging

@@ -63,13 +63,13 @@ class Founders(CountingRing):
         return self.ids[other] in self.ring.machines[one].env.links
 
 
-@pytest.mark.parametrize("survivor", ["runs", "returns soon", "was upgraded"])
+@pytest.mark.parametrize("survivor", ["runs", "returns soon", "has no marks"])
 def test_two_empty_founders_give_way_to_a_survivor(survivor):
     town = Founders()
     town.wipe(0, 1)
     if survivor != "runs":
         town.ring.crash(2)
-    if survivor == "was upgraded":
+    if survivor == "has no marks":
         town.ring.machines[2].store.put_meta(first_disks._META, None)
         town.start(2)
     town.start(0, 1)

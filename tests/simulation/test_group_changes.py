@@ -1,4 +1,4 @@
-"""Rings that agree by groups change, purge and lose disks under storms of conditional writes.
+"""Rings change, purge and lose disks under storms of conditional writes.
 
 `ANEL_STORMS=200 pytest tests/simulation/test_group_changes.py` plays more of them.
 """

@@ -1,4 +1,4 @@
-"""Storms of conditional writes in rings that agree by groups: the same promises, another way."""
+"""Storms of conditional writes on the Raft groups of a ring."""
 
 import logging
 from collections.abc import Iterator

@@ -26,7 +26,7 @@ def quiet() -> Iterator[None]:
 
 
 class CountingRing(WholeRing):
-    """A ring of groups, and clients that count."""
+    """A ring, and clients that count."""
 
     def __init__(self, nodes: int, *, replication: int = 3) -> None:
         super().__init__(nodes, rows=0, replication=replication)

@@ -122,7 +122,7 @@ def test_messages_that_the_clients_nodes_send_come_in_another_order(monkeypatch)
 
 
 def test_a_transaction_that_runs_tag_by_tag_publishes_once(monkeypatch):
-    monkeypatch.setattr(transaction, "TRANSACTION_PARTITIONS_MAX", 1)
+    monkeypatch.setattr("anel.programs.transactions.coordinator.TRANSACTION_PARTITIONS_MAX", 1)
     ring = Doors()
     heard, stored = heard_and_stored(ring, "INCR other")
     assert ring.doors[0].statistics.non_atomic["too_large"]

@@ -26,7 +26,7 @@ def settle(played: Played) -> list[row.Entry]:
     return row.decode(copies(played)[0])
 
 
-def test_rows_of_release_0_6_shrink_when_they_are_replaced(
+def test_rows_without_a_pruning_mark_shrink_when_they_are_replaced(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     played = Played(1, 3)
@@ -35,8 +35,8 @@ def test_rows_of_release_0_6_shrink_when_they_are_replaced(
         for number in numbers:  # One replica misses each.
             played.rows(f"UPDATE g.t SET m = {{{number}: 'x'}} {KEY}", timestamp=10 * number)
 
-    with monkeypatch.context() as earlier:
-        earlier.setattr("anel.doors.cql.statements.modify.writing.PRUNING", b"")
+    with monkeypatch.context() as patch:
+        patch.setattr("anel.doors.cql.statements.modify.writing.PRUNING", b"")
         replace(range(1, 6))
         assert [each.path for each in settle(played)].count(row.PRUNING) == 0
         assert len(settle(played)) == 1 + 5

@@ -46,7 +46,7 @@ def test_queues_keep_their_promises_while_members_compare_runs(replies):
 
 @pytest.fixture
 def hints(replies, monkeypatch):
-    """Send hints for tables of any size, in turn: true ones, false ones, and none as in 0.7."""
+    """Send hints for tables of any size, in turn: true ones, false ones, and none."""
     monkeypatch.setattr(snapshot, "_HINTED_ROWS_MIN", 1)
     monkeypatch.setattr(snapshot, "_HINTED_BYTES_MAX", 8_192)
     monkeypatch.setattr(

@@ -10,6 +10,7 @@ from typing import Any
 from anel.data import mutation
 from anel.data.purging import is_purgeable
 from anel.node.node import Node
+from anel.repair.purging import Phase
 from anel.simulation.ring import Machine
 from anel.simulation.storm import Storm, Verdict
 
@@ -50,6 +51,12 @@ class Purged(Storm):
             self.rounds = max(self.rounds, machine.node.purging.rounds)
             self.removed += machine.node.purging.removed
         return verdict
+
+    def _serves_nobody(self) -> bool:
+        # A purge that began in the storm has yet to compare each table with every peer.
+        nodes = [machine.node for machine in self.ring.living() if machine.node is not None]
+        has_swept = all(node.purging.progress.phase >= Phase.SYNCED for node in nodes)
+        return has_swept and super()._serves_nobody()
 
     def _let_purge(self, interval_s: int) -> None:
         self.ring.purge_interval_s = interval_s

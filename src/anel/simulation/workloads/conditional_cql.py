@@ -1,11 +1,11 @@
 """Translates the checker's actions to conditional CQL statements, and reads their results.
 
     PLAIN      IF NOT EXISTS and IF v = x, on a table without other writes; reads use SERIAL,
-               or QUORUM through odd-numbered nodes if the ring uses Raft groups
+               or QUORUM through odd-numbered nodes
     SERIAL     the same, mixed with unconditional writes, on a table WITH serial = true
     COUNTER    n = n + 1, and reads
 
-If the ring uses Raft groups, odd-numbered nodes read the SERIAL and COUNTER tables with a scan.
+Odd-numbered nodes read the SERIAL and COUNTER tables with a scan.
 
 Source: Cassandra's documentation of lightweight transactions; docs/reference/cql.md.
 """
