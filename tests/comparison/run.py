@@ -2,7 +2,6 @@
 
 Each module in `doors` is one comparison, named after its file. It has
 
-    runs_on(kind: Kind) -> bool    whether the door serves on such a ring
     compare(run: Run) -> int       plays one seed, and returns how many answers it compared
 
 `compare` has a new ring to itself, apart from the data of `bystanders`. It should take some seconds
