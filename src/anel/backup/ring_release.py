@@ -1,11 +1,11 @@
-"""Keeps `anel backup`, `anel branch` and `anel restore` from a running ring of an earlier release."""
+"""Keeps the commands of backups from a running ring whose release is below the floor."""
 
 from anel import __version__
 from anel.errors import CommandFailed
 from anel.internode.releases import is_too_old
 
 
-def refuse_earlier_release(release: str) -> None:
+def refuse_old_ring(release: str) -> None:
     """Raise CommandFailed if this command cannot work with a node that runs `release`."""
     if is_too_old(release):
         raise CommandFailed(

@@ -38,7 +38,7 @@ from anel.backup.manifest import (
 )
 from anel.backup.node.checkpoint_files import checkpoint_folder, held
 from anel.backup.reading.copies import opened_schema, opened_view
-from anel.backup.ring_release import refuse_earlier_release
+from anel.backup.ring_release import refuse_old_ring
 from anel.backup.unfinished import runs_of
 from anel.config import OPERATOR_SOCKET
 from anel.data.schema.schema import Schema
@@ -191,7 +191,7 @@ def _members(source: Path) -> list[str]:
         answer = _order(source, {"do": "checkpoint-probe"}, _PROBE_S)
     except OSError:
         return []
-    refuse_earlier_release(_identity_in(source).get("release", ""))
+    refuse_old_ring(_identity_in(source).get("release", ""))
     if "error" in answer:
         raise _NoInstantError(f"a node takes no checkpoint: {answer['error']['message']}")
     return list(answer["members"])

@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from anel.backup.restoring.link import Link
-from anel.backup.ring_release import refuse_earlier_release
+from anel.backup.ring_release import refuse_old_ring
 from anel.cli.contact import LOGIN_NEEDED, Contact, connection_to, headers_for, refusal_of, why
 from anel.cli.credentials import CREDENTIALS
 from anel.cli.failures import NoAnswer
@@ -30,7 +30,7 @@ _PAUSE_S_MAX = 3.0
 def ring_status(contact: Contact) -> dict[str, Any]:
     """Return a node's /status; fail if it runs a release with which this command cannot work."""
     status: dict[str, Any] = contact.get("/status")
-    refuse_earlier_release(status["release"])
+    refuse_old_ring(status["release"])
     return status
 
 
