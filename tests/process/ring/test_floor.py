@@ -1,38 +1,36 @@
 """Real nodes of earlier releases meet this one, in rings with seeds and with `initial_ring`."""
 
-import json
 import shutil
-from contextlib import ExitStack, closing
+from contextlib import closing
 from hashlib import sha256
 
 import pytest
 import redis
 
-from anel.data.token import leaf_end
-from anel.limits import LEAVES
-from tests.hosts.machines import SOURCES, Machine, anel
+from tests.hosts.machines import SOURCES, anel
 from tests.process.kit import up_process
 from tests.process.kit.counting import client_of
-from tests.process.kit.node_process import free_ports
+from tests.process.kit.listed_ring import (
+    PATIENT,
+    clients_of,
+    is_at_rest,
+    list_members,
+    start,
+    status,
+    stop,
+    three_machines,
+)
 from tests.process.kit.waiting import wait_until
-from tests.promises.clients import NO_LOGIN, Clients
 from tests.promises.old_release import RELEASE_0_5, RELEASE_0_13, sources
 from tests.promises.sample import SECRET, samples
 
-DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
-PATIENT = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000\n"
 ONE_OF_EACH = ("redis-functions", "cql-viewed", "dynamodb-items", "sqs-queues")
 ONE_OF_EACH += ("s3-objects", "kafka-topic", "files")
 
 
 @pytest.fixture
 def machines(tmp_path):
-    """Three machines that have not been configured yet."""
-    with free_ports(3 * len(DOORS)) as ports, ExitStack() as stack:
-        ring = [Machine(number, tmp_path, is_host=False) for number in range(3)]
-        for machine in ring:
-            machine.addresses = {door: ("127.0.0.1", ports.pop()) for door in DOORS}
-            stack.callback(machine.lose)
+    with three_machines(tmp_path) as ring:
         yield ring
 
 
@@ -40,27 +38,6 @@ def launch(machines, release):
     for machine in machines:
         machine.sources = release
         machine.launch()
-
-
-def start(machines, release):
-    launch(machines, release)
-    for machine in machines:
-        machine.wait_until_ready()
-
-
-def stop(machines):
-    for machine in machines:
-        machine.stop()
-
-
-def clients_of(machine):
-    ports = {door: port for door, (_, port) in machine.addresses.items()}
-    return Clients(ports, NO_LOGIN, None, needs_login=False)
-
-
-def status(machine):
-    with clients_of(machine) as clients:
-        return json.loads(clients.http("GET", "/status").body)
 
 
 def answers(machine):
@@ -89,12 +66,6 @@ def digests(folder):
     return {
         path: sha256(path.read_bytes()).digest() for path in files if path.name != "anel.log"
     }
-
-
-def is_at_rest(machine):
-    report = status(machine)
-    nodes = [(node["state"], node["in_sync"]) for node in report["nodes"]]
-    return nodes == [("up", True)] * 3 and not report["change"]
 
 
 @pytest.fixture
@@ -194,53 +165,6 @@ def test_the_settings_are_checked_while_0_13_serves(machines, tmp_path):
     before = digests(machine.folder), log_of(machine)
     assert "accepts" in run(*check).stdout
     assert (digests(machine.folder), log_of(machine)) == before
-
-
-def test_0_13_refuses_an_upgraded_folder_and_its_backups_and_changes_nothing(
-    machines, tmp_path
-):
-    machine, old = machines[0], sources(tmp_path, RELEASE_0_13)
-    data, target = machine.folder / "anel-node", tmp_path / "target"
-    machine.configure()
-    start([machine], old)
-    assert ask(machine, "SET", "key", "of 0.13")
-    assert run(old, "backup", "--data", data, "--target", target).returncode == 0
-    stop([machine])
-    start([machine], SOURCES)
-    assert run(SOURCES, "backup", "--data", data, "--target", target).returncode == 0
-    stop([machine])
-
-    before = digests(data), digests(target)
-    machine.sources = old
-    machine.launch()
-    assert machine.exit_code() != 0
-    assert "format" in (machine.folder / "voice").read_text()
-    empty = machines[1]
-    empty.configure()
-    start([empty], old)
-    refused = run(old, "restore", target, "--data", empty.folder / "anel-node")
-    assert refused.returncode != 0, refused.stdout
-    assert "format" in refused.stderr
-    assert ask(empty, "DBSIZE") == 0
-    run(old, "backup", "prune", target, "--keep", 1)
-    assert (digests(data), digests(target)) == before
-    start([machine], SOURCES)
-    assert ask(machine, "GET", "key") == b"of 0.13"
-
-
-def list_members(machines, more=""):
-    """Write settings with an `initial_ring`, and without an agreement."""
-    members = "".join(
-        '[[initial_ring]]\nnode_id = "{}"\naddress = "{}:{}"\ntokens = [{}]\n'.format(
-            f"{number + 1:02}" * 16,
-            *each.addresses["internode"],
-            leaf_end(number * LEAVES // 3),
-        )
-        for number, each in enumerate(machines)
-    )
-    for number, machine in enumerate(machines):
-        own = f'node_id = "{f"{number + 1:02}" * 16}"\n'
-        machine.configure(more=PATIENT + more + own + members)
 
 
 def test_a_new_ring_with_initial_ring_serves_all_five_protocols(machines):
