@@ -17,7 +17,7 @@ from tests.clients.kit import every_port
 from tests.clients.kit.every_port import Access
 from tests.hour.programs import OLD_SOURCES
 from tests.hour.timeline import NODES
-from tests.process.kit.init_machine import APPLICATION, PASSWORD, InitMachine, succeed
+from tests.process.kit.init_machine import APPLICATION, PASSWORD, USER, InitMachine, succeed
 from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, own_offset
 from tests.process.kit.up_process import ROOT, anel
 from tests.process.kit.waiting import wait_until
@@ -68,12 +68,13 @@ class Deployment:
         }
         # A node ends with the thread that has started it, so these threads last as long as the run.
         self._starters = stack.enter_context(ThreadPoolExecutor(NODES))
-        key = self._start_nodes(stack)
+        admin_key, key = self._start_nodes(stack)
         self.access = Access(
             HOSTS, str(files / "certs/ca.crt"), APPLICATION, PASSWORD, key, offset
         )
+        self._admin = self.access._replace(user=USER, key=admin_key)
         self._settle()
-        every_port.write(self.access)
+        every_port.write(self._admin)
         self.proxy_log = self._start_proxy(files, stack)
 
     def _write_files(self, files, offset):
@@ -88,7 +89,7 @@ class Deployment:
         succeed("init", "--folder", files, *options, *HOSTS, **self._old)
 
     def _start_nodes(self, stack):
-        """Found the ring, and return the application's access key."""
+        """Found the ring, and return the access keys of the admin and of the application."""
         for machine in self.machines.values():
             machine.release = self._old
             stack.callback(machine.kill)
@@ -96,8 +97,7 @@ class Deployment:
         first.found()
         for machine in others:
             machine.start()
-        first.add_admin()
-        return first.add_application()
+        return first.add_admin(), first.add_application()
 
     def _start_proxy(self, files, stack):
         (folder := self._folder / "proxy").mkdir()
@@ -188,7 +188,7 @@ class Deployment:
 
     def check_every_port(self):
         """Fail unless each node has what the previous release stored through each port."""
-        every_port.read(self.access)
+        every_port.read(self._admin)
 
     def check_no_way_back(self):
         """Stop the ring; fail unless the previous release refuses its data, and changes none."""

@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+from contextlib import ExitStack
 from urllib.parse import quote
 
 from tests.clients.failover.programs import running
@@ -26,7 +27,11 @@ _COMMANDS = {
 
 
 def start_loads(folder, access, stack):
-    """Start each load in a folder of its name, and return their processes by name."""
+    """Start each load in a folder of its name, and Celery's worker.
+
+    Returns:
+        The loads' processes by name, and a function that restarts the worker.
+    """
     brokers = ",".join(f"{host}:{access.port('kafka')}" for host in access.hosts)
     # Not the caller's variables: CELERY_BROKER_URL, for one, would lead to another server.
     variables = {
@@ -43,8 +48,14 @@ def start_loads(folder, access, stack):
     for name, command in _COMMANDS.items():
         (folder / name).mkdir()
         processes[name] = stack.enter_context(running(command, folder / name, variables))
-    stack.enter_context(running(_WORKER, folder / "celery", variables))
-    return processes
+    worker = stack.enter_context(ExitStack())
+
+    def restart_worker():
+        worker.close()
+        worker.enter_context(running(_WORKER, folder / "celery", variables))
+
+    restart_worker()
+    return processes, restart_worker
 
 
 if __name__ == "__main__":

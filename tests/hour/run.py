@@ -26,9 +26,9 @@ def play(folder, seconds):
     with ExitStack() as stack:
         interval_s = max(BACKUP_INTERVAL_S_MIN, int(seconds * BACKUP_SHARE))
         deployment = Deployment(folder, interval_s, stack)
-        loads = start_loads(folder, deployment.access, stack)
+        loads, restart_worker = start_loads(folder, deployment.access, stack)
         wait_until(lambda: _have_all_reached("ready", folder, loads))
-        return Run(folder, deployment, loads).play(seconds)
+        return Run(folder, deployment, loads, restart_worker).play(seconds)
 
 
 def _check_alive(folder, loads):
@@ -42,8 +42,9 @@ def _have_all_reached(stage, folder, loads):
 
 
 class Run:
-    def __init__(self, folder, deployment, loads):
+    def __init__(self, folder, deployment, loads, restart_worker):
         self._folder, self._deployment, self._loads = folder, deployment, loads
+        self._restart_worker = restart_worker
         self._journal = folder / "journal"
         self._journal.touch()
         (old_release,) = deployment.releases()
@@ -83,6 +84,7 @@ class Run:
         self._timeline.begin_stop(time.time())
         self._report.say("stopping all nodes, and starting them with the new release")
         self._deployment.upgrade()
+        self._restart_worker()  # As the manual says, since it may have exited during the stop.
         self._timeline.end_stop(time.time())
         self._report.say("all nodes are up and in sync")
         self._serve(max(NEW_S_MIN, self._timeline.began + seconds - time.time()), watching)
