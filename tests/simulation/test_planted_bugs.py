@@ -7,6 +7,7 @@ import logging
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
+import msgspec
 import pytest
 
 from anel.coordinator import page, write
@@ -23,7 +24,6 @@ from anel.membership.membership import Membership
 from anel.node.node import Node
 from anel.repair.anti_entropy import AntiEntropy
 from anel.ring.ring import Ring
-from anel.ring.ring_view import ring_view
 from anel.storage.commit import GroupCommit
 from anel.storage.memory import MemoryStore
 from anel.storage.records import RecordStore
@@ -157,7 +157,7 @@ def ring_view_of_its_own_after_a_restart(patch: Patch) -> None:
         formed = real(self)
         if formed:
             view = self.view
-            self._take(ring_view(view.ring_id, view.epoch + 1, view.members))
+            self._take(msgspec.structs.replace(view, epoch=view.epoch + 1))
         return formed
 
     patch.setattr(Ring, "load", load)
