@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.data.replication import simple
 from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.env import short
 from anel.internode.messages import MessageType
@@ -90,6 +91,21 @@ def test_a_lost_disk_is_refilled_first():
     assert_waits(town)
     assert f"the refill of node {short(town.ids[2])}" in reason_of(town.node(0))
     town.heal()
+    town.until(town.has_switched)
+    assert town.values(b"key") == {b"kept"}
+
+
+def test_the_ring_goes_on_once_the_loss_of_an_only_copy_is_accepted_as_advised():
+    town = RoundsRing()
+    town.play_round(b"key", b"kept", (0, 1))
+    town.ask(lambda done: town.node(0).change_requests.place(PLAIN, simple(1), done))
+    town.becomes(0, 1, 2)
+    town.kill()
+    town.start(0, 1)
+    town.ring.lose_disk(2)
+    assert_waits(town)
+    assert f"`anel accept-loss {short(town.ids[2])}`" in reason_of(town.node(0))
+    town.node(2).refill.accept_loss()
     town.until(town.has_switched)
     assert town.values(b"key") == {b"kept"}
 
