@@ -306,6 +306,14 @@ def _record(recording: Recording, folder: Path, code: Path) -> dict[str, Count]:
     return counts
 
 
+def _forget_processes(file: Path) -> None:
+    """Take process ids and a socket's path out of ring.json; elsewhere they name other things."""
+    ring = json.loads(file.read_text()) | {"up": None}
+    for node in ring["nodes"]:
+        node["pid"] = None
+    file.write_text(json.dumps(ring, indent=1) + "\n")
+
+
 def make(name: str, folder: Path) -> None:
     recording, code = RECORDINGS[name], sources(folder, RELEASE_0_13)
     for attempt in range(_ATTEMPTS_MAX):
@@ -320,6 +328,7 @@ def make(name: str, folder: Path) -> None:
         shutil.copytree(
             scratch / "data", kept / "data", ignore=shutil.ignore_patterns(*NOT_DATA)
         )
+        _forget_processes(kept / "data/ring.json")
         if recording.has_passwords:
             shutil.copy(scratch / "encryption.keys", kept)
         told = {key: asdict(count) for key, count in counts.items()}

@@ -151,9 +151,14 @@ RELEASES = {
             *("redis-longlist", "redis-largehash"),
         ),
         has_backup=True,
-        has_target=True,
         has_healed=True,
         declares=True,
+    ),
+    # Ciphertext cannot be compressed, so this ring lacks the samples with large values.
+    "1b7ba690-target": Release(
+        "1b7ba690",
+        gained=("redis-expiringhash", "cql-kept", "dynamodb-items", "kafka-long-log"),
+        has_target=True,
     ),
 }
 
@@ -197,9 +202,7 @@ def make(name: str, folder: Path) -> None:
     if release.has_target:
         (kept / "key").write_text(KEY)
         # After a restart the logs are flushed; encrypted, they would be large.
-        with Ring(
-            ring.data, release.nodes, *release.options, sources=code, **release.variables
-        ) as ring:
+        with Ring(ring.data, release.nodes, *release.options, sources=code) as ring:
             ring.anel("backup", "--target", kept / "target", "--key-file", kept / "key")
     (kept / "read.json").write_text(json.dumps(read, indent=1) + "\n")
     pack(kept, archive_of(name))

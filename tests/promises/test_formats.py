@@ -26,7 +26,7 @@ TWINS = [
         )
     ),
     ("3cace46c", "target"),
-    ("1b7ba690", "target"),
+    ("1b7ba690-target", "target"),
 ]
 
 
