@@ -6,6 +6,7 @@
 import json
 import re
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -130,7 +131,12 @@ def test_the_ring_names_a_member_that_never_returns_and_serves_once_it_is_remove
         assert status.returncode == 1
         assert "waits for node 2" in status.stdout
         advice = re.search(r"`anel (remove [^`]*)`", status.stdout)
-        ring.anel(*advice[1].split())
+        with ThreadPoolExecutor(1) as pool:
+            removal = pool.submit(ring.anel, *advice[1].split())
+            if RECORDINGS[name].sites > 1:  # Only it may have had what was written in its site.
+                wait_until(lambda: "anel ring --accept-loss" in ring._run("status").stdout)
+                ring.anel("ring", "--accept-loss")
+            removal.result()
 
         ring.settle()
         check_counts(ring, counts)
