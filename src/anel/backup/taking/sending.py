@@ -89,9 +89,8 @@ def send_backup(
 
 def taken_of(entry: Entry, unchecked: str = "") -> Taken:
     """Return the outcome of a target's backup."""
-    if (
-        entry.lacks_parts_of is None and entry.number
-    ):  # An entry without a number records no search.
+    # An entry without a number records no search.
+    if entry.lacks_parts_of is None and entry.number:
         unchecked = unchecked or "some node could not tell"
     unverified = (
         "a node could not check some files, and its log says why" * entry.has_unverified

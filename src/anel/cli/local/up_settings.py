@@ -68,9 +68,8 @@ def fill_in(options: UpOptions, path: Path, say: Say) -> None:
         for key, table in tables.items()
     ):
         raise ConfigurationError(f"{path}: node: expected tables such as [node.0]")
-    if (
-        DataFolder(options.data).read() is not None
-    ):  # Only a new ring refuses a removed setting.
+    # Only a new ring refuses a removed setting.
+    if DataFolder(options.data).read() is not None:
         dropped = [_drop_atomic_pipelines(table) for table in (given, *tables.values())]
         if any(dropped):
             say(

@@ -70,7 +70,8 @@ class PeerCalls:
 
     Attributes:
         functions: The handlers that other nodes may call, by name. Each takes the caller's node
-            id and then the arguments. Names and arguments are a wire format. A call to an unknown name is ignored.
+            id and then the arguments. Names and arguments are a wire format. A call to an unknown
+            name is ignored.
         renewals: Each subscribes again at the other nodes. They are called when one of those may
             lack this node's subscriptions, because it has returned or has just opened the door.
         count_peers, live_peers: See `DoorCalls`.

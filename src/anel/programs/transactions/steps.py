@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from anel.data import row
 from anel.data.mutation import STATIC, restamp_record, stamp_of_record
 from anel.derived.due_index import due_cell
-from anel.errors import NotSupported
 from anel.programs.growth import judged
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program, Veto
 from anel.programs.rows import Rows
@@ -210,8 +209,7 @@ def evaluate(
 
     Full disks may refuse those programs, but no step: a transaction that has its locks always ends.
     """
-    if not isinstance(rows, Rows):
-        raise NotSupported("transactions need a ring that uses Raft groups")
+    assert isinstance(rows, Rows)
     step: Step = _decode_step(payload)
     match step:
         case Read():
