@@ -170,7 +170,7 @@ none str ttl l3 : MOVE @1 2 | COPY @1 @1 DB 2 | COPY @1 @2 DB 2 & COPY @1 @2 DB 
 none str ttl l3 : COPY @1 @1 DB 2 & MOVE @1 2
 """)
 
-# Anel knows these scripts by their digests, and runs them without Lua.
+# Scripts of well-known clients.
 KNOWN_SCRIPTS = _cases("""
 none str ttl : EVAL RELEASE 1 @1 10 | EVAL EXTEND 1 @1 10 999999 0 | EVAL REACQUIRE 1 @1 10 999999
 none str ttl : EVAL DJANGO_INCR 1 @1 1

@@ -5,7 +5,7 @@ at once, and each one's timeout starts when it is admitted. A request that has q
 ADMISSION_WAIT_MS is refused without any effect. A request whose replicas do not reply gives up its
 slot after ADMISSION_PLACE_MS and keeps running, since waiting costs little.
 
-Programs have PROGRAM_RUNNING_MAX slots, and pages of scans have SCAN_PAGES_MAX.
+Programs have GROUP_RUNNING_MAX slots, and pages of scans have SCAN_PAGES_MAX.
 """
 
 from collections import deque

@@ -13,7 +13,6 @@ Source: CORRECTNESS 8, 14 and 15.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from enum import IntEnum
 from functools import partial
 from itertools import groupby
 
@@ -46,13 +45,6 @@ class Keys(msgspec.Struct, frozen=True, array_like=True):
     has_more: bool = False
 
 
-class Obstacle(IntEnum):
-    """The reason why a RESTORE_KEYS program wrote nothing."""
-
-    NONE = 0
-    PART_IS_GONE = 2  # The part before is not staged here.
-
-
 class RestoredKeys(msgspec.Struct, array_like=True):
     """The result of a RESTORE_KEYS program, as counts of rows.
 
@@ -61,12 +53,13 @@ class RestoredKeys(msgspec.Struct, array_like=True):
         same: Rows of keys that already existed with the same content.
         kept: Rows that were skipped because their key exists with other content.
         kept_keys: How many keys those are.
+        is_part_gone: Nothing was written, because the part before is not staged here.
     """
 
     written: int = 0
     same: int = 0
     kept: int = 0
-    obstacle: Obstacle = Obstacle.NONE
+    is_part_gone: bool = False
     kept_keys: int = 0
 
 
@@ -109,7 +102,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
                 answer.kept_keys += 1
             continue
         if given.follows and content(_read(rows, with_life(given.follows, life))) is None:
-            return _hindered(Obstacle.PART_IS_GONE)
+            return Outcome(msgspec.msgpack.encode(RestoredKeys(is_part_gone=True)))
         answer.written += count
         if given.has_more:
             deletion = row.row_deletion(moment.timestamp, moment.timestamp)
@@ -118,10 +111,6 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
             records.append((suffix, stamped(head_with_life(head, life), moment)))
         records += [(with_life(at, life), stamped(raw, moment)) for at, raw in elements]
     return Outcome(msgspec.msgpack.encode(answer), tuple(records), needs_room=bool(records))
-
-
-def _hindered(obstacle: Obstacle) -> Outcome:
-    return Outcome(msgspec.msgpack.encode(RestoredKeys(obstacle=obstacle)))
 
 
 def _by_key(rows: Sequence[Record]) -> Iterator[Sequence[Record]]:

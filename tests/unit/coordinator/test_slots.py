@@ -6,8 +6,10 @@ import pytest
 
 from anel.coordinator.slots import Slot, Slots
 from anel.coordinator.tracing import Tracer
-from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, PROGRAM_RUNNING_MAX
+from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS
 from tests.unit.coordinator.cluster import Cluster
+
+SLOTS = 32
 
 
 class Crowd:
@@ -15,7 +17,7 @@ class Crowd:
 
     def __init__(self) -> None:
         self.made = Cluster(1, 1)
-        self.slots = Slots(self.made.nodes[0].env, PROGRAM_RUNNING_MAX, Tracer(int))
+        self.slots = Slots(self.made.nodes[0].env, SLOTS, Tracer(int))
         self.begun: list[int] = []
         self.refused: list[int] = []
         self.taken: list[Slot] = []
@@ -34,57 +36,57 @@ class Crowd:
 
 def test_who_comes_when_all_slots_are_taken_waits_in_order() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PROGRAM_RUNNING_MAX + 3))
-    assert crowd.begun == list(range(PROGRAM_RUNNING_MAX))
+    crowd.enter(*range(SLOTS + 3))
+    assert crowd.begun == list(range(SLOTS))
     crowd.taken[7].leave()
     crowd.taken[7].leave()  # Twice is once.
-    assert crowd.begun[PROGRAM_RUNNING_MAX:] == [PROGRAM_RUNNING_MAX]
+    assert crowd.begun[SLOTS:] == [SLOTS]
     crowd.taken[0].leave()
     crowd.taken[1].leave()
-    assert crowd.begun == list(range(PROGRAM_RUNNING_MAX + 3))
+    assert crowd.begun == list(range(SLOTS + 3))
     assert crowd.slots.waited == 3
 
 
 def test_a_bug_as_one_begins_does_not_keep_out_the_others() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PROGRAM_RUNNING_MAX))
+    crowd.enter(*range(SLOTS))
     crowd.slots.enter(lambda slot: {}["planted"])
     crowd.enter(100, 101)
     with pytest.raises(KeyError):
         crowd.taken[0].leave()
     crowd.taken[1].leave()
     crowd.taken[2].leave()
-    assert crowd.begun[PROGRAM_RUNNING_MAX:] == [100, 101]
+    assert crowd.begun[SLOTS:] == [100, 101]
 
 
 def test_one_that_is_stuck_makes_room_and_leaves_no_second_time() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PROGRAM_RUNNING_MAX + 1))
+    crowd.enter(*range(SLOTS + 1))
     crowd.made.advance(ADMISSION_PLACE_MS - 1)
-    assert len(crowd.begun) == PROGRAM_RUNNING_MAX
+    assert len(crowd.begun) == SLOTS
     crowd.made.advance(2)
-    assert len(crowd.begun) == PROGRAM_RUNNING_MAX + 1
-    for slot in crowd.taken[:PROGRAM_RUNNING_MAX]:
+    assert len(crowd.begun) == SLOTS + 1
+    for slot in crowd.taken[:SLOTS]:
         slot.leave()  # They lost theirs before: nobody gets two for one.
-    crowd.enter(*range(100, 100 + PROGRAM_RUNNING_MAX))
-    assert len(crowd.begun) == 2 * PROGRAM_RUNNING_MAX
+    crowd.enter(*range(100, 100 + SLOTS))
+    assert len(crowd.begun) == 2 * SLOTS
 
 
 def test_one_that_waited_too_long_is_refused() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PROGRAM_RUNNING_MAX + 1))
+    crowd.enter(*range(SLOTS + 1))
     waiting = crowd.slots
     crowd.made.timers.clear()  # Else those that are stuck make room before.
     crowd.made.advance(ADMISSION_WAIT_MS)
     crowd.taken[0].leave()
-    assert crowd.refused == [PROGRAM_RUNNING_MAX]
-    assert len(crowd.begun) == PROGRAM_RUNNING_MAX
+    assert crowd.refused == [SLOTS]
+    assert len(crowd.begun) == SLOTS
     assert waiting.waited == 1
 
 
 def test_programs_that_end_as_they_begin_do_not_nest() -> None:
     crowd = Crowd()
-    crowd.enter(*range(PROGRAM_RUNNING_MAX))
+    crowd.enter(*range(SLOTS))
     ended: list[int] = []
 
     def begin(number: int, slot: Slot | None) -> None:

@@ -53,7 +53,7 @@ from anel.node.node import Node
 from anel.programs import restore as absent_rows
 from anel.programs.partitions import REFUSED
 from anel.programs.program import Language, Program
-from anel.programs.restore_keys import Keys, Obstacle, RestoredKeys
+from anel.programs.restore_keys import Keys, RestoredKeys
 from anel.programs.transactions.bundles import Part, bundle, decode_answers
 from anel.storage.store import Record
 
@@ -154,7 +154,7 @@ class Loader:
             for prefix, rows in partitions.items()
         ]
         answers = list(map(_decode_keys, await self._run_all(table, parts)))
-        if any(answer.obstacle is Obstacle.PART_IS_GONE for answer in answers):
+        if any(answer.is_part_gone for answer in answers):
             raise InvalidRequest(_PART_IS_GONE)
         outcome = _total(answers)
         if kept_keys := sum(answer.kept_keys for answer in answers):

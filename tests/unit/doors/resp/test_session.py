@@ -314,8 +314,8 @@ def test_nothing_is_said_to_a_connection_that_is_gone(slow: FakeConnection) -> N
 
 
 def stored_after_a_reset(slow, meanwhile):
-    slow.node.transactions.has_one_group = False
     """Return how many of a pipeline's hundred writes are done, although its connection is reset."""
+    slow.node.transactions.has_one_group = False
     keys = [b"k%d" % number for number in range(100)]
     slow.send(*(b"SET %b 1" % key for key in keys), b"RPUSH q x", b"BLPOP q 0")
     meanwhile(slow.session.closed)

@@ -70,8 +70,8 @@ from anel.errors import AnelError
 from anel.files.rows import PART_BYTES, Extent, cut, prefix_of
 from anel.flow import gather
 from anel.limits import (
+    OBJECT_DELETIONS_AT_ONCE,
     OBJECT_ROWS_SCANNED_MAX,
-    PROGRAM_RUNNING_MAX,
     S3_PARTS_MAX,
 )
 from anel.programs.program import Language, Program
@@ -343,7 +343,7 @@ class ObjectStore:
 
         await self.get_bucket(bucket)
         deletions = [partial(delete, *each) for each in keys]
-        return await gather(self.backend, deletions, at_most=PROGRAM_RUNNING_MAX // 2)
+        return await gather(self.backend, deletions, at_most=OBJECT_DELETIONS_AT_ONCE)
 
     async def set_tags(
         self,
