@@ -102,12 +102,12 @@ def test_it_then_survives_restarts_node_by_node_under_load(from_0_13, sample):
 
 
 def digests(folder):
-    """Return a digest of each file of the ring and its backups, except the nodes' text logs."""
+    """Return a digest of each file of the ring and its backups, except text logs and the lock's pid."""
     return {
         path: path.is_file() and sha256(path.read_bytes()).digest()
         for name in ("data", "backup", "target")
         for path in (folder / name).rglob("*")
-        if path.name != "anel.log"
+        if path.name not in ("anel.log", "up.lock")
     }
 
 
