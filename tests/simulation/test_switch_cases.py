@@ -31,13 +31,14 @@ def assert_waits(town):
     assert not town.world.run(LONG_MS, lambda: any(it.groups.is_on for it in town.running()))
 
 
-def test_no_client_is_served_until_the_last_member_has_started():
+def test_no_client_is_served_until_the_last_member_has_started(caplog):
     town, opened = with_chosen_value(), []
     town.start(0, 1)
     town.node(0).when_ready(lambda: opened.append(True))
     assert_waits(town)
     assert not opened
     assert f"waits for node {short(town.ids[2])}" in reason_of(town.node(0))
+    assert reason_of(town.node(0)) in caplog.text
     assert str(town.node(0).health.verdict().state) == "failing"
     town.start(2)
     town.until(town.has_switched)
@@ -149,7 +150,9 @@ def test_the_only_node_of_a_datacenter_may_lose_its_disk_during_the_switch():
     town.ring.crash(2)
     town.heal()
     assert not town.world.run(LONG_MS, town.has_switched)
-    assert town.ids[2].hex() in town.node(0).health.findings()[0].remedy
+    verdict = town.node(0).health.verdict()
+    assert str(verdict.state) == "failing"
+    assert town.ids[2].hex() in verdict.findings[0].remedy
     town.ring.lose_disk(2)
     town.until(lambda: town.has_switched() and not town.ring.machines[2].store.recovering)
     assert town.values(b"key", PLAIN) == {b"kept"}

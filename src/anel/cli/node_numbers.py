@@ -4,6 +4,7 @@ Nodes report each other's numbers. ring.json also has them, including the number
 has been down since before the others started.
 """
 
+import re
 from collections.abc import Iterable
 from typing import Any
 
@@ -44,5 +45,5 @@ def by_number(line: str, nodes: Iterable[Node]) -> str:
     """Replace node ids in a line with short names: `node 29276808` becomes `node 2`."""
     for node in nodes:
         if name := short_name(node):
-            line = line.replace(node["id"][:8], name)
+            line = name.join(re.split(rf"\b{node['id'][:8]}\b", line))
     return line

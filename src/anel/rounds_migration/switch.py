@@ -78,7 +78,7 @@ class AgreementSwitch:
                 is_first
                 and not self._is_proposing
                 and not self._begin_others()
-                and self._have_all()
+                and self.is_complete()
             ):
                 self._propose(self._last_entry)
 
@@ -114,7 +114,7 @@ class AgreementSwitch:
 
     def _last_entry(self, _: Stamp) -> tuple[str, bytes] | None:
         view = self._ring.view
-        if not view.is_switching or self._ungrouped() or not self._have_all():
+        if not view.is_switching or self._ungrouped() or not self.is_complete():
             return None
         return "Raft groups have all ranges", encode(view.switched())
 
@@ -148,7 +148,7 @@ class AgreementSwitch:
             self._numbers.begin(keyspace, lambda _: None)
         return bool(waiting)
 
-    def _have_all(self) -> bool:
+    def is_complete(self) -> bool:
         """Return whether some member of each group has gossiped that it has its ranges.
 
         A group whose majority lost their disks never will. Once an operator has accepted that

@@ -179,6 +179,7 @@ def variables_for_nodes(variables: Mapping[str, str]) -> dict[str, str]:
         name: os.path.abspath(value) if name in FILES and value else value
         for name, value in variables.items()
         if not is_ignored(name)
+        and name != "ANEL_RESP_ATOMIC_PIPELINES"  # A node would refuse it.
     }
     return {**MALLOC, **kept}
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import time
 from collections.abc import Callable
 from typing import Any
@@ -169,7 +170,7 @@ class Supervisor(Supervision[Member]):
         self._asked_at[member.number] = now
         reason = waits_for(self._folder.node_folder(member.number))
         for node in self._ring["nodes"]:
-            reason = reason.replace(node["node_id"][:8], str(node["node"]))
+            reason = re.sub(rf"\b{node['node_id'][:8]}\b", str(node["node"]), reason)
         if reason and reason != member.waits_for:
             member.waits_for = reason
             self._say(f"{member.name} is not ready: {reason}")

@@ -35,6 +35,10 @@ def test_every_setting_that_anel_up_does_not_choose_reaches_the_nodes() -> None:
         assert is_handed is (path.partition(".")[0] not in chosen), path
 
 
+def test_the_variable_of_a_removed_setting_does_not_reach_the_nodes() -> None:
+    assert variables_for_nodes({"ANEL_RESP_ATOMIC_PIPELINES": "true"}) == MALLOC
+
+
 def test_memory_is_given_back_unless_the_user_chose_otherwise() -> None:
     assert variables_for_nodes({}) == MALLOC
     assert variables_for_nodes({"MALLOC_ARENA_MAX": "4"})["MALLOC_ARENA_MAX"] == "4"

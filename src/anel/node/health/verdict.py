@@ -25,6 +25,7 @@ from anel.node.health.refillable import can_be_refilled
 from anel.node.parts import NodeParts
 
 _JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
+_WAIT_BEATS = 5  # Between two looks at what a ring without Raft groups waits for.
 _KEYSPACES_NAMED_MAX = 3
 
 _log = logging.getLogger("anel.node")
@@ -81,6 +82,7 @@ class Health:
         self._since_ns = node.env.now_ns()
         self._beats = 0
         self._signs = 0, False  # Cheap hints that the verdict may have changed.
+        self._logged_stoppage = ""
         self.monitor = Monitor(node)
         self.forecast = Forecast(node)
         self.detour = Detour(node, self.monitor)
@@ -106,6 +108,20 @@ class Health:
         if self._beats % _JUDGE_BEATS == 0 or signs != self._signs:
             self._signs = signs
             self.verdict()
+        if self._beats % _WAIT_BEATS == 0 and not self._node.groups.is_on:
+            self._log_stoppage()
+
+    def stoppage(self) -> str:
+        """Return the first finding that keeps this node out of service, with its remedy, or ""."""
+        for finding in self.findings():
+            if finding.stops_service:
+                return f"{finding.text}; {finding.remedy}"
+        return ""
+
+    def _log_stoppage(self) -> None:
+        if (reason := self.stoppage()) != self._logged_stoppage:
+            self._logged_stoppage = reason
+            _log.warning("this node serves no client: %s", reason)
 
     def is_detoured(self, node: NodeId) -> bool:
         """Return whether a node, which may be this one, sends its clients to others."""

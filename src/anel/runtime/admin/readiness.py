@@ -53,7 +53,7 @@ class Readiness:
         """Return why the node is not ready, or "" if it is."""
         node = self._node
         if node.is_ready and not node.serves_clients:
-            return self._problem()
+            return node.health.stoppage()
         if not self._serves():
             waiting_for = node.admission.waiting_for
             return waiting_for or self._declared() or "the node is starting or stopping"
@@ -63,7 +63,7 @@ class Readiness:
             if obstacle := node.passed_node.obstacle:
                 return f"the node was passed, and keeps its outdated serial rows: {obstacle}"
             return "the node was passed, and is copying its serial tables anew"
-        if problem := self._problem():
+        if problem := node.health.stoppage():
             return problem
         if self._was_ready:
             return ""
@@ -84,11 +84,4 @@ class Readiness:
             if waited_ms < CLIENTS_RETURN_MS:
                 return "clients are reconnecting to the node"
         self._was_ready = True
-        return ""
-
-    def _problem(self) -> str:
-        """Return the first finding that keeps this node out of service, with its remedy."""
-        for finding in self._node.health.findings():
-            if finding.stops_service:
-                return f"{finding.text}; {finding.remedy}"
         return ""
