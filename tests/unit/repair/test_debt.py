@@ -1,10 +1,7 @@
 """The debt gauge: what is not everywhere yet, and how long it will take."""
 
-from collections import Counter
-
 import pytest
 
-from anel.env import NodeId
 from anel.repair.batch_log import BatchLog, pack_batch
 from anel.repair.debt import Debt, DebtGauge
 from anel.repair.hint_replay import HintReplay
@@ -14,21 +11,6 @@ from tests.unit.repair.ring import RepairRing
 from tests.unit.repair.rows import put
 
 SECOND = 1000
-
-
-class Partitions:
-    """Those with conditional writes that others lack."""
-
-    def __init__(self) -> None:
-        self.lacking: dict[bytes, NodeId] = {}
-        self.healed = 0
-        self.wait_ms = 15_000
-
-    def __len__(self) -> int:
-        return len(self.lacking)
-
-    def targets(self) -> dict[NodeId, int]:
-        return dict(Counter(self.lacking.values()))
 
 
 class Owing:
@@ -41,7 +23,6 @@ class Owing:
         self.hints.load()
         self.batches = BatchLog(node.env, node.store)
         self.replay = HintReplay(node.services, self.hints)
-        self.partitions = Partitions()
         self.gauge = DebtGauge(
             node.env,
             node.store,
@@ -50,7 +31,6 @@ class Owing:
             replay=self.replay,
             batches=self.batches,
             repair=node.anti_entropy,
-            partitions=self.partitions,
             group_lacks=list,
             bytes_per_s=1_000,
         )
@@ -93,35 +73,10 @@ def test_who_is_away_is_named_and_the_rate_of_late_tells_the_time() -> None:
     assert owing.gauge.now().heal_s == pytest.approx(2 + 50 / 10, rel=0.01)
 
 
-def test_partitions_of_conditional_writes_count_and_name_who_lacks_them() -> None:
-    owing = Owing()
-    owing.hint(1)
-    owing.partitions.lacking = {b"a": node_id(1), b"b": node_id(1)}
-    owing.node.membership.dead.append(node_id(1))
-    debt = owing.gauge.now()
-    assert (debt.writes, debt.waits_for) == (3, (node_id(1),))
-
-
 def test_the_size_of_what_is_only_counted_is_reckoned_from_the_rows_that_are_here() -> None:
     owing = Owing()
-    owing.partitions.lacking = {b"a": node_id(1), b"b": node_id(1)}
+    owing.node.anti_entropy.differing[node_id(1)] = 2
     assert owing.gauge.now().size_bytes == 0
     for k in range(50):
         owing.node.store.apply(put(b"key%02d" % k, b"v" * 100, k + 1))
     assert 2 * 100 < owing.gauge.now().size_bytes < 2 * 250
-
-
-def test_a_partition_whose_leaf_differs_is_not_counted_twice() -> None:
-    owing = Owing()
-    owing.partitions.lacking = {b"a": node_id(1), b"b": node_id(1)}
-    owing.node.anti_entropy.differing[node_id(1)] = 3
-    assert owing.gauge.now().writes == 3
-
-
-def test_partitions_that_were_mended_tell_the_time_too() -> None:
-    owing = Owing()
-    owing.partitions.lacking = {b"%d" % k: node_id(1) for k in range(50)}
-    owing.ring.run(SECOND)
-    owing.partitions.healed = 10
-    owing.gauge.beat()
-    assert owing.gauge.now().heal_s == pytest.approx(15 + 50 / 10, rel=0.01)

@@ -68,7 +68,6 @@ def test_each_machine_gets_all_ports_with_tls_passwords_and_the_same_keys(ring):
         ("aaa", "", "one"),
         ("abc", "", "many"),
         ("aaa", 'redis_groups = "many"', "many"),
-        ("aaa", 'agreement = "rounds"', "many"),
     ],
 )
 def test_a_ring_in_one_site_keeps_redis_in_one_group_by_default(ring, sites, settings, groups):
