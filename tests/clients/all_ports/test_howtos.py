@@ -111,9 +111,8 @@ NOT_RUN = [
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
-    ("upgrade", r"\s*(/opt/anel|/usr/bin/|cp /opt|runuser )", "it needs root and systemd"),
     ("upgrade", "docker ", "it needs Docker"),
-    ("upgrade", r"\s*(kubectl|helm) ", "tests/kubernetes/test_upgrade.py plays it"),
+    ("upgrade", "anel ring --accept-loss", "tests/promises/test_killed_rings.py plays it"),
     ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
     (
         "come-from-kafka",
