@@ -15,7 +15,7 @@ from tests.simulation.storms.purge_storm import PurgeStorm
 
 SEEDS = 12
 PARTS = 4
-EARLY = (13, *range(13))  # The bug is met in the first of these.
+EARLY = (43, 166)  # About one seed in a hundred meets the bug, and these do.
 GRACE_SEEDS = range(1, 7)  # Most of these meet each bug of the grace.
 
 
@@ -49,7 +49,8 @@ def test_a_tombstone_dropped_early_is_caught(monkeypatch: pytest.MonkeyPatch) ->
         return True
 
     monkeypatch.setattr(Purging, "_sweep", sweep)
-    assert any(PurgeStorm(seed).run().complaints for seed in EARLY)
+    complaints = (each for seed in EARLY for each in PurgeStorm(seed).run().complaints)
+    assert any("older than None" in each for each in complaints)
 
 
 @pytest.mark.sim
