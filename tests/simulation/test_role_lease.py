@@ -43,11 +43,16 @@ def redis(ring, node, role="root"):
     return wire
 
 
-def broker(ring, node):
+def broker(ring, node, role="root"):
     wire = Wire(ring, node, "kafka")
     kafka(wire, "SaslHandshake", mechanism="PLAIN")
-    kafka(wire, "SaslAuthenticate", token=f"\0root\0{PASSWORD}".encode())
+    kafka(wire, "SaslAuthenticate", token=f"\0{role}\0{PASSWORD}".encode())
     return wire
+
+
+def sqs(operation, **members):
+    url = "http://localhost/000000000000/orders"
+    return json_call("sqs", "AmazonSQS", operation, QueueUrl=url, **members)[0]
 
 
 def test_cql_is_refused_from_the_end_of_the_lease_until_the_cut_ends():
@@ -189,6 +194,94 @@ def test_a_role_that_was_dropped_while_its_node_slept_hears_and_pops_nothing():
         assert writer.ask("LLEN jobs") == b":1\r\n"
 
 
+def learn_late(monkeypatch, ring, node):
+    """Make the peers' news about data reach a resumed node 300 ms before their news about roles."""
+    server = ring.servers[node]
+    roles, schema = server.node.roles, server.node.schema
+    for owner, name in ((roles, "take"), (roles, "replace_all"), (schema, "catch_up")):
+        monkeypatch.setattr(owner, name, _delayed(server.node.env, getattr(owner, name)))
+
+
+def _delayed(env, call):
+    return lambda *arguments: env.set_timer(300, partial(call, *arguments))
+
+
+@pytest.mark.parametrize(
+    "withdrawal", ["DROP ROLE IF EXISTS clerk", "REVOKE ALL ON ALL KEYSPACES FROM clerk"]
+)
+def test_waits_at_a_node_that_paused_within_its_lease_go_on_by_the_present_roles(
+    monkeypatch, withdrawal
+):
+    with leased_ring(role_lease_s=60) as ring:
+        ring.add_role("clerk")
+        ring.insist(0, "GRANT ALL ON ALL KEYSPACES TO clerk")
+        writer = redis(ring, 0)
+        subscriber, waiter, tracker = listeners(ring, 2, "clerk")
+        reader, pipeliner = redis(ring, 2, "clerk"), redis(ring, 2, "clerk")
+        reader.send("XREAD BLOCK 0 STREAMS events $")
+        pipeliner.send("BLPOP nothing 2\r\nGET cart")
+        ring.run(300)
+        ring.servers[2].pause()
+        ring.run(1_500)
+        learn_late(monkeypatch, ring, 2)
+        ring.insist(0, withdrawal)
+        for command in ("RPUSH jobs", "XADD events * a", "SET cart", "PUBLISH news"):
+            writer.ask(f"{command} lamp")
+        ring.run(5_000)
+        ring.servers[2].resume()
+        ring.run(8_000)
+        clients = (subscriber, waiter, reader, pipeliner)
+        assert [each.heard for each in clients if b"lamp" in each.heard] == []
+        assert b"cart" not in tracker.heard
+        assert writer.ask("LLEN jobs") == b":1\r\n"
+
+
+def test_long_polls_of_kafka_and_sqs_at_a_paused_node_go_on_by_the_present_roles(monkeypatch):
+    def sign(logins, _request, _origin, done):
+        is_paused_node = logins.roles is ring.servers[2].node.roles
+        done(logins.roles.principal("clerk" if is_paused_node else "root"))
+
+    monkeypatch.setattr(Logins, "check_signature", sign)
+    with leased_ring(role_lease_s=60) as ring:
+        ring.add_role("clerk", is_superuser=True)
+        producer, consumer = broker(ring, 0), broker(ring, 2, "clerk")
+        sender, receiver = Wire(ring, 0, "aws"), Wire(ring, 2, "aws")
+        topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
+        kafka(producer, "CreateTopics", topics=[topic], timeout_ms=5_000)
+        sender.ask(sqs("CreateQueue", QueueName="orders"))
+        receiver.send(sqs("ReceiveMessage", WaitTimeSeconds=20))
+        topics = on_partition("orders", fetch_offset=0, max_bytes=999)
+        fetch = {"min_bytes": 1, "max_bytes": 999, "max_wait_ms": 25_000, "topics": topics}
+        consumer.send(request_frame(_APIS["Fetch"], _APIS["Fetch"].usual_version, fetch))
+        ring.run(1_000)
+        ring.servers[2].pause()
+        learn_late(monkeypatch, ring, 2)
+        ring.insist(0, "ALTER ROLE clerk WITH SUPERUSER = false")
+        sender.ask(sqs("SendMessage", MessageBody="a lamp"))
+        topics = on_partition("orders", records=batch(b"a lamp"))
+        kafka(producer, "Produce", acks=1, timeout_ms=5_000, topics=topics)
+        ring.run(5_000)
+        ring.servers[2].resume()
+        ring.until(lambda: receiver.heard and consumer.heard)
+        assert b"AccessDenied" in receiver.heard
+        assert b"lamp" not in consumer.heard
+        assert b"a lamp" in sender.ask(sqs("ReceiveMessage"))  # It has not become invisible.
+
+
+def test_a_blocked_pop_outlasts_a_pause_during_which_the_schema_changes():
+    with leased_ring(role_lease_s=60) as ring:
+        writer, waiter = redis(ring, 0), redis(ring, 2)
+        waiter.send("BLPOP jobs 0")
+        ring.run(500)
+        ring.servers[2].pause()
+        ring.run(8_000)
+        ring.insist(0, "CREATE TABLE shop.other (k int PRIMARY KEY)")
+        writer.ask("RPUSH jobs lamp")
+        ring.servers[2].resume()
+        ring.until(lambda: waiter.heard)
+        assert b"lamp" in waiter.heard
+
+
 def test_a_node_that_wakes_cut_off_lapses_after_a_short_wait():
     with leased_ring() as ring:
         subscriber, waiter, _ = listeners(ring, 2, "root")
@@ -264,10 +357,6 @@ def test_kafka_is_refused_with_a_code_that_clients_retry_and_names_the_other_bro
 def test_long_polls_of_kafka_and_sqs_return_nothing_that_was_written_after_a_lapse(
     monkeypatch, signed_as_root
 ):
-    def sqs(operation, **members):
-        url = "http://localhost/000000000000/orders"
-        return json_call("sqs", "AmazonSQS", operation, QueueUrl=url, **members)[0]
-
     with leased_ring() as ring:
         producer, consumer = broker(ring, 0), broker(ring, 2)
         sender, receiver = Wire(ring, 0, "aws"), Wire(ring, 2, "aws")

@@ -34,7 +34,6 @@ class Roles:
             they are trusted (`anel.node.returning.role_lease`).
         is_lapse_provisional: Whether the node has only just woken, so that its peers may yet end
             the lapse. Clients then wait: their input is held back, and they lose no subscription.
-        notice_stall: Brings `lapse` up to date if the node has just stood still.
         version: Grows with each change, also of `lapse`.
         listeners: Called after each such change.
         when_recreated: Called with the name of each role that `replace_all` takes for a new one.
@@ -45,7 +44,6 @@ class Roles:
         self._principals: dict[str, dict[Credential | None, Principal]] = {}
         self.lapse = ""
         self.is_lapse_provisional = False
-        self.notice_stall: Callback = lambda: None
         self.version = 0
         self.listeners: list[Callable[[], None]] = []
         self.when_recreated: list[Callable[[str], None]] = []

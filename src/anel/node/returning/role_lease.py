@@ -100,7 +100,6 @@ class RoleLease:
             age_ms = abs(self._env.wall_us() // 1_000 - int.from_bytes(stored))
             self._renewed_ms = self._now_ms() - age_ms
         self._is_running, self._judged_ms = True, self._now_ms()
-        node.roles.notice_stall = self._notice_stall
         node.when_link_changed.append(self.review)
         node.log.listeners.append(self.review)
         self._on_timer()
@@ -108,10 +107,6 @@ class RoleLease:
     def _on_timer(self) -> None:
         self._env.set_timer(min(self._ask_ms, _REVIEW_MS_MAX), self._on_timer)
         self.review()
-
-    def _notice_stall(self) -> None:
-        if self._now_ms() - self._judged_ms > _STALL_MS and not self._node.roles.lapse:
-            self.review()
 
     def _now_ms(self) -> int:
         return self._env.uptime_ns() // 1_000_000

@@ -81,10 +81,12 @@ class Broker:
         command: Receive,
         wait_s: int | None,
         when_gone: Callable[[Callback], None],
+        check_rights: Callback,
     ) -> list[Delivery]:
         """Receive messages, waiting for them up to `wait_s` or else the queue's default.
 
-        The wait ends with an error if the queue is deleted, even if another takes its name.
+        The wait ends with an error if the queue is deleted, even if another takes its name, and if
+        `check_rights` raises one before a further attempt.
         """
         reply = await self._receive_now(name, command)
         wait_s = reply.wait_s if wait_s is None else wait_s
@@ -95,6 +97,7 @@ class Broker:
         when_gone(partial(gone.fire, None))
 
         async def attempt() -> list[Delivery]:
+            check_rights()
             return [] if gone.is_fired else (await self._receive_now(name, command)).deliveries
 
         found = await self.watches.wait_for(

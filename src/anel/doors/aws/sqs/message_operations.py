@@ -246,9 +246,14 @@ async def _receive_message(context: Context, request: Json) -> Json:
         contents.identifier(request, "ReceiveRequestAttemptId"),
     )
     wait_s = bounded(request, "WaitTimeSeconds", 0, SQS_WAIT_S_MAX)
-    found = await context.broker.receive(queue, command, wait_s, context.caller.when_gone)
-    context.caller.principal.check_lease()
-    context.require(Permission.SELECT, queue)  # It may have been revoked meanwhile.
+
+    def check_rights() -> None:
+        context.caller.principal.check_lease()
+        context.require(Permission.SELECT, queue)
+
+    when_gone = context.caller.when_gone
+    found = await context.broker.receive(queue, command, wait_s, when_gone, check_rights)
+    check_rights()  # They may have been revoked during the last attempt.
     messages = [_delivery_json(context, queue, request, delivery) for delivery in found]
     return {"Messages": messages} if messages else {}
 

@@ -15,6 +15,9 @@ Notifications can be lost with a link or a node. So each node counts those it ha
 subscriber, and reports the count when the subscription is renewed every few seconds. If the count
 shows a gap, or a node does not reply, all polls try again. A poll that would time out before then
 makes one last attempt, if a peer was lost while it waited.
+
+At a node that was away, a waiting poll neither tries nor ends until the node knows the present
+roles and schema (CORRECTNESS 13). Its door then checks the client's rights again.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -82,7 +85,7 @@ class LongPoll(Generic[T]):
         self.group = group
         self._turns = None if group is None else watches.turns
         self.ticket = NO_TICKET if self._turns is None else self._turns.draw_ticket()
-        self.is_cancelled = self._is_put_off = False
+        self.is_cancelled = self._is_put_off = self._is_postponed = False
         self._timer: Timer | None = None
         self.written: dict[bytes, None] = {}
         self._is_attempting = self._must_retry = self.is_waiting = self._is_done = False
@@ -131,9 +134,10 @@ class LongPoll(Generic[T]):
     def _time_out(self, peers: Sequence[NodeId]) -> None:
         """End the wait, but look once more if an item may be there.
 
-        That is so in another poll's turn, and if one of `peers` has taken a notification with it.
+        That is so if its attempt waits for another poll's turn or for the node to catch up, and if
+        one of `peers` has taken a notification with it.
         """
-        if not (self._is_put_off or self._watches.has_lost_any(peers)):
+        if not (self._is_put_off or self._is_postponed or self._watches.has_lost_any(peers)):
             self.cancel()
             return
         self._timeout_ms = 0
@@ -155,14 +159,27 @@ class LongPoll(Generic[T]):
         return self._turns.put_off(self._keys, self.group, self.ticket, self._resume)
 
     def _resume(self) -> None:
-        if self._is_put_off and not self._is_done:
+        if self._is_put_off and not (self._is_done or self._is_postponed):
             self._try()
 
     def _tell_place(self, keys: Iterable[bytes], *, found_empty: bool) -> None:
         if self._turns is not None and self.group is not None:
             self._turns.tell(keys, self.group, found_empty=found_empty)
 
+    def _postpones(self, resume: Callback) -> bool:
+        return self.is_waiting and self._watches.backend.door_calls.postpones(resume)
+
     def _try(self) -> None:
+        self._is_attempting = True
+        self._is_postponed = self._postpones(self._try_in_turn)
+        if not self._is_postponed:
+            self._try_in_turn()
+
+    def _try_in_turn(self) -> None:
+        self._is_postponed = False
+        if self.is_cancelled:
+            self._finish(None)
+            return
         self._is_put_off = self._is_anothers_turn()
         if self._is_put_off:
             self._is_attempting = False
@@ -217,7 +234,9 @@ class LongPoll(Generic[T]):
             # Items may be left, and only this poll of its group was woken.
             self._watches.notify(self.written)
         self._release_followers(len(self.followers), is_key_empty=False)
-        self._done(result)
+        # The result may be later than a withdrawal, and further requests may be queued behind it.
+        if not self._postpones(partial(self._done, result)):
+            self._done(result)
 
 
 class StandingWatch:
