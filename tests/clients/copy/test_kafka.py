@@ -1,21 +1,16 @@
 """Under test: `anel copy` of Kafka's topics between two rings."""
 
 import json
-import os
-import signal
 import time
-from concurrent.futures import Future
 from contextlib import closing
 from itertools import islice
 from random import Random
-from threading import Timer
-from types import SimpleNamespace
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewPartitions
+from confluent_kafka import Consumer
+from confluent_kafka.admin import NewPartitions
 
-from anel.cli.copy import kafka_copy, kafka_server, kafka_topic
+from anel.cli.copy import kafka_server, kafka_topic, kafka_wire
 from anel.cli.copy.endpoint import Endpoint
 from anel.cli.copy.kafka_writer import Writer
 from anel.cli.failures import CommandFailed
@@ -53,8 +48,7 @@ def target(rings):
 
 
 @pytest.fixture(autouse=True)
-def _without_topics(source, target, monkeypatch):
-    monkeypatch.setattr(kafka_copy, "_SETTLE_S", 0)
+def _without_topics(source, target):
     source.clear()
     target.clear()
 
@@ -217,22 +211,7 @@ def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
     assert keys(target) == "ax"
 
 
-def test_a_late_batch_of_a_killed_run_is_not_sent_again(
-    source, target, move, interrupt, monkeypatch
-):
-    source.create("t")
-    source.send("t", records("a1 b2 c3"))
-    interrupt(1)
-    late = ["", "b2"]
-    clock = SimpleNamespace(
-        monotonic=time.monotonic, sleep=lambda _: target.send("t", records(late.pop()))
-    )
-    monkeypatch.setattr(kafka_copy, "time", clock)
-    assert "Copied 1 record " in move()
-    assert keys(target) == "abc"
-
-
-def test_what_the_library_cannot_carry_is_named(rings, source, move):
+def test_what_the_library_cannot_carry_is_named(rings, source, target, move):
     odd = {
         "epoch": Record(0, 0, b"k", b"v"),
         "header": Record(0, NOW_MS, b"k", b"v", b"\x02\x02\xff\x01"),  # Its name is 0xFF.
@@ -242,7 +221,7 @@ def test_what_the_library_cannot_carry_is_named(rings, source, move):
             source.create(topic)
             checked(wire.produce(topic, pack(batches.Header(last_offset_delta=0), [record])))
     output = move(exits=1)
-    assert "topic epoch, partition 0: the timestamp 0 is replaced in 1 of" in output
+    assert target.records("epoch") == source.records("epoch")
     assert not findings(output)
     (found,) = findings(output, "not copied")
     assert found.startswith("topic header: ")
@@ -397,7 +376,6 @@ def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(source, m
 
     copy_topic = kafka_topic.TopicCopy.copy
     monkeypatch.setattr(kafka_topic.TopicCopy, "copy", copy_and_stop)
-    monkeypatch.setattr(kafka_server, "_LISTING_S", 5)
     monkeypatch.setattr("anel.doors.kafka.cluster.KAFKA_DEAD_BROKER_LISTED_MS", 2_000)
     positions = {f"group-{number}": (1, "") for number in range(12)}
     with LocalRing(3, durability="none") as ring:
@@ -411,11 +389,11 @@ def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(source, m
 
 
 def test_all_groups_are_found_while_a_node_of_the_source_returns(source, monkeypatch):
-    def restore_and_list(client, **options):
+    def restore_and_list():
         ring.restore()  # The others leave groups to a node of which the client has not heard.
-        return list_groups(client, **options)
+        return list_groups()
 
-    list_groups = AdminClient.list_consumer_groups
+    list_groups = kafka_wire.admin.ListGroupsRequest
     monkeypatch.setattr("anel.doors.kafka.cluster.KAFKA_DEAD_BROKER_LISTED_MS", 0)
     positions = {f"group-{number}": (1, "") for number in range(12)}
     with LocalRing(3, durability="none") as ring, monkeypatch.context() as patch:
@@ -425,7 +403,7 @@ def test_all_groups_are_found_while_a_node_of_the_source_returns(source, monkeyp
         for group in positions:
             failing.commit(group, "t", 1)
         ring.nodes[2].stop()
-        patch.setattr(AdminClient, "list_consumer_groups", restore_and_list)
+        patch.setattr(kafka_wire.admin, "ListGroupsRequest", restore_and_list)
         copy(failing.url(), source.url())
     assert source.positions("t")[0] == positions
 
@@ -447,14 +425,16 @@ def test_a_retention_that_might_delete_copied_records_is_withheld(
     assert target.settings("kafka")["retention.ms"] == "-1"
 
 
-def test_one_topic_moves_into_an_unused_one_of_another_name(source, target):
+def test_one_topic_moves_under_another_name_but_not_into_one_that_exists(source, target):
     source.create("t")
     source.send("t", records("a1 b2"))
     source.commit("shop", "t", 1)
     source.create("other")
     target.create("new", 1, {"retention.ms": "5"})
-    output = copy(source.url("t"), target.url("new"))
-    assert findings(output, "removing") == ["topic t: the target's retention.ms=5"]
+    assert "delete it at the target" in copy(source.url("t"), target.url("new"), exits=1)
+    assert (target.end("new"), target.settings("new")["retention.ms"]) == (0, "5")
+    target.delete("new")
+    copy(source.url("t"), target.url("new"))
     assert list(target.snapshot().values()) == list(source.snapshot(["t"]).values())
     assert "Unknown topic" in copy(source.url("absent"), target.url(), exits=1)
     assert "absent" not in source.topics() | target.topics()
@@ -538,43 +518,6 @@ def test_closing_ends_the_admin_client_although_an_exception_still_refers_to_it(
         client.list_topics(timeout=PATIENCE_S)
 
 
-def test_requests_about_groups_outlast_a_stalled_broker(tmp_path, monkeypatch):
-    def stall():
-        pid = up.signal(0, signal.SIGSTOP)
-        Timer(2.5, os.kill, (pid, signal.SIGCONT)).start()
-
-    options = kafka_server._client_options
-    impatient = {"socket.timeout.ms": 1_000}  # The default is a minute.
-    monkeypatch.setattr(kafka_server, "_client_options", lambda each: options(each) | impatient)
-    monkeypatch.setattr(kafka_server, "_COORDINATOR_S", 2)
-    with processes.ring(tmp_path, nodes=1) as up:
-        stalling = Cluster(up.port(0, "kafka"))
-        stalling.create("t")
-        with closing(kafka_server.Server(Endpoint("source", stalling.url()))) as server:
-            stall()
-            server.commit("shop", [TopicPartition("t", 0, 0)])
-            stall()
-            assert server.positions("shop") == {"t": {(0, "shop"): (0, "")}}
-            stall()
-            assert not server._has_members("shop")
-
-
-def test_a_request_about_a_group_that_the_library_never_answers_is_repeated(
-    source, monkeypatch
-):
-    def lose_once(*words, **options):
-        return lost.pop() if lost else fetch(*words, **options)
-
-    source.create("t")
-    source.commit("shop", "t", 0)
-    fetch, lost = AdminClient.list_consumer_group_offsets, [{"shop": Future()}]
-    monkeypatch.setattr(AdminClient, "list_consumer_group_offsets", lose_once)
-    monkeypatch.setattr(kafka_server, "_COORDINATOR_S", 2)
-    with closing(kafka_server.Server(Endpoint("source", source.url()))) as server:
-        assert server.positions("shop") == {"t": {(0, "shop"): (0, "")}}
-    assert not lost
-
-
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):
     source.create("t")
     source.send("t", records("a1 b2"))
@@ -598,7 +541,7 @@ def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source
         for permission in ("create", "select", "modify", "alter_configs"):
             processes.role(up, "grant", "ana", permission, "--on", "kafka-topic:t")
         processes.role(up, "grant", "ana", "select", "--on", "group:shop")
-        copy(source.url(), url, **login)
+        assert "refuses the transactional id anel-copy" in copy(source.url(), url, **login)
         assert ring.snapshot() == source.snapshot()
         key = json.loads(processes.role(up, "add-key", "ana", "--json"))
         url = url.replace("ana@", f"{key['access_key_id']}@") + "&mechanism=SCRAM-SHA-512"

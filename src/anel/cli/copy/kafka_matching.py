@@ -25,8 +25,6 @@ class Match:
         leading: How many records the target has before the first one that was found.
         surplus: How many others only the target has.
         first_surplus: The offset of the first of those.
-        retimed: How many records have the timestamp 0 only at the source. librdkafka cannot
-            send that, and takes the present time instead.
         translated: For each given offset of the source, the target's offsets from which a
             consumer goes on with the same record. The last of them is that record's own.
     """
@@ -36,7 +34,6 @@ class Match:
     leading: int = 0
     surplus: int = 0
     first_surplus: int = 0
-    retimed: int = 0
     translated: dict[int, range] = field(default_factory=dict)
 
     def pass_over(self, offset: int) -> None:
@@ -62,9 +59,6 @@ def match_records(
     for offset, content in originals:
         for copy_offset, other in copies:
             if content == other:
-                break
-            if content[3] == 0 and content[:3] == other[:3]:
-                match.retimed += 1
                 break
             match.pass_over(copy_offset)
         else:

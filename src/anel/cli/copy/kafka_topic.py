@@ -10,7 +10,8 @@ from functools import partial
 from itertools import chain
 
 from anel.cli.copy.kafka_matching import Match, match_last_values, match_records
-from anel.cli.copy.kafka_server import Record, Server, refusal
+from anel.cli.copy.kafka_server import Record, Server
+from anel.cli.copy.kafka_wire import refusal
 from anel.cli.copy.kafka_writer import RECORD_BYTES_MAX, Writer
 from anel.cli.copy.report import MISSING, Report
 
@@ -26,6 +27,7 @@ _HOLDING = {
     "message.timestamp.after.max.ms": _FOR_EVER,
 }
 _KEPT = (*_HOLDING, "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms")
+_IN_SYNC = "min.insync.replicas"
 # What a log adds at most to a record in a batch of ordinary size, and to a header.
 _RECORD_OVERHEAD_BYTES, _HEADER_OVERHEAD_BYTES = 24, 6
 
@@ -34,7 +36,6 @@ class TopicCopy:
     """Its methods raise a `KafkaException` if the topic cannot be copied or compared.
 
     Attributes:
-        is_new: Whether this run has created the target's topic.
         is_unfinished: Whether the target has the topic under the holding settings.
         translated: For each partition that agrees, see `Match.translated`.
     """
@@ -44,28 +45,29 @@ class TopicCopy:
     ) -> None:
         self._source, self._target, self._report = source, target, report
         self.name, self.target_name, self.subject = name, target_name, f"topic {name}"
-        self._id, self._partitions = source.describe(name)
+        self._id, self._partitions, self._replicas = source.describe(name)
         settings = source.settings(name)
         self._wanted = {
             each: settings.values[each] for each in _KEPT if each in settings.values
         }
-        self._left_out = sorted(set(settings.own) - set(_KEPT))
+        self._left_out = sorted(set(settings.own) - {*_KEPT, _IN_SYNC})
+        self._in_sync = int(settings.values.get(_IN_SYNC, 1))
         if self._wanted["retention.bytes"] == UNFINISHED:
             raise refusal("the source has only an unfinished copy of it")
         self._policies = self._wanted["cleanup.policy"].split(",")
         self._offsets: list[range] = []
         self._oldest_ms = float("inf")
         self._sizes_bytes = [0] * self._partitions
-        self.is_new = self.is_unfinished = False
+        self._is_new = self.is_unfinished = False
         self.translated: dict[int, dict[int, range]] = {}
 
     def create(self) -> None:
         self._target.create(self.target_name, self._partitions, _HOLDING)
-        self.is_new = True
+        self._is_new = True
 
     def inspect_target(self) -> None:
         source, target = self._source, self._target
-        topic_id, partitions = target.describe(self.target_name)
+        topic_id, partitions, replicas = target.describe(self.target_name)
         if topic_id and (topic_id, target.cluster_id) == (self._id, source.cluster_id):
             raise refusal("the source and the target are the same cluster")
         if partitions != self._partitions:
@@ -74,23 +76,23 @@ class TopicCopy:
             )
         present = target.settings(self.target_name).values
         self.is_unfinished = present["retention.bytes"] == UNFINISHED
+        for name, wanted, actual in (
+            ("the replication factor", self._replicas, replicas),
+            (_IN_SYNC, self._in_sync, int(present.get(_IN_SYNC, 1))),
+        ):
+            if actual < wanted:
+                self._report.note(
+                    f"{self.subject}: {name} is {actual} at the target, not {wanted}"
+                )
 
-    def adopt_if_unused(self) -> None:
-        """Begin a copy into a topic that exists at the target, if it has never had a record."""
-        if self.is_unfinished or any(each.stop for each in self.target_offsets()):
-            return
-        if any(self._source.offsets(self.name, self._partitions)):
-            for name, value in self._other_settings().items():
-                self._report.removing(self.subject, f"the target's {name}={value}")
-            self._target.change(self.target_name, _HOLDING)
-            self.is_unfinished = True
-
-    def target_offsets(self) -> list[range]:
+    def _target_offsets(self) -> list[range]:
         return self._target.offsets(self.target_name, self._partitions)
 
     def copy(self, writer: Writer) -> None:
         """Append to each partition the records behind those that an earlier run has copied."""
-        present = self.target_offsets()
+        if not self._is_new:
+            writer.fence(self.target_name, self._partitions)
+        present = self._target_offsets()
         self._begin("copying")
         for number in range(self._partitions):
             originals = self._originals(number)
@@ -114,7 +116,7 @@ class TopicCopy:
         for number, offset in offsets:
             if number < self._partitions:
                 wanted[number].append(offset)
-        present = self.target_offsets()
+        present = self._target_offsets()
         self._begin("comparing")
         for number in range(self._partitions):
             subject = f"{self.subject}, partition {number}"
@@ -133,10 +135,6 @@ class TopicCopy:
                     f"{subject}: the source has deleted the first {match.leading:,} of the "
                     "target's records"
                 )
-            if match.retimed:
-                self._report.note(
-                    f"{subject}: the timestamp 0 is replaced in {match.retimed:,} of the records"
-                )
 
     def _match(
         self, subject: str, number: int, present: list[range], wanted: list[int]
@@ -146,7 +144,7 @@ class TopicCopy:
         match = match_records(originals(), copies(), wanted, end)
         if "compact" not in self._policies:
             return match
-        if match.missing is not None and self.is_unfinished:
+        if self.is_unfinished and (match.missing or self._has_foreign_records(number, match)):
             return match  # The target has not compacted anything yet.
         if match.missing is None and not match.leading + match.surplus:
             return match
@@ -192,7 +190,7 @@ class TopicCopy:
         return len(self.translated) == self._partitions
 
     def check_source_is_still(self) -> None:
-        if self._source.describe(self.name) != (self._id, self._partitions):
+        if self._source.describe(self.name)[:2] != (self._id, self._partitions):
             raise refusal("the source has replaced it or added partitions during the copy")
         now = self._source.offsets(self.name, self._partitions)
         if [each.stop for each in now] != [each.stop for each in self._offsets]:
@@ -208,7 +206,7 @@ class TopicCopy:
         self._sizes_bytes[number], position = 0, offsets.start
         for page in self._source.pages(self.name, number, offsets):
             if measures:
-                times_ms = (content[3] for _, content in page if content[3] > 0)
+                times_ms = (content[3] for _, content in page if content[3] >= 0)
                 self._oldest_ms = min(self._oldest_ms, min(times_ms, default=self._oldest_ms))
                 if int(self._wanted["retention.bytes"]) >= 0:
                     self._sizes_bytes[number] += sum(map(_size_bytes, page))

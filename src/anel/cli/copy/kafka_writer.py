@@ -1,78 +1,106 @@
-"""Appends records to a partition in their order, and leaves no hole after an error."""
+"""Appends records to a partition in their order, and fences the batches of earlier runs.
 
-from collections.abc import Iterable
-from typing import Any
+All runs share a producer id, and each has a higher epoch. A partition that has seen an epoch
+refuses the earlier ones. Records are not written in transactions: those of a killed run would be
+aborted and written again, and a consumer with `read_uncommitted` would get both.
+"""
 
-from confluent_kafka import KafkaError, KafkaException, Producer
+import time
+from collections.abc import Iterable, Iterator
+from functools import cached_property, partial
 
-from anel.cli.copy.endpoint import REPLY_TIMEOUT_S
-from anel.cli.copy.kafka_server import POLL_S, Record, Server, refusal
+from confluent_kafka import KafkaError, KafkaException
+
+from anel.cli.copy.endpoint import CONNECT_TIMEOUT_S
+from anel.cli.copy.kafka_server import CLIENT_ID, Record, Server, reason_of
+from anel.cli.copy.kafka_wire import refusal
+from anel.cli.copy.report import Report
+from anel.doors.kafka.logs import batches, records
+from anel.limits import KAFKA_TRANSACTION_PARTITIONS_MAX
 
 RECORD_BYTES_MAX = 64 << 20  # Far above what brokers are usually set to accept.
-_WRITER = {
-    "enable.idempotence": True,
-    "enable.gapless.guarantee": True,  # No batch is sent after one that has failed.
-    "compression.type": "lz4",  # Some records fit a broker's limit only compressed.
-    "batch.size": 256 << 10,
-    "linger.ms": 20,
-    "message.max.bytes": RECORD_BYTES_MAX,
-    "queue.buffering.max.kbytes": RECORD_BYTES_MAX >> 10,
-    "queue.buffering.max.messages": 10_000,  # Enough to keep five batches in flight.
-    "message.timeout.ms": 1000 * REPLY_TIMEOUT_S,
-    "delivery.report.only.error": True,
-}
+_BATCH_BYTES = 512 << 10  # Before compression. It is half of the brokers' usual limit.
 
 
 class Writer:
-    def __init__(self, server: Server) -> None:
-        self._server = server
-        self._producer: Any = None
-        self._errors: list[KafkaError] = []
+    """Has one batch in flight, so an error leaves no hole."""
 
-    def append(self, topic: str, partition: int, records: Iterable[Record]) -> int:
+    def __init__(self, server: Server, report: Report) -> None:
+        self._server, self._wire, self._report = server, server.wire, report
+        self._name: str | None = CLIENT_ID  # The transactional id, unless it is refused.
+
+    @cached_property
+    def _producer(self) -> tuple[int, int]:
+        """The producer's id and epoch."""
+        deadline_s = time.monotonic() + CONNECT_TIMEOUT_S
+
+        def init() -> tuple[int, int]:
+            try:
+                return self._wire.init_producer(self._name)
+            except KafkaException as error:
+                # Kafka says this for ever if it has too few brokers for its transactions' topic.
+                is_absent = error.args[0].code() == KafkaError.COORDINATOR_NOT_AVAILABLE
+                if self._name and is_absent and time.monotonic() > deadline_s:
+                    raise refusal(reason_of(error)) from error
+                raise
+
+        try:
+            return self._server.patiently(init)
+        except KafkaException as error:
+            self._report.note(
+                f"the target refuses the transactional id {CLIENT_ID} ({reason_of(error)}), so a "
+                "batch that a stalled proxy or broker holds may be stored after a later run"
+            )
+            self._name = None
+            return self._server.patiently(init)
+
+    def fence(self, topic: str, partitions: int) -> None:
+        """Show the partitions a new epoch, by aborting an empty transaction in them."""
+        for first in range(0, partitions, KAFKA_TRANSACTION_PARTITIONS_MAX):
+            if self._producer and self._name:  # The first attempt shows if the name is refused.
+                some = range(first, partitions)[:KAFKA_TRANSACTION_PARTITIONS_MAX]
+                self._server.patiently(
+                    partial(self._wire.begin_transaction, self._name, topic, some)
+                )
+                self._producer = self._server.patiently(
+                    partial(self._wire.init_producer, self._name)
+                )
+
+    def append(self, topic: str, partition: int, originals: Iterable[Record]) -> int:
         """Return the number of records, once all are stored. An error leaves only a prefix."""
-        if self._producer is None:
-            errors = self._errors = []
-            callback = {"on_delivery": lambda error, _: errors.append(error)}
-            self._producer = Producer(self._server.options | _WRITER | callback)
         count = 0
         try:
-            # Without this the library would look for a new topic's leaders only after seconds.
-            self._producer.list_topics(topic, REPLY_TIMEOUT_S)
-            for _, (key, value, headers, timestamp) in records:
-                self._produce(
-                    topic, value, key, partition, timestamp=timestamp, headers=headers
+            for group in _in_batches(originals):
+                header = batches.Header(
+                    attributes=records.LZ4,  # Some records fit a broker's limit only compressed.
+                    last_offset_delta=len(group) - 1,
+                    producer_id=self._producer[0],
+                    producer_epoch=self._producer[1],
+                    base_sequence=count % batches.SEQUENCES,
                 )
-                count += 1
-                # A broker takes any sequence number from a producer that it does not know yet.
-                # If it refused the first batch, it would still store the second.
-                if count == 1:
-                    self._flush()
-            self._flush()
-        except KafkaException as failure:
-            error = self._errors[0] if self._errors else failure.args[0]
-            self._producer.purge(blocking=False)
-            self._producer = None  # It accepts nothing after a fatal error.
-            if error.code() in (KafkaError._MSG_TIMED_OUT, KafkaError._TRANSPORT):
-                raise self._server.silence(error.str()) from failure
-            raise refusal(f"partition {partition} is incomplete: {error.str()}") from failure
+                if len(batch := records.pack(header, group)) > RECORD_BYTES_MAX:
+                    raise refusal("a record is too large")  # A broker would only hang up.
+                self._server.patiently(
+                    partial(self._wire.produce, topic, partition, batch), topic
+                )
+                count += len(group)
+        except KafkaException as error:
+            raise refusal(f"partition {partition} is incomplete: {reason_of(error)}") from error
         return count
 
-    def _produce(self, *words: Any, **options: Any) -> None:
-        while True:  # Each queued record is stored or fails within `message.timeout.ms`.
-            try:
-                self._producer.produce(*words, **options)
-                return
-            except BufferError:
-                self._producer.poll(POLL_S)
-                self._check()
 
-    def _flush(self) -> None:
-        # Without a limit it would hang after a fatal error.
-        while self._producer.flush(POLL_S):
-            self._check()
-        self._check()
-
-    def _check(self) -> None:
-        if self._errors:
-            raise KafkaException(self._errors[0])
+def _in_batches(originals: Iterable[Record]) -> Iterator[list[records.Record]]:
+    group: list[records.Record] = []
+    group_bytes = 0
+    for _, (key, value, headers, timestamp) in originals:
+        packed = records.pack_headers([(name.encode(), text) for name, text in headers or ()])
+        size_bytes = (
+            records.OVERHEAD_BYTES_MAX + len(key or b"") + len(value or b"") + len(packed)
+        )
+        if group and group_bytes + size_bytes > _BATCH_BYTES:
+            yield group
+            group, group_bytes = [], 0
+        group.append(records.Record(len(group), timestamp, key, value, packed))
+        group_bytes += size_bytes
+    if group:
+        yield group
