@@ -1,6 +1,6 @@
 """The guarantees of Kafka."""
 
-from tests.guarantees.rows import Difference, Guarantee, Section, Source
+from tests.guarantees.rows import Difference, Guarantee, Reason, Section, Source
 
 _OWN = "tests/simulation/guarantees/test_kafka.py::"
 _STORMS = (
@@ -38,7 +38,9 @@ SECTIONS = (
                 "A committed record outlasts all its replicas but one.",
                 _DESIGN,
                 difference=Difference(
-                    "It is stored on a majority of them.", "kafka.md#what-it-promises"
+                    "It is stored on a majority of them.",
+                    "kafka.md#what-it-promises",
+                    Reason.FAILOVER,
                 ),
             ),
             Guarantee(
@@ -59,6 +61,7 @@ SECTIONS = (
                 difference=Difference(
                     "It is told its first offset, but a new append time.",
                     "kafka.md#differences-from-kafka",
+                    Reason.HARMLESS,
                 ),
                 is_confirmed=False,
             ),
@@ -111,19 +114,18 @@ SECTIONS = (
             Guarantee(
                 "The active segment is neither compacted nor removed.",
                 _DESIGN,
+                test="tests/unit/doors/kafka/test_logs.py::"
+                "test_a_pass_for_null_values_neither_compacts_nor_delays_the_active_segment",
                 difference=Difference(
-                    "There is none, so the newest records are cleaned too.",
+                    "It ends at its size or age without waiting for another append.",
                     "kafka.md#differences-from-kafka",
+                    Reason.HARMLESS,
                 ),
             ),
             Guarantee(
                 "No record is removed before `retention.ms`.",
                 _SETTINGS,
                 test=f"{_OWN}test_retention_removes_no_record_early",
-                difference=Difference(
-                    "Its age counts from its append, not from its timestamp.",
-                    "kafka.md#differences-from-kafka",
-                ),
                 is_confirmed=False,
             ),
             Guarantee(
@@ -145,6 +147,7 @@ SECTIONS = (
                 difference=Difference(
                     "They can fall between batches that enter at different nodes.",
                     "kafka.md#differences-from-kafka",
+                    Reason.FAILOVER,
                 ),
                 is_confirmed=False,
             ),

@@ -1,6 +1,7 @@
-"""A topic keeps the defaults of the node that created it, whatever other nodes' settings say."""
+"""A topic follows a node's raised defaults, and no node's settings lower them."""
 
 import pytest
+from msgspec.structs import replace
 
 from anel.config import Kafka
 from anel.doors.kafka.apis.configs import (
@@ -13,9 +14,11 @@ from anel.doors.kafka.apis.configs import (
 )
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code
-from anel.doors.kafka.topics.catalog import _defaults_of
+from anel.doors.kafka.topics.catalog import _limits_of
 from anel.limits import MIB
-from tests.kit.kafka import batch, checked
+from anel.testing.local_ring import LocalRing
+from tests.kit.kafka import Wire, batch, checked
+from tests.process.kit.waiting import wait_until
 
 OWN, OF_BROKER, OF_KAFKA = 1, 4, 5
 
@@ -29,7 +32,7 @@ def set_defaults(ring, wire, other_wire, monkeypatch):
 
     def apply():
         for broker, config in zip(brokers, configs, strict=True):
-            monkeypatch.setattr(broker.topics, "_defaults", _defaults_of(config))
+            monkeypatch.setattr(broker.topics, "_limits", _limits_of(config))
         return brokers[0]
 
     return apply
@@ -77,12 +80,11 @@ def test_a_setting_that_is_removed_returns_to_the_topics_default(
     assert setting(other_wire, name) == ("-1", OF_BROKER)
 
 
-def test_an_existing_topic_never_takes_new_defaults(other_wire, set_defaults):
+def test_an_existing_topic_never_takes_lower_defaults(other_wire, set_defaults):
     name = other_wire.create()
     set_defaults()
     alter(other_wire, ALTER_CONFIGS, name)
     assert setting(other_wire, name) == ("604800000", OF_KAFKA)
-    assert _defaults_of(Kafka()) == {}
 
 
 def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
@@ -94,3 +96,30 @@ def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
     alter(other_wire, ALTER_CONFIGS, second)
     assert setting(wire, first) == ("-1", OF_BROKER)
     assert setting(wire, second) == ("604800000", OF_KAFKA)
+
+
+def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics():
+    def restart(**defaults):
+        node.stop()
+        node.server.config = replace(node.server.config, kafka=Kafka(**defaults))
+        ring.restore()
+
+    def has_raised():
+        job = node.server.node.jobs.named("raise the defaults of Kafka's topics")
+        return job is not None and job.runs and not job.waiting_for
+
+    with LocalRing(1, store="memory") as ring:
+        node = ring.nodes[0]
+        restart(retention_ms=60_000, retention_bytes=1_000)
+        with Wire(node.address("kafka")) as wire:
+            follower, own = wire.create(), wire.create(retention_ms=30_000)
+        restart(retention_bytes=2_000, message_max_bytes=500_000)
+        wait_until(has_raised)
+        with Wire(node.address("kafka")) as wire:
+            assert setting(wire, follower) == ("604800000", OF_KAFKA)
+            assert setting(wire, follower, "max.message.bytes") == ("1048588", OF_KAFKA)
+            assert setting(wire, own) == ("30000", OWN)
+            assert setting(wire, own, "retention.bytes") == ("2000", OF_BROKER)
+            for _ in range(8):
+                wire.append(own, bytes(600))
+            wait_until(lambda: wire.bounds(own) == (5, 8))

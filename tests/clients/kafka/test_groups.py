@@ -16,7 +16,8 @@ from anel.doors.kit.ring import Ring
 from anel.errors import Overloaded
 from anel.flow import Flow
 from anel.runtime.host.door_backend import DoorBackend
-from tests.kit.kafka import Wire, checked, first_partition
+from anel.testing.local_ring import LocalRing
+from tests.kit.kafka import Wire, checked, first_partition, patiently
 from tests.kit.kafka_groups import Member
 from tests.process.kit.waiting import wait_until
 
@@ -162,6 +163,7 @@ def test_a_deleted_group_is_dead_and_cannot_be_deleted_again(wire, other_wire, g
 
 def test_each_group_is_listed_by_its_coordinator_alone(ring, wire, monkeypatch):
     monkeypatch.setattr(store, "_PAGE_ROWS", 2)
+    monkeypatch.setattr("anel.doors.kafka.cluster._SETTLING_MS", 0)
     names, topic = [f"listed-{n}" for n in range(8)], wire.create()
     for number, name in enumerate(names):
         member = Member(wire, name)
@@ -175,6 +177,32 @@ def test_each_group_is_listed_by_its_coordinator_alone(ring, wire, monkeypatch):
                 listed = [each["group_id"] for each in groups if each["group_id"] in names]
                 assert listed == [name for name in own if name in expected]
     assert all(each["node_id"] >= 0 for each in found)
+
+
+def test_each_node_lists_all_groups_for_a_while_after_a_node_went_or_came(
+    patient_nodes, monkeypatch
+):
+    def listed(nodes):
+        found = []
+        for node in nodes:
+            with Wire(node.address("kafka")) as connection:
+                found += checked(connection.ask(apis.LIST_GROUPS))["groups"]
+        return sorted(each["group_id"] for each in found)
+
+    names = [f"listed-{n}" for n in range(8)]
+    with LocalRing(3, store="memory") as ring:
+        with Wire(ring.nodes[0].address("kafka")) as wire:
+            topic = wire.create()
+            for name in names:
+                checked(Member(wire, name).commit(topic, 1))
+        assert listed(ring.nodes) == names
+        for change in (ring.nodes[2].stop, ring.restore):
+            for node in ring.nodes[:2]:
+                node.server.node.membership.changed_ns = None
+            change()
+            patiently(lambda: listed(ring.nodes[:2]) == sorted(2 * names))
+        monkeypatch.setattr("anel.doors.kafka.cluster._SETTLING_MS", 0)
+        assert listed(ring.nodes) == names
 
 
 def test_a_groups_lag_is_read_on_any_node(ring, wire, group):

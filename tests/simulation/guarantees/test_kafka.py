@@ -167,12 +167,14 @@ async def test_compaction_keeps_order_times_young_records_and_each_keys_last_sta
     assert len(reads[-1][1]) < 0.7 * len(written)
 
 
-async def test_retention_removes_no_record_early(ring):
+@pytest.mark.parametrize("ahead_ms", [-1_000, 1_000])
+async def test_retention_removes_no_record_early(ring, ahead_ms):
     topic, sent_ms = await Topic(ring).create(retention_ms=2_000), {}
 
     async def write():
         began_ms = ring.now()
-        sent_ms[await topic.append(b"x", time_ms=int(began_ms))] = began_ms
+        offset = await topic.append(b"x", time_ms=int(began_ms) + ahead_ms)
+        sent_ms[offset] = max(began_ms, int(began_ms) + ahead_ms)
 
     starts = []
     async with meanwhile(2, write, pause_s=0.1):

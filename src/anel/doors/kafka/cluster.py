@@ -24,7 +24,9 @@ from anel.env import Address, NodeId
 from anel.limits import KAFKA_DEAD_BROKER_LISTED_MS
 
 DOOR = "kafka"
-COPY_CLIENT_ID = "anel-copy"
+_SETTLING_MS = (
+    60_000  # For news of a node to reach all others, and tools to ask for the brokers.
+)
 _HASHED_IDS = 1 << 29  # Ids from here on stand for nodes without a unique number.
 
 
@@ -93,6 +95,12 @@ class Cluster:
     def is_cut_off(self) -> bool:
         """Most of the ring seems dead, so clients are better off at any other node."""
         return self._are_most_down(self._is_up)
+
+    @property
+    def is_settled(self) -> bool:
+        """No broker has come or gone lately, so all nodes should name the same leaders."""
+        backend = self._backend
+        return not (backend.awaits_gossip or backend.has_liveness_changed(_SETTLING_MS))
 
     @property
     def fingerprint(self) -> bytes:

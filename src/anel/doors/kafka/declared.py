@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from anel.config import NodeConfig
 from anel.config.declaration import Declaration, as_texts
+from anel.doors.kafka.apis.protections import check_protections, note_protections
 from anel.doors.kafka.broker import Broker
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.topics.table_topics import is_table_name, read_only
@@ -43,7 +44,10 @@ async def _create(name: str, partitions: int, settings: dict[str, str], broker: 
     try:
         if await broker.topics.find([name], fresh=True):
             return False
-        await broker.topics.create(name, partitions, settings)
+        check_protections(broker, broker.topics.draft(name, partitions, settings))
+        note_protections(
+            broker, await broker.topics.create(name, partitions, settings), settings
+        )
     except KafkaError as error:
         if error.code != Code.TOPIC_ALREADY_EXISTS:
             raise InvalidRequest(str(error)) from error
@@ -70,9 +74,10 @@ async def _compare(
 async def _alter(name: str, partitions: int, settings: dict[str, str], broker: Broker) -> None:
     def changed(topic: Topic) -> Topic:
         joined = topic.with_settings(checked_settings(topic.own_settings | settings))
+        check_protections(broker, joined, topic)
         return replace(joined, partitions=max(partitions, topic.partitions))
 
     try:
-        await broker.topics.change(name, changed)
+        note_protections(broker, await broker.topics.change(name, changed), settings)
     except KafkaError as error:
         raise InvalidRequest(str(error)) from error

@@ -78,6 +78,22 @@ def test_retention_by_time_counts_from_the_append_and_frees_the_bytes(new_log):
     assert log.append(b"next").offset == 601
 
 
+@pytest.mark.parametrize("segment_bytes", [1 << 30, 4_000], ids=["rows", "parts"])
+@pytest.mark.parametrize("earlier", [0, 5], ids=["first", "behind others"])
+def test_a_record_is_kept_for_its_retention_after_a_later_timestamp(
+    new_log, segment_bytes, earlier
+):
+    log = new_log(retention_ms=60_000, segment_bytes=segment_bytes)
+    for _ in range(earlier):
+        log.append(bytes(900), time_ms=1)
+    for _ in range(20):
+        log.append(bytes(900), time_ms=log.now_ms + HOUR_MS)
+    log.pass_time(HOUR_MS + 59_000)
+    assert [each.offset for each in log.read()] == list(range(earlier, earlier + 20))
+    log.pass_time(5_000)
+    assert log.read() == []
+
+
 def test_retention_by_size_keeps_at_least_that_many_bytes(new_log):
     size_bytes = len(batch(bytes(1_000)))
     log = new_log(retention_bytes=3 * size_bytes + 1)
@@ -137,6 +153,31 @@ def test_new_records_stay_uncompacted_like_those_of_an_active_segment(new_log):
     log.pass_time(2_000)
     assert log.read() == [records.Record(1, 1_001, b"k", b"2")]
     assert log.due() == {}
+
+
+def test_compaction_waits_for_a_whole_segment_whatever_the_log_has_stored(new_log):
+    log = new_log(cleanup_policy="compact")
+    assert log.policy.active_bytes == 1 << 30
+    log.ask(Configure(replace(log.policy, active_bytes=100)))  # Of the same version.
+    for _ in range(5):
+        log.append((b"k", bytes(100)))
+    log.pass_time(HOUR_MS)
+    assert len(log.read()) == 5
+
+
+def test_a_pass_for_null_values_neither_compacts_nor_delays_the_active_segment(new_log):
+    log = new_log(cleanup_policy="compact", segment_ms=HOUR_MS, delete_retention_ms=60_000)
+    log.append((b"gone", b"1"), (b"gone", None))
+    log.append((b"kept", b"1"))
+    log.pass_time(HOUR_MS + 2_000)
+    assert log.pairs() == [(b"gone", None), (b"kept", b"1")]
+    newest = [(b"k", bytes([n]) * 100) for n in range(3)]
+    for pair in newest:
+        log.append(pair)
+    log.pass_time(HOUR_MS - 1)
+    assert log.pairs() == [(b"kept", b"1"), *newest]
+    log.pass_time(2_000)
+    assert log.pairs() == [(b"kept", b"1"), newest[-1]]
 
 
 def test_compaction_spares_records_younger_than_the_minimum_lag(new_log):

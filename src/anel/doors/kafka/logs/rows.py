@@ -87,7 +87,7 @@ class Head(msgspec.Struct, array_like=True):
         start, end: The first offset that can be read, and the one that the next record gets.
         trimmed: The batches that end before this offset have been removed.
         size_bytes: The total size of the stored batches.
-        oldest_ms, oldest_bytes: When the oldest of them was appended, and its size.
+        oldest_ms, oldest_bytes: When the retention of the oldest of them began, and its size.
         is_truncated: Rows from before `start` may be left to remove.
         greatest_ms: The greatest timestamp that any record has had.
         first_mark, next_mark: The numbers of the stored marks.
@@ -135,6 +135,10 @@ class Head(msgspec.Struct, array_like=True):
     unused: list[PartName] = []
     rewrites: int = 0
     moves_ms: int = 0
+
+    def note_oldest(self, appended_ms: int, greatest_ms: int, size_bytes: int) -> None:
+        """Note the oldest batch or part; it ages from its append or timestamp, whichever is later."""
+        self.oldest_ms, self.oldest_bytes = max(appended_ms, greatest_ms), size_bytes
 
     @property
     def rows_start(self) -> int:

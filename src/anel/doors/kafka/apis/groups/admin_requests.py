@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Callable
 
 from anel.doors.kafka.apis.groups.member_requests import RETRY
 from anel.doors.kafka.broker import Call, Handler
-from anel.doors.kafka.cluster import COPY_CLIENT_ID
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
 from anel.doors.kafka.groups import apis, commands
@@ -23,14 +22,14 @@ async def list_groups(call: Call, request: Message) -> Message:
     """List the groups whose coordinator this node is; clients ask every broker.
 
     While a node comes or goes, none of those that are asked may take itself for a group's
-    coordinator. `anel copy` must miss no group, so every node lists all of them for it.
+    coordinator. So a node then lists all groups: clients see duplicates for a while, and no gap.
     """
     call.require_some(Permission.DESCRIBE, Kind.GROUP, Code.GROUP_AUTHORIZATION_FAILED)
     own_table(call.broker.backend, GROUPS)  # Other nodes may have groups already.
     cluster = call.cluster()
     states = [state.strip().lower() for state in request["states_filter"]]
     types = [each.lower() for each in request["types_filter"]]
-    wants_all = call.client_id == COPY_CLIENT_ID
+    wants_all = not cluster.is_settled
     listed = []
     for count, group in enumerate(await call.broker.groups.listings(), 1):
         if count % KAFKA_SLICE_BATCHES == 0:
