@@ -35,8 +35,8 @@ class ReadRepair:
         parent: The read. Acks arrive through it, and its deadline ends the repair.
         epoch: The epoch of the ring view under which the rows were read.
         missing: How many more replicas need the merged rows; at least 1.
-        spares: Replicas that were not read, which can replace failed ones. The repair removes them
-            from this list as it uses them.
+        spares: Replicas that have not replied to the read, which can replace failed ones. The repair
+            removes them from this list as it uses them.
         whole: The mutations to send to a spare: all rows that differed, since its state is unknown.
     """
 

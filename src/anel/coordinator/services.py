@@ -170,6 +170,10 @@ class Services:
             return not self.replica.is_recovering
         return self.liveness.is_alive(node) and not self.liveness.is_recovering(node)
 
+    def lags(self, node: NodeId) -> bool:
+        """Return whether a replica refuses writes and read repairs: its disk hangs or is full."""
+        return node in self.liveness.stalled or node in self.replica.room.exhausted
+
     def able(self, nodes: Sequence[NodeId], *, while_refilled: bool = False) -> list[NodeId]:
         """Return the nodes that count towards quorums; with `while_refilled`, all live ones."""
         if not while_refilled:
@@ -237,11 +241,18 @@ class Services:
 
     def await_own_read(
         self,
+        keyspace: Keyspace,
         level: ConsistencyLevel,
         take: Callable[[*Results], None],
+        ask_others: Callback,
         fail: Callable[[ReadTimeout], None],
     ) -> Callable[[*Results], None]:
-        """Return a callback for the local replica's rows, which may have to wait for an fsync."""
+        """Return a callback for the local replica's rows, which may have to wait for an fsync.
+
+        A disk that is merely busy is waited for, since it has the latest writes of its own clients.
+        """
+        if keyspace.replication.total > 1:
+            return self.await_own_disk(PATIENCE_MS, take, ask_others)
         timeout_ms = self.read_timeout_ms
         return self.await_own_disk(timeout_ms, take, lambda: fail(ReadTimeout(level, 1, 0)))
 

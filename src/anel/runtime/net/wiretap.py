@@ -42,6 +42,7 @@ _STATUS_AT = 9
 _EXCHANGES: dict[int, tuple[str, str]] = {
     MessageType.MUTATE: ("Write", "Ack"),
     MessageType.PROBE_WRITE: ("Probe", "Reply"),
+    MessageType.PASS_WRITE: ("Pass the write on", "Result"),
     MessageType.READ_ROW: ("Read a row", "Row"),
     MessageType.READ_PAGE: ("Read a page", "Page"),
     MessageType.READ_INDEX: ("Read by an index", "Page"),

@@ -132,10 +132,17 @@ class Clients:
                     write.acknowledged = True
                 else:
                     write.refused = isinstance(outcome, Unavailable | Overloaded)
-            if outcome is None:
-                machine.stamp_us = max(machine.stamp_us, sent.issued)
-            else:
+            if outcome is not None:
                 self._failed(outcome)
+            elif node.clock.is_covered(sent.issued) or not node.stand_in.passed:
+                machine.stamp_us = max(machine.stamp_us, sent.issued)
+            elif not any(
+                each.node is None or each.node.clock.is_covered(sent.issued)
+                for each in self._ring.machines
+            ):
+                self._ring.complaints.append(
+                    f"key {writes[0].key!r}: no ceiling covers a write"
+                )
 
         node.coordinator.write(
             self._ring.plain_table(node), change, level, done, server_stamped=server_stamped
