@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 from cassandra import DriverException
-from cassandra.cluster import NoHostAvailable, Session
+from cassandra.cluster import NoHostAvailable
 from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
 
 from anel import testing
@@ -81,7 +81,7 @@ def test_hard_cases_move_into_a_ring_of_three_and_back(other, ring, target):
     fill(source, cql_data.HARD + cql_data.OF_ANEL.lstrip())
     cql_data.fill_large(source, 1 << 20)
     output = copy(source, middle)
-    assert "Copied 76 rows and compared 76. The source and the target agree" in output
+    assert "Copied 75 rows and compared 75. The source and the target agree" in output
     assert "'datacenter1': 3" in findings(output, "applied")[0]
     assert "table agreed: it is serial at the target" in output
     assert "table only_keys: only a key" in output
@@ -310,21 +310,41 @@ def test_an_unanswered_write_is_repeated_only_if_that_is_harmless(
     assert_same(source, target)
 
 
-def test_a_source_that_hides_the_times_of_collections_is_copied_with_a_note(
-    source, target, monkeypatch
+@pytest.mark.parametrize("hiding", ["source", "target"])
+def test_collections_whose_times_are_hidden_agree_only_in_a_table_without_ttls(
+    source, target, monkeypatch, hiding
 ):
     inspect = cql_server.Server._inspect
 
     def pose_as_cassandra_4(server):
         inspect(server)
-        server.shows_element_times = server.endpoint.side == "target"
+        server.shows_element_times = server.endpoint.side != hiding
 
     monkeypatch.setattr(cql_server.Server, "_inspect", pose_as_cassandra_4)
-    fill(source, SMALL + ROW.format(0) + "ALTER TABLE t WITH default_time_to_live = 9000")
-    assert "table t: the source hides the write times" in copy(source, target)
-    (row,) = send(target, "SELECT l, ttl(l) AS ttls, writetime(a) AS written FROM t")
-    assert (row["l"], row["written"]) == ([1, 2], 10)
-    assert all(row["ttls"])
+    fill(source, SMALL + ROW.format(0))
+    assert "expiries Cassandra 4 hides, in row (0, 1)" in copy(source, target)
+    (row,) = send(target, "SELECT l, writetime(a) AS written FROM t")
+    assert row == {"l": [1, 2], "written": 10}
+    send(source, "INSERT INTO t (p, c, a) VALUES (1, 1, 0) USING TTL 9000")
+    (found,) = findings(copy(source, target, exits=1), "not copied")
+    assert "in row (0, 1); the table uses TTLs" in found
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [
+        "ALTER TABLE t WITH default_time_to_live = 9000",
+        "INSERT INTO t (k, a) VALUES (2, 2) USING TTL 9000",
+    ],
+)
+def test_a_row_of_only_a_key_gets_no_agreement_in_a_table_that_uses_ttls(source, target, sign):
+    fill(
+        source,
+        f"CREATE TABLE t (k int PRIMARY KEY, a int)\nINSERT INTO t (k) VALUES (1)\n{sign}",
+    )
+    (found,) = findings(copy(source, target, exits=1), "not copied")
+    assert found.startswith("table t: only a key")
+    assert send(target, "SELECT k FROM t WHERE k = 1")
 
 
 def test_writes_wait_while_the_socket_to_the_target_is_full(source, target, monkeypatch):
@@ -421,19 +441,6 @@ def test_a_table_that_appears_during_the_copy_is_named(source, target, monkeypat
         "table late: the source has changed its definition during the copy"
     ]
     copy(source, target)
-
-
-def test_a_server_that_has_only_the_older_table_of_peers_is_copied(source, target, monkeypatch):
-    def execute_without_it(session, query, *words, **options):
-        if isinstance(query, str):
-            query = query.replace("peers_v2", "absent")
-        return execute(session, query, *words, **options)
-
-    fill(source, SMALL)
-    execute = Session.execute
-    monkeypatch.setattr(Session, "execute", execute_without_it)
-    copy(source, target)
-    assert_same(source, target)
 
 
 def test_two_nodes_of_one_ring_are_the_same_server():

@@ -142,6 +142,8 @@ def test_the_targets_other_keys_are_named_and_never_deleted(source, target):
 
 
 def test_a_copy_goes_on_after_an_interruption_at_any_write(source, target, monkeypatch):
+    """Without transactions, a run can end between any two commands."""
+    send(target, "ACL SETUSER default -watch")
     pipeline, wanted, left = Server.pipeline, snapshot(source), 0
 
     def breaking(server, commands):
@@ -155,7 +157,7 @@ def test_a_copy_goes_on_after_an_interruption_at_any_write(source, target, monke
         return pipeline(server, commands)
 
     monkeypatch.setattr(Server, "pipeline", breaking)
-    copy(source, target)
+    assert "takes no transactions" in copy(source, target)
     assert -left > 20
     for writes in range(1, 1 - left):
         send(target, EMPTY)

@@ -113,14 +113,6 @@ class KeyspaceCopy:
             self._report.note(
                 f"{source}: undeclared columns are not copied, so declare them first"
             )
-        for table in (source, target):
-            if not table.server.shows_element_times and any(
-                c.type.is_multicell for c in table.declared
-            ):
-                self._report.note(
-                    f"{table}: the {table.server.endpoint.side} hides the write times and expiries "
-                    "of collections and user types"
-                )
 
     def _tables(self) -> Iterator[tuple[str, Table, Table]]:
         """Yield the tables that have the same columns at both sides, and have not failed."""

@@ -223,11 +223,7 @@ class Server:
             with self._translating_errors():
                 return list(self._decoding.execute(query, host=host))
 
-        try:
-            peers = read("peers_v2")
-        except Refused:  # The older table has only one row for each IP address.
-            peers = read("peers")
-        return read("local") + peers
+        return read("local") + read("peers_v2")
 
     def close(self) -> None:
         self._cluster.shutdown()
@@ -316,7 +312,7 @@ def _tls_context(endpoint: Endpoint) -> ssl.SSLContext:
 
 def _reason(error: BaseException) -> str:
     """Return the server's own words, without the driver's wrapping."""
-    if isinstance(error, NoHostAvailable) and error.errors:
+    if isinstance(error, NoHostAvailable) and isinstance(error.errors, dict) and error.errors:
         return _reason(next(iter(error.errors.values())))
     found = re.search(r'message="(.*)"', str(error), re.DOTALL)
     return found[1] if found else str(error)

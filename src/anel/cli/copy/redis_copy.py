@@ -1,8 +1,8 @@
 """Copies and compares the databases and functions of two Redis servers.
 
 Values travel as ordinary commands, which have no limit on a key's size and do not depend on the
-servers' dump formats. While a batch of keys is being written, the target's key `UNFINISHED`
-names them. The next run deletes these keys first, so every other key at the target is whole.
+servers' dump formats. The target's key `UNFINISHED` names the keys that may be incomplete.
+The next run deletes these keys first, so every other key at the target is whole.
 """
 
 from collections.abc import Iterable, Iterator
@@ -16,6 +16,7 @@ from redis import ResponseError
 from anel.cli.copy import redis_keys, redis_streams
 from anel.cli.copy.endpoint import Endpoint
 from anel.cli.copy.redis_cluster import Shards
+from anel.cli.copy.redis_fence import UNFINISHED, Fence
 from anel.cli.copy.redis_keys import (
     Element,
     Key,
@@ -30,7 +31,6 @@ from anel.cli.copy.redis_server import Command, Server, checked
 from anel.cli.copy.report import EXTRA, MISSING, Report
 from anel.cli.failures import CommandFailed
 
-UNFINISHED = b"anel-copy:unfinished"
 # How far two clocks may differ, and two readings of an expiry before Redis 7.
 _CLOCK_TOLERANCE_MS = 1000
 # A tool that sends relative expiries delays them by the time that they spend in its queue. A greater
@@ -142,10 +142,16 @@ class RedisCopy:
 
     def copy(self) -> None:
         source, target, report = self._source, self._target, self._report
+        fence = Fence(self._writer)
+        if not fence.holds:
+            report.note(
+                "the target takes no transactions on several keys, so a write that an "
+                "interrupted run has left in a stalled proxy can still arrive after this run"
+            )
         for number, target_number in self._databases.items():
             try:
                 if source.select(number) and target.select(target_number):
-                    self._copy_database(number)
+                    self._copy_database(number, fence)
             except ResponseError as error:
                 report.not_copied(f"database {number}", error)
         try:
@@ -167,10 +173,10 @@ class RedisCopy:
             except ResponseError as error:
                 self._report.not_copied(subject, error)
 
-    def _copy_database(self, number: int) -> None:
+    def _copy_database(self, number: int, fence: Fence) -> None:
         source, target, report = self._source, self._target, self._report
         report.begin(f"copying database {number}", source.key_counts.get(number, 0))
-        self._delete_unfinished(number)
+        self._delete_unfinished(number, fence)
         if source.key_counts.get(number) and self._writer.evicts():
             report.note(
                 f"if database {number} does not fit, the target evicts keys, also its own"
@@ -187,16 +193,18 @@ class RedisCopy:
                     report.not_copied(_subject(number, key.name), key.error)
             readable = (key for key in keys if key.error is None)
             for batch in batches(readable, lambda key: len(key.name) + key.size_bytes):
-                errors = self._write_batch(number, batch, replaced)
+                errors = self._write_batch(number, batch, replaced, fence)
                 report.count(copied=len(batch) - len(errors))
                 for key in batch:
                     if key.name in errors and not self._is_past(key.expire_at_ms):
                         report.not_copied(_subject(number, key.name), errors[key.name])
             report.advance(keys=len(names))
 
-    def _delete_unfinished(self, number: int) -> None:
-        if (record := self._writer.call(b"GET", UNFINISHED)) is None:
+    def _delete_unfinished(self, number: int, fence: Fence) -> None:
+        if self._writer.call(b"GET", UNFINISHED) is None:
             return
+        fence.call(b"APPEND", UNFINISHED, b"")  # This aborts the writes of earlier runs.
+        record = self._writer.call(b"GET", UNFINISHED)
         try:
             names = msgspec.msgpack.decode(record, type=list[bytes])
         except msgspec.DecodeError:
@@ -206,10 +214,10 @@ class RedisCopy:
         begun = sorted(set(names).difference(self._target.absent(names, on_error=False)))
         for name in begun:
             self._report.removing(_subject(number, name), "an interrupted copy was writing it")
-        self._end_batch(begun)
+        _end_batch(fence, begun)
 
     def _write_batch(
-        self, number: int, keys: list[Key], replaced: set[bytes]
+        self, number: int, keys: list[Key], replaced: set[bytes], fence: Fence
     ) -> dict[bytes, ResponseError]:
         """Write each key whole or not at all, and return the errors by the keys' names.
 
@@ -217,7 +225,6 @@ class RedisCopy:
             replaced: The keys that the target has. Each is named, and deleted only once the
                 beginning of its new value has been read.
         """
-        target = self._writer
         errors: dict[bytes, ResponseError] = {}
         touched: set[bytes] = set()
 
@@ -236,17 +243,20 @@ class RedisCopy:
 
         def send(named: list[tuple[bytes, Command]]) -> None:
             named = [(name, command) for name, command in named if name not in errors]
-            replies = target.pipeline([command for _, command in named])
+            replies = fence.write([command for _, command in named])
             for (name, _), reply in zip(named, replies, strict=True):
                 if isinstance(reply, ResponseError):
                     errors.setdefault(name, reply)
                 else:
                     touched.add(name)
 
-        self._delete([UNFINISHED])  # A target that refuses this could never end the batch.
-        target.call(b"SET", UNFINISHED, msgspec.msgpack.encode([key.name for key in keys]))
+        def incomplete() -> list[bytes]:
+            return [name for name in errors if name in touched]
+
+        fence.delete([UNFINISHED])  # A target that refuses this could never end the batch.
+        fence.call(*_marking([]))
         if self._is_source_unfinished():  # Two nodes of one ring, under running writers.
-            self._end_batch([])
+            _end_batch(fence, [])
             raise CommandFailed("the source and the target share their keys")
         for batch in batches(named_commands(), lambda each: size_of(each[1])):
             for name, _ in batch:
@@ -255,18 +265,19 @@ class RedisCopy:
                     self._report.removing(_subject(number, name), "the target's value")
             # The deletions go first, or a new value would be added to an old one that stayed.
             send([(name, each) for name, each in batch if each[0] == b"UNLINK"])
-            send([(name, each) for name, each in batch if each[0] != b"UNLINK"])
+            # If all of this runs together, only the last key can be left incomplete.
+            names = list(dict.fromkeys(name for name, _ in batch if name not in errors))
+            send(
+                [
+                    (UNFINISHED, _marking(incomplete() + names)),
+                    *((name, each) for name, each in batch if each[0] != b"UNLINK"),
+                    (UNFINISHED, _marking(incomplete() + names[-1:])),
+                ]
+            )
+            checked(errors.get(UNFINISHED))
             self._report.advance(size_bytes=sum(len(w) for _, each in batch for w in each))
-        self._end_batch([name for name in errors if name in touched])
+        _end_batch(fence, incomplete())
         return errors
-
-    def _end_batch(self, incomplete: list[bytes]) -> None:
-        self._delete(incomplete)
-        self._delete([UNFINISHED])
-
-    def _delete(self, names: list[bytes]) -> None:
-        for reply in self._writer.pipeline([(b"UNLINK", name) for name in names]):
-            checked(reply)
 
     def _commands(self, value: Value) -> Iterator[Command]:
         key, name = value.key, value.key.name
@@ -431,6 +442,15 @@ class RedisCopy:
 
     def _is_past(self, at_ms: int | None) -> bool:
         return at_ms is not None and at_ms <= self._source.now_ms() + _CLOCK_TOLERANCE_MS
+
+
+def _marking(names: list[bytes]) -> Command:
+    return b"SET", UNFINISHED, msgspec.msgpack.encode(names)
+
+
+def _end_batch(fence: Fence, incomplete: list[bytes]) -> None:
+    fence.delete(incomplete)
+    fence.delete([UNFINISHED])
 
 
 def _is_one_command(key: Key) -> bool:

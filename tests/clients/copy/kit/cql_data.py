@@ -37,7 +37,6 @@ UPDATE times USING TIMESTAMP 1000 AND TTL 0 SET l = l + ['last'] WHERE p = 1 AND
 INSERT INTO times (p, s, ss) VALUES (2, 'only static', {1, 2}) USING TTL 4000
 INSERT INTO times (p, c, s, a) VALUES (3, 1, 'static', 'row')
 UPDATE times SET a = 'never inserted', u."Zip" = 7 WHERE p = 3 AND c = 2
-INSERT INTO times (p, c) VALUES (3, 3) USING TTL 6000
 INSERT INTO times (p, c, a) VALUES (4, 1, 'before 1970') USING TIMESTAMP -5
 INSERT INTO times (p, c, a) VALUES (4, 2, 'in the future') USING TIMESTAMP 4000000000000000
 INSERT INTO times (p, c, a) VALUES (4, 3, 'long lived') USING TTL 100000000

@@ -94,10 +94,10 @@ def fill_many(url, count, list_bytes):
             client.rpush("backlog", *(random.randbytes(1000) for _ in range(100)))
 
 
-def snapshot(url):
+def snapshot(url, databases=range(16)):
     """Return the libraries, and each key's type, expiry and value."""
     found = {"libraries": sorted(send(url, "FUNCTION LIST WITHCODE"))}
-    for database in range(16):
+    for database in databases:
         with connect(url, database) as client:
             names = client.execute_command("KEYS", "*")
             for start in range(0, len(names), 2000):
