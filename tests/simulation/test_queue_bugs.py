@@ -126,7 +126,7 @@ def short_timeouts_hide_nothing(patch):
 
 
 def timeouts_never_end(patch):
-    patch.setattr(queue.Queue, "_expiry_ms", lambda self, state: 1 << 60)
+    patch.setattr(queue.Queue, "expiry_ms", lambda self, state: 1 << 60)
     wrap(patch, delivery, "_hide", lambda hide, queue, state, _: hide(queue, state, 3_600))
 
 

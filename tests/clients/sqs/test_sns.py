@@ -10,8 +10,10 @@ import pytest
 
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.sns import filters
+from anel.doors.aws.sqs import ordered
 from anel.doors.aws.sqs.broker import Broker
-from anel.errors import Overloaded
+from anel.doors.aws.sqs.commands import Purge
+from anel.errors import NoSpace, Overloaded
 from anel.notices import Notice
 from tests.kit import aws
 from tests.kit.aws import refused
@@ -95,6 +97,99 @@ def test_a_fifo_topic_keeps_order_and_drops_duplicates(sns, sqs):
     assert [queue.bodies() for queue in queues] == [list("abc")] * 2
     with refused("MessageGroupId", "InvalidParameter"):
         sns.publish(TopicArn=topic, Message="x")
+
+
+def fifo_topic(sns):
+    attributes = {"FifoTopic": "true", "ContentBasedDeduplication": "true"}
+    return sns.create_topic(Name=f"topic{next(_numbers)}.fifo", Attributes=attributes)[
+        "TopicArn"
+    ]
+
+
+def drain(queue):
+    bodies = []
+    while messages := queue.receive():
+        bodies += (each["Body"] for each in messages)
+        entries = [
+            {"Id": str(n), "ReceiptHandle": each["ReceiptHandle"]}
+            for n, each in enumerate(messages)
+        ]
+        queue.call("delete_message_batch", Entries=entries)
+    return bodies
+
+
+def test_a_fifo_topic_answers_a_duplicate_as_it_did_the_first(sns, sqs):
+    topic, queue = fifo_topic(sns), Queue(sqs, fifo=True)
+    subscribe(sns, topic, queue)
+    attributes = {"a": {"DataType": "String", "StringValue": "b"}}
+    request = {"TopicArn": topic, "Message": "m", "MessageAttributes": attributes}
+    answers = [sns.publish(**request, MessageGroupId=group) for group in "ab"]
+    (envelope,) = map(json.loads, queue.bodies())
+    assert len({(it["MessageId"], it["SequenceNumber"]) for it in (*answers, envelope)}) == 1
+    assert envelope["MessageAttributes"] == {"a": {"Type": "String", "Value": "b"}}
+
+
+def test_a_failing_queue_fails_only_its_own_messages_and_then_catches_up(sns, sqs, monkeypatch):
+    monkeypatch.setattr(ordered, "SQS_SLICE_MESSAGES", 4)
+    topic, run = fifo_topic(sns), Broker.run
+    well, full = Queue(sqs, fifo=True), Queue(sqs, fifo=True)
+    subscribe(sns, topic, well, RawMessageDelivery="true")
+    policy = {"FilterPolicy": '{"all": [true]}', "FilterPolicyScope": "MessageBody"}
+    subscribe(sns, topic, full, RawMessageDelivery="true", **policy)
+    bodies = [json.dumps({"all": n != 2, "n": n}) for n in range(11)]
+    publish = partial(sns.publish, TopicArn=topic, MessageGroupId="g")
+
+    async def run_unless_full(broker, name, command):
+        if name == full.name:
+            raise NoSpace("nothing was done")
+        return await run(broker, name, command)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Broker, "run", run_unless_full)
+        for body in bodies[:-1]:
+            if json.loads(body)["all"]:
+                with refused("some queues may have it", "InternalServerError"):
+                    publish(Message=body)
+            else:
+                publish(Message=body)
+    publish(Message=bodies[-1])
+    publish(Message=bodies[0])
+    assert (drain(well), drain(full)) == (bodies, bodies[:2] + bodies[3:])
+
+
+def test_a_fifo_topic_goes_on_beside_a_deleted_queue(sns, sqs):
+    topic = fifo_topic(sns)
+    kept, dead, *gone = (Queue(sqs, fifo=True) for _ in range(4))
+    raw = {"RawMessageDelivery": "true"}
+    subscribe(sns, topic, kept, **raw)
+    policy = json.dumps({"deadLetterTargetArn": dead.arn})
+    subscribe(sns, topic, gone[0], **raw, RedrivePolicy=policy)
+    subscribe(sns, topic, gone[1], **raw)
+    for queue in gone:
+        queue.call("delete_queue")
+    for body in "abc":
+        sns.publish(TopicArn=topic, Message=body, MessageGroupId="g")
+    assert [kept.bodies(), dead.bodies()] == [list("abc")] * 2
+
+
+def test_a_fifo_topics_own_queue_is_hidden_and_goes_with_the_topic(sns, sqs, monkeypatch):
+    topic, run, replies = fifo_topic(sns), Broker.run, []
+
+    async def recording(broker, name, command):
+        replies.append((name, command, await run(broker, name, command)))
+        return replies[-1][2]
+
+    monkeypatch.setattr(Broker, "run", recording)
+    sns.publish(TopicArn=topic, Message="m", MessageGroupId="g")
+    (hidden,) = {name for name, _, _ in replies}
+    assert not any(hidden in url for url in sqs.list_queues().get("QueueUrls", ()))
+    with refused(code="AWS.SimpleQueueService.NonExistentQueue"):
+        sqs.receive_message(QueueUrl=hidden)
+    sns.delete_topic(TopicArn=topic)
+    purges = [
+        (name, it.refusal) for name, what, it in replies if what == Purge(deletes_queue=True)
+    ]
+    assert purges == [(hidden, None)]
 
 
 def test_what_a_queue_cannot_take_goes_to_the_dead_letter_queue(sns, sqs, topic):
@@ -264,6 +359,14 @@ def test_dots_and_nesting_are_one_path_in_a_filter_and_in_a_body():
         assert holds(absent, {"a": {"b": 1}, "a.c": 1})
 
 
+@pytest.mark.parametrize("dots", [17, 63, 5_000])
+def test_a_path_may_have_any_number_of_dots(dots):
+    path = "a." * dots + "b"
+    assert holds({path: [1]}, {path: 1})
+    assert holds({path: [1]}, {"a": {"a.a": {path[6:]: 1}}})
+    assert not holds({path: [1]}, {path: 2})
+
+
 def test_a_path_that_is_spelled_in_two_ways_has_all_its_keys_and_values():
     policy = {"a.b.c": [1], "a": {"b": {"c": [2], "d": [3]}}}
     assert holds(policy, {"a": {"b": {"c": 1}}, "a.b": {"d": 3}, "a.b.c": 2})
@@ -293,7 +396,6 @@ def test_a_dot_in_a_filter_on_attributes_is_part_of_the_name():
         {"a": [{"like": "x"}]},
         {"a": [{"numeric": [[], 1]}]},
         {"a": [0] * 151},
-        {"a." * 5_000: [1]},
     ],
 )
 def test_an_invalid_filter_is_refused(policy):

@@ -7,6 +7,7 @@ Source: CORRECTNESS 28.
 """
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
@@ -33,6 +34,7 @@ from anel.simulation.storms.object_storm import ObjectStorm
 from anel.simulation.storms.queue_storm import NAMES, QueueStorm
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.storms.transfer_storm import TransferStorm
+from anel.simulation.workloads.client_flows import Try
 from anel.simulation.world import MS
 from anel.storage.memory import MemoryStore
 from anel.storage.store import Record, Store
@@ -266,9 +268,28 @@ class BackedUpQueues(BackedUp, QueueStorm):
     has_functions = False
 
     def judge_restored(self, original: Any) -> list[str]:
-        complaints = [complaint for queue in NAMES for complaint in self._empty(queue)]
+        self._bodies = original._bodies
+        # A publish also relays the messages of its group that were under way during the backup.
+        complaints = [
+            f"the restored topic takes no message of g{group}"
+            for group in range(self.options.keys)
+            if not self.sdk.wait(
+                partial(self.publish, f"g{group}", [Try()] * 3, is_urgent=False)
+            )
+        ]
+        complaints += (complaint for queue in NAMES for complaint in self._empty(queue))
+        copies = {
+            (it.body, it.id) for it in self.history.deliveries if it.queue == "copies.fifo"
+        }
+        counts = Counter(body for body, _ in copies)
+        new = {it.body for it in self.history.sendings}
         return [
             *complaints,
+            *(
+                f"copies.fifo has {counts[it]} of {it}"
+                for it in {*counts, *new}
+                if counts[it] != 1
+            ),
             *original.history.lost_by_restore(self.history, *original.backup_span),
         ]
 

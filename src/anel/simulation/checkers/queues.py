@@ -6,7 +6,7 @@ checker knows which receipt was the latest, even where the responses of some rec
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import combinations
+from itertools import combinations, pairwise
 from math import inf
 from typing import NamedTuple
 
@@ -114,6 +114,7 @@ class QueueHistory:
             complaints += self._check_message(sending, [d for each in path for d in each])
         for queue in filter(is_fifo, dict.fromkeys(each.queue for each in self.deliveries)):
             complaints += self._check_order(queue, sent)
+        complaints += self._check_common_order()
         return list(dict.fromkeys(complaints))
 
     def lost_by_restore(
@@ -211,6 +212,21 @@ class QueueHistory:
                 is_ahead = together.get((id(later.call), earlier.body), inf) < position
                 if not is_ahead and gone_ns.get(earlier.body, inf) > later.call.ended_ns:
                     yield f"{queue} let {later.body} overtake {earlier.body}"
+
+    def _check_common_order(self) -> Iterator[str]:
+        """Check that the FIFO queues of a topic have stored each group in one order."""
+        direct = {(each.queue, each.body) for each in self.sendings if is_fifo(each.queue)}
+        groups: dict[str, dict[str, dict[str, int]]] = {}  # Sequence numbers by queue and body.
+        for each in self.deliveries:
+            if (each.queue, each.body) in direct:
+                queues = groups.setdefault(each.group, {})
+                queues.setdefault(each.queue, {})[each.body] = each.sequence
+        for queues in groups.values():
+            for (queue, own), (other, its) in combinations(queues.items(), 2):
+                common = sorted(own.keys() & its.keys(), key=own.__getitem__)
+                for first, second in pairwise(common):
+                    if its[first] > its[second]:
+                        yield f"{queue} and {other} differ in the order of {first} and {second}"
 
 
 def _visible_ns(delivery: Delivery) -> int:

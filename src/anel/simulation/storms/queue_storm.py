@@ -159,7 +159,8 @@ class QueueStorm(ServiceStorm, QueueClients[Try]):
         refusals = await self.send_batch(queue, group, bodies, tries, delay_s)
         self.ring.complaints += refusals
 
-    async def publish(self, group: str, tries: Sequence[Try], *, is_urgent: bool) -> None:
+    async def publish(self, group: str, tries: Sequence[Try], *, is_urgent: bool) -> Json:
+        """Publish a new message; return the response with its `Message`, or {} after a failure."""
         topic, (body,) = "news.fifo" if group else "news", self._new_bodies(1)
         call = self._record("Publish", f"{body} to {topic} {group}".strip())
         self.history.sendings += (
@@ -174,7 +175,8 @@ class QueueStorm(ServiceStorm, QueueClients[Try]):
             "MessageAttributes.entry.1.Value.DataType": "String",
             "MessageAttributes.entry.1.Value.StringValue": "urgent" if is_urgent else "plain",
         }
-        await self._send(call, form | fifo(group, body), tries)
+        response = await self._send(call, form | fifo(group, body), tries)
+        return response and response | {"Message": body}
 
     def _new_bodies(self, count: int) -> list[str]:
         self._bodies += count

@@ -25,7 +25,8 @@ def publish(turns, bodies, subscriptions, attributes):
     queues = (f"arn:aws:sqs:us-east-1:000000000000:q{n}" for n in range(subscriptions))
     topic = Topic({}, {}, {arn: Subscription(arn, attributes) for arn in queues})
     notifications = [
-        publishing._Notification(Message(body, {}, "", "", ""), {}, {}, "") for body in bodies
+        publishing._Notification(Message(body, {}, ""), publishing._Route({}, {}, ""), {})
+        for body in bodies
     ]
     context = Context(broker, caller, bytes)
     turns.finish(partial(publishing._deliver, context, "t", topic, notifications))

@@ -140,6 +140,8 @@ def _weight(command: Command) -> int:
             return sum(max(entry.message.size_bytes, _MESSAGE_WEIGHT) for entry in sent)
         case commands.Receive(count):
             return count * _MESSAGE_WEIGHT
+        case commands.Confirm(relayed):
+            return len(relayed) * _MESSAGE_WEIGHT
         case commands.Delete(receipts):
             return len(receipts) * _MESSAGE_WEIGHT
         case commands.ChangeVisibility(timeouts_s):

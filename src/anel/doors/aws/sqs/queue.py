@@ -73,7 +73,7 @@ class Queue:
         return self.rows.get(self._group_row(state), Group) if state.group else None
 
     def has_expired(self, state: State) -> bool:
-        return self._expiry_ms(state) <= self.now_ms
+        return self.expiry_ms(state) <= self.now_ms
 
     def oldest(self, start: int) -> Oldest:
         """Search one slice of the rows from number `start` on for the message that came first."""
@@ -129,7 +129,7 @@ class Queue:
             self._unlink(state, group)
 
     def save(self, state: State) -> None:
-        due_ms = self._expiry_ms(state)
+        due_ms = self.expiry_ms(state)
         if state.phase is not Phase.WAITING:
             due_ms = min(due_ms, state.until_ms)
         self.rows.put(state_row(state.number), state, due_ms=due_ms)
@@ -202,7 +202,7 @@ class Queue:
         until_ms = state.sent_ms + delay_ms
         return until_ms if delay_ms and until_ms > self.now_ms else 0
 
-    def _expiry_ms(self, state: State) -> int:
+    def expiry_ms(self, state: State) -> int:
         return state.sent_ms + 1000 * self.setting("MessageRetentionPeriod")
 
     def _uncount(self, state: State) -> None:

@@ -11,7 +11,7 @@ from anel.doors.aws.restored import document_names, newer_document
 from anel.doors.aws.sqs import commands, moves
 from anel.doors.aws.sqs.commands import Settings, is_fifo
 from anel.doors.aws.sqs.context import is_queue_name
-from anel.doors.aws.sqs.follow_ups import HIDDEN, QUEUE_NAMES, QUEUES
+from anel.doors.aws.sqs.follow_ups import HIDDEN, OF_TOPICS, QUEUE_NAMES, QUEUES
 from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head
 from anel.doors.kit.backups.objects import (
     Attempt,
@@ -70,7 +70,12 @@ def _queue(reader: Reader, old: bytes, new: bytes) -> Large | None:
             listings=[] if name.startswith(HIDDEN) else [newer_document(_NAMES, listing)],
         )
 
-    return Large(name, root, contents, partial(_judge, settings, any(head.counts)))
+    return Large(name, root, contents, partial(_judge, settings, _has_messages(name, head)))
+
+
+def _has_messages(name: str, head: Head) -> bool:
+    """Return whether a queue has acknowledged messages; a FIFO topic's hidden one never does."""
+    return any(head.counts) and not name.startswith(OF_TOPICS)
 
 
 def _judge(
@@ -88,7 +93,7 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         key = wanted.name.encode() if wanted else queue.root.key
         head = object_in(reader.row(_QUEUES, key, HEAD), Head, reader.now_ms)
         settings = object_in(queue.root.raw, Settings, reader.now_ms)
-        if head and settings and any(head.counts):
+        if head and settings and _has_messages(queue.name, head):
             retention_ms = 1000 * int(settings.attributes["MessageRetentionPeriod"])
             yield from reader.outlived(
                 f"the messages of queue {queue.name}", queue.root, retention_ms

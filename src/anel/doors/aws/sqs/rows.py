@@ -8,7 +8,7 @@ Code that runs at the leader uses this module.
     state, number      where the message is in its life; always due at some time
     ready, position    the number of a message that can be received
     group, name        the ends of a FIFO group's chain of messages
-    memo, digest       a deduplication id or a receive attempt; expires
+    memo, digest       a deduplication id, a receive attempt or the place in a topic's group; expires
     tasks              the latest redrives; due while one is running
     settings           attributes and tags; missing once the queue is deleted
     head               counters; due while purged rows, a new delay or a new listing are left to handle
