@@ -238,9 +238,9 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
                     within_ms=PATIENCE_MS // 3,
                 )
                 wait_until(lambda: not ports.redis.exists("unacked", "bull:work:active"))
-        assert (
-            backup := command("backup", "--target", str(tmp_path / "target"))
-        ).returncode == 0, backup
+        backup = command("backup", "--target", str(tmp_path / "target"))
+        is_unchecked = "is unchecked" in backup.stdout or "is not verified" in backup.stdout
+        assert backup.returncode == (3 if is_unchecked else 0), backup
         assert min(levels()) >= FULL
 
         pids, kept = [up.pid(node) for node in range(3)], stored[::10]

@@ -112,10 +112,11 @@ def test_a_damaged_file_is_recorded_as_lost_and_reaches_no_target(ring, body, tm
     if damage == "removed":
         path.unlink()
     # Unless the scrub has been quicker, the backup finds the damage.
-    if (run := ring._run("backup", "--target", target)).returncode:
+    if (run := ring._run("backup", "--target", target)).returncode == 1:
         print(run.stderr)
         assert path.name in run.stderr
-        ring.anel("backup", "--target", target)
+        run = ring._run("backup", "--target", target)
+    assert run.returncode == 3, run.stdout + run.stderr
     assert ring.metric(0, "anel_parts_lost") == lost + 1
     with local_backup(str(target)) as local:
         assert not list(local.folder.rglob(path.name))

@@ -2,6 +2,7 @@
 
 import pytest
 
+from anel.backup.manifest import is_instant, read_manifests
 from tests.formats.make_samples import RELEASES, unpack
 from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.init_machine import succeed
@@ -60,7 +61,9 @@ def test_the_folder_of_an_earlier_release_opens_whole(name, tmp_path):
 def test_the_backup_of_an_earlier_release_restores_whole(name, tmp_path):
     release, written = RELEASES[name], unpack(name, tmp_path)
     with Ring(tmp_path / "new", 1) as ring:
-        ring.anel("restore", tmp_path / "backup", "--roles")
+        done = ring._run("restore", tmp_path / "backup", "--roles")
+        is_torn = not is_instant(list(read_manifests(tmp_path / "backup")[0].values()))
+        assert done.returncode == (3 if is_torn else 0), done.stdout + done.stderr
         check(ring, release, written)
 
 

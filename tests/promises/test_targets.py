@@ -105,7 +105,7 @@ def test_a_parents_backup_is_kept_for_its_twin(tmp_path, s3, key):
         lose(ring, "lost")
         ring.anel("branch", tmp_path / "twin")
         with Ring(tmp_path / "twin", 1, has_roles=False) as twin:
-            back_up(twin, *target)
+            back_up(twin, *target, code=3)
             with ring.clients() as clients:
                 client(clients, "s3").delete_object(**PHOTOS, Key="lost")
             assert back_up(ring, *target)["before_losses"] == [good]

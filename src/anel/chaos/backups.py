@@ -109,6 +109,8 @@ class Backups:
                 )
         elif process.returncode == 1 and "Traceback" not in said:
             self.failed.append(_last_line(said))
+        elif process.returncode == 3 and not _lacks_bytes(json.loads(answer)):
+            self.failed.append("it is not one instant, or could not be checked")
         else:
             self.judgement.complaints.append(
                 f"exit code {process.returncode}: {_last_line(said)}"
@@ -131,8 +133,12 @@ def _judge(ring: Ring, folder: str, span: Span, workloads: Sequence[Workload]) -
     command = [*_ANEL, "restore", folder, "--data", str(ring.folder.path)]
     ended = subprocess.run(command, capture_output=True, text=True, check=False)
     if ended.returncode:
-        return [f"it cannot be restored: {_last_line(ended.stderr.strip())}"]
+        return [f"it cannot be restored: {_last_line((ended.stderr + ended.stdout).strip())}"]
     return asyncio.run(_audit(ring, span, workloads))
+
+
+def _lacks_bytes(answer: dict[str, object]) -> bool:
+    return any(answer[field] for field in ("lacks_parts_of", "damaged_files", "losses"))
 
 
 async def _audit(ring: Ring, span: Span, workloads: Sequence[Workload]) -> list[str]:

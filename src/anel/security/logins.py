@@ -24,9 +24,10 @@ from anel.security.access_keys import AccessKeys
 from anel.security.audit import FailedLogins, Origin
 from anel.security.encryption import EncryptionKeys
 from anel.security.guests import Guest
+from anel.security.key_recovery import KeyRecovery, renewed
 from anel.security.passes import Passes
 from anel.security.password import COST, SALT_SIZE, Cost, digest_of, hashed, opens
-from anel.security.role import NAME_BYTES_MAX, Credential
+from anel.security.role import NAME_BYTES_MAX, Credential, Role
 from anel.security.roles import ANYONE, OWNER, Principal, Roles
 from anel.security.scram import ScramExchange
 from anel.security.signatures import Signatures, SignedRequest, claimed_key
@@ -106,6 +107,7 @@ class Logins:
         self.passwords = passwords
         self.guests = {each.door: each for each in guests}
         self.accepted = self.refused = self.hashed = 0
+        self.key_recovery: KeyRecovery | None = None  # Only a standalone node has one.
         self._env = env
         self._failures = FailedLogins(env)
         self._worker = worker
@@ -260,6 +262,24 @@ class Logins:
             )
 
         self._worker.run(blocking, ended)
+
+    def adopt(
+        self, roles: list[Role], done: Callable[[list[Role] | RequestFailed], None]
+    ) -> None:
+        """Encrypt the secrets of a backup's roles for this node, where it can recover them."""
+        if (recovery := self.key_recovery) is None:
+            done(roles)
+            return
+        renewals: dict[bytes, bytes] = {}
+
+        def ended(error: BaseException | None) -> None:
+            done(
+                [renewed(role, renewals) for role in roles]
+                if error is None
+                else RequestFailed(f"the access keys could not be decrypted: {error}")
+            )
+
+        self._worker.run(lambda: renewals.update(recovery.renewals(roles)), ended)
 
     def _check(self, name: str, digest: bytes, origin: Origin, done: Entered) -> None:
         self.find(name, digest, partial(self._judge, name, digest, origin, done))

@@ -70,6 +70,7 @@ class Shop(Site):
         result = CliRunner().invoke(
             command, list(map(str, words)), catch_exceptions=False, standalone_mode=False
         )
+        self.code = result.return_value or 0
         return result.stdout
 
     def send(self, *words):
@@ -140,6 +141,8 @@ def test_a_half_restored_table_is_refused_omitted_and_its_last_backup_kept(shop)
 
     sent = shop.send("--keep", 1)
     assert [each["omitted"] for each in sent["unfinished"]] == [[["table", "orders"]]]
+    assert shop.code == 3
+    assert shop.contact.get("/status")["backup"]["omits"]
     assert {shop.first, second} < set(sent["needed"])
     assert "so the backup omits table orders" in shop.run(backup_command, "list", shop.target)
     with pytest.raises(
@@ -147,6 +150,7 @@ def test_a_half_restored_table_is_refused_omitted_and_its_last_backup_kept(shop)
     ):
         shop.bring("--table", "orders", "--as", "again")
     assert (1, ["table orders"]) in shop.report("--check")[1].values()
+    assert shop.code == 3
 
     shop.bring("--table", "orders", "--backup", shop.first)
     assert shop.db.describe_table(TableName="orders")["Table"]["TableStatus"] == "ACTIVE"
@@ -197,6 +201,18 @@ def test_deleted_rows_are_named_and_come_back_with_undelete(shop):
     assert list(left_out.values()) == [(1, ["row ('a', 1) of shop.visits"])]
     with pytest.raises(CommandFailed, match="2 columns as a JSON array"):
         shop.bring("--table", "shop.visits", "--key", "a")
+
+
+def test_the_exit_code_is_3_unless_the_ring_keeps_only_what_a_merge_was_asked_to(shop):
+    def code(words):
+        shop.bring(*words.split())
+        return shop.code
+
+    assert code("--key counter") == 0
+    shop.keys.incr("counter")
+    assert code("--key counter") == code("--key counter --merge --strict") == 3
+    assert code("--key counter --merge") == code("--key counter --check") == 0
+    assert code("--key short --key none --merge") == 3
 
 
 def test_single_objects_and_keys_come_back_alone(shop):

@@ -128,7 +128,7 @@ def test_undoing_a_deletion_and_a_migration(site):
     setting = re.search("--time-to-live-specification '(.*?)'", warning)[1]
     with site.aws("dynamodb") as db:
         db.update_time_to_live(TableName="orders", TimeToLiveSpecification=json.loads(setting))
-    site.run(f"{restore} --table orders --replace --strict")
+    site.run(f"{restore} --table orders --replace")
     site.run(f"anel backup unpin TARGET {site.good}")
     check_consequences(site)
     assert "pinned" not in site.run("anel backup list TARGET")

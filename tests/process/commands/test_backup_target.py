@@ -74,9 +74,9 @@ def last_backup(node):
     return (Contact([http_of(node)], "").get("/status")["backup"] or {}).get("name")
 
 
-def run(*arguments):
+def run(*arguments, code=0):
     done = anel(*map(str, arguments), "--json")
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == code, done.stderr
     return json.loads(done.stdout)
 
 
@@ -248,9 +248,10 @@ def test_a_schedule_works_with_tls_and_passwords_and_only_a_superuser_gets_files
 def test_the_folders_of_several_machines_can_be_collected_in_one(tmp_path):
     with cluster(3) as ring:
         for node in ring.nodes:
-            made = run("backup", "--data", node.config.data)["backup"]
+            made = run("backup", "--data", node.config.data, code=3)["backup"]
             shutil.copytree(os.path.dirname(made), tmp_path / "all", dirs_exist_ok=True)
         check = ("restore", str(tmp_path / "all"), "--check", "--contact", "127.0.0.1:1")
-        assert run(*check)["tables"]
-        run("backup", "--data", node.config.data, "--to", tmp_path / "all" / "later")
+        (torn,) = run(*check, code=3)["not_restored"]
+        assert "not one instant" in torn["reason"]
+        run("backup", "--data", node.config.data, "--to", tmp_path / "all" / "later", code=3)
         assert "holds several backups of node" in anel(*check).stderr

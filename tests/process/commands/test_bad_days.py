@@ -171,7 +171,7 @@ def recover_without_lease(ring, backup):
     with ring.redis() as client, pytest.raises(BusyLoadingError, match="role_lease_s"):
         client.publish("news", "unheard")
     assert "no loss to accept" in ring.as_admin("accept-loss", "db1", "--yes")[1]
-    assert ring.as_root("backup", "--to", backup)[0] == 0
+    assert ring.as_root("backup", "--to", backup)[0] == 3  # It has only this node.
 
     _, said = ring.as_admin("ring", "--begin-log-anew")
     without = said[said.index("--without") :].split()
@@ -183,7 +183,7 @@ def recover_without_lease(ring, backup):
     await_status(ring.as_admin, "is well: 1 of 1")
     with ring.redis() as client:
         assert client.getdel("cart:1") == b"lamp"
-        assert ring.as_admin("restore", backup, "--partial", "--merge")[0] == 0
+        assert ring.as_admin("restore", backup, "--partial", "--merge")[0] == 3
 
 
 def test_a_machine_that_has_left_exits_with_the_code_at_which_systemd_gives_up(ring):

@@ -86,8 +86,8 @@ def clients(ring):
         yield clients
 
 
-def back_up(ring, *place):
-    return run(backup, "--data", ring.data, "--keep", 1, "--target", *place)
+def back_up(ring, *place, code=0):
+    return run(backup, "--data", ring.data, "--keep", 1, "--target", *place, code=code)
 
 
 @pytest.mark.parametrize("target", ["encrypted-s3"], indirect=True)
@@ -98,7 +98,8 @@ def test_a_backup_stays_until_its_restore_has_completed(ring, clients, target): 
     words = *target, "--data", ring.data, "--keyspace", "redis", "--replace"
     with before_first(Repository, "read_chunk", lambda: back_up(ring, *target)):
         interrupt(*words)
-    half = back_up(ring, *target)["name"]
+    half = back_up(ring, *target, code=3)["name"]
+    wait_until(lambda: "the last backup is incomplete" in ring._run("status").stdout)
 
     advice = f"being restored with --backup {good}, or accept this one with --backup {half}"
     assert advice in run(restore, *words, "--check", code=1)["refusals"][0]
@@ -186,11 +187,12 @@ def test_rules_and_retentions_that_delete_again_are_named(ring, clients, tmp_pat
     expire("logs/")
     Queue(client(clients, "sqs"), "jobs").send("a")
     wire(clients).append(wire(clients).create("events"), b"a")
+    wire(clients).create("empty")
     back_up(ring, tmp_path / "target")
     assert warnings("--replace") == []
 
     monkeypatch.setattr(RestoreLink, "wall_ms", lambda _: int(time.time() + 8 * 86_400) * 1000)
-    own, queue, topic = sorted(warnings("--replace"))
+    own, queue, topic = sorted(warnings("--replace", code=3))
     assert "rule 'logs/' of bucket files deletes restored objects at once" in own
     assert "queue jobs will expire at once" in queue
     assert topic.endswith("older than their retention of 7 days")
@@ -212,15 +214,15 @@ def test_overlapping_backups_pin_the_one_before_a_loss_and_a_restore_pins_its_do
             clients.redis().mset(KEYS)
         donor = back_up(ring, late)["name"]
         lose(ring, "lost")
-        with before_first(Repository, "add", lambda: back_up(ring, early)):
-            back_up(ring, early)
-        assert before in back_up(ring, early)["before_losses"]
+        with before_first(Repository, "add", lambda: back_up(ring, early, code=3)):
+            back_up(ring, early, code=3)
+        assert before in back_up(ring, early, code=3)["before_losses"]
 
-        needy = back_up(ring, late)["name"]
+        needy = back_up(ring, late, code=3)["name"]
         words = late, "--data", ring.data, "--replace", "--backup", needy
         interrupt(*words)
         assert all(list(late.glob(f"leases/backup-{name}.pin-*")) for name in (donor, needy))
-        back_up(ring, late)
+        back_up(ring, late, code=3)
         run(restore, *words)
         assert list(late.glob("leases/*")) == []
         with ring.clients() as clients:
@@ -282,7 +284,7 @@ def test_a_backup_stays_pinned_if_the_report_advises_restoring_it_again(tmp_path
         good = run(backup, "--target", *words)["name"]
         ttl = {"Enabled": True, "AttributeName": "made"}
         db.update_time_to_live(TableName="orders", TimeToLiveSpecification=ttl)
-        (lost,) = run(restore, *words, "--replace")["not_restored"]
+        (lost,) = run(restore, *words, "--replace", code=3)["not_restored"]
         assert lost["advice"] == "turn the rule off, and restore again with --merge"
         assert run(backup, "--target", *words, "--keep", 1)["removed"] == []
 

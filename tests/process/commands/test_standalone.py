@@ -7,11 +7,13 @@ import shutil
 import signal
 import subprocess
 import sys
+from base64 import b64encode
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import redis
+from botocore.exceptions import ClientError
 
 from anel.errors import ConfigurationError
 from anel.registry import base_ports
@@ -98,7 +100,7 @@ def test_variables_alone_give_a_login_on_every_port_and_replace_it_at_a_restart(
             door: ("localhost" if door == "kafka" else "127.0.0.1", port)
             for door, port in node.second.items()
         }
-        assert "backups lack this node's encryption keys" in node.said
+        assert "backups lack this node's encryption keys" not in node.said
     assert node.anel("ready").returncode == 1
 
     with node.running(variables | SECOND):
@@ -111,6 +113,7 @@ def test_variables_alone_give_a_login_on_every_port_and_replace_it_at_a_restart(
 def test_a_node_without_logins_says_so_and_takes_the_name_of_any_service(node):
     with node.running({"ANEL_INSECURE_NO_LOGIN": "true"}):
         assert "NO LOGIN IS REQUIRED" in node.said
+        assert "backups lack this node's encryption keys" in node.said
         with redis.Redis("127.0.0.1", node.ports["resp"]) as client:
             assert client.set("order", "lamp")
         url = f"http://127.0.0.1:{node.ports['http']}/status"
@@ -146,14 +149,52 @@ def test_a_restore_without_the_encryption_key_renews_declared_keys_and_counts_th
         node.anel("role", "add-key", "app").check_returncode()
         node.anel("backup", "--to", "saved").check_returncode()
     shutil.rmtree(node.folder / "node")
-    with node.running(FIRST):
-        node.anel("restore", "saved", "--roles").check_returncode()
+    with node.running(SECOND):
+        restored = node.anel("restore", "saved", "--roles")
+        assert restored.returncode == 3
+        assert "access key KEPT of role app" in restored.stdout
         assert "refuses 2 of the access keys" in node.anel("status").stdout
-    with node.running(declared):
+    with node.running(declared | SECOND):
         assert "refuses 1 of the access keys" in node.anel("status").stdout
         assert "DROPPED" not in node.anel("role", "list", "--json").stdout
         with Clients("127.0.0.1", node.ports, "", "KEPT", "secret").aws("s3") as s3:
             assert s3.list_buckets()["Buckets"] == []
+
+
+def test_the_password_of_a_backups_day_recovers_its_access_keys(node):
+    def is_accepted():
+        with Clients("127.0.0.1", node.ports, "", *key.values()).aws("s3") as s3:
+            try:
+                return s3.list_buckets()["Buckets"] == []
+            except ClientError:
+                return False
+
+    # With a file of its own, a node stores secrets without a second copy, as old folders have them.
+    (node.folder / "keys").write_bytes(b64encode(os.urandom(32)))
+    with node.running(FIRST | {"ANEL_ENCRYPTION_KEYS": str(node.folder / "keys")}):
+        node.anel("role", "add", "app", "--superuser", "--no-password").check_returncode()
+        added = json.loads(node.anel("role", "add-key", "app", "--json").stdout)
+        key = {name: added[name] for name in ("access_key_id", "secret_access_key")}
+    (node.folder / "keys").rename(node.folder / "node/encryption.keys")
+    with node.running(FIRST):
+        node.anel("backup", "--to", "first").check_returncode()
+    with node.running(SECOND):
+        assert is_accepted()
+        node.anel("backup", "--to", "second").check_returncode()
+
+    shutil.rmtree(node.folder / "node")
+    with node.running(SECOND):
+        assert node.anel("restore", "first", "--roles").returncode == 3
+        assert not is_accepted()
+    with node.running(FIRST):
+        assert is_accepted()
+
+    shutil.rmtree(node.folder / "node")
+    with node.running(SECOND):
+        node.anel("restore", "second", "--roles").check_returncode()
+        assert is_accepted()
+    with node.running(FIRST):  # The restored secret does not depend on the backup's password.
+        assert is_accepted()
 
 
 def test_its_data_is_private_its_health_check_light_and_its_ports_are_not_a_twins(node):

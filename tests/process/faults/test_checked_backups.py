@@ -49,8 +49,10 @@ def sent(tmp_path, capsys):
     def back_up(contact, keep=1):
         target = Counting(tmp_path / "target")
         capsys.readouterr()
-        send(contact, Repository(target), Keep(keep), check_days=0, as_json=True)
-        return json.loads(capsys.readouterr().out) | {"chunks_read": target.chunks_read}
+        code = send(contact, Repository(target), Keep(keep), check_days=0, as_json=True)
+        answer = json.loads(capsys.readouterr().out)
+        assert code == (0 if answer["lacks_parts_of"] == [] else 3)
+        return answer | {"chunks_read": target.chunks_read}
 
     return back_up
 
@@ -204,5 +206,5 @@ def test_a_missing_part_is_named_or_else_stops_the_copy(data, tmp_path, capsys):
 
 def test_a_local_backup_without_room_for_its_check_says_so(data, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(verifying, "check_file", full_disk)
-    assert backup(str(data), None, str(tmp_path / "a"), as_json=False) == 0
+    assert backup(str(data), None, str(tmp_path / "a"), as_json=False) == 3
     assert "not verified" in capsys.readouterr().out

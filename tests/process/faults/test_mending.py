@@ -94,7 +94,7 @@ def test_a_lost_part_is_named_kept_borrowed_and_mended(tmp_path, target):
             good = back_up(ring, *target)["name"]
             upload(clients, ["never"])
         lose(ring, "saved", "report", "record", "never")
-        made = back_up(ring, *target)
+        made = back_up(ring, *target, code=3)
         assert made["lacks_parts_of"] == sorted([*saved, never])
         assert [(each["reason"], each["names"]) for each in made["held"]] == [("parts", [good])]
         assert run("backup", "list", *target)["held"] == made["held"]
@@ -132,7 +132,7 @@ def test_a_lost_part_is_named_kept_borrowed_and_mended(tmp_path, target):
             for topic in ("events", "again"):
                 fetched = checked(wire(clients).fetch(topic, 0))["records"]
                 assert records_in(fetched)[0].value == body("record")
-            assert good in (last := back_up(ring, *target))["before_losses"]
+            assert good in (last := back_up(ring, *target, code=3))["before_losses"]
             s3.delete_object(Bucket="copy", Key="never")
         assert back_up(ring, *target)["removed"] == sorted(
             [*last["before_losses"], last["name"]]
@@ -207,7 +207,7 @@ def test_a_loss_outlasts_its_node_and_a_twin_holds_its_parents_backup(tmp_path):
         lose(ring, "lost")
         ring.anel("branch", tmp_path / "twin")
         with Ring(tmp_path / "twin", 1, has_roles=False) as twin:
-            back_up(twin, target)
+            back_up(twin, target, code=3)
             with ring.clients() as clients:
                 client(clients, "s3").delete_object(**BUCKET, Key="lost")
             assert back_up(ring, target)["before_losses"] == [good]
@@ -269,7 +269,8 @@ def test_restored_parts_are_mended_but_none_whose_list_is_lost_too(tmp_path):
         run("restore", target, "--data", ring.data)
         lose(ring, "saved", "unlisted", "record")
         repository = open_repository(str(target), None, None)
-        lacking = Donors(repository).lacking_in(repository.entry(back_up(ring, target)["name"]))
+        made = back_up(ring, target, code=3)
+        lacking = Donors(repository).lacking_in(repository.entry(made["name"]))
         (origin,) = (each.origin for each in lacking if each.user == unlisted)
         with closing(RestoreLink(ring_at(str(ring.data), None)[0].own_addresses())) as link:
             key = partition_prefix(origin.key) + origin.suffix

@@ -19,12 +19,21 @@ def order(life, *words):
     """Run a command. After a right refusal, follow the advice; the command must then succeed."""
     before = _standing(life)
     done = _attempt(life, *words)
-    if done.code:
+    if done.code not in (0, 3):
         check_refusal(life, words[0], done, before)
         follow_advice(life)
-        done = life.succeed(*words)
+        done = life.run(*words)
+    assert done.code == (3 if _is_incomplete(words[0], done) else 0), done.text
     life.settle()
     return done
+
+
+def _is_incomplete(command, done):
+    """A backup may lack what the trouble has cost, and a restore what its backup omits."""
+    if command == "backup" and done.code in (0, 3):
+        made = done.answer
+        return made["lacks_parts_of"] != [] or made["unfinished"] or made["has_unverified"]
+    return command == "restore" and "was taken during an unfinished restore" in done.text
 
 
 def _attempt(life, *words):
@@ -146,7 +155,8 @@ def salvage(life):
         done = life.run("salvage", "--json", "--to", result)
         assert done.code in (0, 3), done.text
         life.start(f"{life.ring.data.name}-anew", 3 if len(nodes) >= 3 else 1)
-        life.succeed("restore", result, *["--partial"] * (done.code == 3))
+        restored = life.run("restore", result, *["--partial"] * (done.code == 3))
+        assert restored.code == done.code, restored.text
     if done.code == 3:
         report = str(done.answer["losses"])
         life.take_as_lost(name for name, label in LABELS.items() if label in report)

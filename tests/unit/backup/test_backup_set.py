@@ -346,7 +346,7 @@ def test_of_two_backups_into_one_folder_the_first_succeeds(tmp_path, monkeypatch
         return copy_folders(*given, **named)
 
     monkeypatch.setattr("anel.cli.backup.backup.copy_folders", overtaken)
-    assert command() == 0
+    assert command() == 3  # It is made, but of only one of three nodes.
 
 
 def test_one_table_is_read_under_another_name(tmp_path):

@@ -155,13 +155,13 @@ def check(ring, backup, capsys, **changed):
 
 
 def test_a_check_names_what_the_restore_would_refuse(ring, backup, capsys):
-    assert check(ring, backup, capsys) == (0, "")
+    assert check(ring, backup, capsys) == (3, "")  # The copies are not of one instant.
     with closing(RestoreLink(ring.addresses)) as link:
         assert link.schema().keyspace("shop") is None
     restore(ring, options(backup), as_json=True)
     code, reasons = check(ring, backup, capsys)
-    assert (code, "shop.plain is not empty" in reasons) == (0, True)
-    assert check(ring, backup, capsys, replace=True) == (0, "")
+    assert (code, "shop.plain is not empty" in reasons) == (3, True)
+    assert check(ring, backup, capsys, replace=True) == (3, "")
 
 
 @pytest.mark.parametrize(
@@ -189,7 +189,7 @@ def test_replace_empties_no_table_whose_rows_lack_a_majority(backup, capsys):
         closing(RestoreLink((ring := Ring(local)).addresses)) as link,
     ):
         link.begin(Schema().create_keyspace("shop", KeyspaceDefinition(simple(1)), STAMP))
-        assert check(ring, backup, capsys, replace=True) == (0, "")
+        assert check(ring, backup, capsys, replace=True) == (3, "")
         local.nodes[2].stop()
         wait_until(lambda: "dead" in [it["state"] for it in ring.get("/status")["nodes"]])
         for partial in (False, True):
@@ -204,10 +204,19 @@ def half_a_row(column):
     return one_row(1, prefix(PLAIN, b"wide"), ROW, row.encode([cell]))
 
 
-def test_the_hint_of_a_write_that_was_too_large_for_its_row_is_dropped(ring, tmp_path):
+def left_out(ring, given, capsys):
+    """Restore, and return the names of what has not come back."""
+    capsys.readouterr()
+    assert restore(ring, given, as_json=True) == 3
+    return [each["names"] for each in json.loads(capsys.readouterr().out)["not_restored"]]
+
+
+def test_the_hint_of_a_write_that_was_too_large_for_its_row_is_dropped(ring, tmp_path, capsys):
     hint = PREFIX + node_id(2) + bytes(17), bytes((FORMAT,)) + half_a_row(b"b")
     made(tmp_path, *[Kept([half_a_row(b"a")], [hint])] * 2).close()
-    assert restore(ring, options(tmp_path / "backup", strict=True), as_json=True) == 0
+    assert left_out(ring, options(tmp_path / "backup"), capsys) == [
+        ["shop.serial"]
+    ]  # It is torn.
     assert ring.rows() == [1, 0]
 
 
@@ -228,8 +237,16 @@ def test_copies_that_together_exceed_a_row_stop_a_restore_unless_it_is_partial(
         restore(ring, options(backup, replace=True), as_json=True)
     with pytest.raises(CommandFailed, match=r"stopped at row \(0x77696465\)"):
         restore(ring, options(backup), as_json=True)
-    assert restore(ring, options(backup, partial=True, strict=True), as_json=True) == 3
+    assert ["row (0x77696465) of shop.plain"] in left_out(
+        ring, options(backup, partial=True), capsys
+    )
     assert (ring.rows(), ring.restores()) == ([1, 0], [])
+
+
+def test_a_partial_restore_names_the_tables_whose_copies_are_missing(ring, tmp_path, capsys):
+    made(tmp_path, Kept([put(PLAIN, b"a", b"v", 1)])).close()
+    names = left_out(ring, options(tmp_path / "backup", partial=True), capsys)
+    assert ["shop.plain", "shop.serial"] in names
 
 
 def test_a_keyspace_that_is_not_there_and_missing_copies_are_refused(

@@ -1,5 +1,6 @@
 """Rows of a backup come into a ring of nodes as ordinary requests."""
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -11,11 +12,20 @@ from anel.data.replication import simple
 from anel.data.schema.schema import Schema, Stamp, encode
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
 from anel.data.token import murmur3_token
-from anel.doors.kit.backups.restore_orders import Begin, Begun, Outcome, Put, TableFacts
+from anel.doors.kit.backups.restore_orders import (
+    Begin,
+    Begun,
+    Outcome,
+    Put,
+    PutRoles,
+    TableFacts,
+)
 from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.errors import AnelError, InvalidRequest, UnknownTable
+from anel.security.audit import THE_NODE
+from anel.security.role import Role
 from tests.kit.ring import WholeRing
 
 STAMP = Stamp(5, bytes(16))
@@ -43,7 +53,7 @@ class Ring:
 
     def ask(self, order):
         found = []
-        spawn(lambda: self.restoring.carry_out(order, None), found.append)
+        spawn(lambda: self.restoring.carry_out(order, THE_NODE), found.append)
         assert self.world.run(30_000, lambda: bool(found))
         return found[0]
 
@@ -158,3 +168,17 @@ def test_an_element_without_its_key_is_refused(ring: Ring) -> None:
     _, (key, value), *_ = list_rows(b"headless")
     for wrong in (key, key[:-1]):
         assert isinstance(ring.put("redis.data", (wrong, value)), InvalidRequest)
+
+
+def test_roles_name_their_unreadable_keys_and_what_the_rings_own_lack(ring: Ring) -> None:
+    def put(*roles: Role, is_dry_run: bool = False):
+        return ring.ask(PutRoles(msgspec.msgpack.encode(roles), is_dry_run=is_dry_run))
+
+    reader, admin = Role("reader").granted("data", "SELECT"), Role("admin", is_superuser=True)
+    assert put(reader, admin) == Outcome(written=2)
+    assert put(Role("reader"), Role("admin").granted("data", "MODIFY")) == Outcome(kept=2)
+    for is_dry_run in (True, False):
+        app = Role("app", secrets={"AWS4/KEY": b"of another ring"})
+        outcome = put(reader.granted("data", "MODIFY"), app, is_dry_run=is_dry_run)
+        assert outcome.lesser_roles == ["role reader"]
+        assert outcome.unreadable_keys == ["access key KEY of role app"]

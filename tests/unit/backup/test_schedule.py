@@ -1,6 +1,7 @@
 """A ring takes one backup in each interval, whichever of its nodes are alive."""
 
 import os
+import sys
 from functools import partial
 
 import pytest
@@ -13,6 +14,7 @@ from anel.doors.kit.backups.held import HeldFor
 from anel.errors import ConfigurationError
 from anel.system import IS_LINUX
 from tests.kit.ring import WholeRing
+from tests.process.kit.waiting import wait_until
 
 SETTINGS = Backup("s3://bucket/ring", interval_s=20)
 TAKES_S = 2
@@ -87,6 +89,15 @@ def test_a_failure_is_reported_by_all_until_another_node_succeeds():
     } == {("", False)}
 
 
+@pytest.mark.parametrize(("code", "outcome"), [(0, ""), (3, ""), (1, "the last line")])
+def test_an_incomplete_backup_is_no_failed_attempt(monkeypatch, tmp_path, code, outcome):
+    script = f"print('the last line'); raise SystemExit({code})"
+    monkeypatch.setattr(job, "_command", lambda _: [sys.executable, "-S", "-c", script])
+    attempt = job.BackupProcess(check({"backup": {"target": str(tmp_path)}}, {}))
+    wait_until(lambda: attempt.outcome() is not None)
+    assert attempt.outcome() == outcome
+
+
 @pytest.mark.parametrize("letter", ["x", '"', "\x01", "\u00e9"])
 def test_a_long_target_and_a_long_error_fit_into_gossip(monkeypatch, letter):
     target = os.path.abspath("/").ljust(999, letter)
@@ -96,7 +107,7 @@ def test_a_long_target_and_a_long_error_fit_into_gossip(monkeypatch, letter):
     site.run(1)
     held = tuple(HeldCount(reason, (1 << 20) - 1, (1 << 53) - 1) for reason in HeldFor)
     site.schedules[0].record(
-        GoodBackup("1" * 64, target, site.now_s(0) - 60, held, (1 << 62) - 1, True, True)
+        GoodBackup("1" * 64, target, site.now_s(0) - 60, held, (1 << 62) - 1, True, True, True)
     )
     site.schedules[0].record(GoodBackup("2", target + "2", site.now_s(0)))
     site.run(10)

@@ -15,6 +15,8 @@ from anel.system.files import mount_sources
 _ANEL = (sys.executable, "-P", "-c", "from anel.cli.main import main; main()")
 _LINE_BYTES_MAX = 4_096  # Of what is logged.
 _WARNING = "warning: "
+# The exit code of an incomplete backup. It is kept, and has told the ring's status what it lacks.
+_PARTIAL = 3
 
 log = logging.getLogger("anel.backup")
 
@@ -54,7 +56,7 @@ class BackupProcess:
         status = None if self._reader.is_alive() else self._process.poll()
         while self._warnings:
             log.warning("backup: %s", self._warnings.popleft())
-        if not status:
+        if not status or status == _PARTIAL:
             return None if status is None else ""
         return self._error if status > 0 and self._error else f"its process ended with {status}"
 

@@ -121,6 +121,7 @@ class Schedule(Job):
             bad_chunks=last.bad_chunks if last else 0,
             is_unchecked=bool(last and last.is_unchecked),
             lacks_parts=bool(last and last.lacks_parts),
+            omits=bool(last and last.omits),
         )
 
     def stop(self) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -11,16 +12,29 @@ _LINES_MAX = 20  # Of a list of objects in a message.
 _NAMES_MAX = 10  # For each reason. A restore rarely has more than two, and so fills a screen.
 
 
+class Cause(Enum):
+    """Where the cause of a `Reason` lies, which decides the exit code."""
+
+    BACKUP = auto()  # The backup lacks it.
+    RING = auto()  # It cannot be used in this ring, or is deleted there again.
+    KEPT = auto()  # The ring has something else in its place, which a merge is meant to keep.
+
+
 class Reason(NamedTuple):
     """Why something did not come back, and what would bring it."""
 
     why: str
     advice: str
+    cause: Cause = Cause.BACKUP
 
 
-DELETED = Reason("deleted in the ring", "add --undelete, with --table or --keyspace")
+DELETED = Reason(
+    "deleted in the ring", "add --undelete, with --table or --keyspace", Cause.KEPT
+)
 OTHER_ROW = Reason(
-    "the ring has other values", "restore the table under another name with --table and --as"
+    "the ring has other values",
+    "restore the table under another name with --table and --as",
+    Cause.KEPT,
 )
 TOO_LARGE = Reason(
     "the copies of a row differ, and together exceed its greatest size",
@@ -29,13 +43,14 @@ TOO_LARGE = Reason(
 NONCURRENT = Reason(
     "the bucket has this version, but a delete marker or a later version is current",
     "delete that one by its version id, or restore into another bucket with --bucket and --as",
+    Cause.KEPT,
 )
 
 
 def other_state(option: str) -> Reason:
     """Return the reason for an object that the ring has, and that `option` selects, if any does."""
     rename = f", or restore it under another name with --{option} and --as" if option else ""
-    return Reason("kept as the ring has it", f"delete it first{rename}")
+    return Reason("kept as the ring has it", f"delete it first{rename}", Cause.KEPT)
 
 
 def listed(lines: list[str], count: int = 0) -> str:
@@ -61,6 +76,10 @@ class LeftOut:
     def __contains__(self, reason: Reason) -> bool:
         return reason in self._by_reason
 
+    @property
+    def causes(self) -> set[Cause]:
+        return {reason.cause for reason in self._by_reason}
+
     def add(self, reason: Reason, names: Iterable[str], count: int = 1) -> None:
         """Count some things; `names` is read only as far as they can be shown."""
         known = self._by_reason.setdefault(reason, _Names())
@@ -68,5 +87,5 @@ class LeftOut:
         known.names += islice(names, min(count, _NAMES_MAX - len(known.names)))
 
     def facts(self) -> Iterator[dict[str, Any]]:
-        for (why, advice), known in self._by_reason.items():
+        for (why, advice, _), known in self._by_reason.items():
             yield {"reason": why, "advice": advice, "count": known.count, "names": known.names}

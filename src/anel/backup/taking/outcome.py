@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from anel.backup.losses import reports_lost_parts
 from anel.backup.unfinished import Unfinished
 
 
@@ -25,3 +26,7 @@ class Taken(NamedTuple):
     unverified: str = ""
     damaged_files: Sequence[str] = ()
     damaged_parts: Sequence[str] = ()
+
+    @property
+    def lacks_parts(self) -> bool:
+        return bool(self.damaged_parts) or reports_lost_parts(self.losses, self.lacks_parts_of)

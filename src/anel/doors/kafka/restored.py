@@ -126,9 +126,7 @@ def _topic(reader: Reader, old: Topic, named: Topic) -> Large:
         known = object_in(present, Topic, now_ms)
         if known is None or known.stems_from(named.id):
             return Verdict.CHANGED if known else Verdict.ABSENT
-        heads = (_head(reader, old.log_key(index)) for index in indexes)
-        has_records = any(head and head.start < head.end for head in heads)
-        return Verdict.OTHER if has_records else Verdict.CHANGED
+        return Verdict.OTHER if _has_records(reader, old) else Verdict.CHANGED
 
     return Large(named.name, root, contents, judge, claim_row(named.name.encode()))
 
@@ -137,8 +135,16 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
     for found in _find_topics(reader, wanted):
         topic = object_in(found.root.raw, Topic, reader.now_ms)
         assert topic is not None
-        what = f"the records of topic {topic.name}"
-        yield from reader.outlived(what, found.root, topic.policy.retention_ms)
+        name = wanted.name if wanted else topic.name  # Its logs are under the backup's id.
+        old = object_in(reader.row(_TOPICS, CATALOG_KEY, topic_row(name)), Topic, reader.now_ms)
+        if old and _has_records(reader, old):
+            what = f"the records of topic {topic.name}"
+            yield from reader.outlived(what, found.root, topic.policy.retention_ms)
+
+
+def _has_records(reader: Reader, topic: Topic) -> bool:
+    heads = (_head(reader, topic.log_key(index)) for index in range(topic.partitions))
+    return any(head and head.start < head.end for head in heads)
 
 
 def _topic_names(scan: RingRows) -> Iterator[str]:

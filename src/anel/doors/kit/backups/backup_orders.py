@@ -124,6 +124,7 @@ class GoodBackup(msgspec.Struct, frozen=True, omit_defaults=True, tag_field="do"
     bad_chunks: _Count = 0
     is_unchecked: bool = False
     lacks_parts: bool = False
+    omits: bool = False
 
 
 Order: TypeAlias = Take | ListFiles | Read | Query | Drop | GoodBackup
@@ -164,6 +165,7 @@ class BackupReport(msgspec.Struct):
         bad_chunks: How many chunks of the target it found damaged, unreadable or archived.
         is_unchecked: Its files or its parts could not all be checked.
         lacks_parts: Something in it lacks a part.
+        omits: It was taken during a restore, and lacks what that had not finished.
     """
 
     name: str
@@ -177,6 +179,7 @@ class BackupReport(msgspec.Struct):
     bad_chunks: int = 0
     is_unchecked: bool = False
     lacks_parts: bool = False
+    omits: bool = False
 
 
 def backup_text(report: BackupReport) -> str:
@@ -206,13 +209,18 @@ def finding_lines(report: BackupReport) -> Iterator[str]:
         yield "the last backup is unchecked; its output, or the log of its node, says why"
     if report.lacks_parts:
         yield f"the last backup lacks parts; `anel backup list {target}` says of what"
+    if report.omits:
+        yield (
+            "the last backup is incomplete, because a restore was unfinished; "
+            f"`anel backup list {target}` says what it omits"
+        )
     for reason, count, size_bytes in report.held:
         what = f"{count:,} backup{'s' * (count != 1)}"
         yield held_text(reason, what, size_bytes, target, "BACKUP")
     if report.held:
         yield f"`anel backup list {target}` names these backups"
     if report.target.startswith("s3://") and (
-        report.bad_chunks or report.lacks_parts or report.held
+        report.bad_chunks or report.lacks_parts or report.omits or report.held
     ):
         yield "unless the target is at AWS, add --endpoint-url URL to these commands"
 
