@@ -11,7 +11,7 @@ from uuid import uuid4
 
 from botocore.exceptions import ClientError
 
-from anel.limits import DROPPED_TABLES_REMEMBERED
+from anel.limits import DROPPED_TABLES_REMEMBERED, SQS_SLICE_MESSAGES
 from tests.clients.s3.kit.policies import public_read
 from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
@@ -284,6 +284,78 @@ class Queues(Sample):
         return [url.rpartition("/")[2] for url in urls], [
             peek(sqs, name) for name in self.queues
         ]
+
+
+class RetimedQueue(Sample):
+    """A FIFO queue whose delay was shortened, with more messages than one step goes through.
+
+    Only the sweeper reaches the newest message, by the cursor in the queue's head.
+    """
+
+    name = "sqs-changed-delay"
+    queue = "retimed.fifo"
+    since = (0, 14)
+
+    def write(self, clients):
+        queue = Queue(client(clients, "sqs"), "retimed", fifo=True, DelaySeconds=900)
+        for start in range(0, SQS_SLICE_MESSAGES + 1, 10):
+            entries = [
+                {"Id": group, "MessageBody": f"{group} {SECRET}", "MessageGroupId": group}
+                for group in map(str, range(start, start + 10))
+            ]
+            queue.call("send_message_batch", Entries=entries)
+        self.change(clients, -1)
+
+    def change(self, clients, number):
+        sqs, queue = client(clients, "sqs"), {"QueueUrl": self.queue}
+        sqs.set_queue_attributes(**queue, Attributes={"DelaySeconds": "900"})
+        sqs.send_message(**queue, MessageBody=f"{SECRET} {number}", MessageGroupId=f"c{number}")
+        sqs.set_queue_attributes(**queue, Attributes={"DelaySeconds": "0"})
+
+    def read(self, clients):
+        sqs, delayed = client(clients, "sqs"), "ApproximateNumberOfMessagesDelayed"
+        request = {"QueueUrl": self.queue, "AttributeNames": [delayed]}
+        wait_until(lambda: sqs.get_queue_attributes(**request)["Attributes"][delayed] == "0")
+        return peek(sqs, self.queue)
+
+
+class FifoTopic(Sample):
+    """A FIFO topic's numbers, and the messages that it has relayed to two queues.
+
+    Each read publishes a message that no queue wants, since only that shows the next number.
+    """
+
+    name = "sns-fifo-topic"
+    arn = "arn:aws:sns:us-east-1:000000000000:ordered.fifo"
+    queues = ("ordered-a", "ordered-b")
+    since = (0, 13)
+
+    def write(self, clients):
+        sns = client(clients, "sns")
+        sns.create_topic(Name="ordered.fifo", Attributes={"FifoTopic": "true"})
+        wanted = {"FilterPolicyScope": "MessageBody", "FilterPolicy": '{"kept": [true]}'}
+        for name in self.queues:
+            queue = Queue(client(clients, "sqs"), name, fifo=True)
+            sns.subscribe(
+                TopicArn=self.arn, Protocol="sqs", Endpoint=queue.arn, Attributes=wanted
+            )
+        for number in (-2, -2, -1):  # One is a duplicate.
+            self.change(clients, number)
+
+    def change(self, clients, number):
+        self._publish(clients, json.dumps({"kept": True, SECRET: number}), str(number))
+
+    def read(self, clients):
+        found = [peek(client(clients, "sqs"), f"{name}.fifo") for name in self.queues]
+        bodies = [body for _, _, messages in found for _, (body, _) in messages]
+        last = max(json.loads(body)["SequenceNumber"] for body in bodies)
+        assert self._publish(clients, SECRET, str(uuid4()))["SequenceNumber"] > last
+        return found
+
+    def _publish(self, clients, message, key):
+        return client(clients, "sns").publish(
+            TopicArn=self.arn, Message=message, MessageGroupId=key, MessageDeduplicationId=key
+        )
 
 
 class Topics(Sample):
@@ -684,6 +756,8 @@ SAMPLES = [
     TimeToLive(),
     AfterManyDrops(),
     Queues(),
+    RetimedQueue(),
+    FifoTopic(),
     Topics(),
     UnenforcedSettings(),
     Checkpoints(),
@@ -716,7 +790,7 @@ def eavesdrop(clients):
                 heard.append(json.dumps(ask(TableName=table), default=repr).encode())
             except ClientError as refusal:
                 heard.append(repr(refusal.response).encode())
-    for sample in (Queues(), Topics(), Objects(), OpenUpload(), Notifications()):
+    for sample in (Queues(), FifoTopic(), Topics(), Objects(), OpenUpload(), Notifications()):
         try:
             heard.append(repr(sample.read(clients)).encode())
         except ClientError as refusal:
