@@ -80,6 +80,21 @@ class Env(Protocol):
         When it answers, the environment calls the node's `link_up(peer, address)`.
         """
 
+    def try_route(
+        self, peer: NodeId, helper: NodeId | None, done: Callable[[bool], None]
+    ) -> None:
+        """Find out whether a peer answers through a helper, or directly if that is None.
+
+        The link is not affected. `done` is called once, after a few seconds at the latest.
+        """
+
+    def set_route(self, peer: NodeId, helper: NodeId | None, *, is_working: bool) -> None:
+        """Lead the link to a peer through a helper from now on, or directly if that is None.
+
+        No message on the former route arrives after one on the new route. The link breaks and
+        returns, which may be avoided if the former route `is_working`.
+        """
+
     def set_timer(self, delay_ms: int, callback: Callback) -> Timer:
         """Run a callback once, `delay_ms` from now."""
 

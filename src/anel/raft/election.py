@@ -96,6 +96,8 @@ class Election:
         backoff_ns = (backoff_ms + self._jitter_ms) * _NS
         may_retry = not self._campaigns or now_ns - self._campaigned_ns > backoff_ns
         if has_timed_out and may_retry and not self._unsynced_term and member.is_needed:
+            if member.leader is not None:
+                member.host.when_silent(member.leader)
             self._campaigns += 1
             self._jitter_ms = self._draw_jitter(2 * doublings)
             self.campaign(pre_vote=True)

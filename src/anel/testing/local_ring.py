@@ -173,7 +173,7 @@ class LocalRing:
     def partition(self, *groups: Iterable[int]) -> None:
         """Cut the links between groups of node indexes, until `heal` or another partition.
 
-        A node that is in no group can still reach every node.
+        A node that is in no group can still reach every node, but relays nothing between groups.
 
         Raises:
             ValueError: A node is in two groups, or does not exist.
@@ -183,12 +183,7 @@ class LocalRing:
             for index in group:
                 if index in group_of:
                     raise ValueError(f"node {index} is in two groups")
-                if not 0 <= index < len(self.nodes):
-                    raise ValueError(
-                        f"node {index} is not in this ring of {len(self.nodes)}; for more nodes "
-                        "mark the test with @pytest.mark.anel_aws(nodes=3) or "
-                        "@pytest.mark.anel_kafka(nodes=3), or set anel_nodes for anel_ring"
-                    )
+                self._check_index(index)
                 group_of[index] = number
         for node in self.nodes:
             own = group_of.get(node.index)
@@ -198,6 +193,33 @@ class LocalRing:
                 if own is not None and group_of.get(peer.index, own) != own
             )
             node.suffer(cut=cut)
+
+    def cut_link(self, one: int, other: int, *, one_way: bool = False) -> None:
+        """Silently cut the network between two nodes, until `heal`.
+
+        Within seconds the ring relays their link through a third node that reaches both.
+
+        Args:
+            one_way: Cut only the connections that `one` dials to `other`.
+
+        Raises:
+            ValueError: A node does not exist, or both are the same.
+        """
+        self._check_index(one)
+        self._check_index(other)
+        if one == other:
+            raise ValueError(f"a link has two ends, but both are node {one}")
+        for source, destination in [(one, other)] if one_way else [(one, other), (other, one)]:
+            node = self.nodes[destination]
+            node.suffer(cut_links=(*node.server.faults.cut_links, self.nodes[source].id.hex()))
+
+    def _check_index(self, index: int) -> None:
+        if not 0 <= index < len(self.nodes):
+            raise ValueError(
+                f"node {index} is not in this ring of {len(self.nodes)}; for more nodes "
+                "mark the test with @pytest.mark.anel_aws(nodes=3) or "
+                "@pytest.mark.anel_kafka(nodes=3), or set anel_nodes for anel_ring"
+            )
 
     def add(self) -> LocalNode:
         """Add a node to the ring, and wait until it holds its share of the data.
@@ -341,7 +363,7 @@ class LocalRing:
         return verdict
 
     def heal(self) -> None:
-        """End all partitions, delays, clock skews, full disks and request rules.
+        """End all partitions, cut links, delays, clock skews, full disks and request rules.
 
         A node that had a full disk is restarted. The call returns once the serving nodes see
         each other as alive, so that the next request finds its replicas.

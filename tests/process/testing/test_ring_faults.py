@@ -90,3 +90,18 @@ def test_what_a_dead_node_lacks_is_in_the_debt_of_the_others_once(ring: LocalRin
     assert [line for line in behind if line.endswith("writes of its Raft groups")]
     ring.nodes[2].start()
     wait_until(lambda: owed() == 0, within_ms=120_000)
+
+
+@pytest.mark.parametrize("one_way", [False, True])
+def test_a_cut_link_is_relayed_until_it_is_healed(ring: LocalRing, one_way: bool) -> None:
+    def relayed() -> int:
+        return sum(len(each.server.node.health.relays.in_use()) for each in ring.nodes)
+
+    ring.cut_link(1, 0, one_way=one_way)
+    assert ring.until(lambda: relayed() == (1 if one_way else 2))
+    for node in ring.nodes:
+        wait_until(lambda at=node.address(): answers(at, b"SET", b"k", b"x", reply=OK))
+    ring.heal()
+    assert ring.until(lambda: not relayed())
+    with pytest.raises(ValueError, match="two ends"):
+        ring.cut_link(1, 1)

@@ -69,7 +69,7 @@ def test_noise_is_refused_and_kept_within_bounds(noise: bytes) -> None:
     assert sum(len(chunk) for chunk in decoder.chunks) <= len(noise)
 
 
-@pytest.mark.parametrize("length", [0, FRAME_BYTES_MAX + 1])
+@pytest.mark.parametrize("length", [FRAME_BYTES_MAX + 1, 2**32 - 1])
 def test_an_impossible_length_is_refused_from_the_head_alone(length: int) -> None:
     head = struct.pack(">BBHIIQ", 0xA1, 0, 0, length, 0, 0)
     with pytest.raises(RemoteProtocolError, match="bytes, expected"):
@@ -110,3 +110,7 @@ def test_messages_are_packed_up_to_the_target() -> None:
     assert [message for frame in frames for message in frame] == messages
     assert [len(frame) for frame in frames] == [3, 3, 1, 1]
     assert len(encode_frame(0, frames[0])) <= FRAME_TARGET_BYTES + HEAD_BYTES + 3 * 4
+
+
+def test_a_frame_without_messages_is_decoded() -> None:
+    assert FrameDecoder().receive(encode_frame(0, [])) == [(0, 0, [])]

@@ -22,6 +22,7 @@ from anel.node.health.detour import Detour
 from anel.node.health.forecast import Forecast
 from anel.node.health.monitor import Monitor
 from anel.node.health.refillable import can_be_refilled
+from anel.node.health.relays import Relays
 from anel.node.parts import NodeParts
 
 _JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
@@ -84,7 +85,8 @@ class Health:
         self._beats = 0
         self._signs = 0, False  # Cheap hints that the verdict may have changed.
         self._logged_stoppage = ""
-        self.monitor = Monitor(node)
+        self.relays = Relays(node)
+        self.monitor = Monitor(node, self.relays)
         self.forecast = Forecast(node)
         self.detour = Detour(node, self.monitor)
         self.clock_conflicts: Callable[[], Iterable[ClockConflict]] = tuple

@@ -13,7 +13,9 @@ from anel.membership.endpoint import STATE_VALUE_CHARS_MAX, Endpoint
 from anel.node.group_watch import GroupReport
 
 STATE = "vitals"  # Between nodes: never change, like the names of the fields.
-PEERS_NAMED_MAX = 8  # In each list, so that the vitals fit into one state.
+PEERS_NAMED_MAX = (
+    3  # In each list, so that the vitals fit into one state. Both ends name a link.
+)
 OBSTACLE_CHARS_MAX = 120  # Likewise. The node's log has the whole text.
 
 
@@ -30,7 +32,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
 
     Attributes:
         lacks_inodes: Its file system can create few more files, or none.
-        cut_from: The live peers that it reaches only through others.
+        cut_from: The live peers that answer the probes of others, but to which it has no route.
         loses_to: The other peers to which it loses many probes.
         leads: It leads a Raft group. This is only said while one of its links is cut.
         leaderless: In how many of its Raft groups it hears no leader, although a majority is up.
@@ -42,6 +44,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
         drop_obstacle: Why it keeps its outdated serial rows, or "" if it does not.
         lacks_parts: Some of its part files were damaged or missing (`anel.node.lost_parts`).
         fails_reads: A file of its database cannot be read (`anel.storage.integrity.triage`).
+        relayed: The peers whose link goes through a helper, each with that helper.
     """
 
     disk: Disk = Disk.QUICK
@@ -57,6 +60,7 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     drop_obstacle: str = ""
     lacks_parts: bool = False
     fails_reads: bool = False
+    relayed: tuple[tuple[str, str], ...] = ()
 
     def encode(self, leader_datacenter: str = "", groups: GroupReport | None = None) -> str:
         state = _State(

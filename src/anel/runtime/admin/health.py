@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from math import inf
 
 from anel.doors.http.backend import CauseReport, HealthReport, LinkReport, MeasurementsReport
+from anel.doors.http.metrics import Sample
+from anel.env import short
 from anel.node.health.verdict import Verdict
 from anel.node.node import Node
 
@@ -49,7 +51,7 @@ def _links(node: Node) -> list[LinkReport]:
     ]
 
 
-def health_measures(node: Node) -> Iterator[tuple[str, str, float]]:
+def health_measures(node: Node) -> Iterator[Sample]:
     measured = measurements_report(node)
     yield "anel_health", "", node.health.verdict().state
     yield "anel_detoured", "", bool(node.health.detour.reason)
@@ -57,6 +59,11 @@ def health_measures(node: Node) -> Iterator[tuple[str, str, float]]:
     yield "anel_groups_leaderless", "", measured.leaderless_groups
     inodes = measured.free_inodes
     yield "anel_disk_free_inodes", "", inf if inodes is None else inodes
+    relays = node.health.relays
+    yield "anel_links_relayed", "", len(relayed := relays.in_use())
+    yield "anel_link_route_changes_total", "", relays.changes
+    for peer, helper in relayed.items():
+        yield "anel_link_relayed", (short(peer), short(helper)), 1
     # The worst link only, since a series for each pair of nodes would be too many.
     round_trips_ms = (link.round_trip_ms or 0 for link in measured.links)
     yield "anel_link_round_trip_seconds", "", max(round_trips_ms, default=0) / 1000

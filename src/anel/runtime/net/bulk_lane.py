@@ -67,11 +67,24 @@ class BulkLane:
 
     def close(self) -> None:
         """Discard the queue and the connection, because the link has ended."""
-        dial, self._dial, self._main, self._outlet = self._dial, None, None, None
         self.queue.clear()
         self.queued_bytes = 0
+        self.disconnect()
+
+    def disconnect(self) -> None:
+        """Close the connection, and keep the queue for the next link."""
+        dial, self._dial, self._main, self._outlet = self._dial, None, None, None
         if dial is not None:
             dial.abandon()
+
+    def detach(self, main: Dialled) -> list[Dialled]:
+        """Use the main connection from now on, and hand over the lane's own if it is open."""
+        own = [self._dial] if self._dial is not None and self._dial is self._outlet else []
+        if own:
+            self._dial = None
+        self.disconnect()
+        self._main = self._outlet = main
+        return own
 
     # Called by its connection; see `DialOwner`.
 

@@ -4,7 +4,7 @@ For `anel.testing` and `anel chaos`. Production nodes run `NodeServer`, which ha
 and pays nothing for it::
 
     Faults           the current faults of one node; none by default
-    FaultyTransport  links that lose messages or deliver them late, in order
+    FaultyTransport  links that are cut, lose messages or deliver them late, in order
     FaultyServer     accepts Faults at any time and keeps them across restarts
 """
 
@@ -16,8 +16,10 @@ import msgspec
 from anel.config import Strict
 from anel.env import NodeId
 from anel.errors import DiskFailed
+from anel.internode.handshake import Hello
 from anel.limits import PEER_QUEUE_BYTES_MAX
 from anel.node.node import Node
+from anel.runtime.net.link import UNTAKEN_MS_MAX, Accepted
 from anel.runtime.net.transport import Transport
 from anel.runtime.server import NodeServer
 
@@ -27,6 +29,8 @@ class Faults(Strict, frozen=True):
 
     Attributes:
         cut: The ids of the nodes that it is cut off from, as 32 hex digits each.
+        cut_links: The ids of the nodes whose connections to it silently carry nothing. Unlike
+            with `cut`, a third node can relay their links.
         delay_ms: The delay of each message that it sends to another node.
         drop: The fraction of its messages to other nodes that is lost, from 0 to 1.
         skew_ms: How far its clock is ahead, or behind if negative.
@@ -35,6 +39,7 @@ class Faults(Strict, frozen=True):
     """
 
     cut: tuple[str, ...] = ()
+    cut_links: tuple[str, ...] = ()
     delay_ms: int = 0
     drop: float = 0.0
     skew_ms: int = 0
@@ -44,9 +49,35 @@ class Faults(Strict, frozen=True):
 NO_FAULTS = Faults()
 
 
-class FaultyTransport(Transport):
-    """A transport that drops and delays messages; `delay_ms` and `drop` are as in `Faults`."""
+class _Cuttable(Accepted):
+    """An incoming connection that ignores what crosses a cut link, and then times out like TCP."""
 
+    _owner: "FaultyTransport"
+    _neighbour = b""  # The node that has dialled it.
+    _has_lost_bytes = False
+
+    def on_hello(self, hello: Hello) -> None:
+        is_second_hop = hello.target == self._owner.own_hello().node_id
+        self._neighbour = hello.helper if is_second_hop else hello.node_id
+        if self._neighbour not in self._owner.cut_links:
+            super().on_hello(hello)
+
+    def data_received(self, data: bytes) -> None:
+        if self._neighbour not in self._owner.cut_links:
+            if self._has_lost_bytes:
+                self.abort()
+            else:
+                super().data_received(data)
+        elif not self._has_lost_bytes:
+            self._has_lost_bytes = True
+            self._loop.call_later(UNTAKEN_MS_MAX / 1000, self.abort)
+
+
+class FaultyTransport(Transport):
+    """A transport with the faults `cut_links`, `delay_ms` and `drop` of `Faults`."""
+
+    accepts: type[Accepted] = _Cuttable
+    cut_links: tuple[bytes, ...] = ()
     delay_ms = 0
     drop = 0.0
 
@@ -112,6 +143,7 @@ class FaultyServer(NodeServer):
         for peer in faults.cut:
             if peer not in former.cut:
                 transport.block(NodeId(bytes.fromhex(peer)))
+        transport.cut_links = tuple(map(bytes.fromhex, faults.cut_links))
         transport.delay_ms, transport.drop = faults.delay_ms, faults.drop
         env.skew_us = 1000 * faults.skew_ms
         if faults.full_disk != former.full_disk:

@@ -18,6 +18,7 @@ def test_the_longest_vitals_fit_and_lose_only_the_end_of_an_escaped_obstacle(cha
         float: 0.00001,
         Disk: Disk.STALLED,
         tuple[str, ...]: peers,
+        tuple[tuple[str, str], ...]: tuple(zip(peers, peers, strict=True)),
     }
     texts = {"failed_code": "Q99", "drop_obstacle": char * OBSTACLE_CHARS_MAX}
     fields = msgspec.structs.fields(Vitals)

@@ -152,6 +152,7 @@ def test_a_restarted_peer_is_linked_again_at_once(
 
     # Whoever waited for the next attempt would wait for an hour.
     monkeypatch.setattr("anel.runtime.net.transport.BACKOFF_MIN_S", 3_600)
+    monkeypatch.setattr("anel.runtime.net.peer.BACKOFF_MIN_S", 3_600)
     monkeypatch.setattr("anel.runtime.net.transport.BACKOFF_MAX_S", 3_600)
     loop.run_until_complete(story())
 

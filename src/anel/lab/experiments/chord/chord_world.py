@@ -30,10 +30,10 @@ class ChordEnv(SimEnv):
         self.world.transmit(self, peer, message)
         return True
 
-    def take(self, peer: NodeId, message: bytes, clock: FrameClock) -> None:
+    def take(self, peer: NodeId, message: bytes, clock: FrameClock, link_number: int) -> None:
         if peer not in self.known:
             self.known[peer] = ("chord", 0)
-        super().take(peer, message, clock)
+        super().take(peer, message, clock, link_number)
 
 
 class _Shell(Clockless):

@@ -41,10 +41,10 @@ class OpenEnv(SimEnv):
             self.closed += 1
         self.known.pop(peer, None)
 
-    def take(self, peer: NodeId, message: bytes, clock: FrameClock) -> None:
+    def take(self, peer: NodeId, message: bytes, clock: FrameClock, link_number: int) -> None:
         """Accept a message from any node, because the sender has opened the link."""
         self.known.setdefault(peer, ("", 0))
-        super().take(peer, message, clock)
+        super().take(peer, message, clock, link_number)
 
 
 class Machine(Clockless):
