@@ -1,6 +1,6 @@
 """The guarantees of DynamoDB and its streams."""
 
-from tests.guarantees.rows import Difference, Guarantee, Section, Source
+from tests.guarantees.rows import Difference, Guarantee, Reason, Section, Source
 
 _OWN = "tests/simulation/guarantees/test_dynamodb.py::"
 _STORMS = (
@@ -81,6 +81,7 @@ SECTIONS = (
                 difference=Difference(
                     "An item that moves meanwhile may be missed or repeated.",
                     "dynamodb.md#consistency-and-failures",
+                    Reason.NO_CURE,
                 ),
             ),
             Guarantee(

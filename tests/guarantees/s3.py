@@ -1,6 +1,6 @@
 """The guarantees of S3."""
 
-from tests.guarantees.rows import Difference, Guarantee, Section, Source
+from tests.guarantees.rows import Difference, Guarantee, Reason, Section, Source
 
 _OWN = "tests/simulation/guarantees/test_s3.py::"
 _STORMS = "tests/simulation/test_object_storms.py::test_storms_keep_every_promise"
@@ -74,7 +74,9 @@ SECTIONS = (
                 "Of two multipart uploads, the one that began later is current.",
                 _guide("mpuoverview"),
                 difference=Difference(
-                    "The one that ended later is.", "s3-versions.md#differences-from-aws"
+                    "The one that ended later is.",
+                    "s3-versions.md#differences-from-aws",
+                    Reason.HARMLESS,
                 ),
                 is_confirmed=False,
             ),

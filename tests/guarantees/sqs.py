@@ -1,6 +1,6 @@
 """The guarantees of SQS and SNS."""
 
-from tests.guarantees.rows import Difference, Guarantee, Section, Source
+from tests.guarantees.rows import Guarantee, Section, Source
 
 _OWN = "tests/simulation/guarantees/test_sqs.py::"
 _STORMS = (
@@ -135,10 +135,7 @@ SECTIONS = (
             Guarantee(
                 "All queues get a topic's group in one order, with growing sequence numbers.",
                 _sns_guide("fifo-message-grouping"),
-                difference=Difference(
-                    "Concurrent publishes may arrive in different orders, and each node numbers its own.",
-                    "sqs.md#topics",
-                ),
+                test=f"{_OWN}test_all_queues_get_a_group_in_the_order_of_its_sequence_numbers",
             ),
             Guarantee(
                 "What a queue cannot take goes to the subscription's dead-letter queue.",

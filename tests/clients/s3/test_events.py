@@ -7,11 +7,9 @@ from urllib.parse import unquote_plus
 import boto3
 import pytest
 
-from anel.notices import Notice
 from tests.clients.s3.kit.raw import post_form
 from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
-from tests.kit.notices import noticed
 from tests.kit.queues import Queue
 
 BUCKET = {"Bucket": "photos"}
@@ -179,13 +177,11 @@ def test_a_wrong_configuration_changes_nothing_and_sends_nothing(s3, queue):
     assert queue.bodies() == []
 
 
-def test_an_event_for_a_deleted_queue_is_dropped_with_a_notice(anel_aws, s3, queue):
+def test_an_event_for_a_deleted_queue_is_dropped_with_a_warning(anel_aws, s3, queue):
     queue.call("delete_queue")
     configure(s3, rule(queue), SkipDestinationValidation=True)
-    with noticed(anel_aws.ring) as given:
-        s3.put_object(**BUCKET, Key="unheard")
-        anel_aws.settle()
-    assert given == {Notice.S3_DROPPED_EVENT}
+    s3.put_object(**BUCKET, Key="unheard")
+    anel_aws.settle()
     assert f"photos to {queue.arn}" in str(anel_aws.ring.nodes[0].log_lines())
     again = Queue(queue.sqs, queue.name)
     anel_aws.advance(60)

@@ -245,6 +245,22 @@ async def test_a_fifo_topic_keeps_a_batchs_order_and_drops_duplicates(ring):
         assert by_group(await queue.drain()) == {group: list(range(12)) for group in range(3)}
 
 
+async def test_all_queues_get_a_group_in_the_order_of_its_sequence_numbers(ring):
+    topic, numbers = await create_topic(ring, "news.fifo"), {}
+    queues = await together(3, lambda n: Queue.create(ring, f"fans{n}.fifo"))
+    await together(3, lambda n: topic.Subscribe(Endpoint=queues[n].arn, Attributes=_RAW))
+
+    async def publish(client):
+        for n in range(3 * client, 3 * client + 3):
+            ids = {"MessageGroupId": "0", "MessageDeduplicationId": str(n)}
+            numbers[n] = (await topic.Publish(Message=f"0 {n}", **ids))["SequenceNumber"]
+
+    await together(10, publish)
+    assert len(set(numbers.values())) == 30
+    for queue in queues:
+        assert by_group(await queue.drain()) == {0: sorted(numbers, key=numbers.get)}
+
+
 async def test_what_a_queue_cannot_take_goes_to_the_subscriptions_dead_letter_queue(ring):
     topic, dead = await create_topic(ring, "news"), await Queue.create(ring, "dead")
     queue = await Queue.create(ring, "fans", MaximumMessageSize=1_024)

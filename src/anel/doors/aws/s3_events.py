@@ -13,6 +13,7 @@ from uuid import UUID
 
 import msgspec
 
+from anel.coordinator.fault import log
 from anel.doors.aws.errors import AwsError
 from anel.doors.aws.lambdas.events import enqueue
 from anel.doors.aws.service import ACCOUNT, Caller, iso_time
@@ -24,7 +25,6 @@ from anel.doors.kit.objects.records import Event
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import Ring
 from anel.errors import NotReady
-from anel.notices import Notice
 from anel.security.roles import OWNER
 
 _RETRY_MS = 1_000  # After the first try; doubled with each further one.
@@ -38,8 +38,7 @@ async def deliver(store: ObjectStore, event: Event) -> None:
     await store.postpone_event(event, store.backend.now_ms() + delay_ms)
     target = event.notification.target
     if refusal := await send(store.ring, target, {"Records": [_record(event)]}):
-        subject = f"{event.bucket} to {target}: {refusal}"
-        store.backend.notices.give(Notice.S3_DROPPED_EVENT, subject)
+        log.warning("dropped an event of bucket %s to %s: %s", event.bucket, target, refusal)
     await store.end_event(event)
 
 

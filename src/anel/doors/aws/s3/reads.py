@@ -23,7 +23,6 @@ from anel.doors.kit.objects.records import Object
 from anel.doors.kit.objects.torrents import torrent_of
 from anel.doors.kit.ring import call as called
 from anel.limits import S3_BUFFERED_BYTES_MAX, S3_PAGE_ENTRIES_MAX
-from anel.notices import Notice
 
 # An object may be a page with scripts, which must not run with the origin of the other services.
 _SANDBOX = "sandbox"
@@ -33,8 +32,6 @@ _PLAYER_SANDBOX = "sandbox allow-same-origin"
 _PLAYED = re.compile(
     r"((audio|video)/[a-z0-9.-]++|application/ogg)( *+;[^,]*+)?", re.IGNORECASE
 )
-_PAGE_TYPES = ("text/html", "application/xhtml+xml", "image/svg+xml")
-_ACTIVE = re.compile(rb"<(script|form)\b", re.IGNORECASE)  # What the sandbox disables.
 EMBEDDING = "Cross-Origin-Resource-Policy"
 _CACHING = ("cache-control", "expires")
 
@@ -93,20 +90,7 @@ async def get_object(call: Call) -> Response:
         while piece := await called(source.read):
             pieces.append(piece)
         response = response._replace(body=b"".join(pieces), source=None)
-    is_browsing = call.headers.get("accept", "").startswith("text/html")
-    if is_browsing and _is_active_page(response):
-        call.caller.give_notice(Notice.S3_SANDBOXED_PAGE, call.bucket_name)
     return response
-
-
-def _is_active_page(response: Response) -> bool:
-    """Return whether a browser would show a page with scripts or forms; a streamed one may."""
-    headers = {name.lower(): value.lower() for name, value in response.headers}
-    if headers.get("content-disposition", "").startswith("attachment"):
-        return False
-    return response.content_type.lower().startswith(_PAGE_TYPES) and (
-        response.source is not None or _ACTIVE.search(response.body) is not None
-    )
 
 
 async def get_tags(call: Call) -> Response:

@@ -70,12 +70,7 @@ def _queue(reader: Reader, old: bytes, new: bytes) -> Large | None:
             listings=[] if name.startswith(HIDDEN) else [newer_document(_NAMES, listing)],
         )
 
-    return Large(name, root, contents, partial(_judge, settings, _has_messages(name, head)))
-
-
-def _has_messages(name: str, head: Head) -> bool:
-    """Return whether a queue has acknowledged messages; a FIFO topic's hidden one never does."""
-    return any(head.counts) and not name.startswith(OF_TOPICS)
+    return Large(name, root, contents, partial(_judge, settings, any(head.counts)))
 
 
 def _judge(
@@ -84,8 +79,15 @@ def _judge(
     known = object_in(present, Settings, now_ms)
     if known is None:
         return Verdict.ABSENT
+    if _is_of_topic(root):
+        return Verdict.SAME
     is_other = has_messages and known.first_number != settings.first_number
     return Verdict.OTHER if is_other else Verdict.CHANGED
+
+
+def _is_of_topic(root: Row) -> bool:
+    """Return whether this is a FIFO topic's hidden queue, which has no acknowledged message."""
+    return root.key.startswith(OF_TOPICS.encode())
 
 
 def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
@@ -93,7 +95,7 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         key = wanted.name.encode() if wanted else queue.root.key
         head = object_in(reader.row(_QUEUES, key, HEAD), Head, reader.now_ms)
         settings = object_in(queue.root.raw, Settings, reader.now_ms)
-        if head and settings and _has_messages(queue.name, head):
+        if head and settings and any(head.counts) and not _is_of_topic(queue.root):
             retention_ms = 1000 * int(settings.attributes["MessageRetentionPeriod"])
             yield from reader.outlived(
                 f"the messages of queue {queue.name}", queue.root, retention_ms
