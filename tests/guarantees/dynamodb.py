@@ -166,18 +166,15 @@ SECTIONS = (
                 test=f"{_OWN}test_an_iterator_at_the_latest_begins_right_after_the_newest_record",
             ),
             Guarantee(
-                "A record's sequence number reflects its order in the stream.",
+                "Each record has its own sequence number, which reflects its order in the shard.",
                 _guide("Streams"),
-                difference=Difference(
-                    "Numbers are unique and ordered only within a shard.", "dynamodb.md#streams"
-                ),
+                test=f"{_OWN}test_no_two_records_share_a_number_and_those_without_a_shards_part_stay_valid",
             ),
             Guarantee(
                 "Records stay for 24 hours, even after their table is deleted.",
                 _guide("Streams"),
-                difference=Difference(
-                    "`DeleteTable` removes them at once.", "dynamodb.md#streams"
-                ),
+                test="tests/simulation/test_enabled_streams.py::"
+                "test_the_stream_of_a_table_that_is_deleted_amid_faults_lacks_nothing",
                 is_confirmed=False,
             ),
         ),

@@ -1,8 +1,9 @@
 """The guarantees of Lambda's event sources."""
 
-from tests.guarantees.rows import Difference, Guarantee, Section, Source
+from tests.guarantees.rows import Guarantee, Section, Source
 
 _OWN = "tests/simulation/guarantees/test_functions.py::"
+_KAFKA = "tests/clients/kafka/test_fixture.py::"
 _STORMS = (
     "tests/simulation/test_queue_storms.py::test_storms_keep_every_promise_while_consumers_fail"
 )
@@ -37,9 +38,7 @@ SECTIONS = (
             Guarantee(
                 "Records that expired unread are reported there too.",
                 _guide("services-dynamodb-errors"),
-                difference=Difference(
-                    "They are only counted and logged.", "functions.md#differences-from-lambda"
-                ),
+                test=f"{_KAFKA}test_records_that_go_before_a_function_has_read_them_are_reported",
                 is_confirmed=False,
             ),
             Guarantee(
@@ -57,10 +56,7 @@ SECTIONS = (
             Guarantee(
                 "`LATEST` applies only when a mapping begins.",
                 _guide("with-ddb"),
-                difference=Difference(
-                    "It also applies to a partition or stream that is added later.",
-                    "functions.md#differences-from-lambda",
-                ),
+                test=f"{_KAFKA}test_latest_skips_nothing_of_a_partition_that_is_added_later",
                 is_confirmed=False,
             ),
             Guarantee(

@@ -5,6 +5,8 @@ Some nodes are away while the streams are enabled, and hear of no schema for a w
 back. Every write that began after its stream was reported as enabled, and was acknowledged, must be
 in that stream. No write may be there twice.
 
+A second storm deletes tables amid their writes, while nodes die. Their streams must lack nothing.
+
 Source: CORRECTNESS 13; decision 0049.
 """
 
@@ -16,7 +18,10 @@ from random import Random
 
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE, stored_name
+from anel.doors.aws.dynamodb.deletion import TableDeleter
+from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.changes.enabling import StreamEnabler
+from anel.doors.kit.changes.outliving import outliving_streams
 from anel.doors.kit.changes.shards import read_shard
 from anel.doors.kit.changes.tables import streams_of
 from anel.doors.kit.ring import Ring, spawn
@@ -175,8 +180,7 @@ class StreamRing(WholeRing):
 
     async def _read(self, table):
         node, keys = self.node(0), Counter()
-        name = stored_name(table.name) if table.keyspace == KEYSPACE else table.name
-        for stream in streams_of(node.schema.table(table.keyspace, name)):
+        for stream in await self._streams_of(table):
             for shard in map(stream.shard, range(stream.shards)):
                 start = 0
                 while (
@@ -187,6 +191,10 @@ class StreamRing(WholeRing):
                     )
                     start = page.first + len(page.changes)
         return keys
+
+    async def _streams_of(self, table):
+        name = stored_name(table.name) if table.keyspace == KEYSPACE else table.name
+        return streams_of(self.node(0).schema.table(table.keyspace, name))
 
 
 class StreamStorm(StreamRing):
@@ -253,6 +261,76 @@ class StreamStorm(StreamRing):
         while not table.is_enabled:
             await self.enable(table, self._random.choice(nodes))
             await self.sdk.sleep(100)
+
+
+class DeletionStorm(StreamRing):
+    def __init__(self, seed):
+        self._random = random = Random(seed)
+        nodes, copies = random.choice(((3, 3), (3, 3), (3, 1), (5, 3), (6, 3)))
+        super().__init__(nodes, seed=seed, copies=copies)
+
+    def start_enabler(self, index):
+        """Start the jobs that a deletion meets."""
+        node = self.node(index)
+
+        def start():
+            backend = backend_of(node)
+            node.jobs.start(DroppedStreams(backend), TableDeleter(Ring(backend)))
+
+        node.when_ready(start)
+
+    def run(self):
+        """Play the storm, and return its complaints."""
+        stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+        for number in range(_ROUNDS):
+            table = Streamed(KEYSPACE, f"table{number}")
+            self.sdk.succeed("CreateTable", definition(table.name, StreamSpecification=stream))
+            table.is_enabled = True
+            self.tables.append(table)
+            assert self.sdk.wait(partial(self.put, table, 0, form=1))
+            self._play(table)
+        return self.complaints()
+
+    def _play(self, table):
+        random, nodes = self._random, range(len(self.ring.machines))
+        self.sdk.start(partial(self._keep_writing, table))
+        self.world.run(random.uniform(50, 300))
+        victim, is_early = random.choice(nodes), random.random() < 0.4
+        self.deaf = set(random.sample(nodes, random.random() < 0.3))
+        if (
+            is_early
+        ):  # Outboxes wait for the leaders of shards, and locks for their coordinator.
+            self.lose_power(victim)
+        self.sdk.start(partial(self._keep_deleting, table))
+        self.world.run(random.choice((5, 20, 60, 600)) * random.random())
+        if not is_early:
+            self.lose_power(victim)
+        self.world.run(random.uniform(500, 4_000))
+        self.deaf = set()
+        self.restart(victim)
+        assert self.world.run(WAIT_MS, partial(self._is_gone, table)), "a table stays DELETING"
+
+    def _is_gone(self, table):
+        nodes = (each.node for each in self.ring.living())
+        return not any(it.schema.table(KEYSPACE, stored_name(table.name)) for it in nodes)
+
+    async def _keep_writing(self, table):
+        random = self._random
+        for _ in range(50):
+            through = random.randrange(len(self.ring.machines))
+            self.sdk.start(partial(self.put, table, through, random.randrange(2)))
+            await self.sdk.sleep(random.choice((1, 3, _WRITE_MS)))
+
+    async def _keep_deleting(self, table):
+        while not self._is_gone(table):
+            through = self._random.randrange(len(self.ring.machines))
+            if _has_succeeded(await self.aws(through, "DeleteTable", TableName=table.name)):
+                return
+            await self.sdk.sleep(100)
+
+    async def _streams_of(self, table):
+        found = await outliving_streams(Ring(backend_of(self.node(0))), f"{table.name}/")
+        return [each.stream for each in found]
 
 
 def _has_succeeded(outcome):

@@ -5,19 +5,23 @@ from functools import partial
 import pytest
 
 from anel.data.dynamodb_rows import KEYSPACE, stored_name
+from anel.doors.aws.dynamodb import deletion
 from anel.doors.aws.dynamodb import evaluator as dynamodb
 from anel.doors.cql.conditional import evaluator as cql
+from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.changes.tables import streamed, streams_of
+from anel.doors.kit.ring import Ring
 from anel.errors import InvalidRequest, Overloaded
 from anel.internode.messages import MessageType
 from anel.node.schema_fence import SchemaFence
 from anel.raft.leading.schema_check import SchemaCheck
 from anel.raft.member import Member
+from anel.simulation.doors import backend_of
 from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
-from tests.simulation.stream_storm import StreamRing, StreamStorm
+from tests.simulation.stream_storm import DeletionStorm, StreamRing, StreamStorm
 
 pytestmark = pytest.mark.sim
 
@@ -28,6 +32,23 @@ ALTER = "ALTER TABLE app.table0 WITH change_topic = true"
 @pytest.mark.parametrize("seed", seeds(by_length(3, 200)))
 def test_streams_that_are_enabled_during_cuts_and_restarts_lack_nothing(seed):
     assert StreamStorm(seed).run() == []
+
+
+async def do_nothing(*_):
+    pass
+
+
+@pytest.mark.parametrize("seed", seeds(by_length(2, 200)))
+def test_the_stream_of_a_table_that_is_deleted_amid_faults_lacks_nothing(seed, monkeypatch):
+    if seed % 2:  # As if every writer's node died just after its answer.
+        monkeypatch.setattr(Relay, "publish", do_nothing)
+    assert DeletionStorm(seed).run() == []
+
+
+def test_the_storm_of_deletions_notices_outboxes_that_are_not_relayed(monkeypatch):
+    monkeypatch.setattr(Relay, "publish", do_nothing)
+    monkeypatch.setattr(deletion, "relay_all", do_nothing)
+    assert any("lacks" in it for seed in range(20) for it in DeletionStorm(seed).run())
 
 
 class Story(StreamRing):
@@ -204,3 +225,34 @@ def test_a_node_that_has_not_heard_neither_deletes_a_partition_nor_replaces_the_
     assert "has a change topic" in refusal.text
     story.sdk.wait(partial(story.cql, AWAY, alter))
     assert streams_of(story.node(AWAY).schema.table("app", "wide")) == streams
+
+
+def test_a_deleting_table_takes_no_write_from_a_node_that_has_not_heard(monkeypatch):
+    async def fail(*_):
+        raise Overloaded("planted")
+
+    story = Story()
+    story.enable_all()
+    table = story.tables[0]
+
+    def ask(through, operation, **request):
+        return story.sdk.wait(
+            partial(story.aws, through, operation, TableName=table.name, **request)
+        )
+
+    story.leave(AWAY)
+    with monkeypatch.context() as patch:
+        patch.setattr(deletion, "keep_stream", fail)
+        assert ask(0, "DeleteTable")["TableDescription"]["TableStatus"] == "DELETING"
+    assert ask(0, "DescribeTable")["Table"]["TableStatus"] == "DELETING"
+    assert (
+        ask(0, "UpdateTable", DeletionProtectionEnabled=True).code == "ResourceInUseException"
+    )
+    assert ask(0, "PutItem", Item={"p": {"S": "w"}}).code == "ResourceNotFoundException"
+    story.keep_from_leading(AWAY)
+    story.come_back()
+    assert not any(story.sdk.wait(partial(story.put, table, AWAY, form)) for form in range(2))
+    story.deaf = set()
+    story.node(1).jobs.start(deletion.TableDeleter(Ring(backend_of(story.node(1)))))
+    assert story.world.run(WAIT_MS, lambda: story.stored(table) is None)
+    assert story.sdk.wait(partial(story.status, table, 1)) == "DISABLED"

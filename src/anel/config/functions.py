@@ -102,12 +102,6 @@ def check_function(name: str, config: FunctionConfig) -> None:
         raise refuse("on_failure", "sqs:QUEUE")
     if config.on_failure.endswith(".fifo"):
         raise refuse("on_failure", "a standard queue")
-    never_gives_up = config.retries == config.record_age_s == -1
-    if config.on_failure and never_gives_up and config.source_kind in ("dynamodb", "kafka"):
-        raise ConfigurationError(
-            f"functions.{name}.on_failure would never be used, since a failed batch is "
-            "retried for ever; set retries or record_age_s"
-        )
     for variable, value in config.environment.items():
         if not variable or "=" in variable or "\0" in variable + value:
             raise refuse("environment", "names without =, and no NUL characters")

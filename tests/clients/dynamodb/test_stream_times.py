@@ -4,6 +4,8 @@ from contextlib import closing
 
 import pytest
 
+from anel.doors.kit.changes.outliving import outliving_streams
+from anel.doors.kit.ring import Ring, spawn
 from tests.kit import aws
 from tests.process.kit.waiting import wait_until
 
@@ -90,3 +92,38 @@ def test_the_shards_of_a_disabled_stream_have_an_end(anel_aws, stream):
     assert "NextShardIterator" not in stream.streams.get_records(
         ShardIterator=stream.iterator()
     )
+
+
+def test_a_deleted_tables_stream_is_read_to_its_end_for_a_day(anel_aws, stream):
+    stream.put("a")
+    anel_aws.advance(3_600)
+    iterator, described = stream.iterator(), stream.describe()
+    stream.db.put_item(TableName=stream.table, Item={"p": {"S": "b"}})
+    stream.db.delete_table(TableName=stream.table)
+    assert stream.read(iterator) == "ab"
+    assert "NextShardIterator" not in stream.streams.get_records(ShardIterator=iterator)
+    assert stream.describe()["StreamStatus"] == "DISABLED"
+    assert stream.describe()["KeySchema"] == described["KeySchema"]
+
+    def listed(**request):
+        return [each["StreamArn"] for each in stream.streams.list_streams(**request)["Streams"]]
+
+    assert listed() == listed(TableName=stream.table) == [stream.arn]
+    wanted = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+    aws.create_table(stream.db, stream.table, StreamSpecification=wanted)
+    new = stream.db.describe_table(TableName=stream.table)["Table"]["LatestStreamArn"]
+    stream.db.put_item(TableName=stream.table, Item={"p": {"S": "c"}})
+    assert listed(TableName=stream.table) == [stream.arn, new]
+    assert stream.streams.list_streams(Limit=1)["LastEvaluatedStreamArn"] == stream.arn
+    assert listed(ExclusiveStartStreamArn=stream.arn) == [new]
+    anel_aws.advance(DAY_S - 600)
+    assert stream.read(stream.iterator()) == "b"
+    anel_aws.advance(601)
+    assert listed() == [new]
+    with aws.refused(code="ResourceNotFoundException"):
+        stream.describe()
+    anel_aws.advance(3_600)
+    ring = Ring(anel_aws.ring.nodes[0].server.running.backends[0])
+    found = []
+    anel_aws.ring.call(lambda: spawn(lambda: outliving_streams(ring, ""), found.append))
+    assert wait_until(lambda: found) == [[]]  # Its row has expired, so the purge removes it.

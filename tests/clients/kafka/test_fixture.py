@@ -9,13 +9,12 @@ from confluent_kafka import Producer
 from kafka import KafkaProducer
 from kafka.errors import MessageSizeTooLargeError
 
+from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.validation import Validator
-from anel.notices import Notice
 from tests.kit import aws
 from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire
-from tests.kit.notices import noticed
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
 
@@ -175,28 +174,44 @@ def test_records_with_one_offset_do_not_call_a_function_for_ever(anel_kafka, wir
 
 
 @pytest.mark.usefixtures("unchecked")
-@pytest.mark.parametrize(
-    ("settings", "expected"),
-    [
-        ({}, set()),
-        ({"retries": 1, "on_failure": "sqs:failures"}, {Notice.FUNCTION_EXPIRED_RECORDS}),
-    ],
-)
-def test_records_that_go_before_a_function_has_read_them_are_counted(
-    anel_kafka, wire, settings, expected
-):
+@pytest.mark.parametrize("before", [[], [b"first"]])
+def test_records_that_go_before_a_function_has_read_them_are_reported(anel_kafka, wire, before):
     wire.create("orders", retention_ms=-1)
-    wire.append("orders", b"first")
-    function = anel_kafka.function(ignore, "kafka:orders", **settings)
-    wait_until(lambda: handled(function))
-    stuck = [records.Record(0, 1_000, None, b"same offset")] * 3
-    wire.produce("orders", records.pack(batches.Header(last_offset_delta=2), stuck))
-    with noticed(anel_kafka.ring) as given:
-        wire.delete_records("orders", 4)
+    for value in before:
+        wire.append("orders", value)
+    with closing(aws.connect(anel_kafka.ring.nodes[0].url("aws"), "sqs")) as sqs:
+        failures = Queue(sqs, "failures")
+        function = anel_kafka.function(
+            ignore, "kafka:orders", retries=1, on_failure="sqs:failures"
+        )
+        anel_kafka.settle()
+        stuck = [records.Record(0, 1_000, None, b"same offset")] * 3
+        wire.produce("orders", records.pack(batches.Header(last_offset_delta=2), stuck))
+        wire.delete_records("orders", len(before) + 3)
         wire.append("orders", b"next")
-        wait_until(lambda: handled(function) == [b"first", b"next"])
-    assert given == expected
+        wait_until(lambda: handled(function) == [*before, b"next"])
+        (report,) = map(json.loads, failures.bodies())
+    (span,) = report["KafkaBatchInfo"]["recordsInfo"]
+    assert (span["firstRecordOffset"], span["lastRecordOffset"]) == (
+        len(before),
+        len(before) + 2,
+    )
     assert HttpClient(anel_kafka.ring.nodes[0]).get("/functions")[0]["discarded"] == 3
+
+
+def test_latest_skips_nothing_of_a_partition_that_is_added_later(anel_kafka, wire):
+    wire.create("orders", retention_ms=-1)
+    wire.append("orders", b"before")
+    function = anel_kafka.function(ignore, "kafka:orders", starting_position="LATEST")
+    node = anel_kafka.ring.nodes[0]
+    node.stop()
+    node.start()  # It has no functions until `heal`.
+    with Wire(node.address("kafka")) as again:
+        again.ask(CREATE_PARTITIONS, topics=[{"name": "orders", "count": 2}])
+        again.append("orders", b"first", index=1)
+    anel_kafka.heal()
+    anel_kafka.settle()
+    assert handled(function) == [b"first"]
 
 
 def test_a_function_sees_only_committed_transactions(anel_kafka):

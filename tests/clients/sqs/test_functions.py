@@ -4,6 +4,7 @@ import json
 import logging
 import threading
 import time
+import warnings
 from contextlib import closing
 
 import pytest
@@ -148,6 +149,50 @@ def test_a_function_waits_for_its_source_and_follows_a_new_one(anel_aws, db, sqs
         db.delete_table(TableName="orders")
         jobs.call("delete_queue")
     assert batches(stream) == [record["body"] for record in queue.records] == ["a", "b"]
+
+
+def test_a_function_gets_what_was_written_while_it_was_down_to_tables_that_are_gone(
+    anel_aws, db
+):
+    put(db, "x")
+    db.delete_table(TableName="orders")  # This was before the function's start.
+    aws.create_table(db, "orders", StreamSpecification=STREAM)
+    put(db, "y")
+    oldest = anel_aws.function(ignore, "dynamodb:orders")
+    latest = anel_aws.function(ignore, "dynamodb:orders", starting_position="LATEST")
+    anel_aws.ring.nodes[0].stop()
+    anel_aws.ring.nodes[0].start()  # It has no functions until `heal`.
+    for key in "abc":
+        put(db, key)
+        db.delete_table(TableName="orders")
+        aws.create_table(db, "orders", StreamSpecification=STREAM)
+    put(db, "d")
+    anel_aws.heal()
+    anel_aws.settle()
+    assert set("".join(batches(oldest))) == set("yabcd")
+    assert sorted(batches(latest)) == list("abcd")
+
+
+def test_what_expires_in_a_deleted_tables_stream_is_reported(anel_aws, db, sqs):
+    failures = Queue(sqs, "failures")
+    put(db, "abc")
+    settings = {"batch_size": 1, "on_failure": "sqs:failures"}
+    function = anel_aws.function(refuse("a"), "dynamodb:orders", **settings)
+    wait_until(lambda: function.errors)
+    db.delete_table(TableName="orders")
+    with pytest.raises(NotReady, match="keeps failing"):
+        anel_aws.settle()
+    with warnings.catch_warnings(action="ignore"):  # In the end it waits for a new table.
+        anel_aws.advance(86_400 + 1)
+    wait_until(lambda: not owners(anel_aws))
+    reports = [json.loads(each) for each in failures.bodies()]
+    assert {each["requestContext"]["condition"] for each in reports} == {"RecordAgeExceeded"}
+    sizes = {each["DDBStreamBatchInfo"]["batchSize"]: "payload" in each for each in reports}
+    assert sizes == {1: True, 2: False}
+
+
+def owners(anel_aws):
+    return HttpClient(anel_aws.ring.nodes[0]).get("/functions")[0]["owners"]
 
 
 def test_a_failed_batch_holds_back_its_shard_until_it_succeeds(anel_aws, db):
@@ -403,7 +448,6 @@ def test_settle_follows_a_chain_and_a_restart_goes_on_at_the_checkpoint(anel_aws
         ),
         ("sqs:q", {"retries": 1}, "does not apply to a queue"),
         ("sqs:q", {"filters": ['{"body": 1}']}, "functions.ignore.filters: "),
-        ("dynamodb:orders", {"on_failure": "sqs:q"}, "would never be used"),
         ("dynamodb:orders", {"starting_position": "NOW"}, "TRIM_HORIZON, LATEST"),
     ],
 )

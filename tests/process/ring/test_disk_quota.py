@@ -100,4 +100,5 @@ def test_a_deleted_table_queue_or_topic_leaves_none_of_its_data(tmp_path):
             )
             return metric(up, 0, "anel_rows")
 
-        wait_until(lambda: reclaim() < ITEMS // 5, within_ms=PATIENCE_MS)
+        kept = 2 * ITEMS  # For a day, the stream has a record and a mark of each item.
+        wait_until(lambda: reclaim() < kept + ITEMS // 5, within_ms=PATIENCE_MS)

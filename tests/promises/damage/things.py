@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
+import msgspec
 from msgspec.structs import replace
 
 from anel.backup.reading.copies import Copies, NodeCopy
@@ -34,6 +35,8 @@ from anel.doors.kit.backups.rows import (
     partition_of,
     partition_prefix,
 )
+from anel.doors.kit.changes import outliving
+from anel.doors.kit.changes.shards import kept_value
 from anel.doors.kit.changes.tables import own_name, streams_of
 from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects import rows as s3
@@ -257,12 +260,25 @@ class _Contents:
             )
 
     def _anel_aws_streams(self, _, prefix, key, rows):
+        deleted = "the streams of deleted tables"
+        if key == outliving.PARTITION:
+            for suffix, raw in rows.items():
+                yield suffix, Thing(raw, (prefix + suffix,), (deleted,))
+        owners = {}
+        for suffix, raw in self._partition("anel_aws.streams", outliving.PARTITION).items():
+            kept = msgspec.json.decode(kept_value(raw, 0), type=outliving.TableStream)
+            place = self._prefix("anel_aws.streams", outliving.PARTITION) + suffix
+            owners[kept.stream.id] = (
+                (prefix, place),
+                (f"the stream of table {kept.table}", deleted),
+            )
         for table in self._tables.values():
-            if any(key.startswith(stream.id.encode()) for stream in streams_of(table)):
-                names = (f"the stream of table {own_name(table)}",)
-                for suffix in (each for each in rows if each[1:2] == b"r"):
-                    number = int.from_bytes(decode_bytes(suffix, 2)[0])
-                    yield number, Thing(rows[suffix], (prefix,), names, number=number)
+            own = (prefix,), (f"the stream of table {own_name(table)}",)
+            owners |= {stream.id: own for stream in streams_of(table)}
+        if owner := owners.get(key.partition(b"/")[0].decode()):
+            for suffix in (each for each in rows if each[1:2] == b"r"):
+                number = int.from_bytes(decode_bytes(suffix, 2)[0])
+                yield number, Thing(rows[suffix], *owner, number=number)
 
     def _anel_kafka_topics(self, _, prefix, key, rows):
         assert key == CATALOG_KEY

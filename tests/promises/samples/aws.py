@@ -176,17 +176,38 @@ class Stream(Items):
         return wait_until(replayed)
 
     def _records(self, clients):
-        streams = client(clients, "dynamodbstreams")
         arn = client(clients).describe_table(TableName=self.table)["Table"]["LatestStreamArn"]
+        return self._records_in(client(clients, "dynamodbstreams"), arn)
+
+    def _records_in(self, streams, arn):
         records = []
         for shard in streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]:
             iterator = streams.get_shard_iterator(
                 StreamArn=arn, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON"
             )["ShardIterator"]
-            while (page := streams.get_records(ShardIterator=iterator))["Records"]:
+            while iterator and (page := streams.get_records(ShardIterator=iterator))["Records"]:
                 records += page["Records"]
-                iterator = page["NextShardIterator"]
+                iterator = page.get("NextShardIterator")
         return records
+
+
+class DeletedStream(Stream):
+    """The stream of a deleted table, beside that of the next table of its name."""
+
+    name = "dynamodb-deleted-stream"
+    table = "promised.deleted"
+    since = (0, 14)
+
+    def write(self, clients):
+        super().write(clients)
+        client(clients).delete_table(TableName=self.table)
+        wait_until(lambda: self.table not in client(clients).list_tables()["TableNames"])
+        super().write(clients)
+
+    def read(self, clients):
+        streams = client(clients, "dynamodbstreams")
+        deleted, _ = streams.list_streams(TableName=self.table)["Streams"]
+        return self._records_in(streams, deleted["StreamArn"]), super().read(clients)
 
 
 class TimeToLive(Items):
@@ -753,6 +774,7 @@ SAMPLES = [
     Indexes(),
     Transactions(),
     Stream(),
+    DeletedStream(),
     TimeToLive(),
     AfterManyDrops(),
     Queues(),

@@ -425,3 +425,17 @@ async def test_an_item_whose_expiry_was_removed_or_postponed_is_not_deleted(ring
         p for p in range(60) if rescued[p]
     ]
     assert set(rescued) == {True, False}
+
+
+async def test_no_two_records_share_a_number_and_those_without_a_shards_part_stay_valid(ring):
+    table = await Table(ring).create()
+    await together(20, lambda p: table.PutItem(Item=item(p=p, s=0)))
+    records = await all_records(table)
+    assert len({each["dynamodb"]["SequenceNumber"] for each in records}) == 20
+    for shard in await table.shards():
+        first, *rest = own = await table.read_on(shard, [])
+        numbers = [int(each["dynamodb"]["SequenceNumber"]) for each in own]
+        assert numbers == sorted(numbers)
+        assert await table.read_on(shard, [first]) == rest
+        stored = {"dynamodb": {"SequenceNumber": str(10**20 + numbers[0] % 10**17)}}
+        assert await table.read_on(shard, [stored]) == rest

@@ -23,6 +23,7 @@ from anel.programs.growth import must_go_on
 from anel.programs.program import Language, Moment, Outcome, Program
 
 CHECKPOINTS = "checkpoints"  # The table with the functions' places in their sources.
+STARTED = "started/"  # With a source, it names a mark in that table. On disk: never change.
 _COLUMNS = (Column("collection", "blob", "partition"), Column("name", "blob", "clustering"))
 _CELL = b"\0document"  # On disk: never change.
 _DELETED_KEPT_MS = 3_600_000

@@ -6,6 +6,7 @@ from typing import NamedTuple, Protocol
 
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb import streams
+from anel.doors.aws.dynamodb.deletion import TableDeleter
 from anel.doors.aws.dynamodb.service import DynamoDb
 from anel.doors.aws.lambdas.directory import Directory
 from anel.doors.aws.lambdas.service import Lambda
@@ -62,6 +63,7 @@ def open_door(host: AwsHost) -> OpenDoor:
         host.activity.meter("aws"),
         host.config.aws,
     )
+    host.backend.jobs.start(TableDeleter(ring))
     passwords = host.config.passwords
     if passwords == "required" and not host.config.aws.accepts_unenforced(passwords):
         host.backend.jobs.start(StoredDenials(ring, objects))

@@ -9,6 +9,7 @@ from functools import partial
 from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import (
     CHECKPOINTS,
+    STARTED,
     Document,
     document_in,
     document_row,
@@ -83,16 +84,28 @@ def _judge_topic(root: Row, present: bytes, now_ms: int) -> Verdict:
 
 
 def _find_checkpoints(reader: Reader) -> Iterator[Position]:
-    """A checkpoint is named after its shard, which for a topic ends with the partition."""
+    """A checkpoint is named after its shard, which for a topic ends with the partition.
+
+    It comes with the marks that say on which sources its function has started.
+    """
+    documents = list(_documents(reader, _CHECKPOINTS))
+    marks: dict[bytes, list[Document]] = {}
+    for key, document in documents:
+        if document.name.startswith(STARTED):
+            marks.setdefault(key, []).append(document)
 
     def at(key: bytes, document: Document, log: str, new_log: str) -> list[Small]:
         moved = document._replace(name=new_log + document.name.removeprefix(log))
-        return [_small(_CHECKPOINTS, key, moved, _judge_checkpoint)._replace(overwrites=True)]
+        return [
+            _small(_CHECKPOINTS, key, each, _judge_checkpoint)._replace(overwrites=True)
+            for each in (moved, *marks.get(key, ()))
+        ]
 
-    for key, document in _documents(reader, _CHECKPOINTS):
+    for key, document in documents:
         is_topic = document.name.startswith("kafka/")
         log = document.name.rpartition("/")[0] if is_topic else document.name
-        yield Position(log, partial(at, key, document, log))
+        if not log.startswith(STARTED):
+            yield Position(log, partial(at, key, document, log))
 
 
 def _judge_checkpoint(root: Row, present: bytes, now_ms: int) -> Verdict:

@@ -36,6 +36,13 @@ class Context(NamedTuple):
 
     def table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
         """Return the table for an operation on items, if the caller has the permissions."""
+        table = self.streamed_table(name_or_arn, *permissions)
+        if table.settings.deleted_ms:  # Another node may have made it anew by now.
+            raise not_found("", UnknownHereError)
+        return table
+
+    def streamed_table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
+        """Like `table`, for the readers of its streams, who go on while it is DELETING."""
         table = self._find(table_name(name_or_arn), permissions, is_named=False)
         if table.stored.claim:  # AWS has this code for a table that is CREATING, too.
             raise AwsError(

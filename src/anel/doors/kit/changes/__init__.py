@@ -14,6 +14,8 @@ its row due, so the sweeper runs them if that node dies.
 The leader decides whether a write is recorded, since its coordinator's schema may be older than the
 stream. `enabling` makes sure that the leader's is not.
 
+The streams of a deleted DynamoDB table stay for a day (`outliving`); other drops erase them (`dropped`).
+
 DynamoDB keeps an outbox in each item's row, and CQL one in each partition's static row.
 DynamoDB Streams, functions and Kafka's topics read the shards.
 

@@ -3,6 +3,7 @@
 Code that runs at the leader uses this module.
 """
 
+from datetime import UTC, datetime, timedelta
 from typing import Literal, TypeAlias
 
 import mmh3
@@ -45,6 +46,7 @@ class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
         shards: The number of shards. It is fixed when the stream is enabled, so that ring
             changes neither split shards nor invalidate iterators.
         is_enabling: Some leader may not know of it yet (`anel.doors.kit.changes.enabling`).
+        is_complete: Its table is deleted, and every change has reached the shards.
     """
 
     id: str
@@ -53,6 +55,12 @@ class Stream(msgspec.Struct, frozen=True, omit_defaults=True):
     enabled_ms: int
     disabled_ms: int | None = None
     is_enabling: bool = False
+    is_complete: bool = False
+
+    @property
+    def label(self) -> str:
+        enabled = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(milliseconds=self.enabled_ms)
+        return enabled.isoformat(timespec="milliseconds").removesuffix("+00:00")
 
     def is_readable(self, now_ms: int) -> bool:
         return self.disabled_ms is None or now_ms < self.disabled_ms + RETENTION_MS

@@ -7,19 +7,26 @@ from typing import Protocol
 import msgspec
 
 from anel.data.mutation import TABLE_SIZE, prefix_of_key, suffix_in
+from anel.data.schema.keyspace import Index
+from anel.derived.due_index import DUE_INDEX_ID
+from anel.derived.sorted_index import SortedRange
 from anel.doors.kit.backend import Backend, Table
-from anel.doors.kit.changes.outbox import ItemChange, Shard, decode_outbox
+from anel.doors.kit.changes.outbox import ItemChange, Shard, decode_outbox, outbox_in
 from anel.doors.kit.changes.shards import Append, Clear, shard_program, streams_table
 from anel.doors.kit.changes.watches import shard_watches, watch_key
 from anel.doors.kit.key_batcher import BatchDone, KeyBatcher, Request
 from anel.doors.kit.ring import Ring, call, spawn
 from anel.env import Callback
-from anel.errors import AnelError
+from anel.errors import AnelError, Overloaded
 from anel.flow import Signal
 from anel.programs.port import Ran
 from anel.programs.program import Language, Program
 
 _WAIT_MS = 500  # Long enough for the append, unless the shard's leader is being replaced.
+_DUE_ROWS = Index(DUE_INDEX_ID, "of due rows", "")
+_OLDEST = SortedRange(b"", b"", 32)  # They are relayed one after another.
+_PATIENCE_NS = 2_000_000_000  # No client gives up so soon.
+_LOCKS_MS = 20  # A transaction whose coordinator lives takes about this long.
 
 
 class Written(Protocol):
@@ -101,3 +108,26 @@ async def relay_overdue(backend: Backend, table: Table, key: bytes, value: bytes
     # `value` may not be durable yet, so a program reads the outbox again.
     if outbox := await relay.clear(key, up_to=0):
         await relay.relay(key, outbox, lambda: None)
+
+
+async def relay_all(ring: Ring, table: Table) -> None:
+    """Empty the outboxes of a table that takes no more writes.
+
+    A lock is a due row too, and its transaction may still fill an outbox.
+
+    Raises:
+        RequestFailed: Some are left.
+    """
+    backend = ring.backend
+    deadline_ns = backend.now_ns() + _PATIENCE_NS
+    while True:
+        page = await ring.read_sorted(table, _DUE_ROWS, _OLDEST)
+        if not page.rows and page.resume is None:
+            return
+        waiting = [each for each in page.rows if outbox_in(each.value)]
+        for each in waiting:
+            await relay_overdue(backend, table, each.key, each.value)
+        if backend.now_ns() >= deadline_ns:
+            raise Overloaded("some changes of the table have not reached its stream yet")
+        if not waiting:
+            await ring.sleep(_LOCKS_MS)

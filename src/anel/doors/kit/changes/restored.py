@@ -1,6 +1,6 @@
 """The shards of tables' streams as objects of a backup (`anel.doors.kit.backups.objects`)."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from anel.data.schema.schema import AWS, Schema, Table
@@ -17,6 +17,7 @@ from anel.doors.kit.backups.objects import (
     compare,
 )
 from anel.doors.kit.changes.outbox import Shard
+from anel.doors.kit.changes.outliving import PARTITION, outliving_in
 from anel.doors.kit.changes.shards import HEAD, STREAMS, shard_key
 from anel.doors.kit.changes.tables import own_name, streams_of
 
@@ -24,14 +25,24 @@ _STREAMS = f"{AWS}.{STREAMS}"
 
 
 def _find(reader: Reader, _: Wanted | None) -> Iterator[Large | Small]:
+    ids = set()
     for table in reader.backup.tables():
         for stream in streams_of(table):
-            for index in range(stream.shards):
-                yield from _shard(reader, table, stream.shard(index))
+            ids.add(stream.id)
+            for shard in map(stream.shard, range(stream.shards)):
+                in_schema = partial(_has_stream, table, shard)
+                yield from _shard(reader, own_name(table), shard, in_schema)
+    for suffix, raw, kept in outliving_in(reader):
+        if kept.stream.id not in ids:
+            for shard in map(kept.stream.shard, range(kept.stream.shards)):
+                yield from _shard(reader, kept.name, shard, None)
+            yield Small("", [Row(_STREAMS, PARTITION, suffix, raw)])
 
 
-def _shard(reader: Reader, table: Table, shard: Shard) -> Iterator[Large | Small]:
-    key, name = shard_key(shard), f"{own_name(table)}/{shard.index}"
+def _shard(
+    reader: Reader, owner: str, shard: Shard, in_schema: Callable[[Schema], bool] | None
+) -> Iterator[Large | Small]:
+    key, name = shard_key(shard), f"{owner}/{shard.index}"
     positions = partial(reader.positions, shard.name, shard.name)
     root = Row(_STREAMS, key, HEAD, reader.row(_STREAMS, key, HEAD))
 
@@ -43,7 +54,7 @@ def _shard(reader: Reader, table: Table, shard: Shard) -> Iterator[Large | Small
         )
 
     if root.raw:
-        yield Large(name, root, contents, _judge, in_schema=partial(_has_stream, table, shard))
+        yield Large(name, root, contents, _judge, in_schema=in_schema)
     else:  # A place in an empty shard is before the records of every history.
         yield from (each._replace(name="", judge=compare) for each in positions())
 

@@ -48,7 +48,7 @@ _COLUMNS = (Column("shard", "blob", "partition"), Column("entry", "blob", "clust
 _CELL = b"\0entry"  # On disk, like the three kinds of row: never change.
 HEAD, _MARK, _RECORD = suffix_of(b"h"), b"m", b"r"
 # Longer than any change that could still be appended.
-_MARKS_LAST_MS = RETENTION_MS + 3_600_000
+MARKS_LAST_MS = RETENTION_MS + 3_600_000
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):
@@ -74,6 +74,14 @@ class Clear(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 class Erase(msgspec.Struct, frozen=True, array_like=True, tag=3):
     """Deletes the records in the shard of a dropped table."""
+
+
+class Keep(msgspec.Struct, frozen=True, array_like=True, tag=4):
+    """Writes an expiring row, for `anel.doors.kit.changes.outliving`."""
+
+    suffix: bytes
+    value: bytes
+    expiry_ms: int
 
 
 class Records(msgspec.Struct, frozen=True, array_like=True):
@@ -105,7 +113,7 @@ class _Head(NamedTuple):
 
 
 _encode = msgspec.msgpack.encode
-_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords | Clear | Erase).decode
+_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords | Clear | Erase | Keep).decode
 _decode_change = msgspec.msgpack.Decoder(ItemChange).decode
 _decode_records = msgspec.msgpack.Decoder(Records).decode
 
@@ -156,6 +164,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         return Outcome(b"", _append(request.changes, rows, moment))
     if isinstance(request, Erase):
         return Outcome(b"", _erase(rows, moment))
+    if isinstance(request, Keep):
+        return Outcome(b"", ((request.suffix, _row(request.value, request.expiry_ms, moment)),))
     if isinstance(request, Clear):
         return _clear(request, rows.read(request.suffix), moment)
     return Outcome(_encode(_read(request, rows, moment)))
@@ -180,7 +190,7 @@ def _erase(rows: Rows, moment: Moment) -> tuple[Record, ...]:
     emptied = _encode(_Head(head.end, head.end, head.last_ms))
     return (
         (range_deletion_suffix(HEAD[1:] + b"\0", b""), deletion),
-        (HEAD, _row(emptied, moment.now_ms + _MARKS_LAST_MS, moment)),
+        (HEAD, _row(emptied, moment.now_ms + MARKS_LAST_MS, moment)),
     )
 
 
@@ -201,7 +211,7 @@ def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Reco
         end += 1
     if not records:
         return ()
-    expiry_ms = max(last_ms, moment.now_ms) + _MARKS_LAST_MS
+    expiry_ms = max(last_ms, moment.now_ms) + MARKS_LAST_MS
     values = {mark: stamp.to_bytes(8, "big") for mark, stamp in marks.items()}
     values[HEAD] = _encode(_Head(first, end, last_ms))
     return (*records, *((key, _row(value, expiry_ms, moment)) for key, value in values.items()))
@@ -243,7 +253,7 @@ def numbers_in(head_row: bytes) -> range:
 def restarted_head(now_ms: int) -> bytes:
     """Return the head row of a shard that starts again, above all its earlier numbers."""
     head = _Head(now_ms * 1000, now_ms * 1000, 0)
-    return _row(_encode(head), now_ms + _MARKS_LAST_MS, Moment(1, now_ms, 0))
+    return _row(_encode(head), now_ms + MARKS_LAST_MS, Moment(1, now_ms, 0))
 
 
 def _suffix(kind: bytes, rest: bytes = b"") -> bytes:
@@ -254,9 +264,14 @@ def record_suffix(number: int) -> bytes:
     return _suffix(_RECORD, number.to_bytes(8, "big"))
 
 
-def _value(raw: bytes, moment: Moment) -> bytes:
-    cell = row.live(row.decode(raw), moment.now_ms).cells.get((_CELL, b""))
+def kept_value(raw: bytes, now_ms: int) -> bytes:
+    """Return the value in a raw row of this table, or b"" if it has expired."""
+    cell = row.live(row.decode(raw), now_ms).cells.get((_CELL, b""))
     return b"" if cell is None else cell.value
+
+
+def _value(raw: bytes, moment: Moment) -> bytes:
+    return kept_value(raw, moment.now_ms)
 
 
 def _row(value: bytes, expiry_ms: int, moment: Moment) -> bytes:
