@@ -5,6 +5,7 @@ import time
 from contextlib import closing
 from itertools import islice
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 from confluent_kafka import Consumer
@@ -23,7 +24,8 @@ from tests.clients.copy.kit import kafka_data, processes
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, SETTINGS, Cluster
 from tests.clients.copy.kit.peers import SECRET
-from tests.kit.kafka import Wire, checked
+from tests.kit.kafka import Wire, batch, checked
+from tests.kit.kafka_groups import Member, Producer
 from tests.process.kit.waiting import wait_until
 
 NOW_MS = int(1000 * time.time())
@@ -209,6 +211,132 @@ def test_an_interrupted_copy_is_not_continued_behind_foreign_records(
     target.send("t", records("x1"))
     assert "partition 0 has other records at the target" in move(exits=1)
     assert keys(target) == "ax"
+
+
+def test_repeated_records_of_an_unfinished_topic_do_not_pass_for_compacted_ones(
+    source, target, move, monkeypatch
+):
+    def copy_and_repeat(*words):
+        copy_topic(*words)
+        target.send("t", records("a1 b2"))
+
+    source.create("t", 1, COMPACTED)
+    source.send("t", records("a1 b2"))
+    copy_topic = kafka_topic.TopicCopy.copy
+    monkeypatch.setattr(kafka_topic.TopicCopy, "copy", copy_and_repeat)
+    assert "the source lacks 2 of the target's records" in move(exits=1)
+
+
+def test_groups_of_any_protocol_type_keep_their_metadata_byte_for_byte(rings, source, move):
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    texts = ["", "\0", "é", *("m" * size for size in (24, 40, 104))]
+    with Wire(rings[0].nodes[0].address("kafka")) as wire:
+        for number, text in enumerate(texts):
+            member = Member(wire, f"custom-{number}").join_alone(protocol_type="custom")
+            checked(member.commit("t", 1, metadata=text))
+            checked(member.leave())
+    move()
+    with Wire(rings[1].nodes[0].address("kafka")) as wire:
+        for number, text in enumerate(texts):
+            assert Member(wire, f"custom-{number}").all_committed() == {("t", 0): (1, text)}
+
+
+def test_a_position_that_an_open_transaction_replaces_is_awaited(
+    rings, source, target, move, monkeypatch
+):
+    def read_and_commit(*words):
+        try:
+            return read(*words)
+        finally:
+            if words[1] == "shop":
+                producer.end(commits=True)
+
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    source.commit("shop", "t", 1)
+    read = kafka_wire.Wire.positions
+    monkeypatch.setattr(kafka_wire.Wire, "positions", read_and_commit)
+    with Wire(rings[0].nodes[0].address("kafka")) as wire:
+        producer = Producer(wire, "processor").init()
+        checked(producer.commit_offset(Member(wire, "shop"), "t", 2))
+        move()
+    assert target.positions("t")[0] == {"shop": (2, "")}
+
+
+@pytest.mark.parametrize("name", ["__consumer_offsets", "visible"])
+def test_no_copy_agrees_while_a_broker_of_kafka_may_be_down_with_its_groups(
+    source, move, monkeypatch, name
+):
+    def with_a_lost_partition(wire, topics, *rest):
+        cluster = metadata(wire, topics, *rest)
+        if topics is None:
+            lost = SimpleNamespace(leader_id=-1, replica_nodes=[99])
+            cluster.topics.append(SimpleNamespace(name=name, partitions=[lost]))
+        return cluster
+
+    source.create("t")
+    metadata = kafka_wire.Wire._metadata
+    monkeypatch.setattr(kafka_wire.Wire, "_metadata", with_a_lost_partition)
+    monkeypatch.setattr(kafka_server.Server, "_is_anel", lambda *_: False)
+    assert "the source's groups: some may have no coordinator" in move(exits=1)
+
+
+def test_a_position_that_cannot_be_read_at_the_target_is_not_overwritten(
+    source, target, move, monkeypatch
+):
+    def refuse_at_the_target(wire, group):
+        if wire.cluster_ids == {target.admin.list_topics().cluster_id}:
+            raise kafka_wire.refusal("unknown")
+        return read(wire, group)
+
+    source.create("t")
+    source.send("t", records("a1 b2"))
+    source.commit("shop", "t", 1)
+    move()
+    target.commit("shop", "t", 2)
+    read = kafka_wire.Wire.positions
+    monkeypatch.setattr(kafka_wire.Wire, "positions", refuse_at_the_target)
+    move(exits=1)
+    assert target.positions("t")[0] == {"shop": (2, "")}
+
+
+def test_a_topic_moves_to_fewer_copies_and_the_difference_is_named(source, target):
+    target.create("t", 1, {"min.insync.replicas": "2"})
+    target.send("t", records("a1"))
+    output = copy(target.url(), source.url())
+    assert "topic t: the replication factor is 1 at the target, not 3" in output
+    assert "topic t: min.insync.replicas is 1 at the target, not 2" in output
+    assert keys(source) == "a"
+
+
+def test_a_writer_that_is_led_to_another_cluster_later_sends_no_record(
+    rings, source, target, monkeypatch
+):
+    def advertised(number, host, _, *rest, **named):
+        return BrokerPlace(number, host, rings[1].nodes[0].address("kafka")[1], *rest, **named)
+
+    for cluster in source, target:
+        cluster.create("t")
+    endpoint = Endpoint("target", source.url())
+    with closing(kafka_server.Server(endpoint)) as server, monkeypatch.context() as patch:
+        patch.setattr("anel.doors.kafka.cluster.BrokerPlace", advertised)
+        with pytest.raises(CommandFailed, match="leads to another cluster"):
+            server.patiently(lambda: server.wire.produce("t", 0, batch(b"stray")))
+    assert target.end("t") == 0
+
+
+def test_a_record_that_reaches_the_target_after_the_comparison_is_noticed(
+    source, target, move, monkeypatch
+):
+    def compare_and_produce(*words):
+        compare(*words)
+        target.send("t", records("a1"))
+
+    source.create("t")
+    compare = kafka_topic.TopicCopy.compare
+    monkeypatch.setattr(kafka_topic.TopicCopy, "compare", compare_and_produce)
+    assert "the target has got further records" in move(exits=1)
 
 
 def test_what_the_library_cannot_carry_is_named(rings, source, target, move):
@@ -541,7 +669,8 @@ def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source
         for permission in ("create", "select", "modify", "alter_configs"):
             processes.role(up, "grant", "ana", permission, "--on", "kafka-topic:t")
         processes.role(up, "grant", "ana", "select", "--on", "group:shop")
-        assert "refuses the transactional id anel-copy" in copy(source.url(), url, **login)
+        output = copy(source.url(), url, **login)
+        assert "transactional id anel-copy (Broker: Transactional Id authorization" in output
         assert ring.snapshot() == source.snapshot()
         key = json.loads(processes.role(up, "add-key", "ana", "--json"))
         url = url.replace("ana@", f"{key['access_key_id']}@") + "&mechanism=SCRAM-SHA-512"

@@ -10,6 +10,8 @@ from tests.clients.copy.kit import jvm, kafka_data, processes
 from tests.clients.copy.kit.command import copy, findings
 from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, Cluster
 from tests.clients.copy.kit.processes import run_copy
+from tests.kit.kafka import Wire, checked
+from tests.kit.kafka_groups import Member
 from tests.process.kit.evidence import by_length
 from tests.process.kit.waiting import wait_until
 from tools.source import ROOT
@@ -87,6 +89,17 @@ def test_what_cannot_move_is_named(kafka, ring):
     assert withheld.startswith(f"topic old, retention.ms={DAY_MS}: the target might delete")
     assert kafka.settings("back")["retention.ms"] == "-1"
     assert kafka.records("back") == kafka.records("old")
+
+
+def test_a_group_with_the_empty_id_is_named_and_the_others_move(kafka, ring):
+    kafka.create("t")
+    kafka.send("t", [b"1", b"2"])
+    kafka.commit("shop", "t", 1)
+    with Wire(("127.0.0.1", int(kafka.address.rpartition(":")[2]))) as wire:
+        checked(Member(wire, "").commit("t", 1))
+    (found,) = findings(copy(kafka.url(), ring.url(), exits=1), "not copied")
+    assert found == "group : Broker: Invalid group.id"
+    assert ring.positions("t")[0] == {"shop": (1, "")}
 
 
 def test_ten_times_the_records_need_less_than_half_as_much_memory_again(kafka, ring):

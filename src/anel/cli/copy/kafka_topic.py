@@ -56,6 +56,7 @@ class TopicCopy:
             raise refusal("the source has only an unfinished copy of it")
         self._policies = self._wanted["cleanup.policy"].split(",")
         self._offsets: list[range] = []
+        self._compared: list[range] = []  # The target's offsets.
         self._oldest_ms = float("inf")
         self._sizes_bytes = [0] * self._partitions
         self._is_new = self.is_unfinished = False
@@ -116,7 +117,7 @@ class TopicCopy:
         for number, offset in offsets:
             if number < self._partitions:
                 wanted[number].append(offset)
-        present = self._target_offsets()
+        present = self._compared = self._target_offsets()
         self._begin("comparing")
         for number in range(self._partitions):
             subject = f"{self.subject}, partition {number}"
@@ -223,6 +224,8 @@ class TopicCopy:
         """Apply the topic's own settings, but no retention that would delete what was copied."""
         if not self.agrees:
             return
+        if self._target_offsets() != self._compared:
+            raise refusal("the target has got further records since its comparison")
         settings = dict(self._wanted)
         needed = {"retention.bytes": float(max(self._sizes_bytes))}
         if not self._target.is_anel:  # Anel counts a record's age from its arrival.
