@@ -12,6 +12,7 @@ Source: CORRECTNESS 13; decision 0049.
 
 import re
 from collections import Counter
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from random import Random
@@ -19,6 +20,7 @@ from random import Random
 from anel.data.consistency import ConsistencyLevel
 from anel.data.dynamodb_rows import KEYSPACE, stored_name
 from anel.doors.aws.dynamodb.deletion import TableDeleter
+from anel.doors.aws.errors import AwsError
 from anel.doors.kit.changes.dropped import DroppedStreams
 from anel.doors.kit.changes.enabling import StreamEnabler
 from anel.doors.kit.changes.outliving import outliving_streams
@@ -284,7 +286,12 @@ class DeletionStorm(StreamRing):
         stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
         for number in range(_ROUNDS):
             table = Streamed(KEYSPACE, f"table{number}")
-            self.sdk.succeed("CreateTable", definition(table.name, StreamSpecification=stream))
+            with suppress(
+                AwsError
+            ):  # After the last round's faults, a retry may find it there.
+                self.sdk.succeed(
+                    "CreateTable", definition(table.name, StreamSpecification=stream)
+                )
             table.is_enabled = True
             self.tables.append(table)
             assert self.sdk.wait(partial(self.put, table, 0, form=1))
