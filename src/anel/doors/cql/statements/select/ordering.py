@@ -11,7 +11,7 @@ from anel.doors.cql.grammar import syntax
 from anel.doors.cql.statements.select.key_ranges import encode_column
 from anel.doors.cql.statements.select.restrictions import Restrictions
 from anel.doors.cql.statements.select.row_sinks import RowView, SortKey
-from anel.doors.cql.statements.select.selectors import Slots
+from anel.doors.cql.statements.select.slots import Slots
 from anel.doors.cql.statements.term_binder import unknown_column
 from anel.errors import InvalidRequest
 

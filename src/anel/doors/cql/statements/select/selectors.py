@@ -36,6 +36,7 @@ from anel.doors.cql.grammar.terms import CELL_TIMES
 from anel.doors.cql.statements.masks import masking
 from anel.doors.cql.statements.select import cell_times, elements
 from anel.doors.cql.statements.select.row_sinks import Evaluate, RowView
+from anel.doors.cql.statements.select.slots import Ends, Slots
 from anel.doors.cql.statements.term_binder import AnyCall, TermBinder, bind_term, unknown_column
 from anel.doors.cql.statements.terms import Bound, Computed, Markers, counted
 from anel.errors import InvalidRequest, NotSupported
@@ -64,24 +65,6 @@ class Selector(NamedTuple):
     type: CqlType
     evaluate: Evaluate
     slot: int = -1
-
-
-class Slots:
-    """Assigns a slot, a position in a row's list of values, to each column that is needed.
-
-    Attributes:
-        needs_cells: Whether the cells are needed as well as the values.
-    """
-
-    def __init__(self) -> None:
-        self.columns: list[ShapeColumn] = []
-        self.needs_cells = False
-
-    def slot(self, column: ShapeColumn) -> int:
-        """Return a column's slot, assigning the next one if it has none yet."""
-        if column not in self.columns:
-            self.columns.append(column)
-        return self.columns.index(column)
 
 
 class _FromRow(Bound):
@@ -317,10 +300,27 @@ class SelectorBinder(TermBinder):
             f"{what} selection is only allowed on sets and maps, but {title_of(of)} is a {found}"
         )
 
+    def _with_keys(
+        self, of: syntax.Expression, type_: SetType | MapType, *keys: syntax.Term | None
+    ) -> tuple[Evaluate, Ends]:
+        """Bind a set or map with an element's key or a slice's two. It may lack other elements."""
+
+        def bind_keys() -> Ends:
+            bound = [
+                self._key(key, _key_name(type_, of), type_.element_types[0]) for key in keys
+            ]
+            return bound[0], bound[-1]
+
+        container = _unwrapped(of)
+        if isinstance(container, syntax.ColumnName) and container.name not in self._masks:
+            column, ends = self.find(container.name), bind_keys()
+            slot = self._slots.slot(column, ends if _selects_cells(column, keys) else None)
+            return lambda view: view.values[slot], ends
+        return _evaluate(self._own(container)), bind_keys()
+
     def _element(self, of: syntax.Expression, key: syntax.Term) -> Bound:
         type_ = self._container(of, "Element")
-        whole = _evaluate(self._own(_unwrapped(of)))
-        of_key = self._key(key, _key_name(type_, of), type_.element_types[0])
+        whole, (of_key, _) = self._with_keys(of, type_, key)
         assert of_key is not None
         find = elements.element_of(type_)
         return _FromRow(
@@ -332,9 +332,7 @@ class SelectorBinder(TermBinder):
         self, of: syntax.Expression, start: syntax.Term | None, end: syntax.Term | None
     ) -> Bound:
         type_ = self._container(of, "Slice")
-        whole = _evaluate(self._own(_unwrapped(of)))
-        name = _key_name(type_, of)
-        ends = [self._key(each, name, type_.element_types[0]) for each in (start, end)]
+        whole, ends = self._with_keys(of, type_, start, end)
         find = elements.slice_of(type_)
 
         def part(view: RowView) -> bytes | None:
@@ -381,14 +379,13 @@ class SelectorBinder(TermBinder):
                 f"{call.name} of undeclared columns is not supported yet "
                 "(docs/reference/cql.md)"
             )
-        slot = self._slots.slot(column)
         self._slots.needs_cells = True
+        terms = cell_times.key_terms(part)
         keys: Sequence[Evaluate | None] = ()
-        if not isinstance(part, syntax.Field) and column.type.element_types:
-            key_type = column.type.element_types[0]
-            keys = [
-                self._key(term, f"key({name})", key_type) for term in cell_times.key_terms(part)
-            ]
+        if column.type.element_types:
+            keys = [self._key(t, f"key({name})", column.type.element_types[0]) for t in terms]
+        is_part = bool(keys) and _selects_cells(column, terms)
+        slot = self._slots.slot(column, (keys[0], keys[-1]) if is_part else None)
         return Selector(*cell_times.cell_time(call.name, column, slot, part, keys))
 
 
@@ -402,6 +399,13 @@ def _evaluate(bound: Bound) -> Evaluate:
         return value
 
     return evaluate
+
+
+def _selects_cells(column: ShapeColumn, keys: Sequence[syntax.Term | None]) -> bool:
+    """Return whether the cells that some keys select are known before a row is read."""
+    has_cells = column.type.is_multicell and not column.cell.startswith(b"\0")
+    are_fixed = all(isinstance(key, syntax.Constant | syntax.Marker | None) for key in keys)
+    return has_cells and isinstance(column.type, SetType | MapType) and are_fixed
 
 
 def _key_name(type_: SetType | MapType, of: syntax.Expression) -> str:
