@@ -254,7 +254,11 @@ def test_a_scheduled_backup_is_restored_into_a_new_release(shop, clients):
         copy = Release(shop.namespace, "copy", "copy-anel")
         stack.callback(copy.remove)
         copy.install(backup=backup, encryptionKeys={"existingSecret": f"{shop.name}-keys"})
-        copy.anel("restore", *options, "--roles")
+        restored = copy.anel("restore", *options, "--roles", "--json", check=False)
+        (left_out,) = json.loads(restored.stdout)[
+            "not_restored"
+        ]  # Its access key stays behind.
+        assert (restored.returncode, left_out["names"]) == (3, ["role admin"])
         copy.wait_until_well()
         temporary = copy.kubectl("exec", copy.pod(0), "--", "mktemp").stdout
         assert temporary.startswith("/var/lib/anel/")

@@ -104,7 +104,8 @@ def test_a_chunk_that_the_target_has_lost_is_sent_again_and_fetched_on_demand(
 @pytest.mark.parametrize("damage", ["removed", "rotten", "rotten after its hashing"])
 def test_a_damaged_file_is_recorded_as_lost_and_reaches_no_target(ring, body, tmp_path, damage):
     if damage == "rotten after its hashing":
-        ring.anel("backup", "--target", tmp_path / "first")
+        code = 3 if ring.metric(0, "anel_parts_lost") else 0  # The ring has served other cases.
+        assert ring._run("backup", "--target", tmp_path / "first").returncode == code
     path, target = live_file(body, ring), tmp_path / "target"
     time_ns, lost = path.stat().st_mtime_ns, ring.metric(0, "anel_parts_lost")
     path.write_bytes(body[::-1])

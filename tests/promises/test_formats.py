@@ -1,8 +1,12 @@
 """Every kind of data is read from the folders and the backup that `tests/formats` keeps."""
 
+import json
+
 import pytest
 
-from anel.backup.manifest import is_instant, read_manifests
+from anel.backup.restoring.journal import Journal
+from anel.cli.backup.backup_commands import restore
+from anel.errors import RequestFailed
 from tests.formats.make_samples import RELEASES, unpack
 from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.init_machine import succeed
@@ -57,14 +61,38 @@ def test_the_folder_of_an_earlier_release_opens_whole(name, tmp_path):
         check(ring, release, written)
 
 
+def restore_whole(ring, backup):
+    """Nothing may be missing, except that the oldest backups are not one instant."""
+    done = ring._run("restore", backup, "--roles", "--json")
+    assert done.returncode in (0, 3), done.stderr
+    answer = json.loads(done.stdout)
+    reasons = [each["reason"] for each in answer["not_restored"]]
+    assert all("not one instant" in each and not answer["is_instant"] for each in reasons), (
+        reasons
+    )
+    assert done.returncode == (3 if reasons else 0), answer
+
+
 @pytest.mark.parametrize("name", [name for name in RELEASES if RELEASES[name].has_backup])
 def test_the_backup_of_an_earlier_release_restores_whole(name, tmp_path):
     release, written = RELEASES[name], unpack(name, tmp_path)
     with Ring(tmp_path / "new", 1) as ring:
-        done = ring._run("restore", tmp_path / "backup", "--roles")
-        is_torn = not is_instant(list(read_manifests(tmp_path / "backup")[0].values()))
-        assert done.returncode == (3 if is_torn else 0), done.stdout + done.stderr
+        restore_whole(ring, tmp_path / "backup")
         check(ring, release, written)
+
+
+def test_a_resumed_restore_misses_nothing_that_its_first_run_has_written(tmp_path):
+    def interrupt(*_):
+        raise RequestFailed("interrupted")
+
+    unpack([name for name in RELEASES if RELEASES[name].has_backup][-1], tmp_path)
+    with Ring(tmp_path / "new", 1) as ring:
+        words = tmp_path / "backup", "--data", ring.data
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(Journal, "end", interrupt)
+            with pytest.raises(RequestFailed, match="interrupted"):
+                restore.main(list(map(str, words)), standalone_mode=False)
+        assert "not restored:" not in ring.anel("restore", tmp_path / "backup")
 
 
 @pytest.mark.parametrize("name", [name for name in RELEASES if RELEASES[name].has_target])

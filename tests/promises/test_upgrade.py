@@ -29,6 +29,7 @@ from tests.promises.old_release import (
 )
 from tests.promises.ring import FUNCTIONS, LONG_SESSIONS, Ring, Survival
 from tests.promises.sample import samples
+from tests.promises.test_formats import restore_whole
 
 
 class Upgrade(NamedTuple):
@@ -52,7 +53,7 @@ def restore_backup_of(old_ring, chosen, folder):
     before = old_ring.read(chosen)
     old_ring.anel("backup", "--to", folder / "old-backup")
     with Ring(folder / "restored", 1) as ring:
-        ring.anel("restore", folder / "old-backup", "--roles")
+        restore_whole(ring, folder / "old-backup")
     with Ring(folder / "restored", 1, *FUNCTIONS) as ring:
         return Survival(before, ring.read_everywhere(chosen))
 

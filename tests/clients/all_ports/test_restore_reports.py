@@ -214,6 +214,10 @@ def test_the_exit_code_is_3_unless_the_ring_keeps_only_what_a_merge_was_asked_to
     assert code("--key counter --merge") == code("--key counter --check") == 0
     assert code("--key short --key none --merge") == 3
 
+    shop.s3.delete_object(Bucket="files", Key="report")
+    shop.s3.put_bucket_versioning(Bucket="files", VersioningConfiguration={"Status": "Enabled"})
+    assert code("--bucket files --key report") == 0
+
 
 def test_single_objects_and_keys_come_back_alone(shop):
     for key in OBJECTS:

@@ -324,7 +324,7 @@ def _judge_offset(root: Row, present: bytes, now_ms: int) -> Verdict:
     return Verdict.SAME if compare(root, present, now_ms) is Verdict.SAME else Verdict.ABSENT
 
 
-GROUP = Kind("consumer group", (_GROUPS,), _find_groups)
+GROUP = Kind("consumer group", (_GROUPS,), _find_groups, varies_by_run=True)
 TOPIC = Kind(
     "Kafka topic",
     (_TOPICS, _LOGS, _PARTS),
@@ -337,5 +337,7 @@ TOPIC = Kind(
     names_in_ring=_topic_names,
     expiries=_expiries,
 )
-TRANSACTIONAL_ID = Kind("transactional id", (_TRANSACTIONS,), _find_transactional_ids)
+TRANSACTIONAL_ID = Kind(
+    "transactional id", (_TRANSACTIONS,), _find_transactional_ids, varies_by_run=True
+)
 OFFSET = Positions(_GROUPS, _find_offsets)
