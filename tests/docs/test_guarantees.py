@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from tests.docs.test_links import broken
-from tests.guarantees import cassandra, kafka, redis
 from tests.guarantees.page import PAGE, SECTIONS, render
 from tests.guarantees.rows import Difference, Guarantee
 from tools.source import ROOT
@@ -43,10 +42,8 @@ def test_each_guarantee_has_a_test_or_a_difference_that_exists(collected):
     assert all(section.guarantees for section in SECTIONS)
 
 
-@pytest.mark.parametrize("server", [redis, cassandra, kafka])
-def test_each_difference_gives_its_reason(server):
-    rows = [row for section in server.SECTIONS for row in section.guarantees]
-    assert [row.sentence for row in rows if row.difference and not row.difference.reason] == []
+def test_each_difference_gives_its_reason():
+    assert [row.sentence for row in ROWS if row.difference and not row.difference.reason] == []
 
 
 def test_a_row_whose_evidence_is_gone_is_found(collected):

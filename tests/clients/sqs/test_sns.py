@@ -7,12 +7,13 @@ from functools import partial
 from itertools import count
 
 import pytest
+from msgspec.structs import replace
 
 from anel.doors.aws.errors import AwsError
-from anel.doors.aws.sns import filters
+from anel.doors.aws.sns import filters, ordering
 from anel.doors.aws.sqs import ordered
 from anel.doors.aws.sqs.broker import Broker
-from anel.doors.aws.sqs.commands import Purge
+from anel.doors.aws.sqs.commands import Confirm, Purge, Send
 from anel.errors import NoSpace, Overloaded
 from anel.notices import Notice
 from tests.kit import aws
@@ -155,6 +156,39 @@ def test_a_failing_queue_fails_only_its_own_messages_and_then_catches_up(sns, sq
     publish(Message=bodies[-1])
     publish(Message=bodies[0])
     assert (drain(well), drain(full)) == (bodies, bodies[:2] + bodies[3:])
+
+
+def test_a_deduplication_id_counts_that_only_the_queue_of_an_upgraded_folder_has(
+    sns, sqs, monkeypatch
+):
+    topic, queue, run = fifo_topic(sns), Queue(sqs, fifo=True), Broker.run
+    subscribe(sns, topic, queue, RawMessageDelivery="true")
+
+    async def run_without_places(broker, name, command):
+        if name == queue.name and isinstance(command, Send):
+            command = Send([replace(each, place=None) for each in command.entries])
+        return await run(broker, name, command)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Broker, "run", run_without_places)
+        patch.setattr(ordering, "OF_TOPICS", ":sns:elsewhere:")
+        sns.publish(TopicArn=topic, Message="a", MessageGroupId="g")
+    for body in "ab":
+        sns.publish(TopicArn=topic, Message=body, MessageGroupId="g")
+    assert queue.bodies() == ["a", "b"]
+
+
+def test_a_message_that_has_expired_while_it_was_relayed_is_not_acknowledged(sns, monkeypatch):
+    topic, run = fifo_topic(sns), Broker.run
+
+    async def run_six_minutes_later(broker, name, command):
+        if isinstance(command, Confirm):
+            command = replace(command, expiry_ms=command.expiry_ms - 360_000)
+        return await run(broker, name, command)
+
+    monkeypatch.setattr(Broker, "run", run_six_minutes_later)
+    with refused("MessageExpired", "InternalServerError"):
+        sns.publish(TopicArn=topic, Message="m", MessageGroupId="g")
 
 
 def test_a_fifo_topic_goes_on_beside_a_deleted_queue(sns, sqs):
