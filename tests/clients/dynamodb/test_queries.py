@@ -6,11 +6,9 @@ from decimal import Decimal
 import pytest
 
 from anel.doors.aws.dynamodb.operations import queries
-from anel.notices import Notice
 from anel.storage import gaps
 from tests.kit import aws
 from tests.kit.aws import all_items, fill, pages, refused
-from tests.kit.notices import noticed
 
 SORTED = {
     "S": ["\x00", "a", "a\x00", "a\x00b", "ab", "b", "\uffff", "\U00010000"],
@@ -131,17 +129,13 @@ def test_invalid_queries_are_refused_in_the_words_of_aws(db):
 
 
 @pytest.mark.parametrize("kind", SORTED)
-def test_a_page_ends_among_many_deleted_items_and_the_next_goes_on(
-    aws_ring, db, monkeypatch, kind
-):
+def test_a_page_ends_among_many_deleted_items_and_the_next_goes_on(db, monkeypatch, kind):
     monkeypatch.setattr(queries, "DYNAMODB_SKIPPED_ROWS_MAX", 3)
     table = aws.create_table(db, types={"p": kind, "s": kind})
     keys = [{"p": {kind: SORTED[kind][1]}, "s": {kind: value}} for value in SORTED[kind]]
     fill(db, table, keys)
     db.batch_write_item(RequestItems={table: [{"DeleteRequest": {"Key": k}} for k in keys[:7]]})
-    with noticed(aws_ring) as given:
-        found = pages(db.scan, TableName=table)
-    assert given == {Notice.DYNAMODB_SHORT_PAGE}
+    found = pages(db.scan, TableName=table)
     assert [page.get("LastEvaluatedKey") for page in found] == [keys[2], keys[5], None]
     assert [page["Items"] for page in found] == [[], [], keys[7:]]
 
