@@ -11,7 +11,7 @@ from anel.simulation.groupings import LOCKS
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.storms.redis_storm import RedisStorm
 from tests.kit.redis_doors import SpreadDoors
-from tests.kit.slicing import slice_finely
+from tests.kit.slicing import slice_finely, split_strings
 from tools.soak_courses import COURSES
 
 
@@ -44,6 +44,12 @@ def test_storms_keep_every_promise_while_commands_run_in_slices(course, seed, mo
     slice_finely(monkeypatch, steps=1)
     options = COURSES[course].options(seed)
     assert any_scripted(options.script()).run().complaints == []
+
+
+@pytest.mark.parametrize(("course", "seed"), [("redis", 2), ("redis", 9), ("groups", 8)])
+def test_storms_keep_every_promise_while_strings_are_in_pieces(course, seed, monkeypatch):
+    split_strings(monkeypatch)
+    assert any_scripted(COURSES[course].options(seed).script()).run().complaints == []
 
 
 def test_a_crowd_whose_pipelines_share_one_counter_gets_no_error():

@@ -96,6 +96,28 @@ class Bitmap(Key):
         return door.get(self.key), door.bitcount(self.key)
 
 
+class LargeString(String):
+    """A string that has gone into pieces."""
+
+    is_in_0_2 = False
+
+    def fill(self, door):
+        door.set(self.key, SECRET * 6_000, exat=FAR_S)
+        door.setrange(self.key, 16_380, "across two pieces")
+
+    def alter(self, door, number):
+        door.append(self.key, number)
+        door.setbit(self.key, 8 * number, 1)
+
+    def content(self, door):
+        value, part = door.get(self.key), door.getrange(self.key, 16_370, 16_400)
+        return (
+            sha1(value or b"", usedforsecurity=False).hexdigest(),
+            part,
+            door.strlen(self.key),
+        )
+
+
 class HyperLogLog(Key):
     has_elements = False
 
@@ -420,6 +442,7 @@ _TYPES = (
 )
 SAMPLES = [
     *(kind(database) for database in (0, 1) for kind in _TYPES),
+    LargeString(0),
     LargeHash(0),
     ExpiringHash(0),
     Consumers(),

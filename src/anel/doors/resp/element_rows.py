@@ -19,6 +19,7 @@ They follow the key's head row (`layout`) in the same partition::
                   s score member      the score again, in order
                   r number            a node of the index of ranks (`programs.types.rank_index`)
     stream        see `programs.streams.stream`
+    large string  see `anel.doors.kit.pieced_strings`
 
 A *life* is the timestamp at which a key was created. Deleting or overwriting a key writes only
 its head: elements whose life differs from the head's are ignored, and the purge removes them.

@@ -1,7 +1,8 @@
 """Redis keys after damage (`anel.doors.kit.backups.mending`).
 
 A collection that lacks an element is removed whole. Its head says how many rows it must have. So is
-a hash whose fields disagree with its deadlines, since a field might otherwise never expire.
+a hash whose fields disagree with its deadlines, since a field might otherwise never expire, and a
+string whose pieces are not those of its head.
 """
 
 from collections import Counter
@@ -14,6 +15,7 @@ from anel.data.mutation import ROW, TABLE_SIZE
 from anel.data.schema.schema import REDIS, REDIS_SERVER, REDIS_TABLE
 from anel.derived.due_index import NEVER_MS, due_cell
 from anel.doors.kit.backups.mending import Check, Mender, Remains, quoted
+from anel.doors.kit.pieced_strings import Pieces
 from anel.doors.resp.databases import database_of
 from anel.doors.resp.element_rows import (
     RANK,
@@ -85,6 +87,9 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
     head = lasting_head_of(partition.row(suffix))
     if head is None or head.type == KeyType.STRING:
         return True
+    if head.type == KeyType.PIECED_STRING:
+        pieces = (raw for each, raw in partition.rows(rows) if each != suffix)
+        return Pieces.unpack(head.value).joined(pieces) is not None
     state, extras = State.unpack(head.value), _EXTRAS.get(head.type, ())
     start = life_start(key := decode_bytes(suffix, 1)[0], state.life)
     if summary := field_expiries_of(head):

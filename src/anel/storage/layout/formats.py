@@ -15,7 +15,7 @@ class StoreFormat(IntEnum):
     PENDING_CHANGES = 2  # Of large rows.
     PART_FILES_AND_PACKED_HASHES = 3
     EXPIRING_FIELDS = 4  # Of hashes; also a ring view that keeps Redis in one Raft group.
-    RAFT_ONLY = 5  # Data format 9: only Raft groups decide the writes of serial tables.
+    RAFT_ONLY = 5  # Data format 9: only Raft decides serial writes; Redis strings in pieces.
 
 
 CURRENT_FORMAT = max(StoreFormat)

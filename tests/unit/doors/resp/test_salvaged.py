@@ -12,6 +12,7 @@ from anel.doors.resp.salvaged import KEYS
 from anel.storage.summary import after
 from tests.formats.test_expiring_hash import answer_on
 from tests.kit.redis_doors import Doors
+from tests.kit.slicing import split_strings
 
 WHOLE = REDIS_TABLE_ID, after(REDIS_TABLE_ID)
 LATER_MS = 4_000_000_000_000
@@ -52,6 +53,28 @@ def test_a_hash_keeps_all_its_deadlines_or_is_reported(first_value):
                 for read in READS:
                     assert answer_on(rows, read, now_ms) == answer_on(newer, read, now_ms)
     assert kept >= 8  # The index and the timer can be made anew.
+
+
+def test_a_string_keeps_the_pieces_of_one_version_or_is_reported(monkeypatch):
+    split_strings(monkeypatch)
+    ring, versions = Doors(), []
+    for command in ("APPEND s aaaaaaaaaaaa", "SETRANGE s 3 bbbb"):
+        ring.ask(0, command)
+        ring.world.run(200)
+        versions.append(dict(ring.node(0).store.page(*WHOLE, 99, 1 << 20).records))
+    older, newer = versions
+    outcomes = set()
+    for hit in (each for count in range(5) for each in combinations(newer, count)):
+        for below in ({}, older):
+            left = {key: below.get(key) if key in hit else raw for key, raw in newer.items()}
+            if any(left.values()):
+                rows, losses = mended(ring.node(0), [each for each in left.items() if each[1]])
+                outcomes.add((answer_on(rows, "get s", LATER_MS), *losses))
+    assert outcomes == {
+        (b"$12\r\naaaaaaaaaaaa\r\n",),
+        (b"$12\r\naaabbbbaaaaa\r\n",),
+        (b"$-1\r\n", "Redis key 's' of database 0"),
+    }
 
 
 def test_a_consumer_group_that_lacks_a_pending_entry_is_removed_and_reported():

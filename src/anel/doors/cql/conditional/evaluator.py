@@ -24,6 +24,7 @@ from anel.doors.cql.conditional.payload import (
     encode_answer,
 )
 from anel.doors.cql.conditional.row_steps import PartitionWriter, Refused
+from anel.doors.cql.foreign.redis_data import WholeRows, completed, read_whole
 from anel.programs.current_table import current_table
 from anel.programs.program import Moment, Outcome
 from anel.programs.rows import Rows
@@ -41,6 +42,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     asked = decode_payload(payload)
     if asked.is_read:
         found = tuple(sorted(rows.items()))
+        if asked.is_redis:
+            found = tuple((each, read_whole(rows, each, moment.now_ms)) for each, _ in found)
         return Outcome(encode_answer(ProgramResult(Status.APPLIED, rows=found)))
     planned = with_current_recording(asked, current_table(rows))
     if isinstance(planned, str):
@@ -48,7 +51,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     asked, present = planned, moment
     if asked.now_ms is not None:
         moment = moment._replace(now_ms=asked.now_ms, skew_ms=0, relied_on=None)
-    judge = Judge(asked, rows, moment)
+    judge = Judge(asked, WholeRows(rows, present.now_ms) if asked.is_redis else rows, moment)
     if not all(judge.holds(check) for check in asked.checks):
         suffixes = sorted({check.suffix for check in asked.checks} | (rows.keys() & {STATIC}))
         told = tuple((suffix, judge.told(suffix)) for suffix in suffixes)
@@ -57,6 +60,8 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         records = PartitionWriter(asked, judge, moment.timestamp, moment.now_ms).records()
     except Refused as refused:
         return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
+    if asked.is_redis:
+        records = tuple((at, completed(rows, at, raw, present.now_ms)) for at, raw in records)
     if asked.recording is not None:
         assert isinstance(rows, Rows)
         # A deletion must go on, although its change is recorded beside it.

@@ -7,23 +7,25 @@ write, `tag` must be the key's hash tag (the part in braces, or else the whole k
 must be empty and `type` must be 0.
 
 So both doors agree on which keys exist, and Redis clients find the keys written through CQL.
-Deletions need no rule.
+Deletions need no rule. A string in pieces is shown as one row, and a write to it makes it one.
 
 Source: `anel.doors.resp.layout`; CORRECTNESS 14.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from anel.data import row
 from anel.data.clustering import decode_bytes
 from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
 from anel.data.packed_hashes import split_head
-from anel.data.redis_rows import KEY_EXPIRY, TYPE, UNTIL, tag_of
+from anel.data.redis_rows import KEY_EXPIRY, TYPE, UNTIL, VALUE, tag_of
 from anel.data.row import Entry, Kind
-from anel.data.row_expiry import EXPIRY, LATER_EXPIRY
+from anel.data.row_expiry import EXPIRE_AT, EXPIRY, LATER_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import Table
+from anel.doors.kit.pieced_strings import damaged, pieces_in, whole_row
 from anel.errors import InvalidRequest
+from anel.programs.rows import Rows
 
 _STRING = b"\0"  # The only type that CQL may write.
 _ENDS = {Kind.CELL: Kind.EXPIRING, Kind.LIVENESS: Kind.EXPIRING_LIVENESS}
@@ -62,6 +64,57 @@ def _ending(entry: Entry, ends_ms: int, now_ms: int) -> Entry:
     # The original TTL is unknown, so report the remaining time.
     ttl_s = min(max(-(-(ends_ms - now_ms) // 1000), 1), TTL_KEPT_MAX)
     return entry._replace(kind=kind, expiry_ms=ends_ms, ttl_s=ttl_s, issued=entry.timestamp)
+
+
+class WholeRows(dict[bytes, bytes]):
+    """A program's rows by `read_whole`, each as soon as it is used."""
+
+    def __init__(self, rows: Mapping[bytes, bytes], now_ms: int) -> None:
+        self._rows, self._now_ms = rows, now_ms
+
+    def __missing__(self, suffix: bytes) -> bytes:
+        raw = self[suffix] = read_whole(self._rows, suffix, self._now_ms)
+        return raw
+
+
+def read_whole(rows: Mapping[bytes, bytes], suffix: bytes, now_ms: int) -> bytes:
+    """Return a program's row; if it is the head of a string in pieces, with the whole value.
+
+    Raises:
+        CorruptData: A piece is gone.
+    """
+    raw = rows[suffix]
+    if (pieces := pieces_in(raw)) is None:
+        return raw
+    assert isinstance(rows, Rows)
+    rows.read_all(suffixes := pieces.keys(suffix), are_named=True)
+    if (value := pieces.joined(rows[each] for each in suffixes)) is not None:
+        return whole_row(raw, value)
+    if KEY_EXPIRY.resolved(row.decode(raw), now_ms):
+        raise damaged()
+    return b""  # It has expired, and a purge has begun to remove it.
+
+
+def completed(rows: Mapping[bytes, bytes], suffix: bytes, written: bytes, now_ms: int) -> bytes:
+    """Return a write; if it goes to a string in pieces, with the cells that make it one row.
+
+    The head's own `type` and `value` mean nothing without each other.
+    """
+    if not pieces_in(stored := rows.get(suffix, b"")) or row.is_deleted(written):
+        return written
+    entries, timestamp = row.decode(written), row.stamp_of(written)
+    names = {entry.name for entry in entries}
+    if TYPE not in names:
+        entries.append(row.cell(TYPE, _STRING, timestamp))
+        cells = row.live(row.decode(stored), 0).cells
+        ends_ms = KEY_EXPIRY.end_of(cells.values(), cells[TYPE, b""].timestamp)
+        if ends_ms is not None:
+            entries.append(row.cell(EXPIRY, EXPIRE_AT.pack(ends_ms), timestamp))
+    if VALUE not in names:
+        whole = row.decode(read_whole(rows, suffix, now_ms))
+        value = next((entry.value for entry in whole if entry.name == VALUE), b"")
+        entries.append(row.cell(VALUE, value, timestamp))
+    return row.encode(entries)
 
 
 def is_redis_data(table: Table) -> bool:

@@ -23,7 +23,7 @@ from anel.printable import duration_text
 
 Records: TypeAlias = dict[bytes, bytes]  # By suffix.
 
-_REDIS_TYPES = ("string", "list", "set", "zset", "hash", "stream")
+_REDIS_TYPES = ("string", "list", "set", "zset", "hash", "stream", "string in pieces")
 _DELETIONS = (Kind.TOMBSTONE, Kind.COLLECTION_DELETION, Kind.ROW_DELETION)
 _PLAIN_RULE = "For each cell, the write with the greatest timestamp wins."
 _SERIAL_RULE = (

@@ -3,7 +3,8 @@
 from anel.doors.resp.commands.data_command import data_command
 from anel.doors.resp.declarations.command import ALL_KEYS, ONE_KEY, READ, SLOW_READ, WRITE, Keys
 
-_BOUND_NOTE = "At most 16 MiB. Each change writes the whole string again."
+_BOUND_NOTE = "At most 16 MiB. The first change of a large string writes all of it again."
+_PER_CHANGED_BYTE = "O(N) for N bytes changed, after the first change of the string"
 _PER_BYTE = "O(N) for N bytes of the string"
 _FIELDS = (
     "[GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset "
@@ -23,7 +24,7 @@ COMMANDS = tuple(
             "Set or clear a bit of a string, and return what it was.",
             ONE_KEY,
             _BOUND_NOTE,
-            _PER_BYTE,
+            _PER_CHANGED_BYTE,
         ),
         ("bitmap", "getbit", "key offset", 3, READ, "2.2.0", "Return a bit.", ONE_KEY),
         (
@@ -72,7 +73,7 @@ COMMANDS = tuple(
             "Read and change integers of any width within a string.",
             ONE_KEY,
             _BOUND_NOTE,
-            _PER_BYTE,
+            _PER_CHANGED_BYTE,
         ),
         (
             "bitmap",

@@ -21,7 +21,8 @@ _SET = (
     "[EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]"
 )
 _GETEX = "key [EX s | PX ms | EXAT s | PXAT ms | PERSIST]"
-_BOUND_NOTE = "At most 16 MiB. Each change writes the whole string again."
+_BOUND_NOTE = "At most 16 MiB. The first change of a large string writes all of it again."
+_PER_CHANGED_BYTE = "O(N) for N bytes changed, after the first change of the string"
 
 COMMANDS = tuple(
     data_command("string", *row)
@@ -165,7 +166,7 @@ COMMANDS = tuple(
             "Append to a string.",
             ONE_KEY,
             _BOUND_NOTE,
-            _PER_BYTE,
+            _PER_CHANGED_BYTE,
         ),
         (
             "setrange",
@@ -176,7 +177,7 @@ COMMANDS = tuple(
             "Overwrite part of a string from an offset, padding with zero bytes.",
             ONE_KEY,
             _BOUND_NOTE,
-            _PER_BYTE,
+            _PER_CHANGED_BYTE,
         ),
         ("strlen", "key", 2, READ, "2.2.0", "Return the length of a string in bytes.", ONE_KEY),
         (

@@ -33,11 +33,11 @@ def read_string(
     raw = single_copy.read(table, *client.database.place(table.id, words[1]))
     if raw is None:
         return otherwise(client, words)
-    return string_in(raw, client, client.backend.now_ms)
+    return string_in(raw, client, client.backend.now_ms) or otherwise(client, words)
 
 
 def string_in(raw: bytes, client: Client, now_ms: Callable[[], int]) -> bytes:
-    """Return the reply to GET for a head row."""
+    """Return the reply to GET for a head row, or b"" if a program must join the string's pieces."""
     value = plain_value(raw) if raw else None
     if value is None:
         try:
@@ -47,7 +47,7 @@ def string_in(raw: bytes, client: Client, now_ms: Callable[[], int]) -> bytes:
         if head is None:
             return client.null
         if head.type != KeyType.STRING:
-            return WRONG_TYPE
+            return b"" if head.type == KeyType.PIECED_STRING else WRONG_TYPE
         value = head.value
     return b"$%d\r\n%b\r\n" % (len(value), value)
 
@@ -85,7 +85,8 @@ def run_strings(client: Client, commands: Sequence[list[bytes]], done: Replies) 
     table, single_copy = client.table, client.backend.programs.single_copy
 
     def on_rows(rows: list[bytes] | None, now_ms: int) -> None:
-        done(rows and [string_in(raw, client, lambda: now_ms) for raw in rows])
+        replies = [string_in(raw, client, lambda: now_ms) for raw in rows or ()]
+        done(replies if replies and all(replies) else None)
 
     if single_copy.serves(table):
         is_plain = all(_PLAIN_LENGTHS.get(words[0]) == len(words) for words in commands)
@@ -115,8 +116,10 @@ def _run_on_single_copies(
             continue
         if (key := words[1]) in values:
             replies.append(bulk(values[key]))
-        elif (raw := single_copy.read(table, *place(table.id, key))) is not None:
-            replies.append(string_in(raw, client, client.backend.now_ms))
+        elif (raw := single_copy.read(table, *place(table.id, key))) is not None and (
+            reply := string_in(raw, client, client.backend.now_ms)
+        ):
+            replies.append(reply)
         else:
             return False
         if (size_bytes := size_bytes + len(replies[-1])) > RESP_OUTPUT_BYTES_PER_SLICE:

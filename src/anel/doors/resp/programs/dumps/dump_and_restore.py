@@ -80,7 +80,7 @@ _Store: TypeAlias = Callable[[KeyView, bytes], None]
 
 def dump(view: KeyView, words: list[bytes]) -> bytes:
     """DUMP key."""
-    head = view.find(words[1])
+    head = view.find_whole(words[1])
     if head is None:
         return view.null
     payload = bytearray()

@@ -10,11 +10,10 @@ from functools import reduce
 from operator import and_, or_, xor
 
 from anel.doors.resp.programs.key_view import KeyView, RefusalError
-from anel.doors.resp.programs.types.strings import TOO_LONG
+from anel.doors.resp.programs.types.string_parts import String, open_string
 from anel.doors.resp.protocol.failure import NOT_AN_INTEGER, SYNTAX
 from anel.doors.resp.protocol.numbers import integer_of
 from anel.doors.resp.protocol.reply import ONE, ZERO, error
-from anel.limits import RESP_BULK_BYTES_MAX
 
 _OFFSET = error("ERR bit offset is not an integer or out of range")
 _BIT = error("ERR bit is not an integer or out of range")
@@ -38,27 +37,10 @@ def offset_of(word: bytes) -> int:
     return offset
 
 
-def bytes_of(view: KeyView, key: bytes) -> bytes:
+def _bytes_of(view: KeyView, key: bytes) -> bytes:
     """Return a key's string, or empty bytes if the key does not exist."""
     head = view.string(key)
     return b"" if head is None else head.value
-
-
-def put_bytes(view: KeyView, key: bytes, value: bytes) -> None:
-    """Replace a string's value and keep its expiry."""
-    head = view.find(key)
-    view.put(key, value, None if head is None else head.expire_at_ms)
-
-
-def grown(value: bytes, size: int) -> bytearray:
-    """Return a mutable copy of a string, padded with zeros to `size` bytes.
-
-    Raises:
-        RefusalError: `size` exceeds the limit for strings.
-    """
-    if size > RESP_BULK_BYTES_MAX:
-        raise RefusalError(TOO_LONG)
-    return bytearray(value.ljust(size, b"\0"))
 
 
 def setbit(view: KeyView, words: list[bytes]) -> bytes:
@@ -67,20 +49,21 @@ def setbit(view: KeyView, words: list[bytes]) -> bytes:
     if words[3] not in (b"0", b"1"):
         return _BIT
     at, mask = offset >> 3, 0x80 >> (offset & 7)
-    present = bytes_of(view, words[1])
-    value = grown(present, at + 1)
-    before = ONE if value[at] & mask else ZERO
-    value[at] = value[at] | mask if words[3] == b"1" else value[at] & ~mask
-    if value != present:  # Skip the write: bitmaps of users often set the same bits again.
-        put_bytes(view, words[1], bytes(value))
-    return before
+    string = open_string(view, words[1])
+    present = string.read(at, at + 1)
+    byte = present[0] if present else 0
+    wanted = bytes((byte | mask if words[3] == b"1" else byte & ~mask,))
+    if wanted != present:  # Skip the write: bitmaps of users often set the same bits again.
+        string.write(at, wanted)
+        string.save()
+    return ONE if byte & mask else ZERO
 
 
 def getbit(view: KeyView, words: list[bytes]) -> bytes:
     """GETBIT key offset."""
     offset = offset_of(words[2])
     at = offset >> 3
-    value = bytes_of(view, words[1])[at : at + 1]
+    value = open_string(view, words[1]).read(at, at + 1)
     return ONE if value and value[0] & (0x80 >> (offset & 7)) else ZERO
 
 
@@ -89,12 +72,13 @@ def bitcount(view: KeyView, words: list[bytes]) -> bytes:
     if len(words) == 3:
         return SYNTAX
     start, end, width = _range(words[2:])
-    value = bytes_of(view, words[1])
-    if len(words) > 2:
-        first, stop = _bits(start, end, width, value)
+    if len(words) == 2:
+        value = _bytes_of(view, words[1])
+    else:
+        string = open_string(view, words[1])
         if end < start < 0:  # As in Redis, even if clamping would leave one bit.
             return ZERO
-        value = _cut(value, first, stop, fill=0)
+        value = _cut(string, *_bits(start, end, width, string.size), fill=0)
     return b":%d\r\n" % int.from_bytes(value, "big").bit_count()
 
 
@@ -106,20 +90,20 @@ def bitpos(view: KeyView, words: list[bytes]) -> bytes:
     if bit not in (0, 1):
         return _WRONG_BIT
     wanted = _range(words[3:])
-    if view.string(words[1]) is None:
+    if view.find(words[1]) is None:
         return _NOT_FOUND if bit else ZERO
-    value = bytes_of(view, words[1])
-    first, stop = _bits(*wanted, value)
+    string = open_string(view, words[1])
+    first, stop = _bits(*wanted, string.size)
     if first >= stop:
         return _NOT_FOUND
     other = 0 if bit else 0xFF
-    found = _cut(value, first, stop, fill=other)
+    found = _cut(string, first, stop, fill=other)
     rest = found.lstrip(bytes((other,)))
     if rest:
         at = 8 * (first // 8 + len(found) - len(rest)) + 8 - (rest[0] ^ other).bit_length()
         return b":%d\r\n" % at
     # Zeros follow the string's end, unless the end of the search was given.
-    return _NOT_FOUND if bit or len(words) > 4 else b":%d\r\n" % (8 * len(value))
+    return _NOT_FOUND if bit or len(words) > 4 else b":%d\r\n" % (8 * string.size)
 
 
 def _range(words: list[bytes]) -> tuple[int, int, int]:
@@ -135,19 +119,19 @@ def _range(words: list[bytes]) -> tuple[int, int, int]:
     return first, last, 1 if unit.upper() == b"BIT" else 8
 
 
-def _bits(first: int, last: int, width: int, value: bytes) -> tuple[int, int]:
+def _bits(first: int, last: int, width: int, size_bytes: int) -> tuple[int, int]:
     """Return the first bit of a range, and the one after its last."""
-    size = 8 * len(value) // width
+    size = 8 * size_bytes // width
     first = max(first + size, 0) if first < 0 else first
     last = min(max(last + size, 0) if last < 0 else last, size - 1)
     return first * width, (last + 1) * width
 
 
-def _cut(value: bytes, first: int, stop: int, *, fill: int) -> bytes:
+def _cut(string: String, first: int, stop: int, *, fill: int) -> bytes:
     """Return the bytes that hold a bit range, with the bits outside it taken from `fill`."""
     if first >= stop:
         return b""
-    found = bytearray(value[first // 8 : -(-stop // 8)])
+    found = bytearray(string.read(first // 8, -(-stop // 8)))
     before, after = 0xFF >> (first & 7), 0xFF << (-stop & 7) & 0xFF
     found[0] = found[0] & before | fill & ~before & 0xFF
     found[-1] = found[-1] & after | fill & ~after & 0xFF
@@ -163,7 +147,7 @@ def bitop(view: KeyView, words: list[bytes]) -> bytes:
         return _NOT_TAKES_ONE
     # Shortest first and little-endian, so that each step's cost follows its own string's
     # length.
-    values = sorted((bytes_of(view, key) for key in words[3:]), key=len)
+    values = sorted((_bytes_of(view, key) for key in words[3:]), key=len)
     size = len(values[-1])
     if not size:
         view.delete(words[2])

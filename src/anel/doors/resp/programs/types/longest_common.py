@@ -32,7 +32,7 @@ class _Match(NamedTuple):
 
 def lcs(view: KeyView, words: list[bytes]) -> bytes:
     """LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]."""
-    heads = [view.find(key) for key in words[1:3]]
+    heads = [view.find_whole(key) for key in words[1:3]]
     if any(head is not None and head.type != KeyType.STRING for head in heads):
         return _NO_STRINGS
     options, least, at = set(), 0, 3

@@ -153,7 +153,8 @@ def _value(view: KeyView, pattern: bytes, element: bytes) -> bytes | None:
     has_field = 0 <= arrow < len(pattern) - 2
     name = pattern[:arrow] if has_field else pattern
     named = name[:star] + element + name[star + 1 :]
-    head = view.find(named) if len(named) <= PARTITION_KEY_BYTES_MAX else None
+    find = view.find if has_field else view.find_whole
+    head = find(named) if len(named) <= PARTITION_KEY_BYTES_MAX else None
     if head is None or head.type != (KeyType.HASH if has_field else KeyType.STRING):
         return None
     if not has_field:
