@@ -344,7 +344,12 @@ class Acls(Sample):
     def change(self, clients, number):
         creation = self._acl(f"{SECRET}-{number}", self._READ)
         with Wire(clients.address("kafka"), clients.login) as kafka:
-            checked(kafka.ask(CREATE_ACLS, creations=[creation])["creations"][0])
+            answer = kafka.ask(CREATE_ACLS, creations=[creation])["creations"][0]
+        if answer["error_code"] == Code.SECURITY_DISABLED:  # This ring needs no login.
+            topic = f"kafka-topic:{creation['resource_name']}"
+            clients.anel("role", "grant", "granted", "select", "--on", topic)
+        else:
+            checked(answer)
 
     def read(self, clients):
         with Wire(clients.address("kafka"), clients.login) as kafka:

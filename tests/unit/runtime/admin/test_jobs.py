@@ -21,6 +21,7 @@ from anel.repair.exchange import Exchange
 from anel.repair.garbage import GarbageScan
 from anel.runtime.admin.admin import NodeAdmin
 from anel.runtime.admin.jobs import job_measures
+from anel.runtime.host import topic_defaults
 from anel.runtime.host.chores import start_chores
 from anel.storage.integrity import side_files
 from anel.testing import cluster
@@ -240,7 +241,14 @@ def in_census(server, patch):
     census._on_request()
 
 
+def in_topic_defaults(server, patch):
+    patch.setattr(topic_defaults, "load", fail)
+    job = server.node.jobs.named("raise the defaults of Kafka's topics")
+    job.spawn(job._run)
+
+
 PLANTED_ON_DISK = {
+    "raise the defaults of Kafka's topics": in_topic_defaults,
     "compact the store": in_compactor,
     "write parity": in_parity,
     "scrub files": in_scrub,
