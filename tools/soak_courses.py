@@ -23,6 +23,7 @@ from tests.simulation.storms.flush_storm import flush_storm
 from tests.simulation.storms.healing_storm import healing_storm
 from tests.simulation.storms.health_storm import HealthStorm, health_storm
 from tests.simulation.storms.hold_storm import hold_storm
+from tests.simulation.storms.link_storm import link_storm
 from tests.simulation.storms.outage_storm import outage_storm
 from tests.simulation.storms.partition_storm import partition_storm
 from tests.simulation.storms.passing_storm import passing_storm
@@ -269,6 +270,7 @@ COURSES = {
     "passing": Course(SimOptions, count_healing, passing_storm),
     "outages": Course(SimOptions, count_healing, outage_storm),
     "scripts": Course(SimOptions, count_service, script_storm),
+    "links": Course(SimOptions, count_service, link_storm),
     "holds": Course(SimOptions, count_service, hold_storm),
     "flushes": Course(SimOptions, count_service, flush_storm),
     "deadlines": Course(SimOptions, count_service, deadline_storm),

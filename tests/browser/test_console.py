@@ -510,6 +510,18 @@ def test_a_silent_node_counts_as_dead_until_it_is_healed(console: Page, fault: s
     expect(console.locator(".links .cut")).to_have_count(0)
 
 
+def test_a_cut_link_is_shown_with_the_node_that_relays_it(console: Page) -> None:
+    follow(console, "Faults")
+    press(console, "Unlink node 1")
+    expect(rows(console, "Faults by node").nth(2)).to_contain_text("no link to 1")
+    expect(console.locator(".links .relayed")).to_have_count(1)
+    follow(console, "Overview")
+    expect(console.get_by_text("their link is relayed by node 0").first).to_be_visible()
+    follow(console, "Faults")
+    press(console, "Heal node 2")
+    expect(console.locator(".links .relayed, .links .cut")).to_have_count(0)
+
+
 def test_a_slow_node_answers_late(console: Page, ring: SampleRing) -> None:
     follow(console, "Faults")
     press(console, "Slow node 0")

@@ -14,7 +14,7 @@ from math import ceil
 from random import Random
 from typing import NamedTuple
 
-PAUSE_MS = (200, 2_500)  # Between the starts of two faults.
+PAUSE_MS = (200, 2_000)  # Between the starts of two faults.
 LASTS_MS = (1_000, 6_000)
 LASTS_LONG_MS = (10_000, 20_000)
 # The time that a node needs to start and be seen as alive before its next fault.
@@ -33,6 +33,7 @@ class Kind(StrEnum):
     DELAY = "delay"
     DROP = "drop"
     CUT = "cut off"
+    LINK = "link cut"
     SKEW = "skewed clock"
     FULL_DISK = "full disk"
     FLOOD = "flood"
@@ -52,6 +53,7 @@ RING_KINDS = (
     Kind.DELAY,
     Kind.DROP,
     Kind.CUT,
+    Kind.LINK,
     Kind.SKEW,
     Kind.FULL_DISK,
     Kind.FLOOD,
@@ -103,6 +105,7 @@ def ring_kinds(racks: Sequence[str], copies: int, *, has_redis: bool = True) -> 
         for kind in RING_KINDS
         if (has_racks or kind is not Kind.RACK)
         and (may_change or kind not in CHANGES)
+        and (len(racks) > 2 or kind is not Kind.LINK)  # It takes a third node to relay it.
         and (has_redis or kind is not Kind.FLOOD)
     ]
 
@@ -171,6 +174,8 @@ def _in_turn(random: Random, kinds: Sequence[Kind]) -> Iterator[Kind]:
 
 
 def _victims(random: Random, kind: Kind, groups: Sequence[str]) -> tuple[int, ...]:
+    if kind is Kind.LINK:
+        return tuple(sorted(random.sample(range(len(groups)), 2)))
     node = random.randrange(len(groups))
     if kind not in WHOLE_GROUPS:
         return (node,)

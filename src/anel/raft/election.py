@@ -180,6 +180,10 @@ class Election:
             host.env.send(peer, packed)
 
         if pre_vote:
+            if member.lead is not None:
+                host.when_silent(
+                    peer
+                )  # It does not hear this leader, perhaps for a one-way cut.
             # Of two simultaneous candidates with equal logs, the one of lower rank wins.
             rivalry_ns = (ELECTION_TIMEOUT_MS << self._doublings) // 2 * _NS
             is_rival = now_ns - self._campaigned_ns < rivalry_ns and not is_ahead

@@ -51,6 +51,8 @@ class Kind(StrEnum):
     WEATHER = "weather"
     CUT = "cut"
     CUT_ONE_WAY = "cut one way"
+    CUT_LINK = "cut link"
+    CUT_LINK_ONE_WAY = "cut link one way"
     CLOG = "clog"
     CRASH = "crash"
     POWER_CUT = "power cut"
@@ -137,6 +139,8 @@ class Step:
             Kind.WEATHER: f"for {self.ms} ms {_weather_words(self.weather)}",
             Kind.CUT: f"{node} and {others} lose each other's messages for {self.ms} ms",
             Kind.CUT_ONE_WAY: f"messages from {node} to {others} are lost for {self.ms} ms",
+            Kind.CUT_LINK: f"the direct link of {node} and {others} is cut for {self.ms} ms",
+            Kind.CUT_LINK_ONE_WAY: f"{node} cannot dial {others} directly for {self.ms} ms",
             Kind.CLOG: f"messages from {node} to {others} are held for {self.ms} ms",
             Kind.CRASH: f"{node} is killed, and starts again after {self.ms} ms",
             Kind.POWER_CUT: f"all nodes die at once, and start again within {self.ms} ms",

@@ -87,6 +87,8 @@ class Scripted(Storm):
             Kind.WEATHER: self._change_weather,
             Kind.CUT: self._cut_both_ways,
             Kind.CUT_ONE_WAY: self._cut_one_way,
+            Kind.CUT_LINK: self._cut_both_ways,
+            Kind.CUT_LINK_ONE_WAY: self._cut_one_way,
             Kind.CLOG: self._clog,
             Kind.CRASH: self._kill,
             Kind.POWER_CUT: self._cut_power,
@@ -214,23 +216,29 @@ class Scripted(Storm):
     def _links(self, step: Step) -> list[tuple[int, int]]:
         return [(step.node, other) for other in step.others]
 
-    def _cut_links(self, links: list[tuple[int, int]], ms: int) -> None:
+    def _cut_links(
+        self, links: list[tuple[int, int]], ms: int, *, may_relay: bool = False
+    ) -> None:
         nodes = [machine.settings.node for machine in self.ring.machines]
+        cut = self.world.cut_link if may_relay else self.world.cut
         for source, destination in links:
-            self.world.cut(nodes[source], nodes[destination])
+            cut(nodes[source], nodes[destination])
 
         def mend() -> None:
             for source, destination in links:
-                self.world.cut(nodes[source], nodes[destination], cut=False)
+                cut(nodes[source], nodes[destination], cut=False)
 
         self._later(ms, mend)
 
     def _cut_one_way(self, step: Step) -> None:
-        self._cut_links(self._links(step), step.ms)
+        self._cut_links(
+            self._links(step), step.ms, may_relay=step.kind is Kind.CUT_LINK_ONE_WAY
+        )
 
     def _cut_both_ways(self, step: Step) -> None:
         links = self._links(step)
-        self._cut_links(links + [(other, node) for node, other in links], step.ms)
+        links += [(other, node) for node, other in links]
+        self._cut_links(links, step.ms, may_relay=step.kind is Kind.CUT_LINK)
 
     def _clog(self, step: Step) -> None:
         nodes = [machine.settings.node for machine in self.ring.machines]

@@ -67,6 +67,7 @@ class Member:
         self.waits_for = ""  # What it last gave as the reason for its slow start.
         self.delay_ms = 0  # The faults of its links: see `anel.supervisors.link_faults`.
         self.is_cut = False
+        self.cut_links: list[int] = []  # The numbers of the nodes at their other ends.
         self._waiting: list[tuple[str, Answer]] = []
 
     @property
@@ -108,6 +109,7 @@ class Member:
         """Record the node's exit and return a message, ending in `last_words` if unexpected."""
         self.state, self.facts["pid"] = STOPPED, None
         self.delay_ms, self.is_cut, self.waits_for = 0, False, ""
+        self.cut_links = []
         is_asked = bool(self.asked_to_end)
         if self.asked_to_end == _HAS_STOPPED:
             is_asked = how in IN_ORDER

@@ -24,7 +24,7 @@ ASK_SECONDS = 1.0  # How often one of the slow nodes is asked for its reason.
 FOLDER_SECONDS = 1.0  # How soon it notices that its folder was deleted.
 
 _GROWS = ("add", "replace")
-_FAULTS = ("slow", "cut", "heal")
+_FAULTS = ("slow", "cut", "unlink", "heal")
 _OF_A_NODE = ("start", "drain", "kill", "pause", "resume", "replace", "forget", *_FAULTS)
 
 STOPS = "the ring is stopping; start it again with `anel up` and the same options"
@@ -257,9 +257,8 @@ class Supervisor(Supervision[Member]):
             return
         if order["do"] == "heal" and member.state == PAUSED:
             self._order_node(member, "resume", lambda _ok, _text: None)
-        folder = self._folder.node_folder(member.number)
         try:
-            line = change_links(member, order, self.members, folder)
+            line = change_links(member, order, self.members, self._folder)
         except CommandFailed as error:
             answer(False, error.text)
             return
@@ -337,7 +336,13 @@ class Supervisor(Supervision[Member]):
             member.facts["paused"] = member.state == PAUSED
         if self._ring.get("faults"):  # For `anel.runtime.admin.fault_relay`.
             self._ring["up"]["faults"] = [
-                {"node": m.number, "state": m.state, "delay_ms": m.delay_ms, "is_cut": m.is_cut}
+                {
+                    "node": m.number,
+                    "state": m.state,
+                    "delay_ms": m.delay_ms,
+                    "is_cut": m.is_cut,
+                    "cut_links": m.cut_links,
+                }
                 for m in self.members
             ]
         self._write()

@@ -100,7 +100,7 @@ def test_a_cut_link_is_relayed_until_it_is_healed(ring: LocalRing, one_way: bool
     ring.cut_link(1, 0, one_way=one_way)
     assert ring.until(lambda: relayed() == (1 if one_way else 2))
     for node in ring.nodes:
-        wait_until(lambda at=node.address(): answers(at, b"SET", b"k", b"x", reply=OK))
+        wait_until(lambda node=node: answers(node.address(), b"SET", b"k", b"x", reply=OK))
     ring.heal()
     assert ring.until(lambda: not relayed())
     with pytest.raises(ValueError, match="two ends"):

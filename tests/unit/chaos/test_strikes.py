@@ -62,6 +62,12 @@ def test_nodes_leave_for_good_only_where_more_are_than_copies() -> None:
     assert all(strike.kind not in CHANGES for strike in few)
 
 
+def test_a_link_is_cut_between_two_nodes_and_only_beside_a_third() -> None:
+    cut = {s.nodes for s in draw(1, ["a"] * 3, 10 * MINUTE_MS) if s.kind is Kind.LINK}
+    assert cut == {(0, 1), (0, 2), (1, 2)}
+    assert Kind.LINK not in ring_kinds(["a"] * 2, COPIES)
+
+
 def test_a_ring_of_one_node_is_struck_too() -> None:
     assert draw(1, ["a"], MINUTE_MS)
 

@@ -192,6 +192,8 @@ class BrokenRing:
         if strike.kind is Kind.FULL_DISK:
             return Faults(full_disk=True)
         own = {self.nodes[node]["node_id"] for node in strike.nodes}
+        if strike.kind is Kind.LINK:
+            return Faults(cut_links=tuple(own))
         return Faults(cut=tuple(n["node_id"] for n in self.nodes if n["node_id"] not in own))
 
 

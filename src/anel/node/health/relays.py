@@ -267,6 +267,7 @@ class _Return:
         self._timer.cancel()
 
     def _try(self) -> None:
+        self._relays.doubt(self._peer)  # Its helper may have gone silent.
         self._env.try_route(self._peer, None, self._on_trial)
 
     def _on_trial(self, has_passed: bool) -> None:

@@ -4,7 +4,7 @@ import { get, post } from "./api.js";
 import { cluster, ownNode, refreshCluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, clock, milliseconds, plural } from "./format.js";
-import { band, describeRing, links, nodeDiscs, ringPicture } from "./ring-picture.js";
+import { band, describeRing, isRelayed, links, nodeDiscs, ringPicture } from "./ring-picture.js";
 import {
   card,
   empty,
@@ -30,6 +30,11 @@ const ACTIONS = {
   pause: { label: "Pause", help: "SIGSTOP: its connections stay open and silent", event: "You paused" },
   slow: { label: "Slow", help: `Its messages to other nodes leave ${DELAY_MS} ms late`, event: "You slowed" },
   cut: { label: "Cut", help: "No message passes between it and the other nodes", event: "You cut off" },
+  unlink: {
+    label: "Unlink",
+    help: "Only its link to the next node is cut, and a third node relays it",
+    event: "You cut the link to the next node of",
+  },
   heal: { label: "Heal", help: "End all its faults, and start it if it is stopped", event: "You healed" },
 };
 
@@ -53,7 +58,7 @@ export function open(page) {
   async function inject(action, node) {
     injectedAt = performance.now();
     page.change(() => events.add(`${ACTIONS[action].event} ${node.name}.`));
-    ({ error } = await post("/faults", { do: action, node: node.node, delay_ms: DELAY_MS }));
+    ({ error } = await post("/faults", { do: action, node: node.node, other: nextOf(node).node, delay_ms: DELAY_MS }));
     if (error) events.add("That failed.");
     const answer = await get("/faults");
     page.change(() => Object.assign(faults, answer));
@@ -67,6 +72,7 @@ export function open(page) {
       pause: !node.is_self && isServing,
       slow: isServing && !fault.delay_ms,
       cut: isServing && !fault.is_cut,
+      unlink: isServing && nextOf(node) !== node && !fault.cut_links.includes(nextOf(node).node),
       heal: faultWords(fault) !== "" && fault.state !== "starting",
     };
     // A button that is really disabled would drop the keyboard's focus.
@@ -88,6 +94,8 @@ export function open(page) {
   function linkClass(...ends) {
     const both = ends.map(faultsOf);
     if (both.some((fault) => fault.is_cut || ["stopped", "paused"].includes(fault.state))) return "cut";
+    if (isRelayed(...ends)) return "relayed";
+    if (both.some((fault, end) => fault.cut_links?.includes(ends[1 - end].node))) return "cut";
     return both.some((fault) => fault.delay_ms) && "slow";
   }
 
@@ -128,8 +136,13 @@ export function open(page) {
   };
 }
 
-function faultWords({ state, delay_ms: delayMs, is_cut: isCut }) {
-  const words = [state !== "serving" && state, isCut && "cut off", delayMs && "slow"];
+function nextOf(node) {
+  return cluster.nodes[(cluster.nodes.findIndex((each) => each.id === node.id) + 1) % cluster.nodes.length];
+}
+
+function faultWords({ state, delay_ms: delayMs, is_cut: isCut, cut_links: cutLinks = [] }) {
+  const unlinked = cutLinks.length && `no link to ${cutLinks.join(" and ")}`;
+  const words = [state !== "serving" && state, isCut && "cut off", unlinked, delayMs && "slow"];
   return words.filter(Boolean).join(", ");
 }
 

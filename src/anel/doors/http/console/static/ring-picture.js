@@ -80,8 +80,17 @@ export function nodeLayout() {
   return { radius: Math.min(21, pitch * 0.42), centres: new Map(centres), isGrid: true };
 }
 
+/** Returns whether a third node carries the link between two nodes, in either direction. */
+export function isRelayed(one, other) {
+  return Boolean(one.relayed?.[other.id] || other.relayed?.[one.id]);
+}
+
+function linkClass(...ends) {
+  return ends.some((node) => node.state === "dead") ? "cut" : isRelayed(...ends) && "relayed";
+}
+
 /** Returns the links between all nodes of a small ring; `classOf(one, other)` styles each. */
-export function links(classOf = (...ends) => ends.some((node) => node.state === "dead") && "cut") {
+export function links(classOf = linkClass) {
   const { centres, isGrid } = nodeLayout();
   const nodes = isGrid ? [] : cluster.nodes;
   const lines = nodes.flatMap((one, place) =>
