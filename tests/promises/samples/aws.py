@@ -3,7 +3,6 @@
 import json
 import time
 from contextlib import contextmanager
-from functools import cache
 from hashlib import sha256
 from itertools import cycle, islice
 from types import MappingProxyType
@@ -17,41 +16,8 @@ from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
+from tests.promises.aws_client import client
 from tests.promises.sample import SECRET, Manual, Sample
-
-
-@cache
-def client(clients, service="dynamodb"):
-    """Return a client of the node; it signs with a new access key where a login is needed."""
-    key = _access_key(clients) if clients.needs_login else ("dummy", "dummy")
-    return _connect(clients, service, key)
-
-
-def _connect(clients, service, key):
-    host, port = clients.address("aws")
-    made = aws.connect(f"http://{host}:{port}", service, key=key)
-    clients.callback(made.close)
-    return made
-
-
-@cache
-def _access_key(clients):
-    """Make a key, and wait until the clients' node has heard of it."""
-    lines = clients.anel("role", "add-key", clients.login.name).splitlines()
-    shown = dict(line.removeprefix("export ").split("=", 1) for line in lines if "=" in line)
-    key = (shown["AWS_ACCESS_KEY_ID"], shown["AWS_SECRET_ACCESS_KEY"])
-    sts = _connect(clients, "sts", key)
-
-    def is_known():
-        try:
-            return sts.get_caller_identity()
-        except ClientError as error:
-            if error.response["Error"]["Code"] != "UnrecognizedClientException":
-                raise
-            return False
-
-    wait_until(is_known)
-    return key
 
 
 def key(number):
