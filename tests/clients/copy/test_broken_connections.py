@@ -13,7 +13,10 @@ from tests.clients.copy.kit.breaking import Breaker, Fault, cql_request, redis_r
 from tests.clients.copy.kit.command import copy, verdict_of
 from tests.clients.kit.redis_server import RedisServer
 
-STALL_S = 0.3  # After this, the copy gives a request up. A slow one only ends a run earlier.
+STALL_S = (
+    0.5  # After this, the copy gives a request up. A run that a slow one ends is repeated.
+)
+RUNS_MAX = 1_000
 REDIS_DATA = f"""SET text lamp PXAT {redis_data.LATER_MS}; RPUSH list a b c d e; HSET hash a 1;
 XADD events 1-1 a b; XGROUP CREATE events workers 0"""
 CQL_DATA = """
@@ -27,14 +30,18 @@ INSERT INTO plain (k) VALUES (1)
 _numbers = count()
 
 
-def each_request(breaker, fault):
-    """Arm the proxy for each request in turn, until a run has fewer."""
-    for number in count():
+def break_each_request(breaker, fault, run):
+    """Arm the proxy for each request in turn, until a run agrees before it reaches that one."""
+    number = 0
+    for _ in range(RUNS_MAX):
         breaker.arm(fault, number)
-        yield
-        if breaker.broken is None:
+        has_agreed = run()
+        if breaker.broken is not None:
+            number += 1
+        elif has_agreed:
             assert number > 10
             return
+    pytest.fail(f"no run reaches request {number}")
 
 
 def redis_url(address):
@@ -65,14 +72,19 @@ def play_redis(addresses, side, fault, monkeypatch):
     wanted = redis_data.snapshot(source, databases=[0])
     with Breaker(addresses[side], redis_request) as breaker:
         urls = [*map(redis_url, (addresses | {side: breaker.address}).values())]
-        for _ in each_request(breaker, fault):
+
+        def run():
             redis_data.send(target, "FLUSHALL")
             with monkeypatch.context() as patch:
                 patch.setattr(redis_server, "REPLY_TIMEOUT_S", STALL_S)
-                if not verdict_of(*urls):
-                    copy(source, target)
+                has_agreed = verdict_of(*urls)
+            if not has_agreed:
+                copy(source, target)
             breaker.release()
             assert redis_data.snapshot(target, databases=[0]) == wanted, breaker.broken
+            return has_agreed
+
+        break_each_request(breaker, fault, run)
 
 
 @pytest.mark.redis_server
@@ -132,7 +144,8 @@ def test_cql_agrees_only_on_equal_data(node, side, fault, monkeypatch):
         cql_data.connect(source) as session,
     ):
         urls = {"source": source, "target": target, side: url(names[side], breaker.address)}
-        for _ in each_request(breaker, fault):
+
+        def run():
             session.execute(f"DROP KEYSPACE IF EXISTS {names['target']}")
             with monkeypatch.context() as patch:
                 patch.setattr(cql_server, "REPLY_TIMEOUT_S", STALL_S)
@@ -142,3 +155,6 @@ def test_cql_agrees_only_on_equal_data(node, side, fault, monkeypatch):
             if not has_agreed:
                 copy(source, target)
             assert rows(names["target"]) == rows(names["source"]), breaker.broken
+            return has_agreed
+
+        break_each_request(breaker, fault, run)
