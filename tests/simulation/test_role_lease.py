@@ -412,7 +412,10 @@ def test_an_isolated_datacenter_serves_while_most_of_it_is_together():
         assert serving(ring) == [node for node in range(7) if node != site[0]]
 
 
-def test_contact_through_another_node_counts():
+@pytest.mark.parametrize("has_relays", [True, False])
+def test_contact_through_another_node_counts(has_relays, monkeypatch):
+    if not has_relays:
+        monkeypatch.setattr("anel.node.health.relays.Relays.doubt", lambda *_: None)
     with leased_ring("aaaaa") as ring:
         voters = ring.servers[0].node.log.position.configuration.nodes
         last, bridge = sorted(
@@ -421,6 +424,7 @@ def test_contact_through_another_node_counts():
         ring.cut([last], [node for node in range(5) if node != bridge])
         ring.run(2 * LEASE_MS)
         assert not ring.servers[last].node.roles.lapse
+        assert len(ring.servers[last].node.health.relays.in_use()) == 3 * has_relays
         ring.cut([last, bridge])  # The two must not keep each other's lease alive.
         ring.run(LAPSED_MS)
         assert serving(ring) == [node for node in range(5) if node not in (last, bridge)]

@@ -14,7 +14,7 @@ from math import ceil
 from random import Random
 from typing import NamedTuple
 
-PAUSE_MS = (200, 2_000)  # Between the starts of two faults.
+PAUSE_MS = (200, 2_500)  # Between the starts of two faults.
 LASTS_MS = (1_000, 6_000)
 LASTS_LONG_MS = (10_000, 20_000)
 # The time that a node needs to start and be seen as alive before its next fault.
@@ -138,7 +138,7 @@ def draw_strikes(
         if at_ms + lasts <= lasts_ms:
             strikes.append(Strike(kind, nodes, at_ms, lasts, size))
             for node in nodes:
-                free_at[node] = at_ms + lasts + REST_MS
+                free_at[node] = at_ms + lasts + REST_MS * (kind is not Kind.LINK)
         at_ms += random.randint(*PAUSE_MS)
     return strikes
 

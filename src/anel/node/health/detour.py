@@ -11,11 +11,9 @@ Source: decision 0110.
 import logging
 from enum import IntEnum
 
-from anel.data.consistency import ConsistencyLevel
 from anel.env import NodeId
 from anel.metadata.change_draft import MACHINE
 from anel.node.cut_off import is_cut_off
-from anel.node.health.availability import Availability
 from anel.node.health.monitor import Monitor
 from anel.node.health.vitals import Disk
 from anel.node.parts import NodeParts
@@ -68,21 +66,7 @@ class Detour:
         own = self._monitor.own
         if own.disk is Disk.STALLED:
             return Handicap.DISK
-        is_hampered = own.leaderless or (own.cut_from and self._needs_cut_peers())
-        return Handicap.LINKS if is_hampered else Handicap.NONE
-
-    def _needs_cut_peers(self) -> bool:
-        """Return whether a peer beyond a cut link leads a group, or is needed for a majority."""
-        node, cut = self._node, self._monitor.cut_peers()
-        if any(self._monitor.vitals_of(peer).leads for peer in cut):
-            return True
-        absent = [*node.membership.dead, *node.membership.stalled]
-        majority = [ConsistencyLevel.QUORUM]
-        for replication in dict.fromkeys(each.replication for each in node.schema.keyspaces()):
-            keys = Availability(node.ring.token_map, replication, node.settings.node)
-            if keys.share(majority, [*absent, *cut]) < keys.share(majority, absent):
-                return True
-        return False
+        return Handicap.LINKS if own.leaderless or own.cut_from else Handicap.NONE
 
     def _on_call(self, _peer: NodeId, _question: bytes) -> bytes:
         node = self._node

@@ -34,7 +34,6 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
         lacks_inodes: Its file system can create few more files, or none.
         cut_from: The live peers that answer the probes of others, but to which it has no route.
         loses_to: The other peers to which it loses many probes.
-        leads: It leads a Raft group. This is only said while one of its links is cut.
         leaderless: In how many of its Raft groups it hears no leader, although a majority is up.
         failed_share: The share of its clients' recent requests that failed through the ring's
             fault, to one significant digit; 0 unless failures have gone on for some seconds.
@@ -51,7 +50,6 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
     lacks_inodes: bool = False
     cut_from: tuple[str, ...] = ()
     loses_to: tuple[str, ...] = ()
-    leads: bool = False
     leaderless: int = 0
     failed_share: float = 0.0
     failed_code: str = ""
