@@ -15,6 +15,7 @@ Source: decision 0032.
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from struct import Struct
 from typing import NamedTuple, TypeAlias
 
@@ -28,6 +29,7 @@ from anel.data.mutation import ROW, suffix_in
 from anel.data.redis_rows import TYPE, VALUE
 from anel.doors.kit.backend import Page, PageQuery, Table
 from anel.errors import AnelError, CorruptData
+from anel.flow import Scheduler
 from anel.limits import RANGE_RECORDS_MAX
 
 # On disk since format 9, like the hash: never change them.
@@ -126,6 +128,7 @@ def whole_row(head: bytes, value: bytes) -> bytes:
 
 def read_whole_row(
     read_page: ReadPage,
+    scheduler: Scheduler,
     table: Table,
     head: tuple[bytes, bytes],
     level: ConsistencyLevel,
@@ -141,7 +144,8 @@ def read_whole_row(
 
     def read(start: bytes) -> None:
         query = PageQuery(table, start, keys[-1] + b"\0", level, RANGE_RECORDS_MAX)
-        read_page(query, guarded(take, done))
+        # A page may come at once, and many of them must not deepen the stack.
+        scheduler.post(guarded(partial(read_page, query, guarded(take, done)), done))
 
     def take(page: Page | AnelError) -> None:
         if isinstance(page, AnelError):

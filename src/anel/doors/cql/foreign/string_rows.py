@@ -78,8 +78,7 @@ class StringRows:
             if raw:
                 rows.append((key, raw))
             joined_bytes += len(raw)
-            # The next string's read may be synchronous too, and must not deepen the stack.
-            self._backend.post(guarded(partial(go_on, rest, resume), done))
+            go_on(rest, resume)
 
         self._source.read_page(query, guarded(on_page, done))
 
@@ -108,4 +107,5 @@ class StringRows:
         def on_answer(answer: bytes | AnelError) -> None:
             done(answer if isinstance(answer, AnelError) else decode_answer(answer).rows[0][1])
 
-        read_whole_row(self._source.read_page, table, head, level, guarded(on_pieces, done))
+        take = guarded(on_pieces, done)
+        read_whole_row(self._source.read_page, self._backend, table, head, level, take)
