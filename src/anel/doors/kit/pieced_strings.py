@@ -1,5 +1,7 @@
 """The stored form of a large Redis string in *pieces*, which all doors show as one value.
 
+Code that runs at the leader uses this module.
+
 ::
 
     head     type = 6, value = life(8) first(8) count(8) size(8) piece_bytes(4) checksum(8)
