@@ -1,8 +1,10 @@
 """A table is whole or refused, single things come back alone, and the report says what did not."""
 
 import json
+import time
 from contextlib import ExitStack, closing
 from itertools import count
+from unittest.mock import Mock
 
 import pytest
 import redis
@@ -11,14 +13,17 @@ from cassandra import InvalidRequest
 from click import UsageError
 from click.testing import CliRunner
 
+from anel.backup.restoring.journal import Journal
 from anel.backup.restoring.link import Link
 from anel.cli.backup.backup_commands import backup as backup_command
 from anel.cli.backup.backup_commands import restore as restore_command
+from anel.cli.backup.restore_link import RestoreLink
 from anel.errors import CommandFailed, RequestFailed
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit import aws
 from tests.kit.queues import Queue
 from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.waiting import wait_until
 
 SCHEMA = """
 CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
@@ -217,6 +222,39 @@ def test_the_exit_code_is_3_unless_the_ring_keeps_only_what_a_merge_was_asked_to
     shop.s3.delete_object(Bucket="files", Key="report")
     shop.s3.put_bucket_versioning(Bucket="files", VersioningConfiguration={"Status": "Enabled"})
     assert code("--bucket files --key report") == 0
+
+
+def test_old_messages_and_records_of_a_recent_backup_are_named(shop, monkeypatch):
+    week_s = 7 * 86_400  # A topic's retention.
+    for name in ("jobs", "purged"):
+        shop.sqs.create_queue(QueueName=name)
+        shop.sqs.set_queue_attributes(
+            QueueUrl=name, Attributes={"MessageRetentionPeriod": str(week_s)}
+        )
+    shop.sqs.send_message(QueueUrl="purged", MessageBody="old")
+    shop.sqs.purge_queue(QueueUrl="purged")
+    shop.kafka.append(shop.kafka.create("events"), b"old")
+    between_s = int(time.time()) + 1
+    wait_until(lambda: time.time() > between_s + 1)
+    shop.kafka.append(shop.kafka.create("young"), b"new")
+    shop.sqs.send_message(QueueUrl="purged", MessageBody="new")
+    shop.send()
+    monkeypatch.setattr(RestoreLink, "wall_ms", lambda _: 1000 * (between_s + week_s))
+
+    for kind, name in (("queue", "purged"), ("topic", "young")):
+        shop.bring(f"--{kind}", name, "--as", "whole")
+        assert shop.code == 0
+    for kind, name in (("queue", "jobs"), ("topic", "events")):
+        words = f"--{kind}", name, "--as", "late"
+        assert f"of {kind} late will expire at once" in shop.bring(*words)
+        assert shop.code == 3
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Journal, "end", Mock(side_effect=RequestFailed("interrupted")))
+        with pytest.raises(RequestFailed, match="interrupted"):
+            shop.bring("--queue", "jobs", "--as", "resumed")
+    shop.bring("--queue", "jobs", "--as", "resumed")
+    assert shop.code == 3
 
 
 def test_single_objects_and_keys_come_back_alone(shop):

@@ -126,7 +126,7 @@ def _topic(reader: Reader, old: Topic, named: Topic) -> Large:
         known = object_in(present, Topic, now_ms)
         if known is None or known.stems_from(named.id):
             return Verdict.CHANGED if known else Verdict.ABSENT
-        return Verdict.OTHER if _has_records(reader, old) else Verdict.CHANGED
+        return Verdict.OTHER if any(_heads_with_records(reader, old)) else Verdict.CHANGED
 
     return Large(named.name, root, contents, judge, claim_row(named.name.encode()))
 
@@ -137,14 +137,15 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         assert topic is not None
         name = wanted.name if wanted else topic.name  # Its logs are under the backup's id.
         old = object_in(reader.row(_TOPICS, CATALOG_KEY, topic_row(name)), Topic, reader.now_ms)
-        if old and _has_records(reader, old):
-            what = f"the records of topic {topic.name}"
-            yield from reader.outlived(what, found.root, topic.policy.retention_ms)
+        assert old is not None
+        what = f"the oldest records of topic {topic.name}"
+        times_ms = (head.oldest_ms for head in _heads_with_records(reader, old))
+        yield from reader.outlived(what, found.root, topic.policy.retention_ms, times_ms)
 
 
-def _has_records(reader: Reader, topic: Topic) -> bool:
+def _heads_with_records(reader: Reader, topic: Topic) -> Iterator[log_rows.Head]:
     heads = (_head(reader, topic.log_key(index)) for index in range(topic.partitions))
-    return any(head and head.start < head.end for head in heads)
+    return (head for head in heads if head and head.start < head.end)
 
 
 def _topic_names(scan: RingRows) -> Iterator[str]:

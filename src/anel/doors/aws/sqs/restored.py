@@ -12,7 +12,7 @@ from anel.doors.aws.sqs import commands, moves
 from anel.doors.aws.sqs.commands import Settings, is_fifo
 from anel.doors.aws.sqs.context import is_queue_name
 from anel.doors.aws.sqs.follow_ups import HIDDEN, OF_TOPICS, QUEUE_NAMES, QUEUES
-from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head
+from anel.doors.aws.sqs.rows import HEAD, SETTINGS, TASKS, Head, State, state_row
 from anel.doors.kit.backups.objects import (
     Attempt,
     Caveat,
@@ -97,9 +97,18 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         settings = object_in(queue.root.raw, Settings, reader.now_ms)
         if head and settings and any(head.counts) and not _is_of_topic(queue.root):
             retention_ms = 1000 * int(settings.attributes["MessageRetentionPeriod"])
+            what = f"the oldest messages of queue {queue.name}"
             yield from reader.outlived(
-                f"the messages of queue {queue.name}", queue.root, retention_ms
+                what, queue.root, retention_ms, _sent_times(reader, key, head)
             )
+
+
+def _sent_times(reader: Reader, key: bytes, head: Head) -> Iterator[int]:
+    """Yield the time of each message. A dead letter keeps its own, so they have no order."""
+    for _, raw in reader.rows(_QUEUES, key, state_row(0)[:-1], TASKS):
+        state = object_in(raw, State, reader.now_ms)
+        if state and state.generation == head.generation:
+            yield state.sent_ms
 
 
 QUEUE = Kind(
