@@ -110,7 +110,7 @@ class Backups:
         elif process.returncode == 1 and "Traceback" not in said:
             self.failed.append(_last_line(said))
         elif process.returncode == 3 and not _lacks_bytes(json.loads(answer)):
-            self.failed.append("it is not one instant, or could not be checked")
+            self.failed.append("it is not one instant, lacks copies, or could not be checked")
         else:
             self.judgement.complaints.append(
                 f"exit code {process.returncode}: {_last_line(said)}"

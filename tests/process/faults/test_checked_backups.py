@@ -25,6 +25,7 @@ from anel.cli.options import ring_at
 from anel.doors.kit.backups.references import users_of
 from anel.errors import CommandFailed, DiskFailed
 from anel.limits import MIB
+from anel.storage.key_spaces import RECOVERING
 from anel.testing import cluster
 from tests.kit.targets import add
 from tests.process.faults.test_damaged_parts import BUCKET, body, file_of, upload
@@ -32,6 +33,7 @@ from tests.process.faults.test_mending import back_up, run
 from tests.process.kit.waiting import wait_until
 from tests.promises.ring import Ring
 from tests.promises.samples.kafka import wire
+from tests.unit.storage.rows import open_store
 
 
 class Counting(FolderTarget):
@@ -202,6 +204,18 @@ def test_a_missing_part_is_named_or_else_stops_the_copy(data, tmp_path, capsys):
     with pytest.raises(CommandFailed, match="is damaged or missing"):
         backup(str(data), None, str(tmp_path / "b"), verifies=False, as_json=False)
     assert not any((tmp_path / "b").iterdir())
+
+
+def test_a_local_backup_names_the_tables_whose_replicas_are_being_refilled(tmp_path):
+    with Ring(data := tmp_path / "data", 3, has_roles=False) as ring, ring.clients() as clients:
+        for name, copies in (("thin", 1), ("safe", 3)):
+            replication = {"class": "SimpleStrategy", "replication_factor": copies}
+            clients.cql.execute(f"CREATE KEYSPACE {name} WITH replication = {replication}")
+            clients.cql.execute(f"CREATE TABLE {name}.items (id int PRIMARY KEY)")
+    with closing(open_store(data / "node1/store")) as store:
+        store.write((), ((RECOVERING, b"it was damaged"),))
+    made = run("backup", "--data", data, "--to", tmp_path / "saved", code=3)
+    assert made["lacks_rows_of"] == ["thin.items"]
 
 
 def test_a_local_backup_without_room_for_its_check_says_so(data, tmp_path, capsys, monkeypatch):

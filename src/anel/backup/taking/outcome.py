@@ -17,6 +17,7 @@ class Taken(NamedTuple):
         unchecked: Why it is unknown.
         unverified: Why some files were not checked for damage.
         damaged_files, damaged_parts: The paths of the bad files of its databases, and of its parts.
+        lacks_rows_of: The tables for which most replicas of some rows were being refilled.
     """
 
     losses: Sequence[str]
@@ -26,6 +27,7 @@ class Taken(NamedTuple):
     unverified: str = ""
     damaged_files: Sequence[str] = ()
     damaged_parts: Sequence[str] = ()
+    lacks_rows_of: Sequence[str] = ()
 
     @property
     def lacks_parts(self) -> bool:

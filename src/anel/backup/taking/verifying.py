@@ -15,6 +15,7 @@ from anel.backup.taking.local import Manifests
 from anel.backup.taking.outcome import Taken
 from anel.backup.targets.progress import Step
 from anel.backup.unfinished import unfinished_of
+from anel.doors.kit.backups import rows
 from anel.doors.kit.backups.references import users_of
 from anel.errors import AnelError, CorruptData, StorageError
 from anel.storage.layout.file_names import DATABASE, PARTS
@@ -29,7 +30,7 @@ def unverified(manifests: Manifests, reason: str) -> Taken:
 
 
 def verified(folder: Path, manifests: Manifests) -> Taken:
-    """Read every file of a backup, and derive the parts that it lacks."""
+    """Read every file of a backup, and derive the parts and the rows that it lacks."""
     reading = _Reading(folder, sum(map(stored_bytes, manifests.values())))
     for copy, manifest in manifests.items():
         reading.read_database(copy, manifest["files"])
@@ -37,13 +38,15 @@ def verified(folder: Path, manifests: Manifests) -> Taken:
     taken = unverified(manifests, reading.failure)._replace(
         damaged_files=reading.damaged_files, damaged_parts=list(reading.damaged_parts)
     )
-    if not any(map(may_have_parts, manifests.values())):
+    if not any(may_have_parts(each) or each["recovering"] for each in manifests.values()):
         return taken._replace(lacks_parts_of=[])
     if not is_instant(list(manifests.values())):
         return taken._replace(unchecked="it is not one instant of the whole ring")
     try:
         with closing(BackupSet(folder)) as backup:
             lacking = lacking_large_parts(backup) + references_to(backup, reading.lost_keys())
+            thin = filter(backup.gap, filter(rows.is_restored, backup.tables()))
+            taken = taken._replace(lacks_rows_of=list(map(rows.name_of, thin)))
     except (AnelError, OSError) as error:
         return taken._replace(unchecked=str(error))
     return taken._replace(lacks_parts_of=users_of(lacking))

@@ -29,6 +29,11 @@ def findings(taken: Taken) -> Iterator[str]:
     yield from map(loss_warning, row_losses(taken.losses) if is_checked else taken.losses)
     if taken.lacks_parts_of:
         yield f"the backup lacks parts of {names_text(taken.lacks_parts_of)}"
+    if taken.lacks_rows_of:
+        yield (
+            f"the backup may lack rows of {names_text(taken.lacks_rows_of, ', ')}, because most of "
+            "their replicas were being refilled"
+        )
     if damaged := [*taken.damaged_files, *taken.damaged_parts]:
         yield f"the backup has damaged files: {names_text(damaged, ', ')}"
     if taken.unchecked:
