@@ -14,8 +14,9 @@ from anel.security.role import Role
 
 _UNREADABLE_KEYS = Reason(
     "the ring lacks the encryption key of these access keys",
-    "append it to the file that encryption_keys names and restart the nodes, or start a standalone "
-    "node once with the password that it had at the backup",
+    "append it to the file that encryption_keys names and restart the nodes; a standalone node has "
+    "it in encryption.keys in its folder, or may recover the keys if you start it once with the "
+    "password that it had at the backup",
     Cause.RING,
 )
 _LESSER_ROLES = Reason(
