@@ -20,7 +20,6 @@ from anel.errors import PeerRefused
 from anel.internode.handshake import Hello, Lane, Refusal, encode_hello
 from anel.runtime.net.bulk_lane import LaneOwner
 from anel.runtime.net.link import Accepted, Dialled, limit_buffers
-from anel.runtime.net.peer_user import check_peer_user
 
 
 class Onward(asyncio.Protocol):
@@ -28,6 +27,7 @@ class Onward(asyncio.Protocol):
 
     Args:
         count: Called with the size of each piece that is passed on.
+        check_user: If given, it raises `PeerRefused` when a stranger runs the target.
     """
 
     def __init__(
@@ -36,8 +36,7 @@ class Onward(asyncio.Protocol):
         hello: Hello,
         address: Address,
         count: Callable[[int], None],
-        *,
-        checks_user: bool,
+        check_user: Callable[[asyncio.BaseTransport], None] | None,
     ) -> None:
         assert incoming.transport is not None
         self.address = address
@@ -46,7 +45,7 @@ class Onward(asyncio.Protocol):
         self._incoming = incoming.transport
         self._count = count
         # A trial carries nothing, and its target has closed before its user can be looked up.
-        self._checks_user = checks_user and hello.lane is not Lane.TRIAL
+        self._check_user = None if hello.lane is Lane.TRIAL else check_user
         self._transport: asyncio.Transport | None = None
         self._has_answered = False
         self._is_full = False
@@ -83,9 +82,9 @@ class Onward(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Pass the target's greeting back, and later its confirmation of the link's end."""
         assert self._transport is not None
-        if self._checks_user and not self._has_answered:
+        if self._check_user is not None and not self._has_answered:
             try:
-                check_peer_user(self._transport)
+                self._check_user(self._transport)
             except PeerRefused:
                 self.abandon()  # This node's own link to that address logs the reason.
         self._has_answered = True
