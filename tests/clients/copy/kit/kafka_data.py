@@ -85,6 +85,8 @@ class Cluster:
 
     def create(self, topic, partitions=1, settings=None):
         _result(self.admin.create_topics([NewTopic(topic, partitions, config=settings or {})]))
+        # If the library asks for offsets before Kafka lists the topic, it keeps finding no leader.
+        wait_until(lambda: topic in self.topics())
         wait_until(lambda: all(self.end(topic, each) == 0 for each in range(partitions)))
         self._producer.list_topics(topic, PATIENCE_S)
 
