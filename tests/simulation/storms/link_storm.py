@@ -54,7 +54,7 @@ class LinkStorm(RedisStorm):
         super()._begin()
         for machine in self.ring.machines:
             self._subscribers.append(Connection(self.ring, DoorCalls(), machine.index))
-            self._subscribers[-1].send(("SUBSCRIBE", "news"))
+            _ = self._subscribers[-1].send(("SUBSCRIBE", "news"))
             self._later(
                 CLIENT_MS * (1 + self._random.random()), partial(self._visit, machine.index)
             )

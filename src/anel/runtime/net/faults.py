@@ -9,7 +9,7 @@ and pays nothing for it::
 """
 
 from collections import deque
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -52,18 +52,21 @@ NO_FAULTS = Faults()
 class _Cuttable(Accepted):
     """An incoming connection that ignores what crosses a cut link, and then times out like TCP."""
 
-    _owner: "FaultyTransport"
     _neighbour = b""  # The node that has dialled it.
     _has_lost_bytes = False
+
+    @property
+    def _is_cut(self) -> bool:
+        return self._neighbour in cast("FaultyTransport", self._owner).cut_links
 
     def on_hello(self, hello: Hello) -> None:
         is_second_hop = hello.target == self._owner.own_hello().node_id
         self._neighbour = hello.helper if is_second_hop else hello.node_id
-        if self._neighbour not in self._owner.cut_links:
+        if not self._is_cut:
             super().on_hello(hello)
 
     def data_received(self, data: bytes) -> None:
-        if self._neighbour not in self._owner.cut_links:
+        if not self._is_cut:
             if self._has_lost_bytes:
                 self.abort()
             else:
