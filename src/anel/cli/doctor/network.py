@@ -149,7 +149,7 @@ def ask(config: NodeConfig, address: Address) -> Heard:
         AnelError: The peer is not an Anel node, or refuses the question.
     """
     asked_us = time.time_ns() // 1000
-    hello = asyncio.run(ask_hello(config, address))
+    hello = asyncio.run(ask_hello(config, address, only_reports=True))
     answered_us = time.time_ns() // 1000
     # The node read its clock between our two readings. Only the part of the difference outside
     # that interval counts, so that a slow answer does not look like clock skew.

@@ -17,23 +17,34 @@ from anel.internode.handshake import (
     encode_hello,
 )
 from anel.runtime.net.certificates import NODE_NAME, read_credentials
+from anel.runtime.net.peer_user import check_listening_user
 
 PATIENCE_S = 3.0
 
 
-async def ask_hello(config: NodeConfig, address: Address, asker: NodeId | None = None) -> Hello:
+async def ask_hello(
+    config: NodeConfig,
+    address: Address,
+    asker: NodeId | None = None,
+    *,
+    only_reports: bool = False,
+) -> Hello:
     """Ask a node who it is, with the certificate that `config` names, if any.
 
-    With `asker`, the hello also says whether the node's ring lacks that node.
+    With `asker`, the hello also says whether the node's ring lacks that node. An answer can make a
+    node give up its data, so where passwords are required it must come from a user who could link
+    (`anel.runtime.net.peer_user`), unless the caller `only_reports` it.
 
     Raises:
         OSError: The address cannot be reached, or does not answer in time.
-        PeerRefused: The node refused the question.
+        PeerRefused: The node refused the question, or is a stranger.
         RemoteProtocolError: The peer is not an Anel node.
     """
     question = QUESTION if asker is None else replace(QUESTION, node_id=asker)
+    checks_user = config.passwords == "required" and not only_reports
     try:
-        greeting = await asyncio.wait_for(_greeting_at(config, address, question), PATIENCE_S)
+        async with asyncio.timeout(PATIENCE_S):
+            greeting = await _greeting_at(config, address, question, checks_user=checks_user)
     except TimeoutError:
         raise TimeoutError("timed out") from None
     if isinstance(greeting, Refusal):
@@ -42,11 +53,13 @@ async def ask_hello(config: NodeConfig, address: Address, asker: NodeId | None =
 
 
 async def _greeting_at(
-    config: NodeConfig, address: Address, question: Hello
+    config: NodeConfig, address: Address, question: Hello, *, checks_user: bool
 ) -> Hello | Refusal:
     decoder = GreetingDecoder()
     reader, writer = await _connect(config, address)
     try:
+        if checks_user:
+            await check_listening_user(writer.transport)
         writer.write(encode_hello(question))
         while data := await reader.read(GREETING_BYTES_MAX):
             if found := decoder.receive(data):

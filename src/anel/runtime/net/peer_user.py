@@ -14,6 +14,7 @@ from anel.system.owners import is_own_user_or_root
 from anel.system.sockets import user_of_peer
 
 _LOOKUPS_MAX = 3  # The kernel's list may skip a connection while others come and go.
+_ACCEPT_PAUSE_S = 0.02
 _REMEDY = "where passwords are required, such a peer needs TLS between nodes; see `anel certs`"
 
 
@@ -40,6 +41,19 @@ def check_peer_user(transport: asyncio.BaseTransport) -> None:
         raise PeerRefused(f"unknown user: the system does not say who runs the peer; {_REMEDY}")
     if not is_own_user_or_root(user):
         raise PeerRefused(f"another user: the two nodes run as different users; {_REMEDY}")
+
+
+async def check_listening_user(transport: asyncio.BaseTransport) -> None:
+    """Like `check_peer_user`, for a peer that will close the connection as soon as it has answered.
+
+    This waits until the peer has accepted the connection, so the caller must bound the time.
+    """
+    if IS_LINUX and transport.get_extra_info("ssl_object") is None:
+        while not transport.is_closing() and _user_at(transport) is None:
+            await asyncio.sleep(_ACCEPT_PAUSE_S)
+    if transport.is_closing():
+        raise ConnectionError("it closed the connection")
+    check_peer_user(transport)
 
 
 def _user_at(transport: asyncio.BaseTransport) -> int | None:

@@ -1,14 +1,23 @@
 """Where passwords are required, a link without TLS needs the node's own user at its other end."""
 
+import asyncio
 import os
 import re
+import socket
+from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
+from anel import __version__
 from anel.config import NodeConfig
 from anel.errors import ConfigurationError
+from anel.internode.handshake import GREETING_BYTES_MAX, QUESTION, encode_hello
+from anel.runtime import first_start, folder_reset
+from anel.runtime.identity import begin_life, node_of
 from anel.runtime.net import peer_user
 from anel.system import IS_LINUX
+from anel.system.sockets import user_of_peer
 from tests.unit.runtime.world import until
 
 pytestmark = pytest.mark.skipif(not IS_LINUX, reason="only Linux tells a connection's user")
@@ -44,6 +53,48 @@ def test_a_stranger_gets_no_link(
         assert node.up == stranger.up == node.transport.refused_peers() == []
 
     loop.run_until_complete(story())
+
+
+@pytest.mark.parametrize("is_stranger", [False, True])
+def test_no_stranger_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is_stranger):
+    begin_life(tmp_path, "anel", None)
+    node = node_of(tmp_path)
+    view = SimpleNamespace(ring_id=b"ring", epoch=7, out=(), member=lambda _: None)
+    monkeypatch.setattr(folder_reset, "stored_view", lambda _: view)
+    monkeypatch.setattr(peer_user, "is_own_user_or_root", lambda _: not is_stranger)
+    claims = {"ring_id": view.ring_id, "epoch_without_asker": 8, "can_refill_asker": True}
+    hello = replace(QUESTION, cluster_name="anel", release=__version__, **claims)
+
+    async def answer(reader, writer):
+        if await reader.read(GREETING_BYTES_MAX):
+            writer.write(encode_hello(hello))
+        writer.close()
+
+    async def story():
+        async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+            seed = "{}:{}".format(*server.sockets[0].getsockname())
+            config = NodeConfig(data=str(tmp_path), passwords="required", seeds=[seed])
+            heard = await first_start.meet_ring(config)
+            can_refill = await first_start.ring_can_refill(config, node)
+            await folder_reset.reset_if_left(config)
+            return {
+                "heard": bool(heard),
+                "refill": can_refill,
+                "emptied": not node_of(tmp_path),
+            }
+
+    believed = loop.run_until_complete(story())
+    assert believed == dict.fromkeys(believed, not is_stranger)
+
+
+def test_a_connection_has_no_user_until_it_is_accepted():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as connection,
+    ):
+        assert user_of_peer(connection) is None
+        with server.accept()[0]:
+            assert user_of_peer(connection) == os.geteuid()
 
 
 def test_on_other_systems_a_node_with_peers_needs_tls(monkeypatch):
