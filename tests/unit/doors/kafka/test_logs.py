@@ -94,6 +94,17 @@ def test_a_record_is_kept_for_its_retention_after_a_later_timestamp(
     assert log.read() == []
 
 
+@pytest.mark.parametrize("time_ms", [10**15, 2**63 - 1])
+def test_a_future_record_that_compaction_removes_holds_no_others_back(new_log, time_ms):
+    log = new_log(cleanup_policy="compact,delete", retention_ms=HOUR_MS, segment_ms=60_000)
+    log.append((b"k", b"from a wrong clock"), time_ms=time_ms)
+    log.append((b"k", b"right"), time_ms=log.now_ms)
+    log.pass_time(65_000)
+    assert log.pairs() == [(b"k", b"right")]
+    log.pass_time(HOUR_MS)
+    assert log.read() == []
+
+
 def test_retention_by_size_keeps_at_least_that_many_bytes(new_log):
     size_bytes = len(batch(bytes(1_000)))
     log = new_log(retention_bytes=3 * size_bytes + 1)
