@@ -98,7 +98,7 @@ def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
     assert setting(wire, second) == ("604800000", OF_KAFKA)
 
 
-def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics():
+def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics(caplog):
     def restart(**defaults):
         node.stop()
         node.server.config = replace(node.server.config, kafka=Kafka(**defaults))
@@ -115,6 +115,8 @@ def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics():
             follower, own = wire.create(), wire.create(retention_ms=30_000)
         restart(retention_bytes=2_000, message_max_bytes=500_000)
         wait_until(has_raised)
+        lines = " ".join([*caplog.messages, *node.log_lines()])
+        assert f"{follower} to this node's: retention.bytes from 1000 to 2000, " in lines
         with Wire(node.address("kafka")) as wire:
             assert setting(wire, follower) == ("604800000", OF_KAFKA)
             assert setting(wire, follower, "max.message.bytes") == ("1048588", OF_KAFKA)
