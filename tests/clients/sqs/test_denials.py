@@ -10,6 +10,8 @@ from anel.config import Aws
 from anel.doors.aws import stored_denials
 from anel.doors.aws.denials import denies, masks_or_blocks
 from anel.doors.aws.service import Caller
+from anel.runtime.host import denial_search
+from anel.runtime.net import ports
 from anel.security.roles import OWNER
 from anel.testing.local_ring import LocalRing
 from tests.kit.aws import connect, refused
@@ -31,6 +33,7 @@ class ClosedRing(LocalRing):
 
 @pytest.fixture
 def ring(monkeypatch):
+    monkeypatch.setattr(denial_search, "_PAUSE_MS", 20)
     monkeypatch.setattr(stored_denials, "_PAUSE_MS", 20)
     monkeypatch.setattr(stored_denials, "_SHORT_PAUSE_MS", 20)
     with ClosedRing(1, store="memory", replication=1) as ring:
@@ -107,3 +110,18 @@ def test_the_status_names_stored_denials_until_they_are_removed(ring, clients, m
     sqs.set_queue_attributes(QueueUrl=url, Attributes={"Policy": ""})
     sns.put_data_protection_policy(ResourceArn=arn, DataProtectionPolicy="")
     assert ring.until(lambda: "NOT ENFORCED" not in warnings())
+
+
+def test_a_node_names_stored_denials_before_any_client_opens_its_door(
+    ring, clients, monkeypatch
+):
+    with monkeypatch.context() as patch:
+        patch.setattr(Caller, "check_unenforced", lambda *_: None)
+        clients[0].create_queue(QueueName="pay", Attributes={"Policy": DENYING})
+    node = ring.nodes[0]
+    node.stop()
+    monkeypatch.setattr(ports, "is_loaded", lambda _: False)  # As in a new process.
+    ring.restore()
+    status = node.server.running._admin.status
+    assert ring.until(lambda: ": queue pay. " in " ".join(status(OWNER.name).warnings))
+    assert "aws" not in node.server.listeners

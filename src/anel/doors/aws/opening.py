@@ -15,7 +15,6 @@ from anel.doors.aws.service import Service
 from anel.doors.aws.sns.service import Sns
 from anel.doors.aws.sqs.broker import Broker
 from anel.doors.aws.sqs.service import Sqs
-from anel.doors.aws.stored_denials import StoredDenials
 from anel.doors.aws.sts import Sts
 from anel.doors.kit.changes.watches import ShardWatches, shard_watches
 from anel.doors.kit.door import Host, OpenDoor
@@ -64,9 +63,6 @@ def open_door(host: AwsHost) -> OpenDoor:
         host.config.aws,
     )
     host.backend.jobs.start(TableDeleter(ring))
-    passwords = host.config.passwords
-    if passwords == "required" and not host.config.aws.accepts_unenforced(passwords):
-        host.backend.jobs.start(StoredDenials(ring, objects))
     full = door.refusal(503, "this node has too many connections")
     return OpenDoor(
         session=partial(HttpSession, door),

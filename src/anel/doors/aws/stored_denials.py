@@ -12,13 +12,11 @@ from anel.doors.aws.sqs.commands import Describe
 from anel.doors.aws.sqs.follow_ups import QUEUE_NAMES, LoneBroker
 from anel.doors.kit.objects.records import POLICY
 from anel.doors.kit.objects.store import ObjectStore
-from anel.doors.kit.ring import Ring
 from anel.errors import RequestFailed, RequestRefused
 from anel.jobs import Job
 
 _PAUSE_MS = 10 * 60_000  # A pass reads every queue and bucket, one after another.
 _SHORT_PAUSE_MS = 30_000  # After a pass that has failed or found some.
-_READY_PAUSE_MS = 1_000
 _NAMED_MAX = 20  # The status is read by people.
 
 
@@ -27,17 +25,14 @@ class StoredDenials(Job):
 
     survives_bugs = True
 
-    def __init__(self, ring: Ring, objects: ObjectStore) -> None:
-        super().__init__("look for denials", ring.backend)
-        self._ring = ring
+    def __init__(self, objects: ObjectStore) -> None:
+        super().__init__("look for denials", objects.backend)
+        self._ring = objects.ring
         self._objects = objects
         self._found: list[str] = []
 
     def start(self) -> None:
-        if self._ring.backend.ready:
-            self.spawn(self._check, self._pause)
-        else:
-            self.after(_READY_PAUSE_MS, self.start)
+        self.spawn(self._check, self._pause)
 
     def private_warnings(self) -> list[str]:
         if not self._found:
