@@ -56,15 +56,14 @@ class Writer:
 
     def fence(self, topic: str, partitions: int) -> None:
         """Show the partitions a new epoch, by aborting an empty transaction in them."""
+        _ = self._producer  # The first attempt shows whether the name is refused.
+        if self._name is None:
+            return
+        patiently, wire = self._server.patiently, self._wire
         for first in range(0, partitions, KAFKA_TRANSACTION_PARTITIONS_MAX):
-            if self._producer and self._name:  # The first attempt shows if the name is refused.
-                some = range(first, partitions)[:KAFKA_TRANSACTION_PARTITIONS_MAX]
-                self._server.patiently(
-                    partial(self._wire.begin_transaction, self._name, topic, some)
-                )
-                self._producer = self._server.patiently(
-                    partial(self._wire.init_producer, self._name)
-                )
+            some = range(first, partitions)[:KAFKA_TRANSACTION_PARTITIONS_MAX]
+            patiently(partial(wire.begin_transaction, self._name, topic, some))
+            self._producer = patiently(partial(wire.init_producer, self._name))
 
     def append(self, topic: str, partition: int, originals: Iterable[Record]) -> int:
         """Return the number of records, once all are stored. An error leaves only a prefix."""
