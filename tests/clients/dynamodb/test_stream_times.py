@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from anel.doors.kit.changes.outliving import outliving_streams
+from anel.doors.kit.changes.shards import read_shard
 from anel.doors.kit.ring import Ring, spawn
 from tests.kit import aws
 from tests.process.kit.waiting import wait_until
@@ -122,8 +123,16 @@ def test_a_deleted_tables_stream_is_read_to_its_end_for_a_day(anel_aws, stream):
     assert listed() == [new]
     with aws.refused(code="ResourceNotFoundException"):
         stream.describe()
-    anel_aws.advance(3_600)
     ring = Ring(anel_aws.ring.nodes[0].server.running.backends[0])
     found = []
     anel_aws.ring.call(lambda: spawn(lambda: outliving_streams(ring, ""), found.append))
-    assert wait_until(lambda: found) == [[]]  # Its row has expired, so the purge removes it.
+    wait_until(lambda: found)
+    (kept,) = found.pop()
+    anel_aws.advance(6 * DAY_S)
+
+    async def look():
+        shard = await read_shard(ring, kept.stream.shard(0), 0, 0)
+        return await outliving_streams(ring, ""), shard.end - shard.origin
+
+    anel_aws.ring.call(lambda: spawn(look, found.append))
+    assert wait_until(lambda: found) == [([], 0)]  # Expired rows, which the purge removes.

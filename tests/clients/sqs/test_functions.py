@@ -191,6 +191,29 @@ def test_what_expires_in_a_deleted_tables_stream_is_reported(anel_aws, db, sqs):
     assert sizes == {1: True, 2: False}
 
 
+@pytest.mark.parametrize(("is_deleted", "days"), [(False, 300), (True, 6)])
+def test_what_expired_while_a_function_was_down_for_days_is_reported(
+    anel_aws, db, sqs, is_deleted, days
+):
+    failures = Queue(sqs, "failures")
+    function = anel_aws.function(ignore, "dynamodb:orders", on_failure="sqs:failures")
+    put(db, "a")
+    anel_aws.settle()
+    anel_aws.ring.nodes[0].stop()
+    anel_aws.ring.nodes[0].start()  # It has no functions until `heal`.
+    put(db, "bc")
+    if is_deleted:
+        db.delete_table(TableName="orders")
+        aws.create_table(db, "orders", StreamSpecification=STREAM)
+    anel_aws.advance(days * 86_400)
+    put(db, "d")
+    anel_aws.heal()
+    anel_aws.settle()
+    assert batches(function) == ["a", "d"]
+    (report,) = map(json.loads, failures.bodies())
+    assert report["DDBStreamBatchInfo"]["batchSize"] == 2
+
+
 def owners(anel_aws):
     return HttpClient(anel_aws.ring.nodes[0]).get("/functions")[0]["owners"]
 

@@ -15,10 +15,11 @@ from anel.doors.kit.backend import Table
 from anel.doors.kit.backups.objects import Reader
 from anel.doors.kit.changes.outbox import RETENTION_MS, Stream
 from anel.doors.kit.changes.shards import (
-    MARKS_LAST_MS,
     STREAMS,
     Keep,
+    Retire,
     kept_value,
+    shard_program,
     streams_table,
 )
 from anel.doors.kit.object_rows import suffix_of
@@ -26,9 +27,9 @@ from anel.doors.kit.ring import Ring
 from anel.programs.program import Language, Program
 
 PARTITION = b"deleted"  # On disk: never change. Every shard's key has a slash.
-LINGERS_MS = (
-    MARKS_LAST_MS - RETENTION_MS
-)  # For so long, a function can learn what it has missed.
+# For so long after a stream's day, a function can learn what it has missed. ListStreams has to skip
+# these rows, so they do not stay as long as a shard's head.
+LINGERS_MS = 6 * RETENTION_MS
 _PAGE_ROWS = 128
 
 
@@ -56,8 +57,10 @@ async def keep_stream(ring: Ring, kept: TableStream) -> None:
     """Store a disabled stream, so that it outlives its table."""
     assert kept.stream.disabled_ms is not None
     table, suffix = streams_table(ring), suffix_of(kept.name.encode())
-    keep = Keep(suffix, msgspec.json.encode(kept), kept.stream.disabled_ms + MARKS_LAST_MS)
-    payload = msgspec.msgpack.encode(keep)
+    expiry_ms = kept.stream.disabled_ms + RETENTION_MS + LINGERS_MS
+    for shard in map(kept.stream.shard, range(kept.stream.shards)):
+        await ring.run(table, shard_program(table, shard, Retire(expiry_ms)))
+    payload = msgspec.msgpack.encode(Keep(suffix, msgspec.json.encode(kept), expiry_ms))
     await ring.run(table, Program(Language.STREAM, _prefix(table), (), payload, writes=True))
 
 

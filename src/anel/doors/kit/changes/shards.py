@@ -8,8 +8,9 @@ A shard is one partition of `anel_aws.streams`, with three kinds of row::
     mark, item       the stamp of the item's last change that was appended
     record, number   one change; numbers have no gaps
 
-All of them expire, so a stream that is gone leaves nothing behind. A shard whose head has expired
-starts again at the present time in microseconds, which is above all its earlier numbers.
+All of them expire, so a stream that is gone leaves nothing behind. The head lasts longest, since it
+shows a late reader what it has missed. A shard whose head has expired starts again at the present
+time in microseconds, which is above all its earlier numbers.
 """
 
 from bisect import bisect_left
@@ -48,7 +49,8 @@ _COLUMNS = (Column("shard", "blob", "partition"), Column("entry", "blob", "clust
 _CELL = b"\0entry"  # On disk, like the three kinds of row: never change.
 HEAD, _MARK, _RECORD = suffix_of(b"h"), b"m", b"r"
 # Longer than any change that could still be appended.
-MARKS_LAST_MS = RETENTION_MS + 3_600_000
+_MARKS_LAST_MS = RETENTION_MS + 3_600_000
+_HEAD_LASTS_MS = 366 * RETENTION_MS  # Longer than any reader stays away and then goes on.
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):
@@ -84,6 +86,12 @@ class Keep(msgspec.Struct, frozen=True, array_like=True, tag=4):
     expiry_ms: int
 
 
+class Retire(msgspec.Struct, frozen=True, array_like=True, tag=5):
+    """Sets when the head expires, in a shard that gets no more records."""
+
+    expiry_ms: int
+
+
 class Records(msgspec.Struct, frozen=True, array_like=True):
     """The result of `ReadRecords`: consecutive changes of one shard.
 
@@ -113,7 +121,9 @@ class _Head(NamedTuple):
 
 
 _encode = msgspec.msgpack.encode
-_decode_payload = msgspec.msgpack.Decoder(Append | ReadRecords | Clear | Erase | Keep).decode
+_decode_payload = msgspec.msgpack.Decoder(
+    Append | ReadRecords | Clear | Erase | Keep | Retire
+).decode
 _decode_change = msgspec.msgpack.Decoder(ItemChange).decode
 _decode_records = msgspec.msgpack.Decoder(Records).decode
 
@@ -126,7 +136,9 @@ def shard_key(shard: Shard) -> bytes:
     return f"{shard.stream_id}/{shard.index}".encode()
 
 
-def shard_program(table: Table, shard: Shard, request: Append | ReadRecords | Erase) -> Program:
+def shard_program(
+    table: Table, shard: Shard, request: Append | ReadRecords | Erase | Retire
+) -> Program:
     key = shard_key(shard)
     prefix = prefix_of(table.id, murmur3_token(key), key)
     writes = not isinstance(request, ReadRecords)
@@ -166,6 +178,9 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         return Outcome(b"", _erase(rows, moment))
     if isinstance(request, Keep):
         return Outcome(b"", ((request.suffix, _row(request.value, request.expiry_ms, moment)),))
+    if isinstance(request, Retire):
+        head = _value(rows.read(HEAD), moment)
+        return Outcome(b"", ((HEAD, _row(head, request.expiry_ms, moment)),) if head else ())
     if isinstance(request, Clear):
         return _clear(request, rows.read(request.suffix), moment)
     return Outcome(_encode(_read(request, rows, moment)))
@@ -190,7 +205,7 @@ def _erase(rows: Rows, moment: Moment) -> tuple[Record, ...]:
     emptied = _encode(_Head(head.end, head.end, head.last_ms))
     return (
         (range_deletion_suffix(HEAD[1:] + b"\0", b""), deletion),
-        (HEAD, _row(emptied, moment.now_ms + MARKS_LAST_MS, moment)),
+        (HEAD, _row(emptied, moment.now_ms + _MARKS_LAST_MS, moment)),
     )
 
 
@@ -211,10 +226,13 @@ def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Reco
         end += 1
     if not records:
         return ()
-    expiry_ms = max(last_ms, moment.now_ms) + MARKS_LAST_MS
-    values = {mark: stamp.to_bytes(8, "big") for mark, stamp in marks.items()}
-    values[HEAD] = _encode(_Head(first, end, last_ms))
-    return (*records, *((key, _row(value, expiry_ms, moment)) for key, value in values.items()))
+    since_ms = max(last_ms, moment.now_ms)
+    for mark, stamp in marks.items():
+        records.append(
+            (mark, _row(stamp.to_bytes(8, "big"), since_ms + _MARKS_LAST_MS, moment))
+        )
+    head = _encode(_Head(first, end, last_ms))
+    return (*records, (HEAD, _row(head, since_ms + _HEAD_LASTS_MS, moment)))
 
 
 def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
@@ -253,7 +271,7 @@ def numbers_in(head_row: bytes) -> range:
 def restarted_head(now_ms: int) -> bytes:
     """Return the head row of a shard that starts again, above all its earlier numbers."""
     head = _Head(now_ms * 1000, now_ms * 1000, 0)
-    return _row(_encode(head), now_ms + MARKS_LAST_MS, Moment(1, now_ms, 0))
+    return _row(_encode(head), now_ms + _MARKS_LAST_MS, Moment(1, now_ms, 0))
 
 
 def _suffix(kind: bytes, rest: bytes = b"") -> bytes:
