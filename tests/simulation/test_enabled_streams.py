@@ -5,9 +5,11 @@ from functools import partial
 import pytest
 
 from anel.data.dynamodb_rows import KEYSPACE, stored_name
+from anel.data.token import murmur3_token, prefix_of
 from anel.doors.aws.dynamodb import deletion
 from anel.doors.aws.dynamodb import evaluator as dynamodb
 from anel.doors.cql.conditional import evaluator as cql
+from anel.doors.kit.changes import outbox
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.changes.tables import streamed, streams_of
 from anel.doors.kit.ring import Ring
@@ -17,11 +19,13 @@ from anel.node.schema_fence import SchemaFence
 from anel.raft.leading.schema_check import SchemaCheck
 from anel.raft.member import Member
 from anel.simulation.doors import backend_of
-from tests.kit.links import of_kind
+from anel.simulation.world import MS
+from tests.kit.aws import definition
+from tests.kit.links import nothing, of_kind
 from tests.kit.ring import WAIT_MS
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
-from tests.simulation.stream_storm import DeletionStorm, StreamRing, StreamStorm
+from tests.simulation.stream_storm import DeletionStorm, Streamed, StreamRing, StreamStorm
 
 pytestmark = pytest.mark.sim
 
@@ -256,3 +260,91 @@ def test_a_deleting_table_takes_no_write_from_a_node_that_has_not_heard(monkeypa
     story.node(1).jobs.start(deletion.TableDeleter(Ring(backend_of(story.node(1)))))
     assert story.world.run(WAIT_MS, lambda: story.stored(table) is None)
     assert story.sdk.wait(partial(story.status, table, 1)) == "DISABLED"
+
+
+class Deletion(DeletionStorm):
+    """A table with a stream on three nodes, whose writers die before they relay."""
+
+    def __init__(self, patch):
+        StreamRing.__init__(self)
+        self.table = Streamed(KEYSPACE, "table0")
+        stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+        self.sdk.succeed("CreateTable", definition("table0", StreamSpecification=stream))
+        assert self.sdk.wait(partial(self.put, self.table, 0))
+        self.world.run(2_000)
+        patch.setattr(Relay, "publish", do_nothing)
+        patch.setattr(outbox, "_DUE_AFTER_MS", WAIT_MS)  # So the sweeper does not help.
+        self.table.is_enabled = True
+        self.tables.append(self.table)
+
+    def delete(self, through, end_fault, patch):
+        """Delete the table; a fault lasts until its streams are kept, or the request gives up."""
+        keep_stream = deletion.keep_stream
+
+        async def keep_after_fault(*arguments):
+            end_fault()
+            await self.sdk.sleep(500)
+            await keep_stream(*arguments)
+
+        patch.setattr(deletion, "keep_stream", keep_after_fault)
+        self.sdk.wait(partial(self.aws, through, "DeleteTable", TableName=self.table.name))
+        end_fault()
+        assert self.world.run(WAIT_MS, partial(self._is_gone, self.table))
+
+
+def test_a_deposed_leader_hides_no_outbox_from_a_deletion(monkeypatch):
+    story = Deletion(monkeypatch)
+    stored = story.node(0).schema.table(KEYSPACE, story.table.name)
+    prefix = prefix_of(stored.id, murmur3_token(b"w1"), b"w1")
+    old = next(it for it in range(3) if story.node(it).leadership.leader_of(prefix))
+    unaware, step_down = list(story.node(old).groups.members.values()), Member.step_down
+    monkeypatch.setattr(
+        Member, "step_down", lambda it: None if it in unaware else step_down(it)
+    )
+    kinds = {it for it in MessageType if it.name.startswith("GROUP_")}
+    story.loses = lambda *link: old in link[:2] and link[2][0] in kinds
+    story.world.run(5_000)
+    assert story.sdk.wait(partial(story.put, story.table, (old + 1) % 3))
+
+    def end_fault():
+        unaware.clear()
+        story.heal()
+
+    story.delete(old, end_fault, monkeypatch)
+    assert story.complaints() == []
+
+
+def test_a_deletion_waits_for_a_write_that_is_not_committed_yet(monkeypatch):
+    story = Deletion(monkeypatch)
+    story.delays = lambda _, __, it: it[0] == MessageType.GROUP_APPEND and b'"S":"w1"' in it
+    story.sdk.start(partial(story.put, story.table, 0))
+    assert story.world.run(WAIT_MS, lambda: story.delayed)
+
+    def end_fault():
+        story.delays = nothing
+        while story.delayed:
+            story.world.transmit(*story.delayed.pop(0))
+
+    story.world.schedule(700 * MS, end_fault)  # Before the write's timeout.
+    story.delete(0, end_fault, monkeypatch)
+    assert story.complaints() == []
+    assert story.table.promised == ["w1"]
+
+
+@pytest.mark.parametrize("apart_ms", [2, 10, 40])
+def test_tables_that_are_deleted_side_by_side_are_gone_when_the_requests_return(apart_ms):
+    """The drop of one lowers the version of the schema, for which the others may wait."""
+    story, names, left = StreamRing(), [f"table{it}" for it in range(8)], []
+    stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+    for name in names:
+        story.sdk.succeed("CreateTable", definition(name, StreamSpecification=stream))
+
+    async def delete(through, name):
+        await story.aws(through, "DeleteTable", TableName=name)
+        left.append(story.node(through).schema.table(KEYSPACE, name) and name)
+
+    for number, name in enumerate(names):
+        story.sdk.start(partial(delete, number % 3, name))
+        story.world.run(apart_ms)
+    assert story.world.run(WAIT_MS, lambda: len(left) == len(names))
+    assert not any(left)

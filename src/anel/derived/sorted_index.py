@@ -40,6 +40,8 @@ class SortedRange(NamedTuple):
     Attributes:
         partition: The store prefix of the one partition that holds all these rows, if the caller
             knows it. Only its leader is asked then, and the read is linearizable.
+        is_fenced: In a read of all partitions, the rows show every write that was or will be made
+            by older options of the table than the reading node knows.
     """
 
     start: bytes
@@ -47,6 +49,7 @@ class SortedRange(NamedTuple):
     records_max: int
     backward: bool = False
     partition: bytes = b""
+    is_fenced: bool = False
 
 
 class SortedRow(NamedTuple):

@@ -42,14 +42,16 @@ class SchemaFence:
 
     def fence(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
         """Call `done` with None once every later write to a table meets its present options."""
-        question = msgspec.msgpack.encode((table.id, self._schema.altered_at))
+        version = self._schema.altered_at
         deadline_ns = self._env.now_ns() + _PATIENCE_NS
 
         def ask(left: tuple[Span, ...], pause_ms: int) -> None:
-            self._calls.ask(_CALLS, question, partial(on_replies, left, pause_ms))
+            # The drop of another table can lower the version, but not below this table's options.
+            question = msgspec.msgpack.encode((table.id, min(version, self._schema.altered_at)))
+            self._calls.ask(_CALLS, question, partial(on_replies, question, left, pause_ms))
 
         def on_replies(
-            left: tuple[Span, ...], pause_ms: int, replies: dict[NodeId, bytes]
+            question: bytes, left: tuple[Span, ...], pause_ms: int, replies: dict[NodeId, bytes]
         ) -> None:
             for reply in filter(None, (self._answer(None, question), *replies.values())):
                 left = without(left, _decode_leaves(reply))

@@ -8,7 +8,8 @@ A group's leader has applied every write that was acknowledged, so only leaders 
 The page is complete once the answers cover all leaves. If some answers were cut off by the page
 size, it ends where the earliest of them ends (CORRECTNESS 11). A leader that was deposed without
 knowing it may answer with older rows for up to a second; a read within one partition first confirms
-its leader, and is linearizable.
+its leader, and is linearizable. A fenced read accepts only leaders that share its version of the
+schema (`anel.raft.leading.schema_check`).
 
 Source: decision 0046.
 """
@@ -46,6 +47,7 @@ class _Query(msgspec.Struct, frozen=True, array_like=True):
     table: bytes
     index: bytes
     wanted: SortedRange
+    version: int  # Of the reader's schema.
 
 
 class _Share(msgspec.Struct, frozen=True, array_like=True):
@@ -90,13 +92,14 @@ class SortedReads:
         deadline_ns = env.now_ns() + services.read_timeout_ms * 1_000_000
         needed = 1 << leaf_of(wanted.partition) if wanted.partition else _ALL_LEAVES
         peers = self._likely_leaders(table, wanted.partition)
-        wait_ms = _FIRST_WAIT_MS
+        wait_ms, version = _FIRST_WAIT_MS, services.schema.altered_at
         while True:
             # Twice a node's fair share fills most pages in one round.
             count = wanted.records_max
             if not wanted.partition:
                 count = min(count, 2 * count // (len(peers) + 1) + 1)
-            query = _Query(table.id, index.id, wanted._replace(records_max=count))
+            version = min(version, services.schema.altered_at)  # A table's drop can lower it.
+            query = _Query(table.id, index.id, wanted._replace(records_max=count), version)
             shares = await self._gather(query, peers, needed, wait_ms)
             missing = _uncovered(shares, needed)
             if not missing:
@@ -162,6 +165,12 @@ class SortedReads:
 
     def _serve(self, query: _Query, done: Callable[[_Share], None]) -> None:
         partition = query.wanted.partition
+        # A leader answers programs before it writes that tick's rows, so read in a later callback.
+        post = self._services.env.post
+        if query.wanted.is_fenced:
+            leaves = self._leadership.leaves_sharing(query.table, query.version)
+            post(partial(self._read_share, query, done, _mask_of(leaves)))
+            return
         if not partition:
             self._read_share(query, done)
             return
@@ -177,8 +186,6 @@ class SortedReads:
             else:
                 done(_Share())
 
-        # A leader answers programs before it writes that tick's rows, so read in a later callback.
-        post = self._services.env.post
         self._programs.finish_pending(
             table,
             partition,
@@ -187,10 +194,14 @@ class SortedReads:
             kind=None,
         )
 
-    def _read_share(self, query: _Query, done: Callable[[_Share], None]) -> None:
+    def _read_share(
+        self, query: _Query, done: Callable[[_Share], None], allowed: int = _ALL_LEAVES
+    ) -> None:
         store = self._services.replica.store
         index = self._indexes.sorted(query.table, query.index)
         leaves = list(self._leadership.led_leaves(query.table))
+        if allowed != _ALL_LEAVES:
+            leaves = [span for span in leaves if not _mask_of([span]) & ~allowed]
         if index is None or not leaves or query.wanted.records_max < 1:
             has_failed = bool(leaves) and self._indexes.has_failed(query.table, query.index)
             done(_Share(is_building=index is None, has_failed=has_failed))

@@ -1,11 +1,13 @@
 """What a leader knows of its followers' schemas, so that no write misses its table's stream.
 
 A schema's *version* is the stamp of the last change of any table's options (`Schema.altered_at`).
+It falls when that table is dropped.
 The ring's log orders these stamps, so a schema has every such change up to its version. Each reply
-to a heartbeat has the version that its sender has on disk. Three rules follow:
+to a heartbeat has the version that its sender has on disk. Four rules follow:
 
     a leader evaluates no write that a stream could record until it `is_current`
     a stream counts as enabled once its version `is_shared` in each group of its table
+    a leader lists the last outboxes of a table only if it shares the version and `is_settled`
     a group opens ranges only once the version of their last leader `is_shared` in it
 
 Source: CORRECTNESS 13; decision 0049.
@@ -30,6 +32,7 @@ class SchemaCheck:
         self._needed = needed
         self._reported: dict[NodeId, int] = {}
         self._was_current = False
+        self._settling = 0, 0  # A version, and the log's last entry when the leader had it.
 
     def on_reply(self, follower: NodeId, packed: int) -> None:
         self._reported[follower] = packed - 1
@@ -48,3 +51,9 @@ class SchemaCheck:
         """Return whether a majority has a version on disk, the leader among them."""
         having = sum(it >= version for it in self._reported.values())
         return not version or (own_synced >= version and having >= self._needed)
+
+    def is_settled(self, version: int, *, last: int, applied: int) -> bool:
+        """Return whether the entries that predate a version, which the leader has, are applied."""
+        if version > self._settling[0]:
+            self._settling = version, last
+        return applied >= self._settling[1]

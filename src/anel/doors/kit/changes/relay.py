@@ -24,7 +24,7 @@ from anel.programs.program import Language, Program
 
 _WAIT_MS = 500  # Long enough for the append, unless the shard's leader is being replaced.
 _DUE_ROWS = Index(DUE_INDEX_ID, "of due rows", "")
-_OLDEST = SortedRange(b"", b"", 32)  # They are relayed one after another.
+_OLDEST = SortedRange(b"", b"", 32, is_fenced=True)  # They are relayed one after another.
 _PATIENCE_NS = 2_000_000_000  # No client gives up so soon.
 _LOCKS_MS = 20  # A transaction whose coordinator lives takes about this long.
 
