@@ -61,7 +61,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     except Refused as refused:
         return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
     if asked.is_redis:
-        records = tuple((at, completed(rows, at, raw, present.now_ms)) for at, raw in records)
+        records = completed(rows, records, moment.timestamp, present.now_ms)
     if asked.recording is not None:
         assert isinstance(rows, Rows)
         # A deletion must go on, although its change is recorded beside it.

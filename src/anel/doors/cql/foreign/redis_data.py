@@ -7,16 +7,24 @@ write, `tag` must be the key's hash tag (the part in braces, or else the whole k
 must be empty and `type` must be 0.
 
 So both doors agree on which keys exist, and Redis clients find the keys written through CQL.
-Deletions need no rule. A string in pieces is shown as one row, and a write to it makes it one.
+Deletions need no rule. A string in pieces is shown as one row. A write to it makes it one, and so
+does the deletion of a range that begins among its pieces.
 
 Source: `anel.doors.resp.layout`; CORRECTNESS 14.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from anel.data import row
 from anel.data.clustering import decode_bytes
-from anel.data.mutation import PREFIX_HEAD_SIZE, ROW
+from anel.data.mutation import (
+    PREFIX_HEAD_SIZE,
+    RANGE_DELETION,
+    ROW,
+    STATIC,
+    covered_to,
+    range_of_deletion,
+)
 from anel.data.packed_hashes import split_head
 from anel.data.redis_rows import KEY_EXPIRY, TYPE, UNTIL, VALUE, tag_of
 from anel.data.row import Entry, Kind
@@ -26,8 +34,10 @@ from anel.doors.kit.backend import Table
 from anel.doors.kit.pieced_strings import damaged, pieces_in, whole_row
 from anel.errors import InvalidRequest
 from anel.programs.rows import Rows
+from anel.storage.store import Record
 
 _STRING = b"\0"  # The only type that CQL may write.
+_EMPTY = b"\0\0"  # An empty clustering value, and so the end of every other.
 _ENDS = {Kind.CELL: Kind.EXPIRING, Kind.LIVENESS: Kind.EXPIRING_LIVENESS}
 _LIVENESS = (Kind.LIVENESS, Kind.EXPIRING_LIVENESS)
 TTL_KEPT_MAX = (1 << 32) - 1  # A TTL has four bytes, but EXPIREAT may name any year.
@@ -95,14 +105,39 @@ def read_whole(rows: Mapping[bytes, bytes], suffix: bytes, now_ms: int) -> bytes
     return b""  # It has expired, and a purge has begun to remove it.
 
 
-def completed(rows: Mapping[bytes, bytes], suffix: bytes, written: bytes, now_ms: int) -> bytes:
-    """Return a write; if it goes to a string in pieces, with the cells that make it one row.
+def completed(
+    rows: Mapping[bytes, bytes], records: Sequence[Record], timestamp: int, now_ms: int
+) -> tuple[Record, ...]:
+    """Return a program's records, with the cells that make each string they touch one row.
 
-    The head's own `type` and `value` mean nothing without each other.
+    A head's own `type` and `value` mean nothing without each other, or without its pieces.
     """
-    if not pieces_in(stored := rows.get(suffix, b"")) or row.is_deleted(written):
+    written = dict(records)
+    deletions = [each for each in records if each[0] < STATIC]
+    for suffix, _ in deletions:
+        assert isinstance(rows, Rows)
+        if (head := _head_before(suffix)) and pieces_in(rows.read(head)):
+            written.setdefault(head, b"")
+    for suffix, raw in written.items():
+        if pieces_in(rows.get(suffix, b"")) and covered_to(suffix, deletions) is None:
+            written[suffix] = _with_whole_value(rows, suffix, raw, timestamp, now_ms)
+    return tuple((suffix, raw) for suffix, raw in written.items() if raw)
+
+
+def _head_before(deletion: bytes) -> bytes | None:
+    """Return the suffix of the head of the key within whose rows a deleted range begins."""
+    if not deletion.startswith(RANGE_DELETION):
+        return None
+    key, end, _ = range_of_deletion(deletion)[0].partition(_EMPTY)
+    return ROW + key + end + _EMPTY if end else None
+
+
+def _with_whole_value(
+    rows: Mapping[bytes, bytes], suffix: bytes, written: bytes, timestamp: int, now_ms: int
+) -> bytes:
+    if written and row.is_deleted(written):
         return written
-    entries, timestamp = row.decode(written), row.stamp_of(written)
+    entries, stored = row.decode(written), rows[suffix]
     names = {entry.name for entry in entries}
     if TYPE not in names:
         entries.append(row.cell(TYPE, _STRING, timestamp))
