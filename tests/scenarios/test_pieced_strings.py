@@ -4,11 +4,15 @@ from random import Random
 
 import pytest
 
+from anel.data import row
+from anel.data.clustering import decode_bytes
 from anel.data.consistency import ConsistencyLevel
+from anel.data.mutation import one_row, prefix_of_key, suffix_in
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.kit.pieced_strings import pieces_in
+from anel.doors.kit.pieced_strings import is_piece, pieces_in
 from anel.errors import AnelError
 from anel.programs import rows
+from anel.raft.local_reads import LocalReads
 from anel.simulation.groupings import LOCKS, ONE_GROUP
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
@@ -44,6 +48,12 @@ class Ring(Doors):
         self.world.run(200)
         page = self.node(0).store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30)
         return sum(pieces_in(raw) is not None for _, raw in page.records)
+
+    def pieces(self, index):
+        """Return a node's records of the pieces of `{t}a`."""
+        store = self.node(index).store
+        page = store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30)
+        return [each for each in page.records if b"{t}a" in each[0] and is_piece(each[0])]
 
     def begin_cql(self, text, through=0, level=None):
         answers, machine = [], self.ring.machines[self.indexes[through]]
@@ -153,6 +163,32 @@ def test_no_reader_gets_a_mixture_of_two_values(level, monkeypatch):
     assert len(set(values)) > 2
 
 
+def test_a_piece_that_a_repair_brings_ahead_of_the_log_tears_no_read():
+    ring = Ring(consistency="ONE")
+    ring.ask(0, "APPEND {t}a 0000000000")
+    ring.world.run(200)
+    leader, behind = 0, 2
+    for other in ring.ids[:behind]:
+        ring.world.cut(other, ring.ids[behind])
+    ring.ask(leader, "SETRANGE {t}a 0 1111111111")
+    ring.world.run(50)
+    key, raw = ring.pieces(leader)[-1]
+    repair = one_row(row.stamp_of(raw), prefix_of_key(key), suffix_in(key), raw)
+    ring.node(behind).store.apply(repair)
+    reads = [ring.begin(behind, each) for each in ("GET {t}a", "GETRANGE {t}a 0 -1")]
+    ring.world.heal()
+    assert {each.reply() for each in reads} <= {"0" * 10, "1" * 10}
+
+
+def test_a_get_at_a_follower_asks_the_leader_once(monkeypatch):
+    ring = Ring().fill()
+    ring.world.run(200)
+    ask, asked = LocalReads._ask, []
+    monkeypatch.setattr(LocalReads, "_ask", lambda *given: asked.append(ask(*given)))
+    assert ring.ask(1, "GET {t}a") == TEXT
+    assert len(asked) == 1
+
+
 def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages(monkeypatch):
     ring, plain = Ring().fill(), Ring(splits=False).fill()
     assert (ring.pieced(), plain.pieced()) == (3, 0)
@@ -185,6 +221,12 @@ def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages(monkeypatc
         f"DELETE type FROM redis.data {OF_A}",
         f"DELETE FROM redis.data {OF_A}",
         "DELETE FROM redis.data WHERE tag = 0x74",
+        "DELETE FROM redis.data WHERE tag = 0x74 AND key = 0x7b747d61 AND element > 0x",
+        "DELETE FROM redis.data WHERE tag = 0x74 AND key = 0x7b747d61 AND element >= 0x",
+        "DELETE FROM redis.data WHERE tag = 0x74 AND (key, element) >= (0x7b747d6400, 0x00)",
+        "DELETE FROM redis.data WHERE tag = 0x74 AND key > 0x7b747d61",
+        "BEGIN BATCH DELETE FROM redis.data WHERE tag = 0x74; "
+        f"UPDATE redis.data SET type = 0 {OF_A}; APPLY BATCH",
         "INSERT INTO redis.data (tag, key, element, type) VALUES (0x74, 0x7b747d61, 0x, 0)",
     ],
 )
@@ -201,7 +243,8 @@ def test_a_write_through_cql_has_the_same_effect_on_both_forms(write):
 
 def test_a_string_that_has_lost_pieces_is_refused_and_can_be_deleted():
     ring = Ring().fill()
-    ring.cql("DELETE FROM redis.data WHERE tag = 0x74 AND key = 0x7b747d61 AND element > 0x")
+    element = decode_bytes(ring.pieces(0)[0][0].partition(b"{t}a\0\0")[2], 0)[0]
+    ring.cql(f"DELETE FROM redis.data {OF_A}{element.hex()}")
     assert isinstance(ring.ask(0, "GET {t}a"), ConnectionError)
     ring.cql(f"DELETE FROM redis.data {OF_A}")
     assert ring.ask(0, "GET {t}a") is None
@@ -240,3 +283,6 @@ def test_pieces_count_against_no_limit_that_the_whole_string_would_not(monkeypat
     ring = Ring().fill()
     monkeypatch.setattr(rows, "GROUP_READ_BYTES_MAX", 10)
     assert ring.ask(0, "BITOP OR {t}x {t}a {t}b") == "26"
+    assert ring.ask(0, "GETRANGE {t}a 0 -1") == TEXT
+    assert ring.ask(0, "BITCOUNT {t}a 0 -1") == ring.ask(0, "BITCOUNT {t}a")
+    assert ring.ask(0, "BITPOS {t}a 1") == "1"

@@ -42,9 +42,8 @@ _FIRST = 0x8080808080808080
 _LIFE_SIZE = 8
 _NO_ELEMENT = b"\0\0"
 
-_TYPE_AND_SIZE = _PIECED + _HEAD.size.to_bytes(
-    4
-)  # What precedes the value, a head's last cell.
+# What precedes the value, a head's last cell.
+_TYPE_AND_SIZE = _PIECED + _HEAD.size.to_bytes(4)
 
 ReadPage: TypeAlias = Callable[[PageQuery, Callable[[Page | AnelError], None]], None]
 

@@ -249,3 +249,10 @@ def element_of(raw: bytes) -> Element | None:
         None if place is None else place.value,
         None if until is None else int.from_bytes(until.value),
     )
+
+
+def value_in(raw: bytes) -> bytes | memoryview | None:
+    """Return the value of `element_of`, if possible without copying it."""
+    if raw.startswith(_ONE_HEAD, 10) and raw[1] == row.SIMPLE:
+        return memoryview(raw)[_ONE_AT:]
+    return None if (element := element_of(raw)) is None else element.value

@@ -19,9 +19,8 @@ from anel.limits import KIB, RESP_BULK_BYTES_MAX, ROW_BYTES_MAX
 TOO_LONG = error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
 _WHOLE_BYTES_MAX = 32 * KIB  # Rewriting so much costs about twice as much as a small SET.
 _PIECE_BYTES = 16 * KIB  # Smaller pieces make a change a little cheaper, and GET much dearer.
-_KEY_BYTES_PER_PIECE = (
-    256  # Each piece's row repeats the key, so longer keys get larger pieces.
-)
+# Each piece's row repeats the key, so longer keys get larger pieces.
+_KEY_BYTES_PER_PIECE = 256
 # A longer string stays one row, which the engine may refuse: COPY and CQL write strings whole.
 _PIECED_BYTES_MAX = ROW_BYTES_MAX - KIB
 
@@ -92,12 +91,14 @@ class PiecedString:
         stop, piece_bytes = min(stop, self.size), self._stored.piece_bytes
         if start >= stop:
             return b""
-        return b"".join(
-            (self._changed.get(at // piece_bytes) or self._stored_piece(at // piece_bytes))[
-                max(start - at, 0) : stop - at
-            ]
-            for at in range(start - start % piece_bytes, stop, piece_bytes)
-        )
+        indexes = range(start // piece_bytes, -(-stop // piece_bytes))
+        unchanged = [index for index in indexes if index not in self._changed]
+        stored = iter(self._view.pieces(self._key, self._stored, unchanged))
+        parts = []
+        for index in indexes:
+            piece, at = self._changed.get(index) or next(stored), index * piece_bytes
+            parts.append(piece[max(start - at, 0) : stop - at])
+        return b"".join(parts)
 
     def write(self, start: int, part: bytes) -> None:
         if (stop := start + len(part)) > RESP_BULK_BYTES_MAX:
