@@ -22,7 +22,7 @@ from anel.coordinator.write import Written
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import table_of
 from anel.env import NodeId
-from anel.errors import ClientsFailure, ReplicaFailure, WriteFailed, WriteTimeout
+from anel.errors import ClientsFailure, ReplicaFailure, Unavailable, WriteFailed, WriteTimeout
 from anel.internode.messages import REPLY, MessageType, body_of, pack_control, request_of
 from anel.internode.poll import Poll, body
 from anel.programs.errors import pack_failure, unpack_failure
@@ -71,6 +71,7 @@ class _Outcome(Struct, array_like=True, frozen=True):
         if isinstance(failure, WriteFailed):
             kind = ClientsFailure if self.is_clients_fault else ReplicaFailure
             failure.failures = [kind(*each) for each in self.refusals]
+        if isinstance(failure, Unavailable | WriteFailed):
             failure.is_clients_fault = self.is_clients_fault
         return cast("Failure", failure)
 

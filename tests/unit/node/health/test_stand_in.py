@@ -4,7 +4,14 @@ import pytest
 
 from anel.coordinator.services import PATIENCE_MS, SPECULATE_MS
 from anel.data.consistency import ConsistencyLevel
-from anel.errors import ClientsFailure, Overloaded, ReplicaFailure, WriteFailed, WriteTimeout
+from anel.errors import (
+    ClientsFailure,
+    Overloaded,
+    ReplicaFailure,
+    Unavailable,
+    WriteFailed,
+    WriteTimeout,
+)
 from anel.internode.messages import REPLY, MessageType
 from anel.node.health.stand_in import _Outcome
 from tests.kit.ring import QUORUM, WAIT_MS
@@ -85,6 +92,12 @@ def test_a_write_whose_peer_falls_silent_has_an_unknown_outcome():
 def test_the_client_gets_the_peers_error(failure):
     told = _Outcome.of(failure).failure()
     assert (type(told), vars(told)) == (type(failure), vars(failure))
+
+
+def test_a_level_above_the_replication_stays_the_clients_fault():
+    failure = Unavailable(ConsistencyLevel.THREE, 3, 2)
+    failure.is_clients_fault = True
+    assert _Outcome.of(failure).failure().is_clients_fault
 
 
 @pytest.mark.parametrize("is_noticed", [True, False])
