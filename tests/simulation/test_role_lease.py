@@ -236,6 +236,37 @@ def test_waits_at_a_node_that_paused_within_its_lease_go_on_by_the_present_roles
         assert writer.ask("LLEN jobs") == b":1\r\n"
 
 
+@pytest.mark.parametrize("cause", ["CLIENT PAUSE", "unread replies"])
+def test_commands_that_have_not_begun_at_a_paused_node_go_by_the_present_roles(
+    monkeypatch, cause
+):
+    with leased_ring(role_lease_s=60) as ring:
+        add_clerk(ring)
+        writer, reader, setter = redis(ring, 0), redis(ring, 2, "clerk"), redis(ring, 2)
+        server, slow, first = ring.servers[2], [], ""
+        if cause == "CLIENT PAUSE":
+            writer.ask("CLIENT PAUSE 1000")
+        else:
+            slow, first = list(server.listeners["resp"]._connections), "BLPOP nothing 0.1\r\n"
+        reader.send(f"{first}GET cart")
+        setter.send(f"{first}SET mine 1")
+        ring.run(50)
+        for connection in slow:
+            connection.pause_writing()
+        ring.run(300)
+        server.pause()
+        ring.run(1_500)
+        learn_late(monkeypatch, ring, 2)
+        ring.insist(0, "DROP ROLE IF EXISTS clerk")
+        writer.ask("SET cart lamp")
+        server.resume()
+        for connection in slow:
+            connection.resume_writing()
+        ring.run(4_000)
+        assert b"lamp" not in reader.heard
+        assert setter.heard.endswith(b"+OK\r\n")
+
+
 def test_long_polls_of_kafka_and_sqs_at_a_paused_node_go_on_by_the_present_roles(monkeypatch):
     def sign(logins, _request, _origin, done):
         is_paused_node = logins.roles is ring.servers[2].node.roles

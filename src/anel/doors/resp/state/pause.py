@@ -47,4 +47,6 @@ class Pause:
         self.is_on = self._holds_reads = False
         waiting, self.waiting = self.waiting, []
         for resume in waiting:
-            self._backend.post(resume)
+            # The pause may have run out while this node was away (CORRECTNESS 13).
+            if not self._backend.door_calls.postpones(resume):
+                self._backend.post(resume)
