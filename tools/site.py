@@ -29,13 +29,13 @@ INDEXES = {
     "Course": "course/README.md",
 }
 OUTSIDE_DOCS = {
-    "CHANGELOG.md": "changelogs/README.md",
+    "CHANGELOG.md": "changelog.md",
     "CONTRIBUTING.md": "design/contributing.md",
     "SECURITY.md": "security-policy.md",
     "bench/README.md": "benchmarks.md",
     "examples/README.md": "examples.md",
 }
-NOT_SEARCHED = ("design/decisions/0", "changelogs/0")  # They would crowd out the manual.
+NOT_SEARCHED = ("design/decisions/0",)  # They would crowd out the manual.
 SETTINGS = {
     "site_name": "Anel",
     "docs_dir": "pages",

@@ -12,7 +12,7 @@ from anel.internode.releases import release_of
 ROOT = Path(__file__).resolve().parents[2]
 SUFFIXES = (".md", ".py", ".js", ".toml", ".yaml", ".yml", ".tpl", ".sh", "Makefile")
 # Tests and benchmarks run earlier releases and open their data, so they must name them.
-EXEMPT = ("CHANGELOG.md", "docs/changelogs/", "docs/howto/upgrade.md", "tests/", "bench/")
+EXEMPT = ("CHANGELOG.md", "docs/howto/upgrade.md", "tests/", "bench/")
 CAPTION = re.compile(r"Measured [^.\n]*release \S+")
 
 _GAP = r"[\s#]+"  # A sentence may go on in the next line of a comment.
