@@ -93,10 +93,14 @@ def test_what_a_dead_node_lacks_is_in_the_debt_of_the_others_once(ring: LocalRin
 
 
 @pytest.mark.parametrize("one_way", [False, True])
-def test_a_cut_link_is_relayed_until_it_is_healed(ring: LocalRing, one_way: bool) -> None:
+def test_a_cut_link_is_relayed_until_it_is_healed(
+    ring: LocalRing, one_way: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def relayed() -> int:
         return sum(len(each.server.node.health.relays.in_use()) for each in ring.nodes)
 
+    # The cases share a ring, whose link would count as flapping in the second.
+    monkeypatch.setattr("anel.node.health.relays.PASSES_NEEDED_IF_FLAPPING", 3)
     ring.cut_link(1, 0, one_way=one_way)
     assert ring.until(lambda: relayed() == (1 if one_way else 2))
     for node in ring.nodes:
