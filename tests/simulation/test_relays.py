@@ -109,6 +109,25 @@ def test_no_link_of_a_paused_or_restarted_node_is_relayed():
     assert town.changes() == 0
 
 
+@pytest.mark.parametrize("lag_ms", [0, 2_500])
+def test_a_link_that_delivers_stays_although_only_a_helpers_trials_pass(monkeypatch, lag_ms):
+    """So it is between starved nodes, where the first trial can pass just before all stand still."""
+    town, trials = Town(*"aaa"), []
+
+    def try_route(env, _peer, helper, done):
+        if helper is not None:
+            env.set_timer(lag_ms if trials else 1, lambda: done(True))
+            if not trials:
+                town.world.clog(town.ids[1], town.ids[0], town.world.now_ns + lag_ms * MS)
+            trials.append(helper)
+
+    monkeypatch.setattr(town.world, "try_route", try_route)
+    town.node(0).health.relays.doubt(town.ids[1])
+    town.world.run(FOUND_MS)
+    assert trials
+    assert town.changes() == 0
+
+
 def test_a_link_that_flaps_stays_with_its_helper():
     town = Town(*"aaa")
     town.bridge(0, 1)

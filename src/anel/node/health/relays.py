@@ -2,13 +2,15 @@
 
     a peer is silent    try the present route
     no answer           try the direct route and a few helpers as well
-    one of them passes  try the present route once more, and give it time to answer
+    one of them passes  ping the peer over the link, and try that route and the present one again
+    it passes again     give the ping and the present route time to answer
     still no answer     move the link to the best route that has passed
     while it is relayed try the direct route each second, and return after enough passes in a row
 
-A trial is a handshake on a connection of its own. A peer that is dead, paused or overloaded
-answers on no route sooner than on the present one, so its link stays where it is. A helper relays
-only to peers that it reaches directly, so no route has a loop.
+A trial is a handshake on a connection of its own. Between overloaded nodes, any trial may be the
+first to pass. But a ping over an open link needs fewer turns of each node than a trial that begins
+after it, so their link stays where it is. A helper relays only to peers that it reaches directly,
+so no route has a loop.
 
 Source: Alfatafta et al., "Toward a Generic Fault Tolerance Technique for Partial Network
 Partitioning" (OSDI 2020); decision 0110.
@@ -16,10 +18,14 @@ Partitioning" (OSDI 2020); decision 0110.
 
 import logging
 from collections import Counter
+from collections.abc import Callable
 from functools import partial
 from zlib import crc32
 
 from anel.env import NodeId, Timer, short
+from anel.internode.messages import MessageType
+from anel.internode.poll import Poll, body
+from anel.membership.detector import Ack, Ping
 from anel.membership.endpoint import Standing
 from anel.node.parts import NodeParts
 from anel.ring.ring_view import RingView
@@ -28,6 +34,7 @@ HEAD_START_MS = (
     200  # Most silences are a pause of the peer, and should cost the helpers nothing.
 )
 LAST_CHANCE_MS = 300  # As long as a probe waits.
+PING_MS_MAX = 30_000  # It must outlast its search, however slow the trials are.
 REST_MS = 500  # Between two searches for one peer, since each trial may cost a TLS handshake.
 HELPERS_TRIED_MAX = 3  # In one search. The next search tries others.
 RETURN_TRIAL_MS = 1_000
@@ -143,6 +150,24 @@ class Relays:
             helpers, key=lambda each: (sites.get(each) not in near, crc32(ends + each))
         )
 
+    def ping(self, peer: NodeId, done: Callable[[bool], None]) -> None:
+        """Find out whether a peer answers over its link."""
+
+        def on_replies(acks: dict[NodeId, Ack]) -> None:
+            if peer in acks:
+                self.membership.hear(peer, acks[peer].news)
+            done(peer in acks)
+
+        Poll(
+            self.env,
+            self._node.requests,
+            [peer],
+            (MessageType.PING, Ping([])),
+            read=body(Ack),
+            timeout_ms=PING_MS_MAX,
+            done=on_replies,
+        )
+
     def reached(self, peer: NodeId) -> None:
         self._tried.pop(peer, None)
 
@@ -236,12 +261,22 @@ class _Search:
             return
         self._passed.append(route)
         if len(self._passed) == 1:
-            # The peer may have started or resumed since the first trial. On a slow network or
-            # machine, the present route gets as much longer as the other one took.
-            took_ms = (self._env.now_ns() - self._began_ns) // _MS
-            wait_ms = self._stretched(LAST_CHANCE_MS) + took_ms
-            self._timer = self._env.set_timer(wait_ms, self._choose)
+            # The peer may have started or resumed since the first trial.
+            self._relays.ping(self._peer, self._on_present)
             self._try_present()
+            self._env.try_route(self._peer, route, self._on_repeated)
+
+    def _on_repeated(self, has_passed: bool) -> None:
+        if self._is_over:
+            return
+        if not has_passed:
+            self.is_wanted_again = True
+            self.rest()
+            return
+        # On a slow network or machine, the present route gets as much longer as the other one took.
+        took_ms = (self._env.now_ns() - self._began_ns) // _MS
+        wait_ms = self._stretched(LAST_CHANCE_MS) + took_ms
+        self._timer = self._env.set_timer(wait_ms, self._choose)
 
     def _choose(self) -> None:
         best = min(self._passed, key=self._others.index)
