@@ -553,19 +553,32 @@ def test_a_retention_that_might_delete_copied_records_is_withheld(
     assert target.settings("kafka")["retention.ms"] == "-1"
 
 
-def test_one_topic_moves_under_another_name_but_not_into_one_that_exists(source, target):
+def test_one_topic_moves_into_an_unused_one_of_another_name(source, target):
     source.create("t")
     source.send("t", records("a1 b2"))
     source.commit("shop", "t", 1)
     source.create("other")
     target.create("new", 1, {"retention.ms": "5"})
-    assert "delete it at the target" in copy(source.url("t"), target.url("new"), exits=1)
-    assert (target.end("new"), target.settings("new")["retention.ms"]) == (0, "5")
-    target.delete("new")
-    copy(source.url("t"), target.url("new"))
+    copy(source.url("t"), target.url("new"), "--compare-only", exits=1)
+    assert target.settings("new")["retention.ms"] == "5"
+    output = copy(source.url("t"), target.url("new"))
+    assert findings(output, "removing") == ["topic t: the target's retention.ms=5"]
     assert list(target.snapshot().values()) == list(source.snapshot(["t"]).values())
     assert "Unknown topic" in copy(source.url("absent"), target.url(), exits=1)
     assert "absent" not in source.topics() | target.topics()
+
+
+def test_a_topic_that_was_created_first_keeps_its_protection_through_an_interruption(
+    source, target, move, interrupt
+):
+    source.create("t")
+    source.send("t", records("a1 b2 c3"))
+    target.create("t", 1, {"min.insync.replicas": "2"})
+    interrupt(1)
+    assert "Copied 2 records" in move()
+    assert keys(target) == "abc"
+    with closing(kafka_server.Server(Endpoint("target", target.url()))) as server:
+        assert server.settings("t").values["min.insync.replicas"] == "2"
 
 
 def test_one_cluster_under_two_names_does_not_agree_with_itself(rings, target):

@@ -86,6 +86,19 @@ class TopicCopy:
                     f"{self.subject}: {name} is {actual} at the target, not {wanted}"
                 )
 
+    def adopt_if_unused(self) -> None:
+        """Begin a copy into a topic that exists at the target, if it has never had a record.
+
+        Only by creating the topic first can an operator choose its replication factor.
+        """
+        if self.is_unfinished or any(each.stop for each in self._target_offsets()):
+            return
+        if any(self._source.offsets(self.name, self._partitions)):
+            for name, value in self._other_settings().items():
+                self._report.removing(self.subject, f"the target's {name}={value}")
+            self._target.change(self.target_name, _HOLDING)
+            self.is_unfinished = True
+
     def _target_offsets(self) -> list[range]:
         return self._target.offsets(self.target_name, self._partitions)
 
