@@ -257,6 +257,8 @@ PLANTED_ON_DISK = {
 
 
 def test_so_is_each_job_that_needs_a_real_store(monkeypatch):
+    # A door that an earlier test has imported would open at once, and add its jobs.
+    monkeypatch.setattr("anel.runtime.net.ports.is_loaded", lambda _: False)
     with cluster(1, store="rocksdb", replication=1) as ring:
         server = ring.nodes[0].server
 
