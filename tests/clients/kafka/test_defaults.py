@@ -14,8 +14,12 @@ from anel.doors.kafka.apis.configs import (
 )
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code
+from anel.doors.kafka.topics import catalog
 from anel.doors.kafka.topics.catalog import _limits_of
+from anel.errors import Overloaded
 from anel.limits import MIB
+from anel.runtime.host import topic_defaults
+from anel.security.roles import OWNER
 from anel.testing.local_ring import LocalRing
 from tests.kit.kafka import Wire, batch, checked
 from tests.process.kit.waiting import wait_until
@@ -125,3 +129,50 @@ def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics(cap
             for _ in range(8):
                 wire.append(own, bytes(600))
             wait_until(lambda: wire.bounds(own) == (5, 8))
+
+
+@pytest.mark.parametrize("failing", ["read_topics", "_tell_logs"])
+def test_no_record_expires_by_a_default_that_is_yet_to_be_raised(failing, monkeypatch):
+    def restart(retention_ms):
+        node.stop()
+        node.server.config = replace(node.server.config, kafka=Kafka(retention_ms=retention_ms))
+        ring.restore()
+
+    async def fail(*_):
+        raise Overloaded("planted")
+
+    monkeypatch.setattr(topic_defaults, "_CHECK_MS", 20)
+    with LocalRing(1, store="memory") as ring:
+        node = ring.nodes[0]
+        restart(1)
+        node.server.node.sweeper.may_be_early = lambda _: True  # It cleans nothing.
+        with Wire(node.address("kafka")) as wire:
+            follower, own = wire.create(), wire.create(retention_ms=1)
+            wire.append(follower, b"kept")
+            wire.append(own, b"expires")
+        with monkeypatch.context() as patch:
+            patch.setattr(catalog, failing, fail)
+            restart(-1)
+            looks = []
+            node.server.node.sweeper.may_be_early = looks.append
+            wait_until(lambda: len(looks) > 4 or node.server.node.sweeper.handled > 1)
+        with Wire(node.address("kafka")) as wire:
+            wait_until(lambda: wire.bounds(own) == (1, 1))
+            assert wire.bounds(follower) == (0, 1)
+
+
+def test_the_status_names_a_topic_whose_min_insync_replicas_the_ring_has_outgrown(monkeypatch):
+    def warnings():
+        status = ring.nodes[0].server.running._admin.status
+        return " ".join(ring.call(lambda: status(OWNER.name).warnings))
+
+    monkeypatch.setattr(topic_defaults, "_CHECK_MS", 20)
+    monkeypatch.setattr(topic_defaults, "_WARNED_PAUSE_MS", 20)
+    with LocalRing(2, store="memory") as ring, Wire(ring.nodes[0].address("kafka")) as wire:
+        three = wire.create(min_insync_replicas=3)
+        wire.create(min_insync_replicas=2)
+        assert "NOT ENFORCED" not in warnings()
+        ring.add()
+        wait_until(lambda: f"waits for 2 of the 3 copies: {three}. " in warnings())
+        wire.configure(three, min_insync_replicas=2)
+        wait_until(lambda: "NOT ENFORCED" not in warnings())

@@ -26,11 +26,9 @@ def check_protections(broker: Broker, topic: Topic, old: Topic | None = None) ->
         name for name in topic.settings if not old or topic.setting(name) != old.setting(name)
     ]
     if "min.insync.replicas" in new:
-        wanted, copies = int(topic.setting("min.insync.replicas")), broker.cluster().copies
+        wanted, copies = topic.setting("min.insync.replicas"), broker.cluster().copies
         majority = copies // 2 + 1
-        if (
-            min(wanted, copies) > majority
-        ):  # Kafka too waits for no more replicas than there are.
+        if topic.wants_more_than_majority(copies):
             raise KafkaError(
                 Code.INVALID_CONFIG,
                 f"min.insync.replicas is {wanted}, but a write waits for {majority} of the "

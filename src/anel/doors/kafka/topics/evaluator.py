@@ -59,7 +59,12 @@ class ClaimEpoch(msgspec.Struct, frozen=True, array_like=True, tag=3):
     fingerprint: bytes
 
 
-Command: TypeAlias = Find | Swap | EndChange | ClaimEpoch
+class FindChanging(msgspec.Struct, frozen=True, array_like=True, tag=4):
+    """Returns the topics whose logs have yet to hear of a change."""
+
+
+Command: TypeAlias = Find | Swap | EndChange | ClaimEpoch | FindChanging
+READ_ONLY = Find, FindChanging
 
 
 class Reply(msgspec.Struct, frozen=True, array_like=True):
@@ -108,6 +113,9 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
         case Find(names):
             named = (stored.get(topic_row(name), Topic) for name in names or ())
             reply = Reply([topic for topic in named if topic is not None])
+        case FindChanging():
+            changes = stored.scan(suffix_of(b"c"), suffix_of(b"d"), Topic)
+            reply = Reply([topic for _, topic in changes])
         case Swap(old, new):
             reply = Reply(code=_swap(stored, old, new, moment.now_ms))
         case EndChange(topic):
