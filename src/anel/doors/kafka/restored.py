@@ -10,7 +10,7 @@ Source: decision 0068.
 from collections.abc import Iterable, Iterator
 from functools import partial
 from hashlib import blake2b
-from itertools import chain
+from itertools import chain, islice
 
 import msgspec
 from msgspec.structs import replace
@@ -126,7 +126,7 @@ def _topic(reader: Reader, old: Topic, named: Topic) -> Large:
         known = object_in(present, Topic, now_ms)
         if known is None or known.stems_from(named.id):
             return Verdict.CHANGED if known else Verdict.ABSENT
-        return Verdict.OTHER if any(_heads_with_records(reader, old)) else Verdict.CHANGED
+        return Verdict.OTHER if _has_records(reader, old) else Verdict.CHANGED
 
     return Large(named.name, root, contents, judge, claim_row(named.name.encode()))
 
@@ -139,13 +139,33 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         old = object_in(reader.row(_TOPICS, CATALOG_KEY, topic_row(name)), Topic, reader.now_ms)
         assert old is not None
         what = f"the oldest records of topic {topic.name}"
-        times_ms = (head.oldest_ms for head in _heads_with_records(reader, old))
+        times_ms = _oldest_times(reader, old)
         yield from reader.outlived(what, found.root, topic.policy.retention_ms, times_ms)
 
 
-def _heads_with_records(reader: Reader, topic: Topic) -> Iterator[log_rows.Head]:
+def _oldest_times(reader: Reader, topic: Topic) -> Iterator[int]:
+    """Yield when the retention of each partition's first part or batch began.
+
+    The head's own note of that is stale from a compaction or a truncation until the next trim.
+    """
+    for key in map(topic.log_key, range(topic.partitions)):
+        if head := _head(reader, key):
+            yield from islice(_retention_starts(reader, key, head), 1)
+
+
+def _retention_starts(reader: Reader, key: bytes, head: log_rows.Head) -> Iterator[int]:
+    part_row, batch_row = log_rows.part_row, log_rows.batch_row
+    for _, raw in reader.rows(_LOGS, key, part_row(head.start)[:-1], part_row(head.end)):
+        if part := object_in(raw, Part, reader.now_ms):
+            yield max(part.appended_ms, part.greatest_ms)
+    for _, raw in reader.rows(_LOGS, key, batch_row(head.start)[:-1], batch_row(head.end)):
+        batch = log_rows.stored_batch(raw)
+        yield max(batch.appended_ms, batch.header.max_timestamp)
+
+
+def _has_records(reader: Reader, topic: Topic) -> bool:
     heads = (_head(reader, topic.log_key(index)) for index in range(topic.partitions))
-    return (head for head in heads if head and head.start < head.end)
+    return any(head and head.start < head.end for head in heads)
 
 
 def _topic_names(scan: RingRows) -> Iterator[str]:

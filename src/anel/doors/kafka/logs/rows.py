@@ -208,7 +208,7 @@ class LogRows(ObjectRows):
 
     def batch(self, last_offset: int) -> StoredBatch | None:
         raw = self._rows.read(batch_row(last_offset))
-        return _stored(raw) if raw and not row.is_deleted(raw) else None
+        return stored_batch(raw) if raw and not row.is_deleted(raw) else None
 
     def batches(self, first: int, end: int, bytes_max: int = 0) -> Iterator[StoredBatch | int]:
         """Yield the batches whose last offset is at least `first` and below `end`.
@@ -224,7 +224,7 @@ class LogRows(ObjectRows):
         )
         try:
             for _, raw in found:
-                yield _stored(raw)
+                yield stored_batch(raw)
         except ManyDeletedError as gap:
             yield int(gap.suffix[_OFFSET_AT : _OFFSET_AT + 16], 16) + 1
         else:
@@ -276,7 +276,7 @@ class LogRows(ObjectRows):
         return (*self._batches.items(), *super().records())
 
 
-def _stored(raw: bytes) -> StoredBatch:
+def stored_batch(raw: bytes) -> StoredBatch:
     if raw[1] != row.SIMPLE:  # It was restored over its own deletion.
         value = row.live(row.decode(raw), 0).cells[_CELL, b""].value
         raw = row.simple_row(_SHAPE, 0, [value])
