@@ -268,6 +268,12 @@ def numbers_in(head_row: bytes) -> range:
     return range(*msgspec.msgpack.decode(_value(head_row, Moment(1, 0, 0)), type=_Head)[:2])
 
 
+def is_idle(head_row: bytes, now_ms: int) -> bool:
+    """Return whether a shard's last record is so old that only its head is left."""
+    head = msgspec.msgpack.decode(kept_value(head_row, 0), type=_Head)
+    return 0 < head.last_ms <= now_ms - _MARKS_LAST_MS
+
+
 def restarted_head(now_ms: int) -> bytes:
     """Return the head row of a shard that starts again, above all its earlier numbers."""
     head = _Head(now_ms * 1000, now_ms * 1000, 0)
