@@ -13,8 +13,8 @@ from anel.doors.kafka.apis.configs import (
     TOPIC,
 )
 from anel.doors.kafka.apis.metadata import METADATA
-from anel.doors.kafka.errors import Code
-from anel.doors.kafka.topics import catalog
+from anel.doors.kafka.errors import Code, KafkaError
+from anel.doors.kafka.topics import catalog, evaluator
 from anel.doors.kafka.topics.catalog import _limits_of
 from anel.errors import Overloaded
 from anel.limits import MIB
@@ -159,6 +159,25 @@ def test_no_record_expires_by_a_default_that_is_yet_to_be_raised(failing, monkey
         with Wire(node.address("kafka")) as wire:
             wait_until(lambda: wire.bounds(own) == (1, 1))
             assert wire.bounds(follower) == (0, 1)
+
+
+@pytest.mark.parametrize("limit", ["KAFKA_TOPICS_MAX", "KAFKA_PARTITIONS_MAX"])
+def test_a_catalog_above_its_limit_refuses_only_growth(limit, monkeypatch):
+    """A restore can fill it so. No log is cleaned until the defaults are raised."""
+    with LocalRing(1, store="memory") as ring:
+        node = ring.nodes[0]
+        with Wire(node.address("kafka")) as wire:
+            follower, own, spare = (wire.create() for _ in range(3))
+        monkeypatch.setattr(evaluator, limit, 1)
+        node.stop()
+        node.server.config = replace(node.server.config, kafka=Kafka(retention_ms=-1))
+        ring.restore()
+        with Wire(node.address("kafka")) as wire:
+            wait_until(lambda: setting(wire, follower) == ("-1", OF_BROKER))
+            wire.configure(own, retention_ms=1)
+            wire.delete(spare)
+            with pytest.raises(KafkaError, match="a ring has at most"):
+                wire.create()
 
 
 def test_the_status_names_a_topic_whose_min_insync_replicas_the_ring_has_outgrown(monkeypatch):

@@ -143,12 +143,14 @@ def _swap(rows: ObjectRows, old: Topic | None, new: Topic, now_ms: int) -> Code:
         claim_row(new.name.encode())
     ):
         return Code.TOPIC_ALREADY_EXISTS
-    topics, partitions = _totals(rows)
+    topics, partitions = before = _totals(rows)
     if old is not None:
         topics, partitions = topics - 1, partitions - old.partitions
     if not new.is_deleted:
         topics, partitions = topics + 1, partitions + new.partitions
-    if topics > KAFKA_TOPICS_MAX or partitions > KAFKA_PARTITIONS_MAX:
+    # A restore may have exceeded the limits, so only growth is refused.
+    topics_max = max(KAFKA_TOPICS_MAX, before.topics)
+    if topics > topics_max or partitions > max(KAFKA_PARTITIONS_MAX, before.partitions):
         return Code.POLICY_VIOLATION
     # The stored totals may omit topics that were merged in from a backup.
     rows.put(TOTALS, _Totals(max(topics, 0), max(partitions, 0)))
