@@ -12,6 +12,7 @@ from anel.ring.ring_view import Location
 from anel.runtime.admin.health import health_measures
 from anel.simulation.ring import SimulatedRing, view_of
 from anel.simulation.world import MS, World
+from tests.kit.ring import WholeRing
 from tests.simulation.seeds import seeds
 from tests.simulation.storms.link_storm import link_storm
 
@@ -88,6 +89,17 @@ def test_the_only_able_helper_is_found_among_many():
     for other in range(1, 6):
         town.cut(0, other)
     assert town.world.run(30_000, lambda: all(town.helper(0, it) == 6 for it in range(1, 6)))
+
+
+@pytest.mark.parametrize("cuts", [[(3, 0), (0, 3)], [(1, 3)]], ids=["both ways", "one way"])
+def test_a_node_joins_although_its_link_to_a_member_is_cut(cuts):
+    ring = WholeRing(rows=10)
+    ring.ring.add()
+    for one, other in cuts:
+        ring.world.cut_link(ring.ids[one], ring.ids[other])
+    ring.becomes(0, 1, 2, 3)
+    assert all(ring.ids[other] in ring.node(one).health.relays.in_use() for one, other in cuts)
+    assert ring.has_all()
 
 
 def test_a_partition_is_not_bridged():

@@ -16,6 +16,7 @@ from anel.doors.resp.layout import prefix_of_tag, suffix_of
 from anel.doors.resp.opening import build_door
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.errors import AnelError, InvalidRequest, NoSpace
+from anel.internode.messages import MessageType
 from anel.limits import DISK_HEADROOM_BYTES, HINT_REPLAY_IN_FLIGHT, LEAVES, MIB
 from anel.node.disk_space import Level
 from anel.node.health import disk_trend
@@ -30,6 +31,7 @@ from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import WholeRing
+from tests.simulation.stories.plain_ring import PlainRing
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
 PLENTY, SHORT, FULL, NOTHING = (DISK_HEADROOM_BYTES * n // 4 for n in (400, 6, 3, 0))
@@ -448,6 +450,28 @@ def test_one_exhausted_node_lags_and_catches_up_once_it_has_room(ring, disks, ex
     assert node.rows() == rows
     disks.leave_free(ring, PLENTY, PLENTY, PLENTY)
     assert ring.world.run(30_000, lambda: node.rows() == rows + 3)
+
+
+@pytest.mark.parametrize("level", [ConsistencyLevel.ONE, ConsistencyLevel.QUORUM], ids=str)
+@pytest.mark.parametrize("exhausted", range(3))
+def test_no_read_asks_an_exhausted_replica_while_the_others_answer(exhausted, level):
+    ring, asked = PlainRing(), set()
+    ring.node(exhausted).store.free_bytes = lambda: NOTHING
+    rooms = [ring.node(index).replica.room for index in range(3)]
+    assert ring.world.run(GOSSIP_MS, lambda: all(room.exhausted for room in rooms))
+    ring.write(b"new", through=(exhausted + 1) % 3)
+    assert ring.ring.held(ring.ring.machines[exhausted], b"new") is None
+
+    def note_read(_, to, message):
+        if message[0] == MessageType.READ_ROW:
+            asked.add(to)
+        return False
+
+    ring.loses = note_read
+    for through in range(3):
+        assert ring.get(b"new", level, through=through) == b"v2"
+    assert asked
+    assert exhausted not in asked
 
 
 def test_a_full_leader_hands_over_before_it_is_exhausted(ring, disks):
