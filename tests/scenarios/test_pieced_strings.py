@@ -72,11 +72,12 @@ class Ring(Doors):
             "EXPIREAT {t}a 4000000000",
             "SET {t}b text",
             f"APPEND {{t}}c {TEXT}",
-            "SET {t}c overwritten",  # Its pieces stay until the purge.
             f"SETRANGE {{t}}d\0 9 {TEXT}",
             f"APPEND other {TEXT}",
         ):
             self.ask(0, command)
+        # Unlike SET, this leaves the pieces to the purge.
+        self.cql(f"UPDATE redis.data SET value = 0x31 {OF_A.replace('7d61', '7d63')}")
         return self
 
 
@@ -265,7 +266,7 @@ def test_a_merge_brings_a_missing_string_back_and_leaves_a_changed_one():
 )
 def test_a_purge_frees_the_pieces_of_a_string_that_has_ended(ending, rows_left):
     ring = PassingRing()
-    ring.ask(0, "DEL kept", "SETRANGE kept 100000 x", "SETRANGE large 100000 x", "SET gone 1")
+    ring.ask(0, "DEL kept", "SETRANGE kept 300000 x", "SETRANGE large 300000 x", "SET gone 1")
     ring.world.run(200)
     pieces = (ring.rows(0) - 3) // 2
     assert pieces > 1
@@ -276,7 +277,40 @@ def test_a_purge_frees_the_pieces_of_a_string_that_has_ended(ending, rows_left):
         ring.node(index).purging.calm_us = 0
         ring.node(index).disk_space.wanted_purge = wish
     ring.until(lambda: all(ring.rows(index) == rows_left + pieces for index in range(3)))
-    assert ring.ask(0, "MGET kept large").count("\0" * 100_000 + "x") == 1
+    assert ring.ask(0, "MGET kept large").count("\0" * 300_000 + "x") == 1
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"ring": ONE_GROUP}, {"ring": LOCKS}, {"copies": 1}],
+    ids=["one group", "locks", "only copy"],
+)
+def test_a_string_that_is_rewritten_again_and_again_leaves_no_pieces_behind(options):
+    ring, value = Ring(splits=False, **options), "v" * 300_000
+
+    def stored_bytes():
+        ring.world.run(200)
+        stores = (ring.node(index).store for index in range(3))
+        pages = (
+            each.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30) for each in stores
+        )
+        return max(sum(len(raw) for _, raw in page.records) for page in pages)
+
+    for number, commands in enumerate(
+        4 * [[f"SET a {value}"]]
+        + [
+            [f"SET a {value} EX 100"],
+            [f"MSET a {value} b 1"],
+            ["DEL a", f"SET a {value}"],
+            ["SET b 1", "SET b 2", f"SET a {value}"],
+            ["MULTI", "APPEND a 1", f"SET a {value}", "SETRANGE a 0 w", "GET b", "EXEC"],
+            ["MULTI", "APPEND a 1", "SADD s 1", "RENAME s a", "EXEC", f"SET a {value}"],
+        ]
+    ):
+        ring.ask(number % 3, *commands)
+        assert ring.ask(0, "EXPIRE a 100") == ring.ask(0, "EXPIRE a 200") == "1"
+        assert len(value) < stored_bytes() < 1.1 * len(value), number
+        assert ring.ask(1, "GET a")[1:] == value[1:]
 
 
 def test_pieces_count_against_no_limit_that_the_whole_string_would_not(monkeypatch):

@@ -102,15 +102,15 @@ class LargeString(String):
     is_in_0_2 = False
 
     def fill(self, door):
-        door.set(self.key, SECRET * 6_000, exat=FAR_S)
-        door.setrange(self.key, 16_380, "across two pieces")
+        door.set(self.key, SECRET * 50_000, exat=FAR_S)
+        door.setrange(self.key, 131_068, "across two pieces")
 
     def alter(self, door, number):
         door.append(self.key, number)
         door.setbit(self.key, 8 * number, 1)
 
     def content(self, door):
-        value, part = door.get(self.key), door.getrange(self.key, 16_370, 16_400)
+        value, part = door.get(self.key), door.getrange(self.key, 131_060, 131_090)
         return (
             sha1(value or b"", usedforsecurity=False).hexdigest(),
             part,

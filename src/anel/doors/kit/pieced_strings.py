@@ -44,6 +44,7 @@ _NO_ELEMENT = b"\0\0"
 
 # What precedes the value, a head's last cell.
 _TYPE_AND_SIZE = _PIECED + _HEAD.size.to_bytes(4)
+_HEAD_ROW_BYTES_MAX = 1_024  # With all its expiry cells and tombstones, it has some 250.
 
 ReadPage: TypeAlias = Callable[[PageQuery, Callable[[Page | AnelError], None]], None]
 
@@ -100,6 +101,11 @@ def damaged() -> CorruptData:
 
 def hash_of_piece(index: int, piece: bytes) -> int:
     return mmh3.hash64(piece, index, signed=False)[0]
+
+
+def seems_pieced(raw: bytes) -> bool:
+    """Return whether `pieces_in` is worth asking; this never searches a large value."""
+    return len(raw) <= _HEAD_ROW_BYTES_MAX and _TYPE_AND_SIZE in raw
 
 
 def pieces_in(raw: bytes) -> Pieces | None:

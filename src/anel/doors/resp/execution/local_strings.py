@@ -9,18 +9,21 @@ from functools import partial
 from typing import TypeAlias, TypeVar
 
 from anel.coordinator.fault import guarded
+from anel.doors.kit.pieced_strings import seems_pieced
 from anel.doors.resp.client import Client
 from anel.doors.resp.layout import KeyType, head_of, plain_value, string_row
 from anel.doors.resp.protocol.failure import WRONG_TYPE, failure
 from anel.doors.resp.protocol.reply import OK, bulk
 from anel.errors import AnelError, CorruptData, OutcomeUnknown
-from anel.limits import RESP_OUTPUT_BYTES_PER_SLICE
+from anel.limits import KIB, RESP_OUTPUT_BYTES_PER_SLICE
 from anel.programs.port import Overwritten
 
 T = TypeVar("T")
 Replies: TypeAlias = Callable[[Sequence[bytes] | AnelError | None], None]
 
 _PLAIN_LENGTHS = {b"get": 2, b"set": 3}
+# Up to here a SET does not look at what it replaces, and so leaves a string's pieces to the purge.
+_UNCHECKED_BYTES_MAX = 32 * KIB
 
 
 def read_string(
@@ -64,7 +67,9 @@ def write_string(client: Client, key: bytes, value: bytes, done: Overwritten) ->
         False if nothing was done, and the caller must use a program.
     """
     table, events = client.table, client.door.events
-    if events.are_wanted:
+    if events.are_wanted or (
+        len(value) > _UNCHECKED_BYTES_MAX and _may_have_pieces(client, key)
+    ):
         return False
 
     def written(is_written: bool | OutcomeUnknown) -> None:
@@ -75,6 +80,12 @@ def write_string(client: Client, key: bytes, value: bytes, done: Overwritten) ->
     prefix, suffix = client.database.place(table.id, key)
     single_copy = client.backend.programs.single_copy
     return single_copy.overwrite(table, prefix, suffix, partial(string_row, value), written)
+
+
+def _may_have_pieces(client: Client, key: bytes) -> bool:
+    """Return whether a key seems to be a string in pieces, which only a program deletes."""
+    table, single_copy = client.table, client.backend.programs.single_copy
+    return seems_pieced(single_copy.read(table, *client.database.place(table.id, key)) or b"")
 
 
 def run_strings(client: Client, commands: Sequence[list[bytes]], done: Replies) -> None:
@@ -111,6 +122,8 @@ def _run_on_single_copies(
     replies, size_bytes = [], 0
     for words in commands:
         if len(words) == 3:
+            if len(words[2]) > _UNCHECKED_BYTES_MAX and _may_have_pieces(client, words[1]):
+                return False
             values[words[1]] = words[2]
             replies.append(OK)
             continue

@@ -17,10 +17,10 @@ from anel.doors.resp.protocol.reply import error
 from anel.limits import KIB, RESP_BULK_BYTES_MAX, ROW_BYTES_MAX
 
 TOO_LONG = error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
-_WHOLE_BYTES_MAX = 32 * KIB  # Rewriting so much costs about twice as much as a small SET.
-_PIECE_BYTES = 16 * KIB  # Smaller pieces make a change a little cheaper, and GET much dearer.
+_WHOLE_BYTES_MAX = 128 * KIB  # Two pieces: below that, a change would save less than half.
+_PIECE_BYTES = 64 * KIB  # Smaller pieces make a change a little cheaper, and GET much dearer.
 # Each piece's row repeats the key, so longer keys get larger pieces.
-_KEY_BYTES_PER_PIECE = 256
+_KEY_BYTES_PER_PIECE = 1_024
 # A longer string stays one row, which the engine may refuse: COPY and CQL write strings whole.
 _PIECED_BYTES_MAX = ROW_BYTES_MAX - KIB
 

@@ -5,10 +5,14 @@ import pytest
 from anel.data import row
 from anel.doors.kit.pieced_strings import pieces_in
 from anel.doors.resp.layout import suffix_of
+from anel.doors.resp.programs import key_view
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
+from anel.doors.resp.programs.types import string_parts
 from anel.doors.resp.programs.types.string_parts import _PIECE_BYTES, _WHOLE_BYTES_MAX
+from anel.errors import NoSpace
 from anel.limits import MIB, ROW_BYTES_MAX
+from anel.programs.growth import judged
 from tests.kit.partition import Partition
 
 
@@ -44,7 +48,7 @@ class Strings(Partition):
 )
 def test_a_command_uses_as_many_bytes_of_a_long_string_as_of_a_shorter_one(command):
     used = []
-    for size in (MIB // 8, 2 * MIB):
+    for size in (MIB // 2, 2 * MIB):
         strings = Strings(size)
         strings.call("append k y")
         strings.call("expire k 50")
@@ -72,6 +76,27 @@ def test_only_a_large_string_goes_into_pieces_and_not_on_a_full_disk(command):
         assert strings.call("get k").endswith(b"x" * (size - 1) + b"\r\n")
 
 
+def test_a_full_disk_takes_a_smaller_value_for_a_string_in_pieces_and_no_larger_one():
+    strings = Strings(MIB)
+    strings.call("append k y")
+    strings.evaluate = lambda payload, rows, moment: judged(
+        evaluate, payload, rows, moment._replace(is_full=True)
+    )
+    with pytest.raises(NoSpace):
+        strings.call("set k " + "z" * (MIB + MIB // 8))
+    assert strings.call("set k " + "z" * (MIB // 2)) == b"+OK\r\n"
+    assert strings.live() == [suffix_of(b"k")]
+
+
+def test_a_write_that_has_no_room_for_the_deletions_of_pieces_leaves_them(monkeypatch):
+    strings = Strings(MIB)
+    strings.call("append k y")
+    monkeypatch.setattr(key_view, "GROUP_CHANGE_BYTES_MAX", 200)
+    assert strings.call("set k small ex 9") == b"+OK\r\n"
+    assert strings.call("get k") == b"$5\r\nsmall\r\n"
+    assert len(strings.live()) > 1
+
+
 def test_a_string_that_nears_the_limit_of_a_row_becomes_one_again():
     strings = Strings(MIB)
     strings.call("append k y")
@@ -82,8 +107,10 @@ def test_a_string_that_nears_the_limit_of_a_row_becomes_one_again():
     assert strings.call(f"getrange k {MIB - 1} {MIB + 1}") == b"$3\r\nxy\0\r\n"
 
 
-def test_the_stored_form_stays_as_it_is():
-    strings = Strings(_WHOLE_BYTES_MAX)
+def test_the_stored_form_stays_as_it_is(monkeypatch):
+    monkeypatch.setattr(string_parts, "_WHOLE_BYTES_MAX", 32_768)
+    monkeypatch.setattr(string_parts, "_PIECE_BYTES", 16_384)
+    strings = Strings(32_768)
     strings.call("append k y")
     head, *pieces = sorted(strings.rows.items())
     assert [each.value.hex() for each in row.decode(head[1])] == [
