@@ -243,11 +243,25 @@ def test_a_stream_that_another_backup_takes_over_keeps_no_offset_of_the_first(si
     assert (site.changes(), group.committed(CHANGES)["committed_offset"]) == (["a"], -1)
 
 
-def test_a_stream_from_a_backup_that_is_days_old_reuses_no_number(site, backups, monkeypatch):
+def pass_two_days(site, monkeypatch):
     later_ms, wall_ms = 2 * 86_400_000, RestoreLink.wall_ms
     site.ring.skew(0, later_ms)
     monkeypatch.setattr(RestoreLink, "wall_ms", lambda link: wall_ms(link) + later_ms)
+
+
+def test_an_old_backup_brings_no_offset_into_a_shard_that_the_ring_has(
+    site, backups, monkeypatch
+):
     site.restore(backups[0])
+    pass_two_days(site, monkeypatch)
+    site.restore(backups[1], merge=True)
+    assert Member(site.kafka, "copier").committed(CHANGES)["committed_offset"] == -1
+
+
+def test_a_stream_from_a_backup_that_is_days_old_reuses_no_number(site, backups, monkeypatch):
+    pass_two_days(site, monkeypatch)
+    site.restore(backups[1])
+    assert Member(site.kafka, "copier").committed(CHANGES)["committed_offset"] == 1
     site.db.put_item(TableName="orders", Item={"p": {"S": "new"}})
     assert wait_until(site.changes) == ["new"]
     assert site.kafka.bounds(CHANGES)[0] > 1_000_000  # The lost ring went on from offset 1.

@@ -18,7 +18,7 @@ from anel.doors.kit.backups.objects import (
 )
 from anel.doors.kit.changes.outbox import Shard
 from anel.doors.kit.changes.outliving import PARTITION, outliving_in
-from anel.doors.kit.changes.shards import HEAD, STREAMS, is_idle, shard_key
+from anel.doors.kit.changes.shards import HEAD, STREAMS, is_idle, restarted_head, shard_key
 from anel.doors.kit.changes.tables import own_name, streams_of
 
 _STREAMS = f"{AWS}.{STREAMS}"
@@ -53,11 +53,16 @@ def _shard(
             positions=positions(),
         )
 
-    # Readers may hold later numbers than an old head, which a shard without one starts above.
-    if root.raw and not is_idle(root.raw, reader.now_ms):
-        yield Large(name, root, contents, _judge, in_schema=in_schema)
-    else:  # A place in an empty shard is before the records of every history.
+    def restarted(attempt: Attempt) -> Contents:
+        return Contents([(HEAD, restarted_head(attempt.stamp // 1000))], positions=positions())
+
+    if not root.raw:  # A place in an empty shard is before the records of every history.
         yield from (each._replace(name="", judge=compare) for each in positions())
+    elif is_idle(root.raw, reader.now_ms):
+        # Readers may hold later numbers than an old head. It has no records that could be hidden.
+        yield Large(name, root, restarted, _judge)
+    else:
+        yield Large(name, root, contents, _judge, in_schema=in_schema)
 
 
 def _judge(root: Row, present: bytes, now_ms: int) -> Verdict:
