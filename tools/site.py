@@ -35,7 +35,6 @@ OUTSIDE_DOCS = {
     "bench/README.md": "benchmarks.md",
     "examples/README.md": "examples.md",
 }
-NOT_SEARCHED = ("design/decisions/0",)  # They would crowd out the manual.
 SETTINGS = {
     "site_name": "Anel",
     "docs_dir": "pages",
@@ -134,8 +133,6 @@ def build(root: Path, folder: Path) -> int:
             shutil.copyfile(file, pages / place)
             continue
         text = respaced(relinked(file, places, root))
-        if place.startswith(NOT_SEARCHED):
-            text = f"---\nsearch:\n  exclude: true\n---\n{text}"
         (pages / place).write_text(text, "utf-8")
     (folder / "mkdocs.yml").write_text(json.dumps(SETTINGS | {"nav": navigation(pages)}))
     return subprocess.call([sys.executable, "-m", "zensical", "build", "--strict"], cwd=folder)

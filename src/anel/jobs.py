@@ -5,7 +5,7 @@ The status and the metrics show that table, so a job's failure is never only in 
 
 Raft's and membership's timers are not jobs: they must not wait, and they cannot fail.
 
-Source: decision 0155.
+Source: docs/design/processes.md#background-jobs.
 """
 
 import logging
@@ -68,7 +68,7 @@ class JobRecord:
         when_failed: Gets each failure; see `Jobs`.
         survives_bugs: Whether any exception fails only its run. That is for a job that interprets
             the doors' data, on which all nodes would fail alike, and that changes data only as a
-            client does (decision 0163).
+            client does (docs/design/processes.md#failures-that-all-replicas-share).
     """
 
     survives_bugs = False

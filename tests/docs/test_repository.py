@@ -1,4 +1,4 @@
-"""Under test: what the repository says of itself is so: targets, pins, decisions, tools."""
+"""Under test: what the repository says of itself is so: targets, pins, citations, tools."""
 
 import re
 import subprocess
@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.test_links import anchors
 from tests.selection import FULL, SLOW
 from tools import portability
 
@@ -14,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 PIN = re.compile(r"^([\w.-]+)==([\w.]+)(?:; .+)?$")
 PINS = sorted((ROOT / "requirements").glob("*.txt"))
-DECISIONS = sorted((ROOT / "docs/design/decisions").glob("0*.md"))
+CITATION = r"(docs/[a-z0-9/-]+\.md)(?:#([\w-]+))?"
 
 
 def name(requirement: str) -> str:
@@ -128,31 +129,31 @@ def test_python_has_no_upper_bound() -> None:
     assert PROJECT["project"]["requires-python"] == ">=3.11"
 
 
-def test_every_decision_has_all_its_parts() -> None:
-    template = (ROOT / "docs/design/decisions/0000-template.md").read_text()
-    parts = re.findall(r"^## .+$", template, re.MULTILINE)
-    for record in DECISIONS:
-        found = re.findall(r"^## .+$", record.read_text(), re.MULTILINE)
-        assert [part for part in found if part in parts] == parts, record.name
+def dead_citations(text: str) -> set[str]:
+    """List the pages and sections that a text names, and that the manual lacks."""
+    return {
+        f"{page}#{anchor}"
+        for page, anchor in re.findall(CITATION, text)
+        if not (ROOT / page).exists() or (anchor and anchor not in anchors(ROOT / page))
+    }
 
 
-def test_the_index_lists_every_decision() -> None:
-    index = (ROOT / "docs/design/decisions/README.md").read_text()
-    assert [record.name for record in DECISIONS if f"({record.name})" not in index] == []
-
-
-def test_the_product_names_only_pages_that_exist() -> None:
-    command = ["git", "grep", "-ohE", r"docs/[a-z0-9/-]+\.md", "--", "src", "deploy"]
+def test_the_code_cites_only_pages_and_sections_that_exist() -> None:
+    folders = ("src", "deploy", "tests/simulation", "tests/process", "pyproject.toml")
+    command = ["git", "grep", "-hIE", r"docs/[a-z0-9/-]+\.md", "--", *folders]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
-    assert {page for page in found.stdout.split() if not (ROOT / page).exists()} == set()
+    assert dead_citations(found.stdout) == set()
 
 
-def test_decisions_are_numbered_without_gap() -> None:
-    numbers = []
-    for record in DECISIONS:
-        merged = record.read_text().splitlines()[1].partition("; includes ")[2].split(";")[0]
-        numbers += map(int, [record.name[:4], *re.findall(r"\d{4}", merged)])
-    assert sorted(numbers) == list(range(len(numbers)))
+def test_a_dead_citation_is_found() -> None:
+    text = "docs/design/tour.md, docs/design/none.md and docs/design/tour.md#none."
+    assert dead_citations(text) == {"docs/design/none.md#", "docs/design/tour.md#none"}
+
+
+def test_the_index_of_the_design_lists_every_page() -> None:
+    index = (ROOT / "docs/design/README.md").read_text()
+    pages = {page.name for page in (ROOT / "docs/design").iterdir()} - {"README.md"}
+    assert {page for page in pages if f"({page})" not in index} == set()
 
 
 def test_every_module_of_anel_that_is_imported_exists() -> None:

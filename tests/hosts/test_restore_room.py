@@ -2,7 +2,7 @@
 
 It mounts a tmpfs, which needs root.
 
-Source: decision 0170.
+Source: docs/design/backups.md#replacing-a-rings-data.
 """
 
 import math

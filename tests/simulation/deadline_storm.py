@@ -4,7 +4,7 @@ A client keeps writing one key, until a write has failed and a later one has bee
 takes a new key, so that nothing covers up a failed write that acts late. All keys are read at the end.
 Large values travel in a lane of their own, which is clogged at times, so that small ones pass them.
 
-Source: CORRECTNESS 18; decision 0166.
+Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
 
 from collections import Counter

@@ -3,7 +3,7 @@
 A client that gives up early closes its connection, and returns to the same node. One that gives up
 after ten seconds goes to any node, and its close is mostly lost, so that its node goes on waiting.
 
-Source: CORRECTNESS 18; decision 0166.
+Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
 
 from dataclasses import replace

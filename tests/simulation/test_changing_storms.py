@@ -55,7 +55,8 @@ KINDS: dict[str, Callable[[int], Script]] = {
     "purged": purged,
     "purged conditional": purged_conditional,
 }
-# Faults under which a ring has shown a bug; the interleaving may differ (decision 0142).
+# Faults under which a ring has shown a bug; the interleaving may differ
+# (docs/design/simulation.md#stories).
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",

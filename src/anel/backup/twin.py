@@ -4,7 +4,7 @@ A backup is what a power failure would leave, so its copies can simply be starte
 nodes keep their ids, which Raft groups, hints and the ring's log name. Only the stored view changes
 (`RingView.branched`), and each node's own logs do the rest, as after a crash.
 
-Source: CORRECTNESS 28; decision 0141.
+Source: CORRECTNESS 28; docs/design/backups.md#twins.
 """
 
 from typing import NamedTuple

@@ -1,6 +1,6 @@
 """The restores that have begun in a ring and not ended, and what a backup omits because of them.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Callable, Iterable

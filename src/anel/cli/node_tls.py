@@ -5,7 +5,7 @@ accepts the name that only nodes' certificates have, as the nodes do among thems
 A standalone node may have neither that name nor an authority, so it shows its certificate in its
 folder.
 
-Source: decision 0119.
+Source: docs/design/deployment.md#nodes-behind-a-service.
 """
 
 import socket

@@ -1,7 +1,7 @@
 """Reads the values of variables as people write them, and says which look mistaken.
 
 A value that can be meant is taken as it is, even a password that ends in a line break. Such a value
-gets a warning (decision 0138).
+gets a warning (docs/design/deployment.md#a-standalone-node).
 """
 
 import re

@@ -5,7 +5,7 @@ always be read. Once more than WRITE_CREDIT requests wait, and a replica acknowl
 the answers to further writes for it are held back a little. The doors' admission then takes in
 less. A silent replica acknowledges nothing, and so slows nobody.
 
-Source: decision 0091.
+Source: docs/design/space.md#admission-control.
 """
 
 from collections.abc import Iterable

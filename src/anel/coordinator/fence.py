@@ -21,7 +21,7 @@ and a TRUNCATE is then refused. Truncations of one table may overlap, each with 
 A FENCE may name partitions that the truncation must spare. Each node then tells what it knows of
 them, and the coordinator goes on only if that proves them empty (`anel.coordinator.truncate`).
 
-Source: CORRECTNESS 12; decision 0160.
+Source: CORRECTNESS 12; docs/design/redis.md#truncation.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -4,7 +4,7 @@ Two writes that both took the very next timestamp would tie, and their collectio
 So each node of a ring of N has every Nth timestamp, as with Paxos's ballots, and remembers which
 it has used. A write thus gains about N microseconds, and the clocks catch up with its row.
 
-Source: CORRECTNESS 9; decision 0182.
+Source: CORRECTNESS 9; docs/design/write-and-read.md#choosing-a-timestamp.
 """
 
 from bisect import bisect_left

@@ -3,7 +3,7 @@
 A partition takes new data while a majority of its replicas is up and has room. A full replica keeps
 up as long as it can. Once it is *exhausted* it takes only deletions, and lags behind the others.
 
-Source: CORRECTNESS 31; decision 0095.
+Source: CORRECTNESS 31; docs/design/space.md#full-disks.
 """
 
 from collections.abc import Sequence

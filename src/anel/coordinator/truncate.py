@@ -14,7 +14,7 @@
 
 A ring of one node needs no log.
 
-Source: CORRECTNESS 12; decision 0160. The replica's side is `anel.coordinator.fence`.
+Source: CORRECTNESS 12; docs/design/redis.md#truncation. The replica's side is `anel.coordinator.fence`.
 """
 
 from collections.abc import Callable, Sequence

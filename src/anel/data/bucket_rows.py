@@ -18,7 +18,8 @@ is the time until which nodes accept it.
 Replacing a value deletes its cells, under its own dot and at a higher timestamp. The deletion
 thus wins in any order of arrival, and covers nothing that its writer has not seen.
 
-Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4; decision 0027.
+Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4;
+docs/design/write-and-read.md#multi-value-maps.
 """
 
 import re

@@ -9,7 +9,7 @@ good. Its clock may be wrong; it may not have applied a PERSIST yet, which keeps
 and the tombstone would beat a cell with the same timestamp and a later expiry on another replica.
 In each case repair would spread the loss. Only a purge has the agreement that this takes.
 
-Source: CORRECTNESS 1, 2, 4 and 31; decision 0095.
+Source: CORRECTNESS 1, 2, 4 and 31; docs/design/space.md#full-disks.
 """
 
 from anel.data import row

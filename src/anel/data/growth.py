@@ -1,6 +1,6 @@
 """Judges whether a write adds data, which a ring with full disks refuses.
 
-Source: CORRECTNESS 31; decision 0095.
+Source: CORRECTNESS 31; docs/design/space.md#full-disks.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

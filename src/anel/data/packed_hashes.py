@@ -8,7 +8,7 @@
 Any other hash has no `fields` there, and two rows for each field (`anel.doors.resp.element_rows`).
 A hash that has these rows is never packed again in the same life.
 
-Source: decision 0150.
+Source: docs/design/redis.md#small-hashes.
 """
 
 import msgspec

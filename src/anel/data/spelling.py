@@ -13,7 +13,7 @@ Every write that does not only delete has the hidden cells, so the latest one de
 to the row as a whole: they never expire, keep no row alive, and are purged with the
 row's last entry.
 
-Source: decision 0189.
+Source: docs/design/cql.md#decimals-in-keys.
 """
 
 from struct import Struct

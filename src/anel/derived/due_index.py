@@ -6,7 +6,7 @@ A due index is a sorted index whose sort key is a time. Most are keyed by the hi
 table has such an index if its door registers a handler for it. A door may also compute the time
 from a row's own data, as DynamoDB's TTL does. `anel.programs.sweeper` calls the handlers.
 
-Source: decision 0046.
+Source: docs/design/transactions.md#sorted-indexes-and-due-rows.
 """
 
 from collections import deque

@@ -8,7 +8,7 @@ the write succeeds, and not even a crash lets the index answer without the row. 
 such rows, and the index recovers once they are deleted or can be indexed. After a restart the
 builder finds them again, by scanning from the position.
 
-Source: CORRECTNESS 5 and 23; decision 0163.
+Source: CORRECTNESS 5 and 23; docs/design/processes.md#failures-that-all-replicas-share.
 """
 
 import logging

@@ -12,7 +12,7 @@ partition's tombstones, so a reader must check each row that it finds.
 
 A `value` longer than VALUE_BYTES_MAX is cut to that size, and followed by a hash of the whole.
 
-Source: decision 0035.
+Source: docs/design/cql.md#indexes.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

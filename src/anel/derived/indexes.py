@@ -11,7 +11,8 @@ The indexes of a table without local rows, as on a new node, are complete at onc
 index refuses lookups, and so does one that has failed (`anel.derived.index_builder`). No failure of
 a user's index keeps a row from being written.
 
-Source: CORRECTNESS 5 and 23; decisions 0035 and 0163.
+Source: CORRECTNESS 5 and 23; docs/design/cql.md#indexes and
+docs/design/processes.md#failures-that-all-replicas-share.
 """
 
 from collections.abc import Sequence

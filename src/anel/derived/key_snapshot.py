@@ -3,7 +3,7 @@
 The rows are read a page at a time. Meanwhile the store reports every change, and the snapshot keeps
 what a key was before its first change, unless that key has been listed already.
 
-Source: CORRECTNESS 23; decision 0186.
+Source: CORRECTNESS 23; docs/design/redis.md#whole-databases.
 """
 
 from collections.abc import Callable, Iterator

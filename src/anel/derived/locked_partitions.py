@@ -3,7 +3,7 @@ r"""The partitions that a transaction may have locked, as a set in memory.
 A lock is the hidden cell `\0lock` in a partition's static row. Every program must know whether
 there is one, and nearly always there is none. A lookup in this set says so without a read.
 
-Source: decision 0047.
+Source: docs/design/transactions.md#transactions-with-locks.
 """
 
 from collections.abc import Sequence

@@ -9,7 +9,7 @@ Each replica indexes its own rows, in the same batch that writes them, so an ind
 and moves with its rows. Entries ignore partition and range tombstones: a door that reads them with
 `page` deletes rows one by one, and the readers of CQL's views lay the tombstones over the rows.
 
-Source: decision 0046.
+Source: docs/design/transactions.md#sorted-indexes-and-due-rows.
 """
 
 from collections.abc import Callable, Sequence
@@ -136,7 +136,8 @@ class SortedIndex:
             if len(rows) >= records_max or size >= RANGE_BYTES_MAX:
                 return SortedPage(rows, resume_after(rows[-1][0], backward=wanted.backward))
             value = store.get(key) or b""
-            # A change that waits beside a large row leaves the old entry behind (decision 0030).
+            # A change that waits beside a large row leaves the old entry behind
+            # (docs/design/storage.md#large-rows).
             if any(name == self._head + position for name, _ in self.of(key, value)):
                 rows.append(SortedRow(position, key, value))
                 size += len(position) + len(key) + len(value)

@@ -9,7 +9,7 @@
 Nothing of it is on disk. The event loop only reads rows; all that touches the matrix, and the
 import of numpy, runs in the worker thread, one job at a time.
 
-Source: CORRECTNESS 23; decision 0061.
+Source: CORRECTNESS 23; docs/design/cql.md#vector-search.
 """
 
 from collections.abc import Callable, Sequence

@@ -4,7 +4,7 @@ All searches that are waiting share one matrix product, so the vectors pass thro
 caches once for all of them. That product uses 32-bit floats, so it only selects a shortlist, with a
 margin for rounding errors. The shortlist's distances are then computed with 64-bit floats.
 
-Source: decision 0061.
+Source: docs/design/cql.md#vector-search.
 """
 
 from collections.abc import Iterable, Sequence

@@ -7,7 +7,7 @@
     dot_product     -a.b
     euclidean       |a - b|
 
-Source: CQL 3.4.7, "Vector search"; decision 0061.
+Source: CQL 3.4.7, "Vector search"; docs/design/cql.md#vector-search.
 """
 
 import math

@@ -8,7 +8,7 @@ that the row would have if the view were a table::
 
 The escaping keeps the order, and makes any bound on view keys a bound on the index's positions.
 
-Source: decision 0060.
+Source: docs/design/cql.md#materialized-views.
 """
 
 from collections.abc import Mapping

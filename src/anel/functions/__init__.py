@@ -12,5 +12,5 @@
       Balancer              moves shards from nodes that hold too many
 
 Nothing here starts a process, so all of it runs in the simulation. `anel.runtime.functions` has
-the processes. Decision 0056 gives the reasons.
+the processes. docs/design/aws.md#functions gives the reasons.
 """

@@ -5,7 +5,7 @@ node for one shard. The owner decides by its own counts, finishes its batch, and
 checkpoint in the other's name. A balanced ring sends nothing. A message that is lost only delays
 the balance, since the lease alone says who may call.
 
-Source: decision 0056.
+Source: docs/design/aws.md#functions.
 """
 
 from collections import Counter

@@ -6,7 +6,7 @@ one did. Slower answers mean that a queue has formed, at the link, the peer or i
 the window then shrinks. On a fast network it stays at one page, since clients would have to wait
 for all the others.
 
-Source: Brakmo and Peterson, "TCP Vegas" (1995); decision 0114.
+Source: Brakmo and Peterson, "TCP Vegas" (1995); docs/design/health.md#lanes-and-windows.
 """
 
 from anel.internode.round_trips import FAR_MS

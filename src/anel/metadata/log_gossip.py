@@ -11,7 +11,7 @@
                log does the same once all members confirm that they have no log and the same view
     mend       the first live voter proposes new voters after the ring changed or a disk was lost
 
-Source: CORRECTNESS 20; decision 0017.
+Source: CORRECTNESS 20; docs/design/schema.md#the-rings-log.
 """
 
 from collections.abc import Callable

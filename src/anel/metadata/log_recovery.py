@@ -19,7 +19,7 @@ Nothing is written before the new log, so a crash leaves either the old log or t
 in the old configuration. Schema changes that only they knew are merged in. Ring changes that only
 they knew are lost.
 
-Source: decision 0017.
+Source: docs/design/schema.md#the-rings-log.
 """
 
 import logging

@@ -4,7 +4,7 @@ The snapshot has the schema, the roles and the ring's view. If it does not fit w
 due, the log takes no further entry, not even one that would make it smaller. So growth is refused
 earlier, in three steps, and the rest of the row is left to ring changes.
 
-Source: decision 0173.
+Source: docs/design/health.md#foreseeable-outages.
 """
 
 from enum import Enum, auto

@@ -10,7 +10,7 @@ Voters are on different machines, spread over datacenters and racks. Every membe
 entry, so the loss of voters blocks new changes but loses no decided ones.
 
 The log should survive the loss of the same datacenters as keyspace `redis` does. Where five voters
-cannot be placed like that, there are three (decision 0116).
+cannot be placed like that, there are three (docs/design/schema.md#voters).
 """
 
 from collections import Counter

@@ -15,7 +15,7 @@
 There is one change at a time, and later requests are added to it. The driver keeps no state of its
 own: if it dies, the next live member takes over, and rows that have moved do not move again.
 
-Source: CORRECTNESS 20 and 21; decision 0019.
+Source: CORRECTNESS 20 and 21; docs/design/ring-changes.md#ring-changes.
 """
 
 import logging

@@ -10,7 +10,7 @@ A node whose log has passed the deadline therefore has the outcome in its schema
 there by entries or by a snapshot, and nobody has to remember which truncations were aborted.
 Clocks decide only how soon that happens.
 
-Source: CORRECTNESS 12; decision 0160.
+Source: CORRECTNESS 12; docs/design/redis.md#truncation.
 """
 
 from anel.coordinator.fence import Fences

@@ -14,7 +14,7 @@ good, which is why a majority of every range's replicas must take part.
 
 Every step may be sent again, and is answered at once with the state that the node has reached.
 
-Source: CORRECTNESS 28; decision 0076.
+Source: CORRECTNESS 28; docs/design/backups.md#one-instant.
 """
 
 import logging

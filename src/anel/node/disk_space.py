@@ -13,7 +13,7 @@ While a member is dead or passed, the garbage that waits for it neither asks for
 as free. If a purge would make a node copy its rows anew that has only been away for hours, the
 garbage must threaten the disk or outweigh the live data.
 
-Source: CORRECTNESS 31 and 33; decision 0095.
+Source: CORRECTNESS 31 and 33; docs/design/space.md#full-disks.
 """
 
 import logging

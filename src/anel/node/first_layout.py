@@ -12,7 +12,7 @@ In a ring that has served, only a founder with a new disk can have the mark, so 
 is. The doors stay shut during the move, but do not wait for an absent founder: keys that are written
 before it starts move as in any ring change.
 
-Source: decisions 0102 and 0161.
+Source: docs/design/ring-changes.md#the-first-view and docs/design/raft.md#redis-in-one-group.
 """
 
 import logging

@@ -4,7 +4,7 @@ Ranges move between groups during a ring change and after its rollback, and a me
 rows for hours. So while any member is dead or passed, every node gossips a report with its vitals,
 and the judge of healing and passing goes by the reports (`anel.node.judge`).
 
-Source: CORRECTNESS 32 and 33; decision 0143.
+Source: CORRECTNESS 32 and 33; docs/design/health.md#passing-a-dead-node.
 """
 
 from enum import IntFlag

@@ -14,7 +14,7 @@ passing goes too, restarts during an outage, so a node that was cut off blames n
 No change starts that could do harm (`anel.node.judge`), and none goes on that does
 (`anel.node.healing_watch`).
 
-Source: CORRECTNESS 32; decision 0117.
+Source: CORRECTNESS 32; docs/design/health.md#healing.
 """
 
 import logging

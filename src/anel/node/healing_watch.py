@@ -10,7 +10,7 @@
 What others have added to the change, such as a join, goes on. A rollback gives nothing up, since
 every write during a change has reached enough of the old replicas too.
 
-Source: CORRECTNESS 32; decision 0117.
+Source: CORRECTNESS 32; docs/design/health.md#healing.
 """
 
 import logging

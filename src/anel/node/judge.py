@@ -3,7 +3,8 @@
 The token map says where rows belong. The nodes' reports say whether the Raft groups hold them there
 (`anel.node.group_watch`).
 
-Source: CORRECTNESS 32 and 33; decisions 0117 and 0143.
+Source: CORRECTNESS 32 and 33; docs/design/health.md#healing and
+docs/design/health.md#passing-a-dead-node.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -7,7 +7,7 @@ changes, but only as far as the store has really grown.
 A writer is stopped once its garbage exceeds the room that the disk has left. So it uses at most about
 half of that room, and the writers with the most garbage are stopped first.
 
-Source: CORRECTNESS 34; decision 0139.
+Source: CORRECTNESS 34; docs/design/space.md#size-limits.
 """
 
 from collections.abc import Sequence

@@ -5,7 +5,7 @@ nodes may have restarted since that member died, so places are in the view and n
 founder or a newcomer enters with its place. A member whose setting differs from the view proposes
 the new place itself.
 
-Source: decision 0118.
+Source: docs/design/ring-changes.md#places.
 """
 
 import logging

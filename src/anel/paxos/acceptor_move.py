@@ -7,7 +7,7 @@ chosen. So a new replica merges the old replicas' states into its own before the
     accepted     the value with the greatest ballot, so that the switch finds what was chosen
     committed    the greatest commit; its rows are copied first
 
-Source: CORRECTNESS 16, 17 and 21; decision 0019.
+Source: CORRECTNESS 16, 17 and 21; docs/design/ring-changes.md#ring-changes.
 """
 
 from functools import partial

@@ -2,7 +2,7 @@
 
 A program that has a caller outlasts its timeout while that caller waits (`anel.raft.patience`).
 
-Source: CORRECTNESS 18; decision 0166.
+Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
 
 from typing import Protocol

@@ -4,7 +4,7 @@ A swap writes rows if some other rows of their partition are unchanged since the
 whole protocol of claims is made of swaps (`anel.backup.restoring.claims`), so a request that is repeated or
 arrives late writes nothing.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Mapping

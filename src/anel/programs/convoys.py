@@ -15,7 +15,8 @@ partitions do not.
 Scripts on several partitions name theirs as they run, so their convoy begins on the whole table. If
 it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
 
-Source: CORRECTNESS 16 and 23; decisions 0038, 0066 and 0169.
+Source: CORRECTNESS 16 and 23; docs/design/redis-scripts.md#how-a-script-runs,
+docs/design/transactions.md#long-programs and docs/design/write-and-read.md#clock-steps.
 """
 
 from collections.abc import Callable, Iterator

@@ -4,7 +4,7 @@ Nothing is reserved. Instead each user's limit is proportional to the slots that
 with the dynamic thresholds of a switch's shared buffer. So busy users approach equal shares, and
 leave some slots for a newcomer, however long their handlers take.
 
-Source: decision 0167.
+Source: docs/design/processes.md#fair-shares-for-due-work.
 """
 
 from collections import Counter

@@ -3,7 +3,7 @@
 The engines run each evaluator through `judged`. By default they compare the live bytes before and
 after its writes, so a door that says nothing cannot fill a disk. `Outcome` tells what it may say.
 
-Source: CORRECTNESS 31 and 34; decision 0108.
+Source: CORRECTNESS 31 and 34; docs/design/space.md#full-disks.
 """
 
 from collections.abc import Callable, Mapping

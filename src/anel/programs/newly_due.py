@@ -3,7 +3,7 @@
 They wait in memory, where their partitions take turns. This is only a shortcut: a row that is
 skipped or dropped here stays in its index, and is handled with the backlog.
 
-Source: decision 0167.
+Source: docs/design/processes.md#fair-shares-for-due-work.
 """
 
 from collections import OrderedDict, deque

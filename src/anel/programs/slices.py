@@ -4,7 +4,7 @@ Evaluators are plain functions, and most end within microseconds. The few that g
 collection run on a stack of their own (a greenlet), which is suspended wherever they call `pause`.
 There is no thread: a slice runs within one callback, so the simulation stays deterministic.
 
-Source: CORRECTNESS 23; decision 0066.
+Source: CORRECTNESS 23; docs/design/transactions.md#long-programs.
 """
 
 from collections.abc import Callable, Iterable, Iterator

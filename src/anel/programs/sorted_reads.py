@@ -11,7 +11,7 @@ knowing it may answer with older rows for up to a second; a read within one part
 its leader, and is linearizable. A fenced read accepts only leaders that share its version of the
 schema (`anel.raft.leading.schema_check`).
 
-Source: decision 0046.
+Source: docs/design/transactions.md#sorted-indexes-and-due-rows.
 """
 
 from collections.abc import Callable, Sequence

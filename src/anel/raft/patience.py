@@ -8,7 +8,7 @@ with a `Caller` therefore outlasts its timeout, in two phases::
     final      Its deadline has passed for good. If an attempt may have been logged, it is sent
                again to fetch the result, for up to PATIENCE_MS.
 
-Source: CORRECTNESS 18; decision 0166.
+Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
 
 from collections import deque

@@ -2,7 +2,7 @@
 
 Deletions that stay only for their grace must not be the reason for a refusal, so they go then.
 
-Source: CORRECTNESS 8; decision 0175.
+Source: CORRECTNESS 8; docs/design/repair.md#the-grace-of-plain-tables.
 """
 
 from collections.abc import Iterable

@@ -8,7 +8,7 @@ row. A majority has every serial row, and a passed node drops its own before it 
 New purges start only while a member is passed. One that is under way when the mark ends waits for
 that member too.
 
-Source: CORRECTNESS 33; decision 0021.
+Source: CORRECTNESS 33; docs/design/repair.md#purge.
 """
 
 from collections.abc import Callable

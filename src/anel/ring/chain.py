@@ -12,7 +12,7 @@ and the chain is laid out as if they were not there.
 
 Tokens are ends of leaves (CORRECTNESS 7). Nothing is drawn at random.
 
-Source: decision 0073.
+Source: docs/design/ring-changes.md#chains-and-vnodes.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -2,7 +2,7 @@
 
 It finds how many rows would move, and whether two copies of a row would share a machine.
 
-Source: decision 0073.
+Source: docs/design/ring-changes.md#chains-and-vnodes.
 """
 
 from collections.abc import Collection, Sequence

@@ -10,7 +10,7 @@
 No node serves clients before the switch is decided. The ring cannot change during the switch, and a
 disk that is refilled during it does not count. So members are replaced and refilled first.
 
-Source: CORRECTNESS 16; decision 0039.
+Source: CORRECTNESS 16; docs/design/ring-changes.md#the-switch-to-raft-groups.
 """
 
 from collections.abc import Callable

@@ -5,7 +5,7 @@ failed. Timeouts of their usual length would refuse requests and depose one lead
 another. The kernel knows how long a thread was runnable without running, which distinguishes
 this case from a dead peer, a cut link or a slow disk.
 
-Source: decision 0070.
+Source: docs/design/space.md#timeouts-on-a-busy-machine.
 """
 
 from collections.abc import Callable

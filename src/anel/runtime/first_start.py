@@ -3,7 +3,7 @@
 A node that could link with none of its ring would only take the folder out of service, because
 the ring's release could not open it again. So it stops, having written only to its log.
 
-Source: decision 0101.
+Source: docs/design/processes.md#releases-and-upgrades.
 """
 
 import asyncio

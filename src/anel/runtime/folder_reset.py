@@ -5,7 +5,7 @@ has the node. A running member must confirm that its view, which is later than t
 The folder of a node whose place another node has taken is never emptied, nor is one that may have
 the last sound copies of part files.
 
-Source: decision 0119.
+Source: docs/design/deployment.md#nodes-behind-a-service.
 """
 
 import asyncio

@@ -8,7 +8,7 @@ one that began with Paxos rounds and has switched. The two have different ring i
 link. The node takes the id with rounds if a running member has it, and otherwise guesses groups. A
 member of the other ring corrects the guess for as long as the node would give way to any other survivor.
 
-Source: decisions 0102 and 0121.
+Source: docs/design/ring-changes.md#the-first-view and docs/design/ring-changes.md#first-disks.
 """
 
 from collections.abc import Iterable, Sequence

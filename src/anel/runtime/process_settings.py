@@ -3,7 +3,7 @@
 Process 0 has the machine's folder, ports and identity, so processes can be added to a single
 node.
 
-Source: decision 0074.
+Source: docs/design/processes.md#several-processes-on-a-machine.
 """
 
 from collections.abc import Mapping

@@ -6,7 +6,7 @@ pod is deleted. Only the HTTP port is open, and the store stays closed.
 A node that was dropped because it was away while it joined is still wanted. Its folder is emptied and
 the process exits, so that its next start joins again.
 
-Source: decision 0119.
+Source: docs/design/deployment.md#nodes-behind-a-service.
 """
 
 import asyncio

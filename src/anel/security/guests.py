@@ -3,7 +3,7 @@
 A guest passes the same checks as a role. Its permissions cover the data of its own protocol, and
 never roles.
 
-Source: decision 0149.
+Source: docs/design/security.md#open-ports.
 """
 
 import re

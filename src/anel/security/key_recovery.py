@@ -3,7 +3,7 @@
 The node's own encryption key is in no backup. So each secret has a second copy, encrypted with a
 key that follows from the password and a random salt (`anel.security.encryption`).
 
-Source: decision 0138.
+Source: docs/design/deployment.md#a-standalone-node.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -11,7 +11,8 @@
 A name counts as being below the table or keyspace that stores its kind, so a grant on that
 table or keyspace covers all names of the kind.
 
-Source: Apache Cassandra 5.0, `system_auth.role_permissions`; decision 0078.
+Source: Apache Cassandra 5.0, `system_auth.role_permissions`;
+docs/design/security.md#permissions-on-names.
 """
 
 import re

@@ -4,7 +4,8 @@ Each request is checked with `Principal.may`. A principal collects the grants of
 after any role has changed, so a change applies to open sessions as soon as it reaches the node.
 
 A session's principal also remembers its password or key. Once that is removed, the session cannot
-give the role another, or whoever has stolen it could let themselves in again (decision 0171).
+give the role another, or whoever has stolen it could let themselves in again
+(docs/design/security.md#withdrawing-access).
 """
 
 from collections.abc import Callable, Iterator, Mapping

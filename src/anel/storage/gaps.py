@@ -10,7 +10,7 @@ at all times:
 
 Gaps exist only in memory, and forgetting one costs only the time to read its rows again.
 
-Source: CORRECTNESS 11; decision 0129.
+Source: CORRECTNESS 11; docs/design/storage.md#gaps.
 """
 
 from bisect import bisect_left, bisect_right

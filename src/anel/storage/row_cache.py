@@ -4,7 +4,7 @@ Every write reads its row first, on each replica. A dictionary answers in a tent
 RocksDB takes for a row in its own cache. The store reports each change once RocksDB has accepted
 it, so a cached row is always the stored one.
 
-Source: decision 0065.
+Source: docs/design/storage.md#caches.
 """
 
 from collections import OrderedDict

@@ -3,7 +3,7 @@
 The supervisor takes the role of systemd for its processes: they report to it as sd_notify(3)
 describes, and one that stops reporting is killed. It reports to systemd on behalf of all.
 
-Source: decision 0074.
+Source: docs/design/processes.md#several-processes-on-a-machine.
 """
 
 import logging

@@ -4,7 +4,7 @@ A recipe is a public function in `book/`. It takes a `Crowd` and asserts its own
 return a function with what must still hold once the servers are calm. Each passes on redis-server
 first. With ANEL_COMMIT, the ring runs that commit of the history.
 
-Source: decision 0105.
+Source: docs/design/simulation.md#recipes.
 """
 
 import inspect

@@ -4,7 +4,7 @@ A seed draws a backup and another ring: their sizes, copies, protocols, indexes,
 kind of data compresses. The ring gets the smallest quota that the check accepts, which is read from
 its refusals, as an operator would. Other seeds give nearly empty nodes the smallest disk.
 
-Source: decision 0179.
+Source: docs/design/backups.md#replacing-a-rings-data.
 """
 
 import os

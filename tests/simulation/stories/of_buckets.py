@@ -1,6 +1,6 @@
 """Buckets: a value that a write has replaced does not come back.
 
-Source: decision 0027.
+Source: docs/design/write-and-read.md#multi-value-maps.
 """
 
 from functools import partial

@@ -1,6 +1,6 @@
 """Restores that are interrupted or overtaken, or meet clients, leave objects and tables whole.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from contextlib import suppress

@@ -3,7 +3,7 @@
 Clients add unique items to Redis's databases 0 and 1 and to a plain and a serial CQL table, and read
 them back. `check` has the rules.
 
-Source: CORRECTNESS 12; decision 0160.
+Source: CORRECTNESS 12; docs/design/redis.md#flushdb.
 """
 
 from collections import Counter

@@ -7,7 +7,7 @@ publishes, and a subscriber. From `BRIDGED_MS` after a fault on, while its cut s
 such request must succeed promptly and every subscriber must hear it. Each subscriber always hears
 the messages of one node in order, and in the end every link is direct again.
 
-Source: decision 0110.
+Source: docs/design/health.md#relayed-links.
 """
 
 from dataclasses import dataclass, replace

@@ -6,7 +6,7 @@ Each batch leaves its number in the static row and in four sections of the parti
 must show the same numbers in all places that it covers, and is judged as in `wide_storm`. Just before
 a replica reads, a repair may bring it one row that is ahead of its log.
 
-Source: CORRECTNESS 11; decision 0158.
+Source: CORRECTNESS 11; docs/design/write-and-read.md#isolation-within-a-partition.
 """
 
 from functools import partial

@@ -11,7 +11,7 @@ repeated and arrive late, while nodes fail and clients create, write and delete 
 After the calm one more restore runs to its end. Each object must then exist, hold the tokens of one
 history followed by those that clients added, have that history's offsets, and take a further token.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Iterator

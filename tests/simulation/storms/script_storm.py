@@ -6,7 +6,7 @@ The scripts share batches, convoys and log entries while leaders crash or are cu
 some delete and recreate their key, and some change only its expiry. The history must be strictly
 serializable, and each connection's scripts must take effect in its order.
 
-Source: CORRECTNESS 16, 18 and 19; decision 0038.
+Source: CORRECTNESS 16, 18 and 19; docs/design/redis-scripts.md#how-a-script-runs.
 """
 
 from dataclasses import replace

@@ -9,7 +9,7 @@ partitions, and never touch the others, the *anchors*.
   requests of another restore were under way meanwhile.
 - With --undelete every row is back, and none that was live has changed.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Awaitable, Callable, Iterator

@@ -7,7 +7,8 @@ equal, with every number that was acknowledged or read before it began, and none
 Logs are tiny, so that members catch up by snapshots, and repairs bring single rows ahead of the log.
 The verdict counts how often each path was taken, and under which circumstances.
 
-Source: CORRECTNESS 11, 16, 19 and 23; decisions 0030 and 0152.
+Source: CORRECTNESS 11, 16, 19 and 23; docs/design/storage.md#large-rows and
+docs/design/write-and-read.md#reading-only-the-local-replica.
 """
 
 from collections import Counter

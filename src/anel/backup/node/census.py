@@ -4,7 +4,7 @@ A record leaves with its node, and a restore may write a reference without its p
 looks for its own share of all references: daily, and after a ring change, a refill or such a restore.
 The result only informs the status. Nothing is deleted because of it.
 
-Source: CORRECTNESS 35; decision 0153.
+Source: CORRECTNESS 35; docs/design/backups.md#pruning.
 """
 
 import logging

@@ -6,7 +6,7 @@
 
 A blob file is linked only when a scan needs it, so looking for a part does not read its bytes.
 
-Source: decision 0162.
+Source: docs/design/backups.md#verification.
 """
 
 import time

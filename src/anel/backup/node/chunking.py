@@ -5,7 +5,7 @@ its record has the same bytes everywhere. Such a record therefore gets chunks of
 
 Chunks cover a file whatever it holds, so a damaged one is merely shared less.
 
-Source: decision 0077.
+Source: docs/design/backups.md#targets.
 """
 
 from collections.abc import Iterator

@@ -8,7 +8,7 @@ A new store uses the same file names again, and so does one that has crashed. An
 counts only for a file with the same inode, size and time of modification, which hard links share.
 These lists are a cache: they are not synced, and one that is missing or damaged is made again.
 
-Source: decision 0145.
+Source: docs/design/storage.md#files-in-backups.
 """
 
 import logging

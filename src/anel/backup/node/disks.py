@@ -1,6 +1,6 @@
 """Measures a node's disk for `anel restore --replace`, which must know what a deletion frees.
 
-Source: decision 0170.
+Source: docs/design/backups.md#replacing-a-rings-data.
 """
 
 import socket

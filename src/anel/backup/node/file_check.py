@@ -2,7 +2,7 @@
 
 Such a backup could not be restored, and would replace one that can.
 
-Source: CORRECTNESS 28; decision 0153.
+Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 
 from contextlib import closing, suppress

@@ -15,7 +15,7 @@ entry, however many partitions it has.
 Tombstones are reissued, as if the deletion were repeated now: a purge then waits until all
 replicas have them. The old ring's logs, hints and clocks are not restored.
 
-Source: CORRECTNESS 8, 15 and 19; decision 0068.
+Source: CORRECTNESS 8, 15 and 19; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Sequence

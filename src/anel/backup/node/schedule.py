@@ -5,7 +5,7 @@ When a backup is due and none is running, the live node with the lowest id start
 in a child process. A node whose attempt failed lets the others go first. There is no consensus:
 nodes that disagree about who is alive may take two backups, which share their chunks.
 
-Source: decision 0077.
+Source: docs/design/backups.md#targets.
 """
 
 import logging

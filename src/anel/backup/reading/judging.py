@@ -4,7 +4,7 @@ An acknowledged write is certain to be there wherever a majority of its replicas
 whole outside its holes, and nowhere if it is behind. Stores that were being refilled are merged,
 but do not count.
 
-Source: CORRECTNESS 6 and 28; decision 0146.
+Source: CORRECTNESS 6 and 28; docs/design/backups.md#salvage.
 """
 
 from collections.abc import Iterable, Iterator

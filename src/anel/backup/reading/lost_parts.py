@@ -2,7 +2,7 @@
 
 No record of a loss is read, so this works on backups of every format.
 
-Source: CORRECTNESS 28; decision 0153.
+Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -2,7 +2,7 @@
 
 Under another name, a table loses its views and its stream, which have names of their own.
 
-Source: decisions 0077 and 0068.
+Source: docs/design/backups.md#targets and docs/design/backups.md#restoring-objects.
 """
 
 import os

@@ -10,7 +10,7 @@ Each step is a swap that rewrites the claim, so a restore that has lost its clai
 more. The claim holds the cursor, from which the same backup resumes. The object's other partitions
 have claims of their own until their heads are written; nobody finds them before the root exists.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -3,7 +3,7 @@
 The check for room has no rules of its own about either. It empties the tables that the restore
 empties, and the ring places each keyspace with the code that will create it.
 
-Source: decision 0179.
+Source: docs/design/backups.md#replacing-a-rings-data.
 """
 
 from collections import Counter

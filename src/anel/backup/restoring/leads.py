@@ -3,7 +3,7 @@
 Such timestamps lie in the future. In a ring that does not share this *lead*, the restored rows would
 win against every write until the clocks had caught up.
 
-Source: decision 0169.
+Source: docs/design/write-and-read.md#clock-steps.
 """
 
 from anel.backup.restoring.plain_rows import could_hide

@@ -3,7 +3,7 @@
 A part is written with the timestamp of its reference, as the ring has that now. Whoever deletes the
 part uses that timestamp or a later one, so a mend brings nothing back, however late it arrives.
 
-Source: CORRECTNESS 28; decision 0153.
+Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 
 from anel.backup.restoring.link import Link

@@ -136,6 +136,6 @@ def _entries_of(
     for index in indexes:
         try:
             entries += list(index.of(key, raw))  # An index gives a row all its entries or none.
-        except Exception as error:  # noqa: BLE001 - A node takes such a row too (decision 0163).
+        except Exception as error:  # noqa: BLE001 - A node takes such a row too (docs/design/processes.md#failures-that-all-replicas-share).
             failures.add(type(error).__name__)  # Its message may quote the row.
     return entries

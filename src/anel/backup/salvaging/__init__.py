@@ -9,5 +9,5 @@
 
 A ring's copies are judged again by the restore, which is the first to see those of all machines.
 
-Source: CORRECTNESS 6; decision 0146.
+Source: CORRECTNESS 6; docs/design/backups.md#salvage.
 """

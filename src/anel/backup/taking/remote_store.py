@@ -1,6 +1,6 @@
 """Reads a checkpoint's store on its node, so that a backup is checked without a copy of it.
 
-Source: decision 0162.
+Source: docs/design/backups.md#verification.
 """
 
 from bisect import bisect_left

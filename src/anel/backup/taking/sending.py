@@ -1,6 +1,6 @@
 """Sends a checkpoint of every node to a target, through one node.
 
-Source: CORRECTNESS 28; decisions 0077 and 0162.
+Source: CORRECTNESS 28; docs/design/backups.md#targets and docs/design/backups.md#verification.
 """
 
 from contextlib import suppress

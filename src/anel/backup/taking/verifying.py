@@ -1,6 +1,6 @@
 """Reads a local backup after its ring has resumed, since hard links share the ring's damage.
 
-Source: CORRECTNESS 28; decision 0162.
+Source: CORRECTNESS 28; docs/design/backups.md#verification.
 """
 
 from contextlib import closing

@@ -4,7 +4,7 @@ A schedule stops at the first file or folder that is private to root. So root gi
 to the folder's owner, but only if that user learns nothing from it. Root follows only its own
 links there, and holds each folder open while it works in it, so none can be replaced by a link.
 
-Source: decision 0179.
+Source: docs/design/backups.md#running-as-root.
 """
 
 import os

@@ -1,6 +1,6 @@
 """Keeps the backups that a restore reads in their target, until that restore has completed.
 
-Source: CORRECTNESS 28; decision 0170.
+Source: CORRECTNESS 28; docs/design/backups.md#replacing-a-rings-data.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Finds the backups of a target that hold something, by fetching just the files that tell.
 
-Source: decision 0068.
+Source: docs/design/backups.md#restoring-objects.
 """
 
 import time

@@ -1,6 +1,6 @@
 """Finds the user who runs a node, and lets root's commands act as that user in the node's folder.
 
-Source: decision 0179.
+Source: docs/design/backups.md#running-as-root.
 """
 
 import os

@@ -1,1 +1,4 @@
-"""Reads several ranges of one partition at one moment (CORRECTNESS 11; decision 0158)."""
+"""Reads several ranges of one partition at one moment.
+
+Source: CORRECTNESS 11; docs/design/write-and-read.md#isolation-within-a-partition.
+"""

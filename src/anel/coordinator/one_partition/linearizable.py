@@ -10,7 +10,7 @@ replica has applied the log, and what its newest timestamp is::
 Only committed rows ever leave a log, so after the barrier a quorum has applied the entry that was
 seen in part.
 
-Source: CORRECTNESS 11; decision 0158.
+Source: CORRECTNESS 11; docs/design/write-and-read.md#isolation-within-a-partition.
 """
 
 from anel.coordinator.merged_page import Merged, PageReply

@@ -9,7 +9,8 @@ in the right place.
 A vector search merges distances and keys alone. In both cases the caller checks each row, which may
 have moved, expired or been deleted.
 
-Source: CORRECTNESS 10 and 11; decisions 0060 and 0061.
+Source: CORRECTNESS 10 and 11; docs/design/cql.md#materialized-views and
+docs/design/cql.md#vector-search.
 """
 
 from collections.abc import Awaitable, Callable

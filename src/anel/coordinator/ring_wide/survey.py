@@ -9,7 +9,7 @@
 
 So a page costs one message for each node, not one for each of its ranges.
 
-Source: CORRECTNESS 10, 20 and 21; decision 0060.
+Source: CORRECTNESS 10, 20 and 21; docs/design/cql.md#materialized-views.
 """
 
 from bisect import bisect_left

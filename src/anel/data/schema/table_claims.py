@@ -3,7 +3,7 @@
 A claim is a hidden option of the table, so it is set in the change that creates the table. A table
 is emptied by giving it a new id, which also voids all writes that are still on their way to it.
 
-Source: CORRECTNESS 28; decision 0068.
+Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 
 from msgspec.structs import replace

@@ -3,7 +3,7 @@
 The write that causes an event stores it as a due row, which stays until its target has stored the
 message. The sweeper of the row's leader calls `deliver`; the door may be closed on that node.
 
-Source: Amazon S3 User Guide, "Event message structure"; decision 0086.
+Source: Amazon S3 User Guide, "Event message structure"; docs/design/aws.md#bucket-events.
 """
 
 from functools import partial

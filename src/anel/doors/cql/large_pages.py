@@ -5,7 +5,7 @@ pages of several MiB would take gigabytes. So a page needs a turn to grow beyond
 `CQL_PAGE_BYTES_LARGE`, and keeps it until its client has read it. A later page that gets no turn
 ends early. A first page is refused instead, and may outgrow `CQL_PAGE_BYTES_MAX`.
 
-Source: decision 0177.
+Source: docs/design/write-and-read.md#large-pages.
 """
 
 from collections.abc import Callable

@@ -3,7 +3,7 @@
 Process 0 alone serves the machine's HTTP port, so that the console's charts stay with one
 process. It passes these two requests on to the others, and merges their answers with its own.
 
-Source: decision 0074.
+Source: docs/design/processes.md#several-processes-on-a-machine.
 """
 
 from collections.abc import Callable, Iterable

@@ -3,7 +3,7 @@
 The cookie is ISSUER.PASS. Any other node asks the issuer about the pass's id, and trusts the answer
 for a second. The owner's passes are valid only at their issuer.
 
-Source: decision 0172.
+Source: docs/design/security.md#console-logins.
 """
 
 import re

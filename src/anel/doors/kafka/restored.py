@@ -4,7 +4,7 @@ An exact restore brings them as they were. Otherwise the ring may have offsets a
 a later or another history. A topic then gets a new id, to which none of those refer, and its open
 transactions are aborted. A group comes without members, and its offsets come with their topics.
 
-Source: decision 0068.
+Source: docs/design/backups.md#restoring-objects.
 """
 
 from collections.abc import Iterable, Iterator

@@ -8,7 +8,7 @@
 A queue or a counter that many clients write is thus read, logged and written once for a whole
 batch. An idle key pays no delay. The requests on a key run in the order of their submission.
 
-Source: CORRECTNESS 19 and decision 0042.
+Source: CORRECTNESS 19 and docs/design/redis-commands.md#commands-on-one-key.
 """
 
 from collections import deque

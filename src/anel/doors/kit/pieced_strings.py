@@ -13,7 +13,7 @@ limits treat it as one (`anel.doors.resp.element_rows`). Every change writes the
 The checksum is the XOR of the pieces' hashes. A reader that gets the pieces from other replicas or
 at another moment than the head can therefore tell whether they are the value of that head.
 
-Source: decision 0032.
+Source: docs/design/redis.md#keys-and-collections.
 """
 
 from collections.abc import Callable, Iterable

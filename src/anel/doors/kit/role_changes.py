@@ -3,7 +3,7 @@
 A revoked right may remain through another grant, or in Redis rules, which no grant or revoke
 changes.
 
-Source: decision 0171.
+Source: docs/design/security.md#withdrawing-access.
 """
 
 from collections.abc import Iterator, Sequence

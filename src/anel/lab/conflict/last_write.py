@@ -11,7 +11,7 @@ seen. With wall clocks, it replaces what the replica had seen, and other earlier
 far as the clocks agree. In both cases one of two concurrent writes is silently lost.
 
 The tie-break makes the order total, so replicas always agree on the winner. The ring's cells
-break ties by value (docs/design/decisions/0003), which needs no node id.
+break ties by value (docs/design/write-and-read.md#conflicts), which needs no node id.
 
 Source: Lamport, "Time, Clocks, and the Ordering of Events" (CACM 1978); Kulkarni et al.,
 "Logical Physical Clocks" (2014).

@@ -9,7 +9,7 @@
 The coordinator uses a `Router` in place of `anel.ring.ring.Ring`, with the same interface.
 Every node serves the lookups of others, however it routes its own requests.
 
-Source: CORRECTNESS 22; decision 0022.
+Source: CORRECTNESS 22; docs/design/ring-changes.md#routing-by-chord.
 """
 
 from collections import deque

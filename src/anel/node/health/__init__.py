@@ -9,5 +9,5 @@
     relays     leads a cut link through a third node
     detour     sends this node's clients to another one that serves better
 
-Source: decisions 0109 and 0110.
+Source: docs/design/health.md#the-verdict and docs/design/health.md#beside-a-half-sick-node.
 """

@@ -5,7 +5,7 @@ only while all processes of some other machine answer that they are less so. The
 machine therefore always keeps its clients. Neither failed requests nor load count, so a node
 returns without clients, and what troubles all nodes alike moves nobody.
 
-Source: decision 0110.
+Source: docs/design/health.md#beside-a-half-sick-node.
 """
 
 import logging

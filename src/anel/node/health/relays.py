@@ -13,7 +13,7 @@ after it, so their link stays where it is. A helper relays only to peers that it
 so no route has a loop.
 
 Source: Alfatafta et al., "Toward a Generic Fault Tolerance Technique for Partial Network
-Partitioning" (OSDI 2020); decision 0110.
+Partitioning" (OSDI 2020); docs/design/health.md#relayed-links.
 """
 
 import logging

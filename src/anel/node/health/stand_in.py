@@ -6,7 +6,7 @@ on its own disk: its clock has passed the write's issue time with the frame that
 A write is passed on at most once, before any replica has it, and with its final timestamps. So one
 that arrives late hides no more than a late message to a replica would.
 
-Source: CORRECTNESS 9; decision 0110.
+Source: CORRECTNESS 9; docs/design/health.md#beside-a-half-sick-node.
 """
 
 from collections.abc import Sequence

@@ -3,7 +3,7 @@
 A ring is *well* while there is no finding (`anel.node.health.causes`). It is *failing* while some
 keys have no majority of their replicas, or a finding says what else fails. Otherwise it is *at risk*.
 
-Source: decision 0109.
+Source: docs/design/health.md#the-verdict.
 """
 
 import logging

@@ -13,7 +13,7 @@ log that the peer had. The last one is stored, so a restart does not begin the l
 The doors learn of a lapse through `Roles.lapse`, as of any change of roles. A node that was
 suspended could ask nobody, so its lapse is provisional for ABSENCE_HOLD_MS_MAX.
 
-Source: CORRECTNESS 13; decision 0180.
+Source: CORRECTNESS 13; docs/design/schema.md#a-node-that-returns.
 """
 
 import logging

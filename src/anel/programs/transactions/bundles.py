@@ -3,7 +3,7 @@
 A transaction whose partitions share a group runs as one bundle, in one log entry, and needs no lock
 and no record. Other transactions bundle their LOCK and FINISH steps, one bundle for each group.
 
-Source: CORRECTNESS 19; decision 0071.
+Source: CORRECTNESS 19; docs/design/transactions.md#transactions-within-one-group.
 """
 
 from collections.abc import Mapping, Sequence

@@ -8,7 +8,7 @@ Programs are always evaluated on the applied rows. One that needs a partition wh
 flight changes waits until that entry is applied. So no entry, answer or error ever depends on an
 earlier entry that might be lost. A retry waits for its own first attempt in the same way.
 
-Source: CORRECTNESS 16; decision 0114.
+Source: CORRECTNESS 16; docs/design/raft.md#long-distances.
 """
 
 from collections import deque

@@ -19,7 +19,8 @@ whose earlier attempts were spoiled (`anel.raft.leading.slow_programs`).
 A write among values that keep expiring also runs here (`anel.raft.leading.expiry_waits`). It judges
 them all at one time, and holds its partitions until every clock has passed that time.
 
-Source: CORRECTNESS 16, 18 and 23; decisions 0066 and 0166.
+Source: CORRECTNESS 16, 18 and 23; docs/design/transactions.md#long-programs and
+docs/design/raft.md#waits-for-expiry.
 """
 
 from collections.abc import Callable

@@ -2,7 +2,7 @@
 
 `anel.raft.leading.long_program` evaluates each of them.
 
-Source: CORRECTNESS 16 and 23; decision 0066.
+Source: CORRECTNESS 16 and 23; docs/design/transactions.md#long-programs.
 """
 
 from typing import Protocol

@@ -6,7 +6,7 @@ where a write may have to wait are in `anel.raft.leading.waiters`.
 A write that changes nothing is answered like a read, unless it is a retry. A retry is always
 logged, so that an earlier attempt which arrives late finds its result and is not evaluated.
 
-Source: CORRECTNESS 16 and 18; decision 0178.
+Source: CORRECTNESS 16 and 18; docs/design/raft.md#waiting-writes.
 """
 
 from typing import Protocol

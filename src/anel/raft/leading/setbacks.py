@@ -4,7 +4,7 @@ Some obstacles show only in the rows that a program reads, so its evaluator repo
 exception. This is the one place where a leader acts on those. `anel.raft.leading.waiters`
 describes each wait.
 
-Source: CORRECTNESS 16, 18 and 19; decision 0178.
+Source: CORRECTNESS 16, 18 and 19; docs/design/raft.md#waiting-writes.
 """
 
 from enum import Enum, auto

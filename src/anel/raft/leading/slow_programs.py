@@ -7,7 +7,7 @@ spoiled by the same writer twice. After a few attempts nothing passes it, so non
 Other writes go on meanwhile, so the log may be compacted past the program's id. The result cache
 then cannot tell whether the program has run, but the leader can: it has seen every entry since.
 
-Source: CORRECTNESS 18 and 23; decision 0066.
+Source: CORRECTNESS 18 and 23; docs/design/transactions.md#long-programs.
 """
 
 from collections.abc import Iterable

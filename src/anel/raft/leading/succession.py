@@ -11,7 +11,7 @@ A member that has lost the lead repeatedly gets it back only after a wait, which
 A leader asks the others for their distances only while it is far from them. No rule of safety
 depends on any of this.
 
-Source: Ongaro (2014), section 3.10; decision 0115.
+Source: Ongaro (2014), section 3.10; docs/design/raft.md#leadership-transfer.
 """
 
 from anel.env import NodeId

@@ -18,7 +18,7 @@ epoch therefore find it.
 
 Opening a range takes a later stamp than the seal before it, so stamps order a range's owners.
 
-Source: CORRECTNESS 17; decision 0052.
+Source: CORRECTNESS 17; docs/design/raft.md#handovers.
 """
 
 import logging

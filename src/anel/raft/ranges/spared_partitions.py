@@ -3,7 +3,7 @@
 The table is fenced by then, so the node begins no further write. Whatever it has begun or received
 is in a log, in the write batch or in the store.
 
-Source: CORRECTNESS 12; decision 0160.
+Source: CORRECTNESS 12; docs/design/redis.md#flushdb.
 """
 
 from collections.abc import Sequence

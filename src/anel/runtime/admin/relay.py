@@ -1,6 +1,6 @@
 """Passes an operator's requests on to the other nodes, so that commands need only one address.
 
-Source: decision 0119.
+Source: docs/design/deployment.md#nodes-behind-a-service.
 """
 
 from collections.abc import Callable

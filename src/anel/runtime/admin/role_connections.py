@@ -3,7 +3,7 @@
 A node closes those of a dropped role or key as soon as it learns of the change. A role that may not
 log in keeps its connections, as in Redis and Cassandra, until an operator orders them closed.
 
-Source: decision 0171.
+Source: docs/design/security.md#withdrawing-access.
 """
 
 from collections.abc import Callable, Mapping

@@ -42,7 +42,8 @@ def start_chores(
 def _announce_late_writes(node: Node) -> None:
     """Empty the caches of Redis's clients once the last process's writes can no longer commit.
 
-    Such a write may still be on its way to a leader, and nobody knows its keys (decision 0168).
+    Such a write may still be on its way to a leader, and nobody knows its keys
+    (docs/design/redis-scripts.md#client-side-caches).
     """
     if node.door_calls.count_peers():
         # One timeout until its deadline, and another for its commit.

@@ -6,7 +6,7 @@ write computes its expiry itself, and a hint would bring that to the others afte
 Peers show a disagreement by refusing their links. That takes a moment, so after a step the node also
 doubts its clock until half of the others have answered it, or the refusals must have come.
 
-Source: CORRECTNESS 9; decision 0169.
+Source: CORRECTNESS 9; docs/design/write-and-read.md#clock-steps.
 """
 
 from functools import partial

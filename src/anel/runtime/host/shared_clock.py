@@ -3,7 +3,7 @@
 Nodes compare the ids of their kernels' boots, which containers share too. Where a system has no such
 id, or a peer has not answered, the machines' names and addresses decide.
 
-Source: decision 0169.
+Source: docs/design/write-and-read.md#clock-steps.
 """
 
 from functools import partial

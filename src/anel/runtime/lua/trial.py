@@ -3,7 +3,7 @@
 Another Python or C library may need a call that the filter refuses, and a container may forbid
 filters. The trial comes before any user's script, and its verdict stands until the node stops.
 
-Source: decision 0151.
+Source: docs/design/security.md#confining-lua.
 """
 
 import asyncio

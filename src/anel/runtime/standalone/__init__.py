@@ -1,4 +1,7 @@
-"""A node without a settings file or peers, as a compose file or a CI job starts it (decision 0138)."""
+"""A node without a settings file or peers, as a compose file or a CI job starts it.
+
+Source: docs/design/deployment.md#a-standalone-node.
+"""
 
 ROLE = "default"  # Redis's clients log in as this role if they are given only a password.
 PASSWORD = "ANEL_PASSWORD"

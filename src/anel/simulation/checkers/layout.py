@@ -1,4 +1,4 @@
-"""Checks the token layout of every ring view (decision 0073).
+"""Checks the token layout of every ring view (docs/design/ring-changes.md#chains-and-vnodes).
 
     machines    no row has two copies on one machine while there are enough machines
     pins        a chain leaves a node the tokens of its settings

@@ -9,7 +9,7 @@ partition's `winner` is dated in the future. Once the batch logs are replayed:
 - The cell in the future has lifted no other partition's timestamp, and no two batches tie there.
 - A batch that was refused has left nothing.
 
-Source: CORRECTNESS 9; decision 0182.
+Source: CORRECTNESS 9; docs/design/write-and-read.md#choosing-a-timestamp.
 """
 
 from collections.abc import Iterator

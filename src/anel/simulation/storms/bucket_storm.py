@@ -11,7 +11,8 @@ are checked through every node after the calm, and again after the purges::
 Disks and machines are lost only while every write is on all its replicas, because a write that
 only one node has accepted may legitimately be lost with its disk.
 
-Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4; decision 0027.
+Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4;
+docs/design/write-and-read.md#multi-value-maps.
 """
 
 from collections.abc import Callable, Sequence

@@ -3,7 +3,8 @@
 The calm lasts until no lock, committed record or outbox is left on any disk. Then the tables,
 indexes and streams are read and checked against the history (`checkers.bank`).
 
-Source: CORRECTNESS 19; decisions 0046, 0047 and 0049.
+Source: CORRECTNESS 19; docs/design/transactions.md#sorted-indexes-and-due-rows,
+docs/design/transactions.md#transactions-with-locks and docs/design/aws.md#streams.
 """
 
 from collections import Counter

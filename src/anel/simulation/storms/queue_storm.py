@@ -10,7 +10,7 @@
 After the calm all queues are emptied, and the history is checked (`checkers.queues`). Functions
 run beside all this, on a stream and a queue of their own (`workloads.functions`).
 
-Source: decision 0053.
+Source: docs/design/aws.md#queues.
 """
 
 from collections import Counter

@@ -3,7 +3,8 @@
 The calm lasts until no lock or committed record is left on any disk. Then all logs are read and
 checked against the history (`checkers.appends`).
 
-Source: CORRECTNESS 19; decisions 0047, 0055 and 0157.
+Source: CORRECTNESS 19; docs/design/transactions.md#transactions-with-locks,
+docs/design/redis-commands.md#keys-of-several-hash-tags and docs/design/redis-commands.md#pipelines.
 """
 
 from collections import Counter

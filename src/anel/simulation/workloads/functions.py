@@ -8,7 +8,7 @@
 Each write adds one to a counter, so an item's records must be 1, 2, 3 ... up to its last value. All
 of them must be handled, or reach "work" in a failure message, and none before its predecessor.
 
-Source: decision 0056.
+Source: docs/design/aws.md#functions.
 """
 
 from collections.abc import Callable, Iterator, Sequence

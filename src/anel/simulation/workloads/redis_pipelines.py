@@ -1,6 +1,6 @@
 """Redis clients that also send pipelines without MULTI, whose commands must keep their order.
 
-Source: CORRECTNESS 19; decision 0157.
+Source: CORRECTNESS 19; docs/design/redis-commands.md#pipelines.
 """
 
 from collections.abc import Sequence

@@ -4,7 +4,7 @@ A scan stops at a bad block, and bisection finds where that block ends. Inside t
 without the bad table proposes keys, and a `get` on the whole store judges each of them. That read
 succeeds only if a newer table answers, or if the bad table's filter excludes the key.
 
-Source: decision 0146.
+Source: docs/design/backups.md#salvage.
 """
 
 import re

@@ -11,5 +11,5 @@
     file_scrub        the part of the scrub that reads files
     side_files        what a node's store keeps beside its database, and `scrub_progress`
 
-Source: CORRECTNESS 6; decision 0154.
+Source: CORRECTNESS 6; docs/design/storage.md#failed-reads.
 """

@@ -8,7 +8,7 @@
 Files are read in a thread, a few megabytes at a time. A direct read leaves the kernel's cache as it
 is, unless it finds a flaw: then that file is dropped from it, and read again.
 
-Source: CORRECTNESS 6; decision 0154.
+Source: CORRECTNESS 6; docs/design/storage.md#failed-reads.
 """
 
 import errno

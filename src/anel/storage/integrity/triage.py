@@ -13,7 +13,7 @@ therefore never reaches the disk. The failure is dismissed instead where it ends
 leaves nothing half done: a run of a job (`anel.jobs.Jobs`), a slice of the store's own work
 (`RecordStore.work`), or a request.
 
-Source: CORRECTNESS 6; decision 0154.
+Source: CORRECTNESS 6; docs/design/storage.md#failed-reads.
 """
 
 import logging

@@ -7,7 +7,7 @@
 Without it, nothing tells which keys a bad block had, so the older rows beneath that block are in
 doubt too. A node writes the files that are missing, and its scrub compares the tables with them.
 
-Source: decision 0146.
+Source: docs/design/backups.md#salvage.
 """
 
 import errno

@@ -4,7 +4,7 @@ RocksDB deletes a blob file once no table refers to it. A round therefore writes
 some files again, unchanged, and then compacts their keys. A value is read and written in one turn
 of the event loop, so a move changes no row, and a round may end anywhere.
 
-Source: Lu et al., "WiscKey" (FAST 2016), 3.3.2; decision 0145.
+Source: Lu et al., "WiscKey" (FAST 2016), 3.3.2; docs/design/storage.md#blob-files.
 """
 
 import logging

@@ -4,7 +4,8 @@ Three things take space: the commit log, flushes, and compactions, which free th
 when they end. On a disk that is nearly full, compactions are kept small, and are paused if even
 those would not fit. A write is refused unless all three would still fit after it.
 
-Source: RocksDB 9.8 (advanced_options.h, error_handler.cc); CORRECTNESS 31; decision 0095.
+Source: RocksDB 9.8 (advanced_options.h, error_handler.cc); CORRECTNESS 31;
+docs/design/space.md#full-disks.
 """
 
 from collections.abc import Callable, Sequence

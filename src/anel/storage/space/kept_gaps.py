@@ -5,7 +5,7 @@ passed such a record, every replica has it, and it hides nothing but late writes
 read at any level may thus take it for purged. Unlike the gaps of `anel.storage.gaps`, these hold
 expired rows and tombstones too, and any write splits them.
 
-Source: CORRECTNESS 8 and 11; decision 0175.
+Source: CORRECTNESS 8 and 11; docs/design/repair.md#the-grace-of-plain-tables.
 """
 
 from functools import partial

@@ -10,7 +10,8 @@ are marked; a clean stop saves the marks (`marks_file`).
 A partition or range tombstone that a table keeps is due when its grace ends. Until then its leaf is
 marked also by a write that is old enough for that tombstone to cover it.
 
-Source: CORRECTNESS 8; decisions 0147 and 0175.
+Source: CORRECTNESS 8; docs/design/repair.md#what-a-purge-reads and
+docs/design/repair.md#the-grace-of-plain-tables.
 """
 
 from bisect import bisect_right

@@ -3,7 +3,7 @@
 A running node gives up half of it when the disk is nearly full, which lets it delete and compact.
 The other program may take that too, so the rest is kept for the next start.
 
-Source: CORRECTNESS 31; decision 0095.
+Source: CORRECTNESS 31; docs/design/space.md#full-disks.
 """
 
 import logging

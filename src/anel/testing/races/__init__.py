@@ -15,7 +15,7 @@
     plugin.py     `pytest --anel-races`
 
 Replays, markers and the baseline are those of `anel.testing.explore`. docs/testing/find-races.md is
-the manual, and decision 0113 gives the reasons.
+the manual, and docs/design/finding-bugs.md#races gives the reasons.
 """
 
 # With the first two runs and the end of the last pair, a test takes about 20.

@@ -1,1 +1,1 @@
-"""SQS: standard and FIFO queues, each in one partition (decision 0053)."""
+"""SQS: standard and FIFO queues, each in one partition (docs/design/aws.md#queues)."""

@@ -4,7 +4,7 @@ The outbox holds changes until they are published. It lies in the static row, so
 stays deleted for every reader. A row's old and new images are JSON as `SELECT JSON` writes it,
 with the columns that the table had at the time of the write.
 
-Source: `anel.doors.kit.changes`; decision 0049.
+Source: `anel.doors.kit.changes`; docs/design/aws.md#streams.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,8 @@
 """The requests on a log's bounds: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 
 Consumers see only what Raft has committed, so no log is ever truncated behind them. All records
-therefore belong to epoch 0, whichever leader epoch Metadata gives (decision 0067).
+therefore belong to epoch 0, whichever leader epoch Metadata gives
+(docs/design/kafka.md#leaders-and-the-leader-epoch).
 """
 
 from collections import Counter

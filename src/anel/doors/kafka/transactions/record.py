@@ -12,7 +12,8 @@ Each program first aborts a transaction whose deadline has passed. An abort that
 not ask for raises the epoch, which fences that producer. A producer that ends its transactions
 with `EndEpoch` gets a new epoch each time, which fences its own late requests.
 
-Source: KIP-98; KIP-360 for producers that raise their own epoch; KIP-890 and decision 0088.
+Source: KIP-98; KIP-360 for producers that raise their own epoch; KIP-890 and
+docs/design/kafka.md#an-epoch-for-each-transaction.
 """
 
 from collections.abc import Callable, Mapping

@@ -4,7 +4,7 @@ A row is *in doubt* where fewer than a majority of its copies are whole, and *lo
 A door's `Check` reads the rows that are left, and changes only what is broken. Its changes form a
 `Patch`, which removes rows without tombstones, so that a merge can restore them from a backup.
 
-Source: decision 0146.
+Source: docs/design/backups.md#salvage.
 """
 
 from bisect import bisect_left

@@ -3,7 +3,7 @@
 A part is lost if something refers to it and no copy has it. A reference holds the part's key and
 checksum, and travels with its object through every ring change, backup and restore.
 
-Source: CORRECTNESS 28; decision 0153.
+Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 
 import re

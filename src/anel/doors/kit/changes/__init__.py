@@ -19,5 +19,5 @@ The streams of a deleted DynamoDB table stay for a day (`outliving`); other drop
 DynamoDB keeps an outbox in each item's row, and CQL one in each partition's static row.
 DynamoDB Streams, functions and Kafka's topics read the shards.
 
-Source: decision 0049.
+Source: docs/design/aws.md#streams.
 """

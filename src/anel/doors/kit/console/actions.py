@@ -1,4 +1,4 @@
-"""What a person can change from the console, in one shape for all doors (decision 0165).
+"""What a person can change from the console, in one shape for all doors (docs/design/console.md#acting-as-a-client).
 
 A page offers `Action`s, which the browser draws as buttons and dialogs. A view's registration names
 a table with a flow for each of them. The flow takes the door's shared state and a `Submission`, runs

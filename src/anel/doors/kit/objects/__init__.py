@@ -1,1 +1,1 @@
-"""Buckets and objects: the store below S3's protocol (decisions 0082 to 0084)."""
+"""Buckets and objects: the store below S3's protocol (docs/design/s3.md)."""

@@ -6,7 +6,7 @@
         the commit was never sent, or refused for good     the bytes are deleted at once
         its outcome is unknown                             they are left to the sweeper
 
-Source: CORRECTNESS 29 and 34; decision 0139.
+Source: CORRECTNESS 29 and 34; docs/design/space.md#size-limits.
 """
 
 from collections.abc import Awaitable

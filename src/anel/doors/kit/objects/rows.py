@@ -21,7 +21,7 @@ Part of this module runs at the leader.
 A key's shard follows from its folder. Parts sort before objects, so the sweeper's scan cannot miss
 extents that move from the first to the second.
 
-Source: CORRECTNESS 29; decisions 0083 and 0084.
+Source: CORRECTNESS 29; docs/design/s3.md#extents and docs/design/s3.md#buckets-and-listings.
 """
 
 from zlib import crc32

@@ -1,6 +1,6 @@
 """Keeps the sweeper away from the versions that a long upload, copy or download works on.
 
-Source: CORRECTNESS 29; decision 0082.
+Source: CORRECTNESS 29; docs/design/s3.md#garbage-collection.
 """
 
 from collections.abc import Iterable

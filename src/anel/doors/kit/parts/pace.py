@@ -9,7 +9,7 @@ so seldom that it reads at a fixed mean rate, like the scrub.
 
 None of this decides what a sweep may delete.
 
-Source: decision 0082.
+Source: docs/design/s3.md#garbage-collection.
 """
 
 from anel.doors.kit.parts.store import PartStore

@@ -18,7 +18,7 @@ step applies.
 All this is kept in memory only. Whatever a restart or an error leaves undone, the sweeper finds.
 The versions that are left to it count towards its next sweep (`anel.doors.kit.parts.pace`).
 
-Source: CORRECTNESS 29; decision 0082.
+Source: CORRECTNESS 29; docs/design/s3.md#garbage-collection.
 """
 
 from collections.abc import Callable, Iterator

@@ -20,7 +20,8 @@ Files share equal parts. A writer lists each part before it stores it, and alway
 So a part that comes into use meanwhile is either seen by the second pass, or is younger than its
 deletion and stays.
 
-Source: CORRECTNESS 29; decisions 0082 and 0169.
+Source: CORRECTNESS 29; docs/design/s3.md#garbage-collection and
+docs/design/write-and-read.md#clock-steps.
 """
 
 from collections.abc import Awaitable, Callable, Container, Iterator

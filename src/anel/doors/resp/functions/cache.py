@@ -4,7 +4,7 @@ The copy is valid for one lease, counted from the start of the read that confirm
 acknowledged once every other node has dropped its copy, or else after one lease. So no node calls
 a function that an acknowledged change has replaced.
 
-Source: decision 0054.
+Source: docs/design/redis-scripts.md#libraries-of-functions.
 """
 
 from functools import partial

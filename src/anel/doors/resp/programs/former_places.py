@@ -4,7 +4,7 @@ A scan goes down the places (`member_scans`), so it would miss a member that a t
 removes and then appends. Such a member therefore takes its former place again. Whoever has filled
 that place returns to their own, and so on, until one reaches the end of the collection.
 
-Source: decision 0181.
+Source: docs/design/redis.md#scans-of-collections.
 """
 
 from collections.abc import Callable

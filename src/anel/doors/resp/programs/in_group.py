@@ -4,7 +4,7 @@ This is the language RESP_ACROSS_TAGS, which runs at the group's leader. It is t
 evaluated on `Partitions`: a row's suffix contains its key, and the key's hash tag gives the
 partition.
 
-Source: CORRECTNESS 19; decision 0071.
+Source: CORRECTNESS 19; docs/design/transactions.md#transactions-within-one-group.
 """
 
 from collections.abc import Mapping

@@ -10,7 +10,7 @@ restart makes its pages longer, so that it outruns the rewrites::
 That is below 2**53, for JavaScript and PHP. Up to 47 million members it also has at most 14 digits,
 which is all that Lua's `tostring` keeps. Any cursor below 2**32 begins a scan, as 0 does.
 
-Source: decision 0181.
+Source: docs/design/redis.md#scans-of-collections.
 """
 
 from collections.abc import Callable

@@ -4,7 +4,7 @@ A writer counts the notifications that it has sent, and returns the count with e
 link keeps messages in order, so what has not arrived before that answer is lost. Any change in
 these losses, or in who answers at all, means that this node may have missed a write.
 
-Source: decision 0168.
+Source: docs/design/redis-scripts.md#client-side-caches.
 """
 
 from collections import Counter

@@ -7,7 +7,7 @@
     no majority, or no answer     send to all nodes from here: messages need no leader, but then
     within five seconds           have no common order
 
-Source: decision 0187.
+Source: docs/design/redis-scripts.md#one-order-for-messages-and-events.
 """
 
 from collections import deque

@@ -10,7 +10,8 @@ A transaction that takes locks has no leader, so its coordinator sends the news 
 and before it releases the locks. Where Redis has several groups, only messages are sent here, and
 events are left to the client's node.
 
-Source: decisions 0103 and 0187.
+Source: docs/design/redis-scripts.md#messages-of-scripts-and-transactions and
+docs/design/redis-scripts.md#one-order-for-messages-and-events.
 """
 
 import re

@@ -22,5 +22,7 @@ The leader rehearses the programs of all nodes one after another, as a *convoy* 
 part, under locks (`execution.across_tags`). Scripts on one key see a rising TIME (`clock`), and their
 messages keep the order of their commits (`pubsub.results`).
 
-Source: CORRECTNESS 16, 18 and 19; decisions 0038, 0103 and 0136.
+Source: CORRECTNESS 16, 18 and 19; docs/design/redis-scripts.md#how-a-script-runs,
+docs/design/redis-scripts.md#messages-of-scripts-and-transactions and
+docs/design/redis-scripts.md#bounds-of-a-script.
 """

@@ -8,7 +8,8 @@ whose clocks differ. So a reading is raised above the previous one, and to the n
 which is past whatever a script saw on a node that this one has heard from since. Neither is followed
 further than clocks may differ, so TIME returns to a wall clock that was set back.
 
-Source: CORRECTNESS 9; decisions 0103 and 0169.
+Source: CORRECTNESS 9; docs/design/redis-scripts.md#time-in-scripts and
+docs/design/write-and-read.md#clock-steps.
 """
 
 from collections.abc import Callable

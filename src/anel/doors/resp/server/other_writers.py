@@ -4,7 +4,7 @@ Evictions, sweeps and restores call their own node's door, which publishes the c
 command's, so that its loss is noticed. A node without that door calls all the others instead.
 Truncations need no message, since every node finds them in its schema.
 
-Source: decision 0168.
+Source: docs/design/redis-scripts.md#client-side-caches.
 """
 
 from anel.data.schema.schema import REDIS_TABLE_ID

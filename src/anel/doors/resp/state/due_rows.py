@@ -2,7 +2,7 @@
 
 The sweep of a hash also causes the event `hexpired`, and invalidates the key in clients' caches.
 
-Source: decision 0164.
+Source: docs/design/redis.md#expiring-hash-fields.
 """
 
 from functools import partial

@@ -13,7 +13,7 @@ was cut off, or never learned that the pop succeeded.
 Every node sweeps the databases that are one partition. In a spread database each hash tag has its
 own leases, so a pop makes its partition due, and that partition's leader sweeps it (`sweep_tag`).
 
-Source: docs/design/decisions/0041.
+Source: docs/design/redis-commands.md#leased-pops.
 """
 
 from collections.abc import Sequence

@@ -10,7 +10,7 @@ does four things for the hosts that are known to use Sentinel:
 - When it is cut off from its ring or begins to send its clients away, it closes their connections.
 - Just after it was listed as a replica to one of them, it confirms that in ROLE and INFO.
 
-Source: Redis's "Sentinel client spec", and decision 0097.
+Source: Redis's "Sentinel client spec", and docs/design/redis-commands.md#sentinel-clients.
 """
 
 from collections.abc import Mapping

@@ -4,7 +4,7 @@ The documents are its policy, its ACL, its public access block and its ownership
 follows from them is stored in every shard, so that the program which reads an object also says
 whether it is public.
 
-Source: CORRECTNESS 30, decision 0094.
+Source: CORRECTNESS 30, docs/design/s3.md#public-buckets.
 """
 
 from contextlib import suppress

@@ -1,6 +1,6 @@
 """Reads a bucket policy, of which Anel enforces one kind: everyone may read or list.
 
-Source: IAM User Guide, "IAM JSON policy element reference"; decision 0094.
+Source: IAM User Guide, "IAM JSON policy element reference"; docs/design/s3.md#public-buckets.
 """
 
 import re

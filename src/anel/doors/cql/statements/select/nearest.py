@@ -8,7 +8,7 @@ rows are nearer than every remaining candidate; otherwise it asks for more.
 So an index only suggests rows, and can never show a deleted or outdated one.
 
 Source: Fagin et al., "Optimal aggregation algorithms for middleware" (2001), for when to stop;
-Cassandra 5.0 for the rules and the error messages; decision 0061.
+Cassandra 5.0 for the rules and the error messages; docs/design/cql.md#vector-search.
 """
 
 import math

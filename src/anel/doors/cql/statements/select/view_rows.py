@@ -4,7 +4,7 @@ Each row from the index is merged from its replicas and checked again at the que
 must still belong at that position in the view, and satisfy the view's WHERE. The whole row is
 returned under its view key, and the reader picks the view's columns.
 
-Source: decision 0060.
+Source: docs/design/cql.md#materialized-views.
 """
 
 from collections.abc import Callable, Mapping

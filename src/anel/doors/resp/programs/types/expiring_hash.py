@@ -3,7 +3,7 @@
 A field that has expired keeps its rows and its place until a sweep removes it, and is hidden
 meanwhile. So reads never write.
 
-Source: decision 0164.
+Source: docs/design/redis.md#expiring-hash-fields.
 """
 
 from collections.abc import Iterator

@@ -13,7 +13,7 @@ nothing is merged.
 A stored set may have changed without its index. So the index is valid only if its root
 was written together with the key's head, and in the same life.
 
-Source: decision 0059.
+Source: docs/design/redis.md#ranks-in-sorted-sets.
 """
 
 from bisect import bisect_right
