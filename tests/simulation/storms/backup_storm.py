@@ -287,7 +287,7 @@ class BackedUpQueues(BackedUp, QueueStorm):
             *complaints,
             *(
                 f"copies.fifo has {counts[it]} of {it}"
-                for it in {*counts, *new}
+                for it in sorted({*counts, *new})
                 if counts[it] != 1
             ),
             *original.history.lost_by_restore(self.history, *original.backup_span),
