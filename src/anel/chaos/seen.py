@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-NS_PER_MS = 1_000_000
+from anel.limits import NS_PER_MS
 
 
 @dataclass(slots=True)

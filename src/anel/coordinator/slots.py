@@ -14,9 +14,7 @@ from typing import TypeAlias
 
 from anel.coordinator.tracing import Tracer
 from anel.env import Env
-from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS
-
-_NS = 1_000_000
+from anel.limits import ADMISSION_PLACE_MS, ADMISSION_WAIT_MS, NS_PER_MS
 
 
 class Slot:
@@ -91,7 +89,7 @@ class Slots:
             while self._waiting and self._running < self._count:
                 since_ns, begin = self._waiting.popleft()
                 waited_ns = self._env.now_ns() - since_ns
-                is_in_time = waited_ns < ADMISSION_WAIT_MS * _NS
+                is_in_time = waited_ns < ADMISSION_WAIT_MS * NS_PER_MS
                 begin(self._take(was_queued=True) if is_in_time else None)
         finally:  # An exception in one request must not block all later ones.
             self._is_letting_in = False
@@ -111,7 +109,7 @@ class Slots:
 
     def _take_back(self) -> None:
         self._is_timed = False
-        stuck_ns = self._env.now_ns() - ADMISSION_PLACE_MS * _NS
+        stuck_ns = self._env.now_ns() - ADMISSION_PLACE_MS * NS_PER_MS
         for slot in list(self._taken):
             if slot.since_ns > stuck_ns:
                 break

@@ -13,10 +13,10 @@ from typing import Protocol
 
 from anel.env import Env, NodeId
 from anel.internode.round_trips import RoundTrips
+from anel.limits import NS_PER_MS
 
-_MS = 1_000_000
-_STOOD_STILL_NS = 100 * _MS  # A loop that is not stalled notices a deadline sooner.
-_PAST_NS_MAX = 5_000 * _MS  # The longest extension, however often the loop stalls.
+_STOOD_STILL_NS = 100 * NS_PER_MS  # A loop that is not stalled notices a deadline sooner.
+_PAST_NS_MAX = 5_000 * NS_PER_MS  # The longest extension, however often the loop stalls.
 
 
 class Pending(Protocol):
@@ -79,7 +79,7 @@ class Requests:
             queue = self.queues[timeout_ms] = deque()
         while len(queue) > 1 and queue[0][1] not in self._waiting:
             queue.popleft()  # Finished early. The last stays, because the timer needs it.
-        deadline = self._env.now_ns() + timeout_ms * _MS
+        deadline = self._env.now_ns() + timeout_ms * NS_PER_MS
         if not queue:
             self._env.set_timer(timeout_ms, lambda: self._expire(timeout_ms, deadline))
         queue.append((deadline, request))
@@ -141,6 +141,6 @@ class Requests:
             self._look_again(timeout_ms, queue[0][0] - now)
 
     def _look_again(self, timeout_ms: int, wait_ns: int) -> None:
-        delay_ms = max(1, -(-wait_ns // _MS))
-        due_ns = self._env.now_ns() + delay_ms * _MS
+        delay_ms = max(1, -(-wait_ns // NS_PER_MS))
+        due_ns = self._env.now_ns() + delay_ms * NS_PER_MS
         self._env.set_timer(delay_ms, lambda: self._expire(timeout_ms, due_ns))

@@ -5,12 +5,12 @@ itself, since load can only add to it. Their mean also has the delays of lost pa
 """
 
 from anel.env import NodeId
+from anel.limits import NS_PER_MS
 
 FAR_MS = 10  # Below this, waiting for each answer costs less than keeping several in flight.
-_MS = 1_000_000
-_PERIOD_NS = 500 * _MS  # The least is that of this period and the one before.
+_PERIOD_NS = 500 * NS_PER_MS  # The least is that of this period and the one before.
 _PERIOD_SAMPLES = 2  # A period lasts until it has so many.
-_SMOOTHING_NS = 2_000 * _MS  # The mean reaches back about this far,
+_SMOOTHING_NS = 2_000 * NS_PER_MS  # The mean reaches back about this far,
 _WEIGHT_MAX = 1 / 4  # and over four samples at least.
 
 
@@ -64,7 +64,7 @@ class RoundTrips:
             self.by_peer[peer] = RoundTrip(now_ns - sent_ns, now_ns)
             return
         known.add(now_ns - sent_ns, now_ns)
-        if known.least_ns >= FAR_MS * _MS:
+        if known.least_ns >= FAR_MS * NS_PER_MS:
             self.far[peer] = known.least_ns
         elif self.far:
             self.far.pop(peer, None)

@@ -10,12 +10,11 @@ Source: Brakmo and Peterson, "TCP Vegas" (1995); docs/design/health.md#lanes-and
 """
 
 from anel.internode.round_trips import FAR_MS
-from anel.limits import MIB
+from anel.limits import MIB, NS_PER_MS
 
 # Repair's default rate for half a second, an eighth of a lane's queue.
 WINDOW_BYTES_MAX = 8 * MIB
-_MS = 1_000_000
-_QUEUEING_NS_MAX = 300 * _MS  # Other users of the bulk lane wait for as long.
+_QUEUEING_NS_MAX = 300 * NS_PER_MS  # Other users of the bulk lane wait for as long.
 
 
 class Window:
@@ -54,7 +53,7 @@ class Window:
         self._in_flight_bytes -= size_bytes
         least_ns = self._least_ns = min(took_ns, self._least_ns or took_ns)
         is_queued = took_ns - least_ns > min(2 * least_ns, _QUEUEING_NS_MAX)
-        if least_ns < FAR_MS * _MS or is_queued:
+        if least_ns < FAR_MS * NS_PER_MS or is_queued:
             self.size_bytes = max(self.size_bytes - size_bytes // 2, self._page_bytes)
         elif 2 * (self._in_flight_bytes + size_bytes) >= self.size_bytes:  # It is in use.
             self.size_bytes = min(self.size_bytes + size_bytes, WINDOW_BYTES_MAX)

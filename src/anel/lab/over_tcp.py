@@ -29,13 +29,13 @@ from anel.lab.overlay.unstructured import LINKS_WANTED, UnstructuredNode
 from anel.lab.overlay.zone import Point
 from anel.lab.overlay.zone_messages import Reply
 from anel.lab.overlay.zone_node import ZoneNode
+from anel.limits import NS_PER_MS
 from anel.testing.tcp_machines import Place, TcpMachines
 
 WAIT_S = 30  # Two or three seconds, where nothing else runs.
 PERIOD_MS = 200
 OVERLAY = 12  # The number of nodes in the unstructured and zone overlays.
 HOP_MS = 100  # What a hop may take on a busy machine.
-_MS = 1_000_000
 
 
 def organise(bench: Bench, shape: Shape) -> None:
@@ -66,7 +66,7 @@ def organise(bench: Bench, shape: Shape) -> None:
         first = network.call(right)
         network.until(lambda: right() == len(positions), WAIT_S)
         last = network.call(right)
-        took_ms = (network.call(network.machines[0].env.now_ns) - began_ns) // _MS
+        took_ms = (network.call(network.machines[0].env.now_ns) - began_ns) // NS_PER_MS
         sent = network.messages_sent() / len(positions)
     columns = (
         "topology",

@@ -59,6 +59,7 @@ from anel.limits import (
     LOG_PROPOSE_MS,
     LOG_QUEUE_MAX,
     LOG_READ_MAX,
+    NS_PER_MS,
 )
 from anel.metadata import log_program, log_size
 from anel.metadata.log_program import LogOutcome
@@ -70,7 +71,6 @@ from anel.programs.program import Program
 from anel.ring.ring import Ring
 
 _log = logging.getLogger("anel.log")
-_NS = 1_000_000
 _SERIAL = ConsistencyLevel.SERIAL
 PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
@@ -235,7 +235,7 @@ class RingLog:
             )
             return
         self.proposed += 1
-        deadline_ns = self._env.now_ns() + LOG_PROPOSE_MS * _NS
+        deadline_ns = self._env.now_ns() + LOG_PROPOSE_MS * NS_PER_MS
         self._queue.append(
             _Proposal(kind, make, done, deadline_ns, self._reads_begun, spare_bytes)
         )

@@ -39,6 +39,7 @@ from anel.limits import (
     CHECKPOINT_KEPT_MS,
     CHECKPOINT_WORK_MS_MAX,
     CHECKPOINTS_MAX,
+    NS_PER_MS,
 )
 from anel.metadata.schema import SchemaBook
 from anel.ring.ring import Ring
@@ -52,7 +53,6 @@ _ANSWER_MS = 1_000
 _ASKED_MAX = 3  # A node that misses so many questions in a row is taken for absent.
 _WORKING_MS = 20  # Between two questions to a node that works on its files.
 _ID_CHARS = frozenset("0123456789abcdef-TZ")
-_NS = 1_000_000
 
 log = logging.getLogger("anel.node")
 
@@ -237,7 +237,7 @@ class Participant:
         self._expire_in(BACKUP_PAUSE_MS_MAX * self._services.stretch, id_, own)
 
     def _resume(self, own: _Own) -> None:
-        own.report.pause_ms = -((own.paused_ns - self._env.now_ns()) // _NS)
+        own.report.pause_ms = -((own.paused_ns - self._env.now_ns()) // NS_PER_MS)
         self._store.release_syncs()
 
     def _expire_in(self, delay_ms: int, id_: str, own: _Own) -> None:
@@ -408,7 +408,7 @@ class Checkpoints:
         """Ask until each node has finished the step or seems absent; return the final reports."""
         is_keep = order.step is CheckpointStep.KEEP
         limit_ms = CHECKPOINT_KEEP_MS_MAX if is_keep else CHECKPOINT_WORK_MS_MAX
-        deadline_ns = self._env.now_ns() + limit_ms * _NS
+        deadline_ns = self._env.now_ns() + limit_ms * NS_PER_MS
         reports: dict[NodeId, Report] = {}
         misses = dict.fromkeys(nodes, 0)
         while True:

@@ -26,7 +26,7 @@ from anel.data.log_entry import EntryKind
 from anel.data.schema.schema_state import Stamp
 from anel.env import NodeId, short
 from anel.errors import NotReady, RequestFailed, RequestRefused
-from anel.limits import HEAL_AFTER_S
+from anel.limits import HEAL_AFTER_S, NS_PER_S
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
 from anel.node.judge import Judged, Plan, is_suspended, judge
@@ -42,7 +42,6 @@ PROBATION_GROWTH = 4  # and so many times longer after each recent return,
 RETURNS_MAX = 5  # up to 17 hours by default.
 RECENT = 288  # A return is recent for so many times `heal_after_s`: two days by default.
 PAUSE_S = 5  # After a longer pause, a node takes this long to learn who has returned meanwhile.
-_S = 1_000_000_000
 
 _META = b"healing-returns"  # On disk: never change.
 _RETURNS = Struct(">BQ")  # How often this node has returned lately, and the last wall second.
@@ -142,7 +141,7 @@ class Healing:
 
     def dead_s(self, node: NodeId) -> int:
         """Return for how long a member has been dead, at most since the last outage."""
-        return (self._beat_ns - self._dead_since_ns.get(node, self._beat_ns)) // _S
+        return (self._beat_ns - self._dead_since_ns.get(node, self._beat_ns)) // NS_PER_S
 
     def overdue(self, nodes: Sequence[NodeId], after_s: int) -> tuple[NodeId, ...]:
         """List the nodes that have been dead for `after_s`, and until this node's turn."""
@@ -157,10 +156,12 @@ class Healing:
         dead, is_out = node.membership.dead, self.returns_in_s is not None
         self._up_s = self._up_s + 1 if is_out else 0
         now_ns = node.env.now_ns()
-        if now_ns - self._beat_ns > PAUSE_S * _S:
-            self._informed_ns = now_ns + PAUSE_S * _S
+        if now_ns - self._beat_ns > PAUSE_S * NS_PER_S:
+            self._informed_ns = now_ns + PAUSE_S * NS_PER_S
         self._beat_ns = now_ns
-        self._dead_since_ns = {it: self._dead_since_ns.get(it, now_ns - _S) for it in dead}
+        self._dead_since_ns = {
+            it: self._dead_since_ns.get(it, now_ns - NS_PER_S) for it in dead
+        }
         if not dead and not is_out:
             self.obstacle = ""
         elif reason := outage(node.ring.view, dead):

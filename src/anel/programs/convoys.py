@@ -29,12 +29,11 @@ from anel.coordinator.fault import guarded
 from anel.data.mutation import TABLE_SIZE
 from anel.env import Env
 from anel.errors import AnelError
-from anel.limits import PROGRAM_SHARING_MS
+from anel.limits import NS_PER_MS, PROGRAM_SHARING_MS
 from anel.programs.program import UnreadyError
 
 T = TypeVar("T")
 T_contra = TypeVar("T_contra", contravariant=True)
-_NS = 1_000_000
 
 
 class Draft(Protocol[T_contra]):
@@ -142,7 +141,7 @@ class Convoys(Generic[T]):
 
     def begin(self, scope: bytes, request: T, unready: UnreadyError, draft: Draft[T]) -> None:
         """Start a convoy with a request's slow work, in a later callback."""
-        closes_ns = self._env.now_ns() + PROGRAM_SHARING_MS * _NS
+        closes_ns = self._env.now_ns() + PROGRAM_SHARING_MS * NS_PER_MS
         self.by_scope[scope] = convoy = _Convoy(scope, draft, closes_ns, request)
         self._prepare(convoy, unready)
 

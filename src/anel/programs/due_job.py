@@ -9,15 +9,15 @@ from collections.abc import Callable
 from typing import NamedTuple, Self
 
 from anel.jobs import JobRecord, Jobs
+from anel.limits import NS_PER_S
 
-_S = 1_000_000_000
-LASTING_NS = 30 * _S  # Longer than an election, or the restart of a peer.
+LASTING_NS = 30 * NS_PER_S  # Longer than an election, or the restart of a peer.
 # A row rests for this fraction of the time for which it has failed. That saves most attempts at a
 # hopeless row, and adds little to an outage.
 _REST_DIVISOR = 16
-_REST_NS_MAX = 10 * _S
+_REST_NS_MAX = 10 * NS_PER_S
 # A row that is not tried again within this time was deleted, or has another leader.
-_FORGOTTEN_NS = 120 * _S
+_FORGOTTEN_NS = 120 * NS_PER_S
 _ROWS_MAX = 10_000  # Further failing rows are retried without a rest, and add no warning.
 _LATENESS_KEPT_S = 60  # Prometheus's default interval, so that a scrape misses no peak.
 
@@ -57,12 +57,12 @@ class DueJob(JobRecord):
     @property
     def lateness_ms(self) -> int:
         """The longest that a row had been due when work on it began, in the last minute."""
-        first_s = self._now_ns() // _S - _LATENESS_KEPT_S
+        first_s = self._now_ns() // NS_PER_S - _LATENESS_KEPT_S
         recent = [late_ms for second, late_ms in self._lateness_ms.items() if second >= first_s]
         return max(recent, default=0)
 
     def note_lateness(self, late_ms: int) -> None:
-        peaks, second = self._lateness_ms, self._now_ns() // _S
+        peaks, second = self._lateness_ms, self._now_ns() // NS_PER_S
         peaks[second] = max(peaks.get(second, 0), late_ms)
         if len(peaks) > _LATENESS_KEPT_S + 1:
             del peaks[next(iter(peaks))]

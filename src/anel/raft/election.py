@@ -18,6 +18,7 @@ from functools import partial
 
 from anel.env import Callback, NodeId
 from anel.internode.messages import MessageType
+from anel.limits import NS_PER_MS
 from anel.raft.member import Member
 from anel.raft.messages import VOTE, VOTE_REPLY
 
@@ -29,8 +30,7 @@ QUIET_TIMEOUT_MS = 2_000
 RANK_MS = 40  # Added to the timeout for each position in the group, to avoid split votes.
 _DOUBLINGS_MAX = 2
 _IDLE_TERMS_MAX = 3
-_NS = 1_000_000
-PAUSE_NS_MAX = ELECTION_TIMEOUT_MS_MAX // 2 * _NS  # See `Member.pause_ns`.
+PAUSE_NS_MAX = ELECTION_TIMEOUT_MS_MAX // 2 * NS_PER_MS  # See `Member.pause_ns`.
 
 
 class _Votes:
@@ -69,7 +69,7 @@ class Election:
         """
         member = self._member
         least_ms = QUIET_TIMEOUT_MS if member.is_quiet else ELECTION_TIMEOUT_MS
-        return max(least_ms * _NS, 2 * member.pause_ns) * member.host.stretch
+        return max(least_ms * NS_PER_MS, 2 * member.pause_ns) * member.host.stretch
 
     @property
     def _doublings(self) -> int:
@@ -91,9 +91,9 @@ class Election:
         doublings = self._doublings
         overdue_ns = now_ns - member.heard_ns - self._timeout_ns
         unlinked_ns = now_ns - member.host.unlinked.get(member.leader, now_ns)
-        has_timed_out = max(overdue_ns, unlinked_ns) > self._jitter_ms * _NS
+        has_timed_out = max(overdue_ns, unlinked_ns) > self._jitter_ms * NS_PER_MS
         backoff_ms = (ELECTION_TIMEOUT_MS << doublings) * member.host.stretch
-        backoff_ns = (backoff_ms + self._jitter_ms) * _NS
+        backoff_ns = (backoff_ms + self._jitter_ms) * NS_PER_MS
         may_retry = not self._campaigns or now_ns - self._campaigned_ns > backoff_ns
         if has_timed_out and may_retry and not self._unsynced_term and member.is_needed:
             if member.leader is not None:
@@ -154,7 +154,7 @@ class Election:
 
         if term - log.term_at(log.applied) > _IDLE_TERMS_MAX:
             # Leaders keep being deposed before they commit, as on slow links, so wait longer.
-            member.pause_ns = ELECTION_TIMEOUT_MS_MAX // 2 * _NS
+            member.pause_ns = ELECTION_TIMEOUT_MS_MAX // 2 * NS_PER_MS
         self._unsynced_term = term
         member.heard_ns = env.now_ns()
         log.set_term(term, candidate)
@@ -185,7 +185,7 @@ class Election:
                     peer
                 )  # It does not hear this leader, perhaps for a one-way cut.
             # Of two simultaneous candidates with equal logs, the one of lower rank wins.
-            rivalry_ns = (ELECTION_TIMEOUT_MS << self._doublings) // 2 * _NS
+            rivalry_ns = (ELECTION_TIMEOUT_MS << self._doublings) // 2 * NS_PER_MS
             is_rival = now_ns - self._campaigned_ns < rivalry_ns and not is_ahead
             is_first = self._rank < member.group.members.index(peer)
             reply(

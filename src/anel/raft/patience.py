@@ -15,12 +15,11 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from anel.data.mutation import TABLE_SIZE
-from anel.limits import WRITE_TIMEOUT_MS
+from anel.limits import NS_PER_MS, WRITE_TIMEOUT_MS
 from anel.programs.callers import LONG_AGO, OVERDUE, PATIENCE_MS, RENEWABLE_MS
 from anel.programs.port import ProgramRequest
 from anel.raft.election import QUIET_HEARTBEAT_MS
 
-_NS = 1_000_000
 _PAUSE_MS = QUIET_HEARTBEAT_MS + 200  # Longer than the groups' timer ever sleeps.
 _READING_MS = 200  # After a pause, the input that it has delayed is read within this time.
 # A write that begins so long after its first timeout could be logged after RENEWABLE_MS.
@@ -35,7 +34,7 @@ def is_overdue(request: ProgramRequest, now_ns: int) -> bool:
     if now_ns > request.deadline_ns:
         # A client that has left cannot tell when it asked, and may never have wanted a reply.
         has_left = caller.keep_waiting() in (None, LONG_AGO)
-        if has_left and now_ns - request.deadline_ns > _BELATED_MS * _NS:
+        if has_left and now_ns - request.deadline_ns > _BELATED_MS * NS_PER_MS:
             return True
     return caller.is_overdue()
 
@@ -50,13 +49,13 @@ class Pauses:
     def on_timer(self, now_ns: int) -> None:
         """Note a pause if the process has stood still."""
         before_ns, self._beat_ns = self._beat_ns, now_ns
-        if before_ns is not None and now_ns - before_ns > _PAUSE_MS * _NS:
+        if before_ns is not None and now_ns - before_ns > _PAUSE_MS * NS_PER_MS:
             self.add(before_ns, now_ns)
 
     def add(self, began_ns: int, ends_ns: int) -> None:
         spans = self._spans
-        spans.append((began_ns, ends_ns + _READING_MS * _NS))
-        while spans[0][1] < began_ns - PATIENCE_MS * _NS:
+        spans.append((began_ns, ends_ns + _READING_MS * NS_PER_MS))
+        while spans[0][1] < began_ns - PATIENCE_MS * NS_PER_MS:
             spans.popleft()
 
     def earliest_arrival_ns(self, read_ns: int) -> int:

@@ -14,13 +14,11 @@ Source: CORRECTNESS 23.
 
 from anel.env import Env
 from anel.flow import Signal
-from anel.limits import SLICE_NS_MAX
+from anel.limits import NS_PER_MS, NS_PER_S, SLICE_NS_MAX
 
-_MS = 1_000_000
-_NS = 1_000_000_000
-_SAVED_NS = _NS // 16  # The most unused time to save up; more would allow large bursts.
-_PORTION_NS = _NS // 16  # The cost of one reply: small, so that dozens can queue in time.
-ON_TIME_NS = 2 * _MS  # Allows for the timer's error and one slice of other work.
+_SAVED_NS = NS_PER_S // 16  # The most unused time to save up; more would allow large bursts.
+_PORTION_NS = NS_PER_S // 16  # The cost of one reply: small, so that dozens can queue in time.
+ON_TIME_NS = 2 * NS_PER_MS  # Allows for the timer's error and one slice of other work.
 SLOWEST = 16
 _WAIT_PER_SLICE = 4  # Background work gets a fifth of a busy loop.
 
@@ -49,11 +47,11 @@ class Pace:
     @property
     def portion_bytes(self) -> int:
         """The size limit of one reply, which shrinks when the node is busy."""
-        return int(self._bytes_per_s / self._slowness) * _PORTION_NS // _NS
+        return int(self._bytes_per_s / self._slowness) * _PORTION_NS // NS_PER_S
 
     def charge(self, size_bytes: int) -> None:
         """Charge for bytes that are sent now; the next caller waits for them."""
-        self._spend(size_bytes * _NS // self._bytes_per_s)
+        self._spend(size_bytes * NS_PER_S // self._bytes_per_s)
 
     def take(self, size_bytes: int, wait_ms_max: int | None = None) -> Signal[None]:
         """Charge for bytes about to move, and for one slice of work.
@@ -66,13 +64,13 @@ class Pace:
         Returns:
             A signal that fires when the work may start.
         """
-        self._spend(max(SLICE_NS_MAX, size_bytes * _NS // self._bytes_per_s))
+        self._spend(max(SLICE_NS_MAX, size_bytes * NS_PER_S // self._bytes_per_s))
         now_ns = self._env.now_ns()
-        wait_ms = max(1, -((now_ns - self._free_at_ns) // _MS))
+        wait_ms = max(1, -((now_ns - self._free_at_ns) // NS_PER_MS))
         if wait_ms_max is not None:
             wait_ms = min(wait_ms, wait_ms_max)
         signal: Signal[None] = Signal()
-        self._env.set_timer(wait_ms, lambda: self._go(signal, now_ns + wait_ms * _MS))
+        self._env.set_timer(wait_ms, lambda: self._go(signal, now_ns + wait_ms * NS_PER_MS))
         return signal
 
     def _spend(self, cost_ns: int) -> None:

@@ -20,7 +20,7 @@ from itertools import accumulate
 from typing import NamedTuple, Protocol, TypeAlias
 
 from anel.errors import CorruptData
-from anel.limits import LEAVES
+from anel.limits import LEAVES, NS_PER_S
 from anel.storage.integrity.triage import Triage
 from anel.storage.store import Page, Record
 from anel.storage.summary import (
@@ -34,7 +34,6 @@ from anel.storage.summary import (
     mark_name,
 )
 
-_S = 1_000_000_000
 CHECKPOINT_PERIOD_NS = 60_000_000_000  # A crash then re-reads what one minute touched.
 CHECKPOINT_BULK_BYTES = 8 << 20  # A minute of large values would be gigabytes.
 SCAN_RECORDS = 100  # Records in one step: about 0.1 ms.
@@ -117,7 +116,7 @@ class Upkeep:
 
     def __init__(self, store: _Kept, scrub_records_per_s: int, scrub_period_s_max: int) -> None:
         self._store = store
-        self._scrub_record_ns_max = _S // scrub_records_per_s
+        self._scrub_record_ns_max = NS_PER_S // scrub_records_per_s
         self.scrub_period_s_max = scrub_period_s_max
         self.scrub_record_ns = self._scrub_record_ns_max
         self.scrubs_finished = 0
@@ -145,7 +144,7 @@ class Upkeep:
     @property
     def scrub_period_s(self) -> float:
         """The time within which the scrub reads every record."""
-        return self._scrub_cost() * self.record_ns() / _S
+        return self._scrub_cost() * self.record_ns() / NS_PER_S
 
     @property
     def scrub_position(self) -> ScrubPosition:
@@ -165,7 +164,7 @@ class Upkeep:
         return rows + self._states + max(self._bytes, store.disk_bytes()) // SCRUB_RECORD_BYTES
 
     def record_ns(self) -> int:
-        period_ns = self.scrub_period_s_max * _S
+        period_ns = self.scrub_period_s_max * NS_PER_S
         return min(self._scrub_record_ns_max, period_ns // max(1, self._scrub_cost()))
 
     def note_bulk(self, size_bytes: int) -> None:
@@ -357,7 +356,7 @@ class Upkeep:
         if states:
             self._scrub_state = states[-1][0] + b"\0"
         elif self.files is not None and not self.files.is_done:
-            self._scrub_due_ns = now + _S
+            self._scrub_due_ns = now + NS_PER_S
         else:
             self._states, self._states_read = self._states_read, 0
             self._scrub_state = b""

@@ -1,6 +1,7 @@
 """Under test: anel.chaos.seen: what clients saw, in figures."""
 
-from anel.chaos.seen import NS_PER_MS, Patient, Seen
+from anel.chaos.seen import Patient, Seen
+from anel.limits import NS_PER_MS
 
 
 def test_unavailability_lasts_from_the_first_failure_to_the_next_answer() -> None:

@@ -42,9 +42,9 @@ from anel.limits import (
     ADMISSION_STUCK_MS,
     ADMISSION_TARGET_MS,
     ADMISSION_WINDOW_MIN,
+    NS_PER_MS,
 )
 
-_NS = 1_000_000
 _TURNS_PER_LATE_TURN = 4
 _ROUND_TRIPS = 2  # Of a write at a follower.
 
@@ -153,7 +153,7 @@ class Admission:
     ) -> None:
         self._clock = clock
         self._window = ADMISSION_WINDOW_MIN
-        self._patience_ns = patience_ms * _NS
+        self._patience_ns = patience_ms * NS_PER_MS
         self._refuses = refuses
         self._young, self._old = Cohort(), Cohort()
         self._aged_ns = self._measured_ns = self._standing_ns = 0
@@ -196,7 +196,7 @@ class Admission:
         now_ns = self._clock.now_ns()
         if sender is self._in_turn:
             self._in_turn, sender.active_ns = None, now_ns
-            has_waited_long = now_ns - sender.since_ns >= ADMISSION_OVERDUE_MS * _NS
+            has_waited_long = now_ns - sender.since_ns >= ADMISSION_OVERDUE_MS * NS_PER_MS
             sender.is_overdue = has_waited_long or self._is_standing(now_ns)
             return Ruling.START
         sender.is_overdue = False
@@ -248,17 +248,17 @@ class Admission:
         distance_ns = _ROUND_TRIPS * self._clock.round_trip_ns()
         # Where answers are slow without any queue, as on slow disks, a fixed target would keep the
         # window from growing.
-        target_ns = min(self._least_latency_ns * 3 // 2, ADMISSION_STUCK_MS * _NS)
-        target_ns = max(target_ns, ADMISSION_TARGET_MS * _NS + distance_ns)
+        target_ns = min(self._least_latency_ns * 3 // 2, ADMISSION_STUCK_MS * NS_PER_MS)
+        target_ns = max(target_ns, ADMISSION_TARGET_MS * NS_PER_MS + distance_ns)
         # A moving average of what is answered within the target. Answers come in bursts, one for
         # each fsync. The average reaches back twice the target, so that a burst makes room for
         # only half its size: otherwise slow bursts would never shrink.
-        elapsed_ns = max(now_ns - self._measured_ns, ADMISSION_INTERVAL_MS * _NS)
+        elapsed_ns = max(now_ns - self._measured_ns, ADMISSION_INTERVAL_MS * NS_PER_MS)
         window = (2 * self._window + self._answered) * target_ns // (2 * target_ns + elapsed_ns)
         self._window = max(window, ADMISSION_WINDOW_MIN)
         self._answered_in_age += self._answered
         self._measured_ns, self._answered = now_ns, 0
-        if now_ns - self._aged_ns >= ADMISSION_STUCK_MS * _NS + distance_ns:
+        if now_ns - self._aged_ns >= ADMISSION_STUCK_MS * NS_PER_MS + distance_ns:
             self._age(now_ns)
         if not self.waiting and self.load < self._window == ADMISSION_WINDOW_MIN:
             self.is_tight = False
@@ -276,7 +276,7 @@ class Admission:
         self._aged_ns, self._answered_in_age = now_ns, 0
 
     def _is_standing(self, now_ns: int) -> bool:
-        return now_ns - self._standing_ns >= ADMISSION_STANDING_MS * _NS
+        return now_ns - self._standing_ns >= ADMISSION_STANDING_MS * NS_PER_MS
 
     def _is_late(self, sender: Sender, now_ns: int) -> bool:
         return now_ns - sender.since_ns >= self._patience_ns
@@ -325,7 +325,8 @@ class Admission:
 
 def _spend_credit(sender: Sender, cost: int, now_ns: int) -> bool:
     """Return whether a connection has paused for long enough to send `cost` ahead of others."""
-    earned = (now_ns - sender.active_ns) / (ADMISSION_PAUSE_MS * _NS) if sender.active_ns else 1
+    pause_ns = ADMISSION_PAUSE_MS * NS_PER_MS
+    earned = (now_ns - sender.active_ns) / pause_ns if sender.active_ns else 1
     sender.credit = min(sender.credit + earned, ADMISSION_CREDIT_MAX)
     sender.active_ns = now_ns
     if sender.credit < cost:

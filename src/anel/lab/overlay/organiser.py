@@ -40,8 +40,7 @@ from anel.lab.overlay.messages import (
 from anel.lab.overlay.peer_sampling import Entry, SampleView, SamplingSize
 from anel.lab.overlay.selection import Closest, PerDirection, Rule
 from anel.lab.overlay.shapes import Position, Shape
-
-_MS = 1_000_000
+from anel.limits import NS_PER_MS
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +152,7 @@ class Organiser:
         self.env.set_timer(self._manner.period_ms, self._round)
 
     def _forget(self) -> None:
-        oldest_ns = self.env.now_ns() - self._manner.age_ms_max * _MS
+        oldest_ns = self.env.now_ns() - self._manner.age_ms_max * NS_PER_MS
         self._gone = {at: ns for at, ns in self._gone.items() if ns >= oldest_ns}
         wanted = dict.fromkeys(self._kept.positions() + self.sampled())
         for position, news in list(self._book.items()):
@@ -198,7 +197,9 @@ class Organiser:
     def _entries(self, peers: Iterable[Peer]) -> list[Entry]:
         now_ns = self.env.now_ns()
         return [
-            (peer.position, now_ns - peer.age_ms * _MS) for peer in peers if self._fresh(peer)
+            (peer.position, now_ns - peer.age_ms * NS_PER_MS)
+            for peer in peers
+            if self._fresh(peer)
         ]
 
     # ------------------------------------------------------------------------- news
@@ -217,7 +218,7 @@ class Organiser:
         """Record the newer descriptors, and return the positions that are valid candidates."""
         book, now_ns, candidates = self._book, self.env.now_ns(), []
         for peer in peers:
-            moment_ns = now_ns - peer.age_ms * _MS
+            moment_ns = now_ns - peer.age_ms * NS_PER_MS
             if not self._fresh(peer) or moment_ns <= self._gone.get(
                 peer.position, moment_ns - 1
             ):
@@ -237,7 +238,7 @@ class Organiser:
     def _peers(self, positions: Iterable[Position], other: Position) -> list[Peer]:
         now_ns, book = self.env.now_ns(), self._book
         return [
-            replace_age(news.peer, (now_ns - news.moment_ns) // _MS)
+            replace_age(news.peer, (now_ns - news.moment_ns) // NS_PER_MS)
             for position in positions
             if position != other and (news := book.get(position)) is not None
         ]

@@ -5,12 +5,13 @@ from collections import deque
 from itertools import pairwise
 from typing import NamedTuple
 
+from anel.limits import NS_PER_S
+
 _KEPT_S = 1_800  # The forecast looks back so far, which spans several purges,
 _SEEN_S_MIN = 300  # and needs at least this much.
 _REACH = 12  # Until it has all that, it looks only so many times as far ahead as back.
 _PARTS = 3  # The disk must have filled in each of so many parts of the time,
 _PART_SHARE_MIN = 1 / 10  # by this share of the whole: one large file is no trend.
-_S = 1_000_000_000
 
 
 class _Sample(NamedTuple):
@@ -34,11 +35,11 @@ class DiskTrend:
     def add(self, now_ns: int, free_bytes: int, own_bytes: int) -> None:
         samples = self._samples
         samples.append(last := _Sample(now_ns, free_bytes, own_bytes))
-        while now_ns - samples[0].at_ns > _KEPT_S * _S:
+        while now_ns - samples[0].at_ns > _KEPT_S * NS_PER_S:
             samples.popleft()
             self._is_mature = True
         first = samples[0]
-        self._seconds = (now_ns - first.at_ns) // _S
+        self._seconds = (now_ns - first.at_ns) // NS_PER_S
         filled_bytes = first.free_bytes - last.free_bytes
         is_trend = self._seconds >= _SEEN_S_MIN and filled_bytes > 0
         self._filled_bytes = filled_bytes if is_trend and self._is_steady(filled_bytes) else 0

@@ -9,6 +9,7 @@ from contextlib import suppress
 from anel.coordinator.permits import Permits
 from anel.env import Env
 from anel.errors import DiskFailed
+from anel.limits import NS_PER_MS
 from anel.membership.membership import Membership
 from anel.node.health.vitals import Disk
 from anel.raft.election import QUIET_TIMEOUT_MS
@@ -33,8 +34,7 @@ _LOCKED_SHARE = (
     0.01  # and their share of all requests. Each costs as much as ten or more others.
 )
 
-_MS = 1_000_000
-_READING_NS = 1_000 * _MS
+_READING_NS = 1_000 * NS_PER_MS
 
 
 class DiskGauge:
@@ -58,7 +58,7 @@ class DiskGauge:
         return max(self._readings_ns)
 
     def read(self, timeout_ms: int) -> Disk:
-        timeout_ns, paused_ns = timeout_ms * _MS, self._paused_ns()
+        timeout_ns, paused_ns = timeout_ms * NS_PER_MS, self._paused_ns()
         ended_ns, running_ns = self._store.take_sync_times()
         self.is_stuck = (running_ns or 0) - paused_ns >= timeout_ns
         if ended_ns is None and running_ns is None:
@@ -103,7 +103,7 @@ class LeaderGauge:
         self._readings: dict[int, int] = {}  # How often in a row, by group.
 
     def read(self) -> int:
-        since_ns = self._env.now_ns() - QUIET_TIMEOUT_MS * self._groups.stretch * _MS
+        since_ns = self._env.now_ns() - QUIET_TIMEOUT_MS * self._groups.stretch * NS_PER_MS
         self._readings = {
             id_: self._readings.get(id_, 0) + 1
             for id_, member in self._groups.members.items()

@@ -25,6 +25,7 @@ from zlib import crc32
 from anel.env import NodeId, Timer, short
 from anel.internode.messages import MessageType
 from anel.internode.poll import Poll, body
+from anel.limits import NS_PER_MS
 from anel.membership.detector import Ack, Ping
 from anel.membership.endpoint import Standing
 from anel.node.parts import NodeParts
@@ -43,7 +44,7 @@ RETURN_TRIAL_MS = 1_000
 PASSES_NEEDED = 3
 PASSES_NEEDED_IF_FLAPPING = 15
 FLAPPING_MS = 60_000
-_MS = 1_000_000
+_FLAPPING_NS = FLAPPING_MS * NS_PER_MS
 _CALL = "relayed"
 
 _log = logging.getLogger("anel.node")
@@ -187,7 +188,7 @@ class Relays:
         else:
             if trials is not None:
                 needed = trials.needed
-            elif now_ns < self._returned_ns.get(peer, -FLAPPING_MS * _MS) + FLAPPING_MS * _MS:
+            elif now_ns < self._returned_ns.get(peer, -_FLAPPING_NS) + _FLAPPING_NS:
                 needed = PASSES_NEEDED_IF_FLAPPING
             else:
                 needed = PASSES_NEEDED
@@ -274,7 +275,7 @@ class _Search:
             self.rest()
             return
         # On a slow network or machine, the present route gets as much longer as the other one took.
-        took_ms = (self._env.now_ns() - self._began_ns) // _MS
+        took_ms = (self._env.now_ns() - self._began_ns) // NS_PER_MS
         wait_ms = self._stretched(LAST_CHANCE_MS) + took_ms
         self._timer = self._env.set_timer(wait_ms, self._choose)
 

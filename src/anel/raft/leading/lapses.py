@@ -3,13 +3,14 @@
 from typing import NamedTuple
 
 from anel.env import NodeId
+from anel.limits import NS_PER_S
 
-_S = 1_000_000_000
-_SAME_NS = 2 * _S  # A node loses all its groups at about the same time, which is one lapse.
+# A node loses all its groups at about the same time, which is one lapse.
+_SAME_NS = 2 * NS_PER_S
 _FREE = 1  # A restart is no reason to wait.
-_WAIT_NS = 10 * _S  # After the next lapse; doubled with each further one,
+_WAIT_NS = 10 * NS_PER_S  # After the next lapse; doubled with each further one,
 _DOUBLINGS_MAX = 5  # up to about five minutes.
-_FORGIVEN_NS = 60 * _S  # A node that has led for this long after its wait starts anew.
+_FORGIVEN_NS = 60 * NS_PER_S  # A node that has led for this long after its wait starts anew.
 
 
 class _Record(NamedTuple):

@@ -12,14 +12,13 @@ from anel.env import NodeId
 from anel.internode.lanes import Bulk
 from anel.internode.messages import MessageType
 from anel.internode.window import Window
-from anel.limits import GROUP_PAGE_BYTES
+from anel.limits import GROUP_PAGE_BYTES, NS_PER_MS
 from anel.raft.member import Member
 from anel.raft.messages import SNAPSHOT
 
 AHEAD = 0x80  # Added to a page's kind.
 RESEND_MS = 500  # Beyond the round trip.
 _DOUBLINGS_MAX = 3  # A reply may just be slow, and each copy of its page would bring another.
-_MS = 1_000_000
 
 
 @dataclass(slots=True)
@@ -91,7 +90,7 @@ class PageStream:
 
     def on_timer(self, now_ns: int) -> None:
         """Go back to the oldest page if nothing has been acknowledged for too long."""
-        timeout_ns = (RESEND_MS << self._doublings) * _MS + self._window.round_trip_ns
+        timeout_ns = (RESEND_MS << self._doublings) * NS_PER_MS + self._window.round_trip_ns
         if self._pages and now_ns - self._progress_ns > timeout_ns:
             self._progress_ns = now_ns
             self._doublings = min(self._doublings + 1, _DOUBLINGS_MAX)

@@ -13,11 +13,10 @@ Source: CORRECTNESS 18 and 23; docs/design/transactions.md#long-programs.
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from anel.limits import GROUP_BUSY_MS_MAX
+from anel.limits import GROUP_BUSY_MS_MAX, NS_PER_MS
 from anel.raft.messages import ProgramId
 
 _SHARED_ATTEMPTS_MAX = 4  # Two runs of a script, and the check of each.
-_NS = 1_000_000
 
 
 @dataclass(slots=True)
@@ -71,5 +70,5 @@ class SlowPrograms(dict[ProgramId, SlowProgram]):
 
     def expire(self, now_ns: int) -> None:
         """Drop the programs whose clients have given up."""
-        before_ns = now_ns - GROUP_BUSY_MS_MAX * _NS
+        before_ns = now_ns - GROUP_BUSY_MS_MAX * NS_PER_MS
         self.forget([id_ for id_, each in self.items() if each.seen_ns < before_ns])

@@ -17,12 +17,12 @@ Source: Ongaro (2014), section 3.10; docs/design/raft.md#leadership-transfer.
 from anel.env import NodeId
 from anel.internode.messages import MessageType
 from anel.internode.round_trips import FAR_MS
+from anel.limits import NS_PER_MS
 from anel.raft.election import ELECTION_TIMEOUT_MS, ELECTION_TIMEOUT_MS_MAX, QUIET_HEARTBEAT_MS
 from anel.raft.member import Member
 from anel.raft.messages import DISTANCE, TIMEOUT_NOW
 from anel.raft.progress import ProgressTracker
 
-_MS = 1_000_000
 # No entry is appended for this long and two round trips, so the target catches up.
 _PAUSE_MS = 20
 _RETRY_MS = 1_000  # Doubled after each failed transfer,
@@ -82,7 +82,7 @@ class Succession:
         if (
             progress is None
             or not may_transfer
-            or now_ns - progress.last_ack_ns >= ELECTION_TIMEOUT_MS * _MS
+            or now_ns - progress.last_ack_ns >= ELECTION_TIMEOUT_MS * NS_PER_MS
             or now_ns < member.next_transfer_ns
         ):
             self.is_draining = False
@@ -91,7 +91,7 @@ class Succession:
         elif progress.next_index > member.log.last and now_ns >= self._next_pause_ns:
             self.is_draining = True
             self._pause(best, now_ns)
-            self._next_pause_ns = now_ns + max(_RETRY_MS * _MS, 20 * self._pause_ns(best))
+            self._next_pause_ns = now_ns + max(_RETRY_MS * NS_PER_MS, 20 * self._pause_ns(best))
 
     def on_progress(self) -> None:
         """Hand over if the target has caught up during the pause."""
@@ -104,7 +104,7 @@ class Succession:
     def _transfer(self, target: NodeId, now_ns: int) -> None:
         member = self._member
         failed = member.failed_transfers
-        member.next_transfer_ns = now_ns + (_RETRY_MS << failed) * _MS
+        member.next_transfer_ns = now_ns + (_RETRY_MS << failed) * NS_PER_MS
         member.failed_transfers = min(failed + 1, _DOUBLINGS_MAX)
         self.is_draining = False
         kind = MessageType.GROUP_TIMEOUT_NOW
@@ -114,11 +114,13 @@ class Succession:
     def _pause(self, target: NodeId, now_ns: int) -> None:
         pause_ns = self._pause_ns(target)
         self.paused_until_ns = now_ns + pause_ns
-        self._host.env.set_timer(pause_ns // _MS + 1, self._member.wake)
+        self._host.env.set_timer(pause_ns // NS_PER_MS + 1, self._member.wake)
 
     def _pause_ns(self, target: NodeId) -> int:
         far = self._host.round_trips.far
-        return _PAUSE_MS * _MS + 2 * max(far.get(target, 0), self._tracker.round_trip_ns())
+        return _PAUSE_MS * NS_PER_MS + 2 * max(
+            far.get(target, 0), self._tracker.round_trip_ns()
+        )
 
     # ------------------------------------------------------------------ choosing
 
@@ -136,8 +138,8 @@ class Succession:
         own, followers = self._tracker.own, self._tracker.followers
         if not self._host.batch.is_backlogged:
             own.disk_ok_ns = now_ns
-        elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * _MS:
-            since_ns = now_ns - ELECTION_TIMEOUT_MS * _MS
+        elif now_ns - own.disk_ok_ns > ELECTION_TIMEOUT_MS_MAX * NS_PER_MS:
+            since_ns = now_ns - ELECTION_TIMEOUT_MS * NS_PER_MS
             healthy = [node for node, each in followers.items() if each.disk_ok_ns > since_ns]
             if len(healthy) >= self._member.majority:  # This node's vote would not be synced.
                 return max(healthy, key=lambda node: followers[node].match_index)
@@ -151,14 +153,14 @@ class Succession:
         home = eligible[0]
         if home != own and self._is_near(home):
             return home
-        if home == own and self._own_distance_ns() < 2 * FAR_MS * _MS:
+        if home == own and self._own_distance_ns() < 2 * FAR_MS * NS_PER_MS:
             self._better_since_ns.clear()
             return own
         self._ask_distances(eligible, now_ns)
         convincing = [
             node
             for node in eligible
-            if now_ns - self._better_since_ns.get(node, now_ns) >= _CONVINCED_MS * _MS
+            if now_ns - self._better_since_ns.get(node, now_ns) >= _CONVINCED_MS * NS_PER_MS
         ]
         return convincing[0] if convincing else own
 
@@ -168,7 +170,7 @@ class Succession:
         The group's other members compete only by being nearer, so they come after this node.
         """
         host, followers = self._host, self._tracker.followers
-        since_ns = now_ns - 2 * QUIET_HEARTBEAT_MS * _MS
+        since_ns = now_ns - 2 * QUIET_HEARTBEAT_MS * NS_PER_MS
         members = [
             node
             for node in self._member.group.members
@@ -185,7 +187,7 @@ class Succession:
 
     def _is_near(self, node: NodeId) -> bool:
         known = self._host.round_trips.by_peer.get(node)
-        return known is None or known.mean_ns - _LAGS * self._host.lag_ns < FAR_MS * _MS
+        return known is None or known.mean_ns - _LAGS * self._host.lag_ns < FAR_MS * NS_PER_MS
 
     def _own_distance_ns(self) -> int:
         """Return this node's distance, less its own load, which would only move with the lead."""
@@ -193,9 +195,9 @@ class Succession:
 
     def _ask_distances(self, eligible: list[NodeId], now_ns: int) -> None:
         """Judge the answers to the last question, and ask again."""
-        if now_ns - self._asked_ns < _ASK_EVERY_MS * _MS:
+        if now_ns - self._asked_ns < _ASK_EVERY_MS * NS_PER_MS:
             return
-        own_ns, margin_ns = self._own_distance_ns(), FAR_MS * _MS
+        own_ns, margin_ns = self._own_distance_ns(), FAR_MS * NS_PER_MS
         self._better_since_ns = {
             node: self._better_since_ns.get(node, now_ns)
             for node, distance in self._distances.items()

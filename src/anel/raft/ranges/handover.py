@@ -23,6 +23,7 @@ import msgspec
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType, pack_control
+from anel.limits import NS_PER_MS
 from anel.raft.member import Member
 from anel.raft.ranges.ownership import Drop, Group, Open, RangeStep, Seal, Span
 from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
@@ -30,7 +31,6 @@ from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
 PATIENCE_MS = 30_000  # How long to wait for silent members of the target group.
 SHORT_PATIENCE_MS = 1_000  # The same, if sealing without them does not reduce the live copies.
 READY_MS = 500  # How long the target's "ready" stays valid.
-_MS = 1_000_000
 
 
 class OpenRequest(msgspec.Struct, frozen=True, array_like=True):
@@ -85,7 +85,7 @@ class Handover:
         self._count_alive = count_alive
         self._move: tuple[Group, tuple[Span, ...]] | None = None
         self.senders: dict[NodeId, SnapshotSender] = {}
-        self._ready_ns = -READY_MS * _MS
+        self._ready_ns = -READY_MS * NS_PER_MS
         self._schema: int | None = None  # That of the first OPEN after the seal.
 
     def on_timer(self, now_ns: int) -> None:
@@ -102,7 +102,7 @@ class Handover:
         if move != self._move:
             self._begin(move)
         for node, sender in self.senders.items():
-            is_old = sender.is_done and now_ns - sender.heard_ns > STAGED_MS // 2 * _MS
+            is_old = sender.is_done and now_ns - sender.heard_ns > STAGED_MS // 2 * NS_PER_MS
             if sender.is_lost or is_old:  # The receiver has lost the rows, or soon will.
                 self.senders[node] = self._new_sender(node, move[1])
             else:
@@ -111,7 +111,7 @@ class Handover:
 
     def _begin(self, move: tuple[Group, tuple[Span, ...]]) -> None:
         self._move = to, spans = move
-        self._ready_ns = -READY_MS * _MS
+        self._ready_ns = -READY_MS * NS_PER_MS
         self._schema = None
         group = self._member.group
         self.senders = {
@@ -136,7 +136,7 @@ class Handover:
         leaving = self._member.log.ownership.leaving
         if leaving is None:
             self._request_open(0)
-            if now_ns - self._ready_ns < READY_MS * _MS and self._is_copied(now_ns):
+            if now_ns - self._ready_ns < READY_MS * NS_PER_MS and self._is_copied(now_ns):
                 self._propose(Seal(to, spans))
         elif self._can_open(to) and self._member.has_current_schema():
             # It must not rise, or a series of changes could keep the target from catching up.
@@ -156,7 +156,9 @@ class Handover:
         to = self._move[0]
         having = len(to.members) - len(lacking)
         patience_ms = SHORT_PATIENCE_MS if having >= self._count_alive() else PATIENCE_MS
-        has_waited = all(now_ns - sender.heard_ns > patience_ms * _MS for sender in lacking)
+        has_waited = all(
+            now_ns - sender.heard_ns > patience_ms * NS_PER_MS for sender in lacking
+        )
         return has_waited and having >= to.majority
 
     def _can_open(self, to: Group) -> bool:

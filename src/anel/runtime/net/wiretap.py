@@ -23,6 +23,7 @@ from anel.coordinator.tracing import HERE, StepKind, Trace, TraceStep
 from anel.doors.kit.peer_calls import PeerCalls
 from anel.env import NodeId
 from anel.internode.messages import MUTATE, REPLY, MessageType, Origin, Status, request_of
+from anel.limits import NS_PER_MS
 from anel.node.node import Node
 from anel.raft import messages as raft
 from anel.raft.leader import Leader
@@ -34,7 +35,6 @@ _LISTEN_MS = 30_000  # Counted from the last trace's start; a long poll takes up
 _SWEEP_MS = 1_000
 _LATE_ACKS_MS = 200  # A leader waits this long for the followers beyond its majority.
 _UNANSWERED_MS = 3_000  # After this time a leader reports a program that it has not answered.
-_NS = 1_000_000
 _PROGRAM_ID = struct.Struct(">QQ")  # As encoded in a log entry.
 _STATUS_AT = 9
 
@@ -137,7 +137,7 @@ class Wiretap:
             self._send, self._env.send = self._env.send, self._on_send
             self._transport.intercept = self._on_receive
             self._env.set_timer(_SWEEP_MS, self._sweep)
-        self._listen_until_ns = self._env.now_ns() + _LISTEN_MS * _NS
+        self._listen_until_ns = self._env.now_ns() + _LISTEN_MS * NS_PER_MS
 
     def trace_of(self, request: int) -> Trace | None:
         exchange = self._exchanges.get(request)
@@ -152,7 +152,7 @@ class Wiretap:
             program.is_pending = False
 
     def _until_ns(self) -> int:
-        return self._env.now_ns() + _FOLLOW_MS * _NS
+        return self._env.now_ns() + _FOLLOW_MS * NS_PER_MS
 
     def _sweep(self) -> None:
         now_ns = self._env.now_ns()

@@ -11,8 +11,8 @@ from math import inf
 from typing import NamedTuple
 
 from anel.doors.aws.sqs.commands import is_fifo
+from anel.limits import NS_PER_S
 
-_SECOND_NS = 1_000_000_000
 _ROUNDING_NS = 2_000_000  # Nodes read their clocks in milliseconds.
 
 
@@ -231,7 +231,7 @@ class QueueHistory:
 
 def _visible_ns(delivery: Delivery) -> int:
     """Return the earliest time at which a delivered message may be visible again."""
-    return delivery.call.began_ns + delivery.visibility_s * _SECOND_NS - _ROUNDING_NS
+    return delivery.call.began_ns + delivery.visibility_s * NS_PER_S - _ROUNDING_NS
 
 
 def _was_deleted_before(first: Delivery, second: Delivery) -> bool:

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from anel.jobs import JobRecord
+from anel.limits import NS_PER_S
 from anel.storage.integrity.file_scrub import FileScrub
 from anel.storage.integrity.scrub_progress import ScrubProgress
 from anel.storage.layout.file_names import DATABASE, PARITY
@@ -17,11 +18,11 @@ from anel.storage.rocks_files.parity import STRIPE_BYTES, update_parity
 from anel.storage.space.marks_file import load_marks, save_marks
 from anel.storage.syncer import Syncer
 
-_S = 1_000_000_000
 # Under load most tables are replaced sooner than this, and so need no parity.
 PARITY_PERIOD_S = 10.0
-_PARITY_WORK_NS = 3 * _S // 10  # In each period: 3 % of a core.
-_PARITY_STOP_NS = 2 * _S  # At a stop. Only a backlog, as after an upgrade, takes that long.
+_PARITY_WORK_NS = 3 * NS_PER_S // 10  # In each period: 3 % of a core.
+# At a stop. Only a backlog, as after an upgrade, takes that long.
+_PARITY_STOP_NS = 2 * NS_PER_S
 
 
 class SideFiles:
@@ -43,7 +44,7 @@ class SideFiles:
         self._store, self._live, self._worker, self._wall_s = store, live, worker, wall_s
         self.file_scrub = store.upkeep.files = file_scrub
         self.scrub = ScrubProgress(store.upkeep, file_scrub, live, wall_s, worker)
-        self._parity_due_ns: float = store.now_ns() + PARITY_PERIOD_S * _S
+        self._parity_due_ns: float = store.now_ns() + PARITY_PERIOD_S * NS_PER_S
         # The folders' times of modification when no table lacked parity.
         self._complete_at_ns: tuple[int, ...] | None = None
         self._has_room = True
@@ -55,7 +56,7 @@ class SideFiles:
         self.scrub.look()
         if (now_ns := self._store.now_ns()) < self._parity_due_ns or self.parity.is_running:
             return
-        self._parity_due_ns = now_ns + PARITY_PERIOD_S * _S
+        self._parity_due_ns = now_ns + PARITY_PERIOD_S * NS_PER_S
         if (changed_ns := self._changed_ns()) != self._complete_at_ns:
             self._has_room = self._store.has_room(STRIPE_BYTES)
             written_before_s = self._wall_s() - PARITY_PERIOD_S

@@ -23,20 +23,20 @@ from enum import Enum, auto
 from typing import Protocol, TypeVar, TypeVarTuple
 
 from anel.errors import CorruptData, DiskFailed
+from anel.limits import NS_PER_S
 from anel.storage.commit import GroupCommit
 from anel.storage.integrity.failures import Failure, Symptom, failure_in
 from anel.storage.integrity.notes import Cause, DamageNote
 
-_S = 1_000_000_000
 # Longer than a network volume takes to fail over, and long enough for every peer to hear of it.
-LASTING_NS = 120 * _S
+LASTING_NS = 120 * NS_PER_S
 RETRY_MS = 10_000  # After a dismissed read, which may have held up the event loop for long.
-_EXAMINE_PERIOD_NS = 2 * _S
-_DOUBT_NS = 3_600 * _S  # A compaction that has met bad bytes is repeated well within this time.
+_EXAMINE_PERIOD_NS = 2 * NS_PER_S
+# A compaction that has met bad bytes is repeated well within this time.
+_DOUBT_NS = 3_600 * NS_PER_S
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.1, 5.0
-_CALM_NS = (
-    15 * _S
-)  # A store that has run for most of this time starts over at the shortest pause.
+# A store that has run for most of this time starts over at the shortest pause.
+_CALM_NS = 15 * NS_PER_S
 
 _log = logging.getLogger("anel.storage")
 

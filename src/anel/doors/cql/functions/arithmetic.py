@@ -47,7 +47,7 @@ from anel.doors.cql.functions.function import (
     takes_in,
 )
 from anel.errors import FunctionFailed, InvalidRequest
-from anel.limits import CQL_NUMBER_DIGITS_MAX
+from anel.limits import CQL_NUMBER_DIGITS_MAX, NS_PER_MS
 
 _SIZES = {"float": 4, "double": 8}
 _WIDEST = 16  # The width assigned to varint and decimal.
@@ -56,7 +56,6 @@ _REAL: dict[int, NumericType] = {4: FLOAT, 8: DOUBLE, _WIDEST: DECIMAL}
 _FRACTIONS = ("float", "double", "decimal")
 _SCALE_MIN = 32  # Of a decimal quotient: the fewest decimal places and significant digits.
 _SCALE_MAX = 1000
-_NS_PER_MS = 1_000_000
 _EXACT = Arithmetic(CQL_NUMBER_DIGITS_MAX, ROUND_HALF_UP, Emin=-(1 << 40), Emax=1 << 40)
 _BY_ZERO = {"decimal": "Division by zero", "varint": "BigInteger divide by zero"}
 OPERATORS = {"+": "_add", "-": "_substract", "*": "_multiply", "/": "_divide", "%": "_modulo"}
@@ -336,7 +335,7 @@ def shifted_ms(value_ms: int, duration: Duration) -> int:
         count = year * 12 + month - 1 + duration.months
         year, month = count // 12, count % 12 + 1
         value_ms = days_of(year, month, min(day, days_in_month(year, month))) * DAY_MS + rest
-    whole_ms = abs(duration.nanoseconds) // _NS_PER_MS
+    whole_ms = abs(duration.nanoseconds) // NS_PER_MS
     rest_ms = -whole_ms if duration.nanoseconds < 0 else whole_ms
     return value_ms + duration.days * DAY_MS + rest_ms
 
@@ -350,7 +349,7 @@ def _shift(operator: str, type_: CqlType) -> Function:
         moved = duration if operator == "+" else duration.negated()
         unit, rest_ns = "day", duration.nanoseconds
         if type_ == TIMESTAMP:
-            unit, rest_ns = "millisecond", rest_ns % _NS_PER_MS
+            unit, rest_ns = "millisecond", rest_ns % NS_PER_MS
         if rest_ns:
             written = DURATION.literal(amount)
             reason = f"The duration must have a {unit} precision. Was: {written}"

@@ -14,8 +14,8 @@ from anel.doors.cql.functions.arithmetic import shifted_ms
 from anel.doors.cql.functions.context import Context, units_of
 from anel.doors.cql.functions.function import Function, Values
 from anel.errors import InvalidRequest
+from anel.limits import NS_PER_MS
 
-_NS_PER_MS = 1_000_000
 _UNITS_PER_MS = 10_000
 _FEBRUARY_DAYS = 28
 _CYCLE_MONTHS = 4_800  # The calendar repeats after 400 years.
@@ -43,7 +43,7 @@ def floored_ms(value_ms: int, duration: Duration, start_ms: int) -> int:
         )
     if not any(duration):
         return value_ms
-    fixed_ms = duration.days * DAY_MS + duration.nanoseconds // _NS_PER_MS
+    fixed_ms = duration.days * DAY_MS + duration.nanoseconds // NS_PER_MS
     if not duration.months:
         if not fixed_ms:
             raise InvalidRequest(

@@ -13,6 +13,7 @@ from typing import TypeAlias
 from anel.doors.kit.door import Traffic
 from anel.doors.kit.meter import Meter, OperationStats
 from anel.doors.resp.plan import items_of
+from anel.limits import NS_PER_S
 
 Lines: TypeAlias = Iterator[tuple[str, object]]
 
@@ -22,7 +23,6 @@ _NOTHING = frozenset(
 )
 _NOTHING_BYTES_MAX = 7  # A longer reply is not even hashed.
 _PERCENTILES = (50, 99, 99.9)
-_SECOND_NS = 1_000_000_000
 
 
 class Statistics:
@@ -125,12 +125,12 @@ class Statistics:
     def _per_second(self) -> list[float]:
         """Return the rates of calls, input and output between two INFOs at least a second apart."""
         now_ns, (then_ns, before) = self._meter.now_ns(), self._sample
-        if now_ns - then_ns >= _SECOND_NS:
+        if now_ns - then_ns >= NS_PER_S:
             calls = sum(stats.calls for stats in self._meter.operations.values())
             totals = calls, self.traffic.input_bytes, self.traffic.output_bytes
             # The bytes may have been reset meanwhile.
             growths = (max(0, each) for each in map(sub, totals, before))
-            self._rates = [each * _SECOND_NS / (now_ns - then_ns) for each in growths]
+            self._rates = [each * NS_PER_S / (now_ns - then_ns) for each in growths]
             self._sample = now_ns, totals
         return self._rates
 
