@@ -14,7 +14,9 @@
 
 A ring of one node needs no log.
 
-Source: CORRECTNESS 12; docs/design/redis.md#truncation. The replica's side is `anel.coordinator.fence`.
+The replica's side is `anel.coordinator.fence`.
+
+Source: CORRECTNESS 12; docs/design/redis.md#truncation.
 """
 
 from collections.abc import Callable, Sequence

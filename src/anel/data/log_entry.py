@@ -8,11 +8,10 @@
     position       how far a node has applied the log, with a digest of all entries so far; if two
                    nodes have different digests at one index, one of them has skipped an entry
 
-The log is totally ordered; see `anel.metadata.log` for the protocol and
-docs/design/schema.md#the-rings-log for the
-reasons.
+The log is totally ordered; `anel.metadata.log` has the protocol.
 
-Source: CORRECTNESS 20; Lamport, Malkhi and Zhou, "Reconfiguring a State Machine" (2010).
+Source: CORRECTNESS 20; docs/design/schema.md#the-rings-log; Lamport, Malkhi and Zhou,
+"Reconfiguring a State Machine" (2010).
 """
 
 from collections.abc import Sequence

@@ -4,10 +4,9 @@
     value     tag(1) wire bytes                      of a scalar type
               FF size(2) type's name, wire bytes     of any other
 
-If a column of that name is declared later, it gets such a value only if the types are the same
-(CORRECTNESS 3).
+If a column of that name is declared later, it gets such a value only if the types are the same.
 
-Source: CORRECTNESS 3; docs/design/decisions, "undeclared columns".
+Source: CORRECTNESS 3; docs/design/cql.md#undeclared-columns.
 """
 
 from struct import Struct

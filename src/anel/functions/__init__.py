@@ -12,5 +12,7 @@
       Balancer              moves shards from nodes that hold too many
 
 Nothing here starts a process, so all of it runs in the simulation. `anel.runtime.functions` has
-the processes. docs/design/aws.md#functions gives the reasons.
+the processes.
+
+Source: docs/design/aws.md#functions.
 """

@@ -3,7 +3,8 @@
 An entry holds the complete new value of each role that it changes, or None for a dropped role. It
 is rebuilt whenever another entry came first, so the second of two conflicting changes is refused.
 
-Source: docs/design/security.md#where-roles-are-stored and docs/design/security.md#permissions-on-names.
+Source: docs/design/security.md#where-roles-are-stored and
+docs/design/security.md#permissions-on-names.
 """
 
 from collections.abc import Callable

@@ -16,7 +16,8 @@ A crash before the mark has ended starts all this again. If the witnesses are no
                                 enough, once no live replica is still copying
     and there is no witness     it stays passed until an operator accepts the loss of its rows
 
-Source: CORRECTNESS 33; docs/design/repair.md#purge and docs/design/health.md#passing-a-dead-node.
+Source: CORRECTNESS 33; docs/design/repair.md#purge and
+docs/design/health.md#passing-a-dead-node.
 """
 
 import logging

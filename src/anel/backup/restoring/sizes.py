@@ -131,11 +131,14 @@ def _indexes_of(table: Table, schema: Schema) -> Iterator[Entries]:
 def _entries_of(
     indexes: Iterable[Entries], key: bytes, raw: bytes, failures: set[str]
 ) -> list[Record]:
-    """Return a row's index entries, and add the type of each error to `failures`."""
+    """Return a row's index entries, and add the type of each error to `failures`.
+
+    Source: docs/design/processes.md#failures-that-all-replicas-share.
+    """
     entries: list[Record] = []
     for index in indexes:
         try:
             entries += list(index.of(key, raw))  # An index gives a row all its entries or none.
-        except Exception as error:  # noqa: BLE001 - A node takes such a row too (docs/design/processes.md#failures-that-all-replicas-share).
+        except Exception as error:  # noqa: BLE001 - A node takes such a row too.
             failures.add(type(error).__name__)  # Its message may quote the row.
     return entries

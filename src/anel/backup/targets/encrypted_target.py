@@ -9,7 +9,8 @@
 
 An object's name is authenticated with it, so none can take the place of another.
 
-Source: NIST SP 800-38D and RFC 5869, by the library cryptography; docs/design/backups.md#encryption.
+Source: NIST SP 800-38D and RFC 5869, by the library cryptography;
+docs/design/backups.md#encryption.
 """
 
 import hmac

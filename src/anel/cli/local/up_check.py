@@ -42,7 +42,7 @@ def check_ring(options: UpOptions) -> int:
 
 
 def warn_of_declarations(folder: DataFolder, ring: dict[str, Any], say: Say) -> None:
-    """Give the warnings that `anel node` would give, each once. Errors are left to the nodes."""
+    """Print the warnings that `anel node` would log, each once. Errors are left to the nodes."""
     doubts: dict[str, None] = {}
     with suppress(ConfigurationError):
         for config in _configs(folder, ring):

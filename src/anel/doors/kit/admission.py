@@ -11,15 +11,15 @@ cost in flight divided by the rate of answers, so the window is what was answere
 time that a request should wait. A slow leader or replica thus slows every node that sends to it.
 Connections share the window by weighted fair queueing, and one that pauses between its requests
 goes first. A request that has been in flight for a second waits for something other than its turn,
-such as a dead replica or a function, and stops counting (docs/design/space.md#admission-control).
-Distance is no load: both
+such as a dead replica or a function, and stops counting. Distance is no load: both
 these times are counted beyond the round trips that a request needs.
 
 Turns reorder connections. A client that gives up closes its connection and goes on with another, so
 its old request could undo its later ones. A session therefore drops a request that is overdue if
-its client has left (docs/design/space.md#abandoned-requests).
+its client has left.
 
-Source: Demers, Keshav and Shenker (1989); the sparse flows of FQ-CoDel (RFC 8290).
+Source: Demers, Keshav and Shenker (1989); the sparse flows of FQ-CoDel (RFC 8290);
+docs/design/space.md#admission-control and docs/design/space.md#abandoned-requests.
 """
 
 from collections import Counter, deque

@@ -13,7 +13,7 @@ limits treat it as one (`anel.doors.resp.element_rows`). Every change writes the
 The checksum is the XOR of the pieces' hashes. A reader that gets the pieces from other replicas or
 at another moment than the head can therefore tell whether they are the value of that head.
 
-Source: docs/design/redis.md#keys-and-collections.
+Source: docs/design/redis.md#large-strings.
 """
 
 from collections.abc import Callable, Iterable

@@ -15,8 +15,10 @@ The rules differ only in how they treat concurrent writes:
     LastWrite.by_logic      one wins, by logical clocks, which respect causality
     SiblingsRule            both are kept as siblings until a write replaces both
 
-The ring's own cells are last-write-wins (docs/design/write-and-read.md#conflicts). These rules are for the model
-replicas of the scenarios, and for doors that keep siblings (docs/design/write-and-read.md#conflicts).
+The ring's own cells are last-write-wins. These rules are for the model replicas of the
+scenarios, and for doors that keep siblings.
+
+Source: docs/design/write-and-read.md#conflicts.
 """
 
 from typing import NamedTuple, Protocol, TypeVar

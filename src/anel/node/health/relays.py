@@ -93,7 +93,7 @@ class Relays:
             search.begin()
 
     def link_up(self, peer: NodeId) -> None:
-        """Tell the other end of a relayed link, since most cuts are of both directions."""
+        """Notify the other end of a relayed link, since most cuts affect both directions."""
         if peer in self.helpers:
             self._node.door_calls.tell(_CALL, b"", [peer])
 

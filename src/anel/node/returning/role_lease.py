@@ -141,7 +141,7 @@ class RoleLease:
     # ------------------------------------------------------------------ judging
 
     def _judge(self) -> int:
-        """Tell the roles whether the lease holds, and return its age."""
+        """Report to the roles whether the lease holds, and return its age."""
         node, now_ms, log_index = self._node, self._now_ms(), self._log_index()
         if now_ms - self._judged_ms > _STALL_MS:
             self._woke_ms = now_ms

@@ -20,6 +20,6 @@ the leader.
 The steps for one Raft group travel together, and a transaction within one group needs none of them
 (`bundles`).
 
-Source: CORRECTNESS 19; docs/design/transactions.md#transactions-with-locks; Rosenkrantz, Stearns
-and Lewis (1978) for wound-wait.
+Source: CORRECTNESS 19; docs/design/transactions.md#transactions-with-locks; Rosenkrantz,
+Stearns and Lewis (1978) for wound-wait.
 """

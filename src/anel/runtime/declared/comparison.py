@@ -1,9 +1,10 @@
 """Names the declared things that exist in another form, and applies a declaration on request.
 
-A start changes nothing that exists, since an operator may have changed it on purpose
-(docs/design/deployment.md#declarations). The node compares everything after its start and for `anel
-declare`. In between it looks
-only at the things that differed, so that a warning ends soon after its cause.
+A start changes nothing that exists, since an operator may have changed it on purpose. The node
+compares everything after its start and for `anel declare`. In between it looks only at the
+things that differed, so that a warning ends soon after its cause.
+
+Source: docs/design/deployment.md#declarations.
 """
 
 import logging

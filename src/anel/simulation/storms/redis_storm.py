@@ -4,7 +4,8 @@ The calm lasts until no lock or committed record is left on any disk. Then all l
 checked against the history (`checkers.appends`).
 
 Source: CORRECTNESS 19; docs/design/transactions.md#transactions-with-locks,
-docs/design/redis-commands.md#keys-of-several-hash-tags and docs/design/redis-commands.md#pipelines.
+docs/design/redis-commands.md#keys-of-several-hash-tags and
+docs/design/redis-commands.md#pipelines.
 """
 
 from collections import Counter

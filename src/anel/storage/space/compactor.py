@@ -3,7 +3,7 @@
 RocksDB compacts by itself only where later writes push it to. The compactor asks for the rest,
 one short key range at a time, in a thread of its own.
 
-Source: docs/design/space.md#full-disks and docs/design/storage.md#blob-files; docs/design/space.md.
+Source: docs/design/space.md#full-disks and docs/design/storage.md#blob-files.
 """
 
 from bisect import bisect_left

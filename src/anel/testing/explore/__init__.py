@@ -18,9 +18,9 @@
     report.py     the sentences
     plugin.py     `pytest --anel-explore`; `anel explore` is in anel.cli
 
-docs/testing/find-retry-bugs.md is the manual, and docs/design/finding-bugs.md#retry-bugs,
-docs/design/finding-bugs.md#how-a-run-is-judged and
-docs/design/finding-bugs.md#a-failed-call-is-made-again give the reasons.
+docs/testing/find-retry-bugs.md is the manual.
+
+Source: docs/design/finding-bugs.md#retry-bugs.
 """
 
 RACE = "race:"  # Starts the replays, patterns and baseline entries of `anel.testing.races`.

@@ -15,7 +15,9 @@
     plugin.py     `pytest --anel-races`
 
 Replays, markers and the baseline are those of `anel.testing.explore`. docs/testing/find-races.md is
-the manual, and docs/design/finding-bugs.md#races gives the reasons.
+the manual.
+
+Source: docs/design/finding-bugs.md#races.
 """
 
 # With the first two runs and the end of the last pair, a test takes about 20.

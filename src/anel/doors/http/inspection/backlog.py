@@ -1,7 +1,9 @@
-"""Measures the ring's queues and consumer groups for /metrics and /backlog (docs/design/health.md#the-backlog).
+"""Measures the ring's queues and consumer groups for /metrics and /backlog.
 
 A node measures only when it is asked. Any node draws the console's charts, but only one exports
 the metrics, so that Prometheus stores each series once.
+
+Source: docs/design/health.md#the-backlog.
 """
 
 import logging

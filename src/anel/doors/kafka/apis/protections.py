@@ -43,7 +43,7 @@ def check_protections(broker: Broker, topic: Topic, old: Topic | None = None) ->
 
 
 def note_protections(broker: Broker, topic: Topic, given: Collection[str]) -> None:
-    """Give a notice if a request has asked for an fsync that `check_protections` let pass."""
+    """Record a notice if a request has asked for an fsync that `check_protections` let pass."""
     if _lacks_fsync(broker, topic, given):
         broker.backend.notices.give(Notice.KAFKA_FLUSH, topic.name)
 

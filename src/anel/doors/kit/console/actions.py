@@ -1,8 +1,10 @@
-"""What a person can change from the console, in one shape for all doors (docs/design/console.md#acting-as-a-client).
+"""What a person can change from the console, in one shape for all doors.
 
 A page offers `Action`s, which the browser draws as buttons and dialogs. A view's registration names
 a table with a flow for each of them. The flow takes the door's shared state and a `Submission`, runs
 the protocol's own operation as the caller, and returns `Done`. So it checks no permission itself.
+
+Source: docs/design/console.md#acting-as-a-client.
 """
 
 from collections.abc import Mapping, Sequence

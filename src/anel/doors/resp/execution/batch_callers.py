@@ -4,7 +4,8 @@ A batch waits for its leader while any of its clients does, but only as long as 
 still be logged. Other connections do not queue behind such a batch: each goes on by itself, and
 so learns at once if the majority is dead.
 
-Source: CORRECTNESS 18; docs/design/space.md#abandoned-requests and docs/design/raft.md#deadlines.
+Source: CORRECTNESS 18; docs/design/space.md#abandoned-requests and
+docs/design/raft.md#deadlines.
 """
 
 from collections.abc import Sequence

@@ -1,9 +1,10 @@
 """HSCAN, SSCAN and ZSCAN: pages of a collection's members, by their places (`members`).
 
 A scan goes down from the last place, so a member that moves into a hole has either been returned
-or is still to come, as Redis's SCAN guarantees (see also `former_places`). A collection that is written anew has other places.
-So the cursor has a mark of the collection's life, and the scan restarts when it finds another. Each
-restart makes its pages longer, so that it outruns the rewrites::
+or is still to come, as Redis's SCAN guarantees (see also `former_places`). A collection that
+is written anew has other places. So the cursor has a mark of the collection's life, and the scan
+restarts when it finds another. Each restart makes its pages longer, so that it outruns the
+rewrites::
 
     cursor = 2**32 + (place * 8 + restarts) * 262,140 + mark
 

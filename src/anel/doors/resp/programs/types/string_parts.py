@@ -3,7 +3,7 @@
 SET writes a string as one row. A large one goes into pieces when a part of it is first changed
 (`anel.doors.kit.pieced_strings`), and keeps them until it is overwritten.
 
-Source: docs/design/redis.md#keys-and-collections.
+Source: docs/design/redis.md#large-strings.
 """
 
 from typing import TypeAlias
