@@ -33,6 +33,7 @@ from anel.limits import (
     GARBAGE_BYTES_MIN,
     GARBAGE_ROWS_MIN,
     GARBAGE_SHARE_MAX,
+    NS_PER_MS,
 )
 from anel.node.health.disk_trend import DiskTrend
 from anel.node.own_states import rows_in
@@ -422,7 +423,7 @@ class DiskSpace(Job):
             await self._collect(scan)
             await self._redis_size.sample(self._used_bytes)
         finally:
-            self._waited_ms, self._rest_ms = 0, _SCAN_DUTY * scan.busy_ns // 1_000_000
+            self._waited_ms, self._rest_ms = 0, _SCAN_DUTY * scan.busy_ns // NS_PER_MS
 
     def _note_trend(self) -> None:
         assert self.own is not None
@@ -435,7 +436,10 @@ class DiskSpace(Job):
         )
 
     async def _collect(self, scan: GarbageScan) -> None:
-        """Ask for a purge if it is worth it, and compact once much was removed."""
+        """Estimate the garbage, and then purge, erase and compact, each if it is worth it.
+
+        Each step is judged just before it runs, since the one before may change the figures.
+        """
         is_pressing = self.is_pressing
         if self._ordered_at > self._env.wall_us():  # The clock was set back.
             self.reclaim()
@@ -444,33 +448,61 @@ class DiskSpace(Job):
         self._garbage = await scan.estimate(instant, is_thorough=is_pressing)
         self._estimated_after = rounds
         self._follow_members()
-        garbage = self._purgeable_garbage()
-        rows, worth_bytes = rows_in(self._store), self._least_bytes()
+        worth_bytes = self._least_bytes()
         if not is_pressing:
             worth_bytes = max(GARBAGE_BYTES_MIN, int(GARBAGE_SHARE_MAX * self._used_bytes))
-        has_many = garbage.rows >= max(GARBAGE_ROWS_MIN, GARBAGE_SHARE_MAX * rows)
-        read_before, self._deleted_rows_read = (
-            self._deleted_rows_read,
-            self._counters.deleted_rows_read,
-        )
-        if self._purgeable is Purgeable.ALL:  # The rows that were read may be plain ones.
-            has_many |= self._deleted_rows_read - read_before >= _DELETED_ROWS_READ_MAX
-        is_wanted = garbage.size_bytes >= worth_bytes or has_many or self.is_hurried
-        if self._is_last_resort():
-            is_wanted = self._is_worth_a_mark()
-        if is_wanted and self._purges[0].interval_s:
+
+        if self._should_purge(worth_bytes, self._count_deleted_rows_read()):
             self._want_purge(instant)
-        removed_bytes = sum(purge.removed_bytes for purge in self._purges)
-        freed_bytes = removed_bytes - self._removed_bytes + self._store.erased_bytes()
-        # An exhausted node takes no large deleted value, so a single one would hold up the purge.
-        is_worth = bool(self._ordered_at) or self._garbage.total.size_bytes >= worth_bytes
-        if self._room.exhausted or (self._room.full and is_worth):
+
+        freed_bytes = self._purged_bytes() - self._removed_bytes + self._store.erased_bytes()
+        if self._should_erase(worth_bytes):
             freed_bytes += await scan.erase()
+
+        if self._is_order_done():
+            self._compact()
+            self._ordered_at = 0
+        elif freed_bytes >= worth_bytes // 2:
+            self._compact()
+
+    def _count_deleted_rows_read(self) -> int:
+        """Return how many deleted rows were read since the previous call."""
+        before = self._deleted_rows_read
+        self._deleted_rows_read = self._counters.deleted_rows_read
+        return self._deleted_rows_read - before
+
+    def _should_purge(self, worth_bytes: int, deleted_rows_read: int) -> bool:
+        if not self._purges[0].interval_s:
+            return False
+        if self._is_last_resort():
+            return self._is_worth_a_mark()
+        garbage = self._purgeable_garbage()
+        return (
+            self.is_hurried
+            or garbage.size_bytes >= worth_bytes
+            or garbage.rows >= max(GARBAGE_ROWS_MIN, GARBAGE_SHARE_MAX * rows_in(self._store))
+            # The rows that were read may be plain ones.
+            or (
+                self._purgeable is Purgeable.ALL and deleted_rows_read >= _DELETED_ROWS_READ_MAX
+            )
+        )
+
+    def _should_erase(self, worth_bytes: int) -> bool:
+        # An exhausted node takes no large deleted value, so a single one would hold up the purge.
+        if self._room.exhausted:
+            return True
+        is_worth = bool(self._ordered_at) or self._garbage.total.size_bytes >= worth_bytes
+        return bool(self._room.full) and is_worth
+
+    def _is_order_done(self) -> bool:
+        """Return whether an operator has asked for space, and the purge has passed that time."""
         bounds, is_whole = self._services.bounds, self._purgeable is Purgeable.ALL
         dropped_to = bounds.dropped_to if is_whole else bounds.serial_dropped_to
-        is_order_done = 0 < self._ordered_at <= dropped_to
-        if freed_bytes >= worth_bytes // 2 or is_order_done:
-            self._removed_bytes = sum(purge.removed_bytes for purge in self._purges)
-            self._store.compact()
-        if is_order_done:
-            self._ordered_at = 0
+        return 0 < self._ordered_at <= dropped_to
+
+    def _purged_bytes(self) -> int:
+        return sum(purge.removed_bytes for purge in self._purges)
+
+    def _compact(self) -> None:
+        self._removed_bytes = self._purged_bytes()
+        self._store.compact()
