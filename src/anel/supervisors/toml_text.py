@@ -1,4 +1,7 @@
-"""Merges tables of settings and writes them as TOML, which the standard library only reads."""
+"""Merges tables of settings and writes them as TOML, which the standard library only reads.
+
+The library tomli-w would write each element of an array, and so each token, on a line of its own.
+"""
 
 import json
 import re
