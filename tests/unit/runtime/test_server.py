@@ -150,7 +150,7 @@ def test_status_and_metrics_tell_of_the_whole_ring(ring: Ring) -> None:
         assert status["keyspaces"][0]["levels"]["ALL"] == 1
         metrics = (await http(ring.servers[0], "/metrics")).decode()
         told = {line.split()[2] for line in metrics.splitlines() if line.startswith("# TYPE")}
-        assert told == set(METRICS), "every metric is told, and none else"
+        assert told == set(METRICS) - {"anel_link_relayed"}  # No link is cut.
 
     ring.loop.run_until_complete(story())
 
