@@ -93,7 +93,7 @@ ANTI_ENTROPY: Script = (
         "difference, and send the row that is missing.",
         "node 28 starts again",
         "the ring mends itself",
-        "0.1 seconds pass",
+        "1 second passes",
     ),
     (
         "Bia reads B",
@@ -228,6 +228,8 @@ def replication_steps(ring: str, script: Script) -> Iterator[Json]:
                 messages.append(arrow("client", node, "request", asked))
                 answer_with(scenario, messages, node)
             said, _, table = "\n".join(scenario.play(sentence)).rpartition("\n\n")
+            if request is not None:
+                said = f"{client}'s {'write' if value else 'read'}: {said}"
             outcome += said.partition(": X2")[0].splitlines()  # Without an error's long text.
         copies = [re.split(r" {3,}", line) for line in table.splitlines()]
         yield {
