@@ -81,9 +81,11 @@ def test_a_page_goes_in_and_out_as_a_file_and_replaces_only_when_confirmed(page,
 
 
 def test_an_upload_beyond_the_limit_says_why_it_failed(page, node):
-    main = visit(page, node, "data?path=s3&path=small")
+    visit(page, node, "data?path=s3&path=small")
     upload(page, "large", bytes(20_000_000))
-    expect(main.get_by_role("alert")).to_contain_text("limit")
+    expect(page.get_by_label("Upload", exact=True).get_by_role("alert")).to_contain_text(
+        "limit"
+    )
     audit(page, with_axe=False)
 
 

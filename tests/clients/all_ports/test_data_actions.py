@@ -3,12 +3,15 @@
 import json
 from contextlib import closing
 from itertools import product
+from tempfile import NamedTemporaryFile
 from urllib.parse import parse_qs
 
 import pytest
 import redis
+from click.testing import CliRunner
 from confluent_kafka import Producer
 
+from anel.cli.commands import cli
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.views import bytes_text
 from anel.doors.resp.console import actions, listing
@@ -156,6 +159,45 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
         ]
         with writes_allowed(node):
             assert act(reader, "s3", "delete", {"bucket": "things", "folder": "d/"})[0] == 403
+
+
+def grant(node, role, permissions, resource):
+    contact = "{}:{}".format(*node.address("http"))
+    words = ["role", "grant", role, permissions, "--on", resource, "--contact", contact]
+    with NamedTemporaryFile("w", buffering=1) as file:
+        file.write("secret\n")
+        login = {"ANEL_USER": "root", "ANEL_PASSWORD_FILE": file.name}
+        result = CliRunner().invoke(cli, words, env=login)
+    assert result.exit_code == 0, result.output
+
+
+def test_a_role_is_offered_the_actions_for_which_it_has_the_permission(patient_nodes):
+    with cluster(1, store="memory", roles={"root": "secret"}) as ring:
+        (node,) = ring.nodes
+        root, ana = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
+
+        def names(*path):
+            return [each["name"] for each in ana.get("/data", path=path)["actions"]]
+
+        with writes_allowed(node):
+            query(root, "redis", "ACL SETUSER ana on >pw ~* +@read +@transaction +@hash")
+            query(root, "redis", "HSET k f v")
+            assert names("redis", "db0") == ["create"]
+            assert names("redis", "db0", "k") == ["add", "remove"]
+            assert names("redis", "db0", "k", "f") == ["edit", "remove"]
+            for view, kind, permission, expected in (
+                ("s3", "s3-bucket", "drop", ["drop"]),
+                ("sqs", "queue", "modify", ["send", "purge"]),
+                ("sns", "sns-topic", "modify", ["publish"]),
+                ("topics", "kafka-topic", "modify", ["produce"]),
+            ):
+                assert act(root, view, "create", VALUES[view])[0] == 200
+                grant(node, "ana", "select", f"{kind}:absent")
+                assert ana.get("/data", path=view)["note"].endswith("that your role may read.")
+                grant(node, "ana", "select", f"{kind}:things")
+                assert names(view) == names(view, "things") == []
+                grant(node, "ana", f"create,{permission}", f"{kind}:th*")
+                assert (names(view), names(view, "things")) == (["create"], expected)
 
 
 def test_odd_values_are_no_internal_errors(node, http):

@@ -25,10 +25,11 @@ from anel.errors import AnelError, InvalidRequest, Unavailable
 from anel.limits import VIEW_ROWS
 from anel.notices import Notice, Notices
 from anel.security.audit import Actor, Origin
-from anel.security.permissions import table_path
+from anel.security.permissions import DATA, table_path
 
 _READS = (syntax.Select, syntax.Describe, syntax.ListRoles, syntax.ListPermissions)
 _VERSION = 4
+_CREATE_ADVICE = "Create one with cqlsh or a driver."
 
 
 class _ConsoleRequest(Request):
@@ -185,7 +186,7 @@ async def _list_tables(door: CqlDoor, request: Browse) -> Sheet:
         total=len(matching),
         filter="Name contains",
         cursor=cursor,
-        note="" if tables else "There are no tables yet. Create one with cqlsh or a driver.",
+        note="" if tables else request.empty_note("tables", DATA, _CREATE_ADVICE),
     )
 
 

@@ -72,6 +72,12 @@ class Browse(NamedTuple):
         if not self.principal.may_on_some(Permission.SELECT, kind):
             self.require(kind.prefix_path())
 
+    def empty_note(self, things: str, resource: str, advice: str = "") -> str:
+        """Explain an empty list. Only a role that may read all of `resource` learns that it is empty."""
+        if self.may_read(resource):
+            return f"There are no {things} yet. {advice}".rstrip()
+        return f"There are no {things} that your role may read."
+
     def not_found(self) -> UnknownTable:
         return UnknownTable(f"{cell('/'.join(self.path)[:200])} does not exist")
 

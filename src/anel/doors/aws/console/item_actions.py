@@ -6,6 +6,7 @@ Conditions and updates use `Expected` and `AttributeUpdates`, since an expressio
 
 import msgspec
 
+from anel.data.dynamodb_rows import KEYSPACE
 from anel.doors.aws.console.calls import call_service, caller_of, converted
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.catalog import Catalog
@@ -18,6 +19,7 @@ from anel.doors.kit.console.actions import Action, Done, Field, Submission, chan
 from anel.doors.kit.ring import Ring
 from anel.doors.kit.views import cell, link_to, name_text
 from anel.errors import AlreadyExists, AnelError, InvalidRequest
+from anel.security.permissions import Permission, table_path
 
 API = "DynamoDB_20120810"
 _FORMAT = 'DynamoDB\'s JSON, where each value names its type: {"S": "text"}, {"N": "1.5"}, {"BOOL": true}, {"L": []}, {"M": {}} and so on.'
@@ -28,8 +30,15 @@ def of_table(table: ItemTable) -> list[Action]:
     blank = {each.name: {each.type: ""} for each in table.key.attributes}
     warning = f"These items of “{table.name}” will be deleted:"
     return [
-        Action("create", "Create item", target, [_item_field(blank)]),
-        Action("delete", "Delete items", target, warning=warning, is_for_rows=True),
+        Action("create", "Create item", target, [_item_field(blank)], needs=_modify(table)),
+        Action(
+            "delete",
+            "Delete items",
+            target,
+            warning=warning,
+            is_for_rows=True,
+            needs=_modify(table),
+        ),
     ]
 
 
@@ -37,9 +46,19 @@ def of_item(table: ItemTable, item: Json) -> list[Action]:
     target = {"table": table.name} | item_target(table, item)
     warning = f"The item “{item_name(table, item)}” of “{table.name}” will be deleted."
     return [
-        Action("edit", "Edit", target | {"shown": _json(item)}, [_item_field(item)]),
-        Action("delete", "Delete item", target, warning=warning),
+        Action(
+            "edit",
+            "Edit",
+            target | {"shown": _json(item)},
+            [_item_field(item)],
+            needs=_modify(table),
+        ),
+        Action("delete", "Delete item", target, warning=warning, needs=_modify(table)),
     ]
+
+
+def _modify(table: ItemTable) -> tuple[Permission, str]:
+    return Permission.MODIFY, table_path(KEYSPACE, table.stored.name)
 
 
 def item_target(table: ItemTable, item: Json) -> dict[str, str]:

@@ -6,6 +6,7 @@ from anel.doors.aws.console.calls import call_service, caller_of
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, pairs_field
+from anel.security.permissions import Kind, Permission
 
 _SQS, _SNS = "AmazonSQS", "2010-03-31"
 _FIFO = ".fifo"
@@ -19,7 +20,9 @@ _OF_FIFO = (
         is_optional=True,
     ),
 )
-CREATE_TOPIC = Action("create", "Create topic", fields=[_NAME])
+CREATE_TOPIC = Action(
+    "create", "Create topic", fields=[_NAME], needs=(Permission.CREATE, Kind.SNS_TOPIC)
+)
 CREATE_QUEUE = Action(
     "create",
     "Create queue",
@@ -35,24 +38,29 @@ CREATE_QUEUE = Action(
             when=("has_dead_letters", "yes"),
         ),
     ],
+    needs=(Permission.CREATE, Kind.QUEUE),
 )
 
 
 def of_queue(name: str, *, has_dead_letters: bool) -> list[Action]:
-    target = {"name": name}
+    target, needs = {"name": name}, (Permission.MODIFY, Kind.QUEUE.path(name))
     hint = "If it is empty, each waiting message returns to the queue that it came from."
     destination = Field("destination", "Destination queue", hint=hint, is_optional=True)
     warning = f"All messages of “{name}” will be deleted, including those in flight."
     return [
-        Action("send", "Send message", target, _message_fields(name)),
-        *[Action("redrive", "Redrive", target, [destination])] * has_dead_letters,
-        Action("purge", "Purge", target, warning=warning),
+        Action("send", "Send message", target, _message_fields(name), needs=needs),
+        *[Action("redrive", "Redrive", target, [destination], needs=needs)] * has_dead_letters,
+        Action("purge", "Purge", target, warning=warning, needs=needs),
     ]
 
 
 def of_topic(name: str) -> list[Action]:
     subject = Field("Subject", "Subject", is_optional=True)
-    return [Action("publish", "Publish", {"name": name}, [*_message_fields(name), subject])]
+    fields, needs = (
+        [*_message_fields(name), subject],
+        (Permission.MODIFY, Kind.SNS_TOPIC.path(name)),
+    )
+    return [Action("publish", "Publish", {"name": name}, fields, needs=needs)]
 
 
 def _message_fields(name: str) -> list[Field]:

@@ -61,6 +61,7 @@ async def browse_queues(_: AwsDoor, request: Browse) -> Sheet:
     ]
     page, cursor = page_of(names, request.cursor)
     depths = await for_each(request.ring, page, partial(_depth, request.ring))
+    none = request.empty_note("queues", Kind.QUEUE.prefix_path())
     return Sheet(
         ["Queue", *_DEPTH],
         [
@@ -70,7 +71,7 @@ async def browse_queues(_: AwsDoor, request: Browse) -> Sheet:
         ],
         filter="Name prefix",
         cursor=cursor,
-        note="" if names or request.filter else "There are no queues yet.",
+        note="" if names or request.filter else none,
         actions=[queue_actions.CREATE_QUEUE],
         total=len(names),
     )
@@ -189,15 +190,22 @@ async def browse_topics(_: AwsDoor, request: Browse) -> Sheet:
     if request.path:
         return await _topic(request, request.path[0])
     actions = [queue_actions.CREATE_TOPIC]
+    none = request.empty_note("topics", Kind.SNS_TOPIC.prefix_path())
     if request.ring.backend.table(AWS, TOPICS) is None:
-        return Sheet(note="There are no topics yet.", actions=actions)
+        return Sheet(note=none, actions=actions)
     documents, cursor = await _readable_topics(request)
     found = []
     for topic in documents:
         subscriptions = decode_topic(topic.content).subscriptions.values()
         queues = [each.endpoint.rpartition(":")[2] for each in subscriptions]
         found.append(row_of([topic.name, str(len(queues)), ", ".join(queues)], [topic.name]))
-    return Sheet(["Topic", "Subscriptions", "Queues"], found, cursor=cursor, actions=actions)
+    return Sheet(
+        ["Topic", "Subscriptions", "Queues"],
+        found,
+        cursor=cursor,
+        note="" if found or request.cursor else none,
+        actions=actions,
+    )
 
 
 async def _topic(request: Browse, name: str) -> Sheet:

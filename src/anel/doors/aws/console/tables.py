@@ -30,8 +30,10 @@ from anel.doors.kit.views import (
     row_of,
     size_text,
 )
-from anel.limits import VIEW_COLUMNS_MAX, VIEW_ROWS
-from anel.security.permissions import table_path
+from anel.limits import VIEW_COLUMNS_MAX, VIEW_READS_MAX, VIEW_ROWS
+from anel.security.permissions import table_path, tables_path
+
+_BINARY = "base64 "  # Stands before a binary value.
 
 
 async def run_query(
@@ -47,14 +49,19 @@ async def run_query(
         request |= {"Limit": VIEW_ROWS} | ({"NextToken": query.cursor} if query.cursor else {})
     else:
         query.check_write()
-    response = await call_service(
-        item_actions.API,
-        door,
-        caller_of(query.principal, query.address),
-        "ExecuteStatement",
-        request,
-    )
-    items = msgspec.json.decode(msgspec.json.encode(response["Items"]))  # Some are raw JSON.
+    caller = caller_of(query.principal, query.address)
+    for _ in range(
+        VIEW_READS_MAX
+    ):  # The limit counts the items that were read, not the matches.
+        response = await call_service(
+            item_actions.API, door, caller, "ExecuteStatement", request
+        )
+        items = msgspec.json.decode(
+            msgspec.json.encode(response["Items"])
+        )  # Some are raw JSON.
+        if items or "NextToken" not in response:
+            break
+        request = request | {"NextToken": response["NextToken"]}
     if statement.verb != "SELECT" and not items:
         return Sheet(note="Done.")
     table = Catalog(Ring(door.backend)).find(statement.table)
@@ -87,7 +94,7 @@ def _literal(value: Value) -> str:
         case "S":
             return "'{}'".format(content.replace("'", "''"))
         case "B":
-            return f"base64 {content}"
+            return f"{_BINARY}{content}"
         case "BOOL" | "NULL":
             return "NULL" if kind == "NULL" else str(content).lower()
         case "L":
@@ -116,12 +123,15 @@ async def browse_tables(door: AwsDoor, request: Browse) -> Sheet:
             Row([table.name, *_description(table), *size], [table.name])
             for table, size in zip(page, sizes, strict=True)
         ]
+        none = request.empty_note(
+            "tables", tables_path(KEYSPACE), "Create one with an AWS SDK."
+        )
         return Sheet(
             ["Table", "Key", "Indexes", "Stream", "Items", "Size"],
             rows,
             filter="Name contains",
             cursor=cursor,
-            note="" if tables else "There are no tables yet. Create one with an AWS SDK.",
+            note="" if tables else none,
             total=len(matching),
         )
     request.require(table_path(KEYSPACE, stored_name(request.path[0])))
@@ -134,7 +144,10 @@ async def browse_tables(door: AwsDoor, request: Browse) -> Sheet:
     (key,), values = table.key.partition, []
     if request.filter:
         text += ' WHERE "{}" = ?'.format(key.name.replace('"', '""'))
-        values.append({key.type: request.filter})
+        typed = (
+            request.filter.strip().removeprefix(_BINARY) if key.type == "B" else request.filter
+        )
+        values.append({key.type: typed})
     query = Query(request.principal, text, request.cursor)
     sheet = await run_query(door, query, values, has_links=True)
     sheet.facts = list(zip(("Key", "Indexes", "Stream"), _description(table), strict=True))

@@ -53,6 +53,7 @@ def console_page(status: StatusReport, user: str) -> Response:
 <div id="loading" role="status"></div>
 <section id="verdict" aria-label="Health"></section>
 <div id="notice" role="alert"></div>
+<section id="uploads" aria-label="Upload"></section>
 <main id="page" tabindex="-1">
 <noscript>
 <h1>{_text(f"{status.cluster_name} is {status.health.state}")}</h1>
@@ -86,7 +87,8 @@ def login_page(reason: str = "") -> Response:
  required></label>
 <button class="primary">Log in</button>
 </form>
-</main>"""
+</main>
+<script type="module" src="/console/login.js"></script>"""
     headers = (*_HEADERS, ("WWW-Authenticate", 'Cookie realm="Anel"'))
     return Response(_document("Log in · Anel", body), _HTML, status=401, headers=headers)
 

@@ -90,6 +90,7 @@ class Data:
             link.path = [name, *link.path]
         crumbs += (Crumb(view.label, [name]), *below)
         sheet.title, sheet.path, sheet.crumbs = crumbs[-1].label, path, crumbs
+        sheet.actions = [each for each in sheet.actions if each.is_offered_to(who)]
         sheet.allows_writes = self._host.config.console.allow_writes
         # Only the last page can tell that there is nothing.
         if sheet.cursor and not sheet.rows:

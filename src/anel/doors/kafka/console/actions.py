@@ -16,6 +16,7 @@ from anel.doors.kafka.logs import batches, records
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, pairs_field
 from anel.doors.kit.views import cell, name_bytes
 from anel.errors import AnelError, InvalidRequest, NotAuthorised, RequestFailed
+from anel.security.permissions import Kind, Permission
 
 _POSITIONS = ("the beginning", "the end", "a time")
 _IN_USE = "Offsets can be reset only while the group has no members. Stop its consumers first."
@@ -32,6 +33,7 @@ CREATE_TOPIC = Action(
         Field("partitions", "Partitions", "number", "1"),
         pairs_field("settings", "Settings"),
     ],
+    needs=(Permission.CREATE, Kind.KAFKA_TOPIC),
 )
 
 
@@ -44,10 +46,13 @@ def of_topic(name: str, partition: str = "") -> list[Action]:
         pairs_field("headers", "Headers"),
         Field("partition", "Partition", "number", partition, hint, is_optional=True),
     ]
-    return [Action("produce", "Produce", {"topic": name}, fields)]
+    needs = Permission.MODIFY, Kind.KAFKA_TOPIC.path(name)
+    return [Action("produce", "Produce", {"topic": name}, fields, needs=needs)]
 
 
 def of_group(group_id: str, topics: Sequence[str], *, has_members: bool) -> list[Action]:
+    if not topics:
+        return []
     fields = [
         Field("topic", "Topic", choices=topics),
         Field("position", "Move to", choices=_POSITIONS),

@@ -69,8 +69,11 @@ def _guard(kind: Kind, view: _View) -> _View:
         if broker.backend.schema.keyspace(KAFKA) is None:  # Looking creates no tables.
             if request.path:
                 raise request.not_found()
+            things = "topics" if kind is Kind.KAFKA_TOPIC else "consumer groups"
             return Sheet(
-                note="There is nothing yet. Connect with any Kafka client.",
+                note=request.empty_note(
+                    things, kind.prefix_path(), "Connect with any Kafka client."
+                ),
                 actions=[actions.CREATE_TOPIC] * (kind is Kind.KAFKA_TOPIC),
             )
         try:
@@ -165,12 +168,15 @@ async def _topics(broker: Broker, request: Browse) -> Sheet:
         rows.append(
             Row([topic.name, str(topic.partitions), *_cleanup(topic), *figures], [topic.name])
         )
+    note = "Records are counted by offsets, including transaction markers." if rows else ""
+    if not (topics or request.filter):
+        note = request.empty_note("topics", Kind.KAFKA_TOPIC.prefix_path())
     return Sheet(
         ["Topic", "Partitions", "Cleanup", "Retention", "Records", "Size"],
         rows,
         filter="Name contains",
         cursor=cursor,
-        note="Records are counted by offsets, including transaction markers." if rows else "",
+        note=note,
         total=len(topics),
         actions=[actions.CREATE_TOPIC],
     )
@@ -397,7 +403,7 @@ async def browse_groups(broker: Broker, request: Browse) -> Sheet:
             rows.append(
                 Row([cell(group.group_id), *_summary(group, lags), topics], [group.group_id])
             )
-        note = "" if groups else "There are no consumer groups yet."
+        note = "" if groups else request.empty_note("consumer groups", Kind.GROUP.prefix_path())
         return Sheet(
             ["Group", *_GROUP_FACTS, "Topics"],
             rows,

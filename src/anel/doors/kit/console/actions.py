@@ -13,6 +13,7 @@ from typing import Literal, NamedTuple
 import msgspec
 
 from anel.errors import InvalidRequest
+from anel.security.permissions import Kind, Permission
 from anel.security.roles import Principal
 
 _PAIRS_MAX = 1_000  # Far more than anyone types.
@@ -46,6 +47,8 @@ class Action(msgspec.Struct):
         obstacle: Why the action is not possible now.
         is_for_rows: It is submitted once for each selected row, with that row's target too.
         leaves_page: Afterwards the page's path names something else, so the page above is shown.
+        needs: A permission and its resource, or a `Kind` if the dialog asks for the name. A role
+            without it is not offered the action.
     """
 
     name: str
@@ -56,6 +59,15 @@ class Action(msgspec.Struct):
     obstacle: str = ""
     is_for_rows: bool = False
     leaves_page: bool = False
+    needs: tuple[Permission, str] | None = None
+
+    def is_offered_to(self, who: Principal) -> bool:
+        if self.needs is None:
+            return True
+        permission, resource = self.needs
+        if isinstance(resource, Kind):
+            return who.may_on_some(permission, resource)
+        return who.may(permission, resource)
 
 
 class Done(msgspec.Struct):

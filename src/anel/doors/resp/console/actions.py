@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, changed, pairs_field
 from anel.doors.kit.views import bytes_text, digest_of, name_bytes
+from anel.doors.resp.acl.guard import Guard
 from anel.doors.resp.client import Client, RespDoor
 from anel.doors.resp.console.elements import TYPES, KeyFacts, label_of, path_to, read_element
 from anel.doors.resp.console.queries import connected, execute
@@ -34,6 +35,33 @@ _CONTENT = (  # What a new key or element consists of, by its type.
     replace(pairs_field("fields", "Fields", is_optional=False), when=("type", "stream")),
 )
 _REMOVALS = {"hash": b"HDEL", "set": b"SREM", "zset": b"ZREM", "stream": b"XDEL"}
+_COMMANDS = {  # By which each action changes a key of each type.
+    "add": {
+        "string": "set",
+        "hash": "hsetnx",
+        "list": "rpush",
+        "set": "sadd",
+        "zset": "zadd",
+        "stream": "xadd",
+    },
+    "edit": {
+        "string": "set",
+        "hash": "hsetex",
+        "list": "lset",
+        "set": "sadd srem",
+        "zset": "zadd",
+    },
+    "remove": {
+        "hash": "hdel",
+        "list": "lset lrem",
+        "set": "srem",
+        "zset": "zrem",
+        "stream": "xdel",
+    },
+    "expire": dict.fromkeys(TYPES, "expire"),
+    "persist": dict.fromkeys(TYPES, "persist"),
+    "delete": dict.fromkeys(TYPES, "del"),
+}
 
 
 def of_keys(client: Client, prefix: bytes) -> list[Action]:
@@ -44,10 +72,11 @@ def of_keys(client: Client, prefix: bytes) -> list[Action]:
         *_CONTENT,
     ]
     warning = "These keys will be deleted, with all that they hold:"
-    return [
+    offered = [
         Action("create", "Create key", target, fields),
         Action("delete", "Delete keys", target, warning=warning, is_for_rows=True),
     ]
+    return [each for each in offered if any(_may(client, each, kind, None) for kind in TYPES)]
 
 
 def of_key(client: Client, key: bytes, facts: KeyFacts) -> list[Action]:
@@ -65,7 +94,8 @@ def of_key(client: Client, key: bytes, facts: KeyFacts) -> list[Action]:
         seconds.value = str(ceil(facts.ttl_ms / 1000))
         offered.append(Action("persist", "Remove expiry", target))
     warning = f"The {facts.kind} “{name}” will be deleted, with its {facts.size}."
-    return [*offered, Action("delete", "Delete key", target, warning=warning)]
+    offered.append(Action("delete", "Delete key", target, warning=warning))
+    return [each for each in offered if _may(client, each, facts.kind, key)]
 
 
 def of_element(
@@ -83,7 +113,20 @@ def of_element(
         ]
     warning = f"The {unit} “{label_of(name)}” of “{label_of(key)}” will be deleted."
     remove = Action("remove", f"Delete {unit}", target, warning=warning, leaves_page=True)
-    return {"string": [edit], "stream": [remove]}.get(kind, [edit, remove])
+    offered = {"string": [edit], "stream": [remove]}.get(kind, [edit, remove])
+    return [each for each in offered if _may(client, each, kind, key)]
+
+
+def _may(client: Client, action: Action, kind: str, key: bytes | None) -> bool:
+    """Return whether the user's ACL allows an action on a key, or with None on some key."""
+    guard = client.guard
+    if not isinstance(guard, Guard):
+        return guard is None
+    is_transaction = action.name in ("create", "edit", "remove")
+    if is_transaction and (guard.denial([b"MULTI"]) or guard.denial([b"EXEC"])):
+        return False
+    commands = _COMMANDS["add" if action.name == "create" else action.name][kind]
+    return all(guard.may_write(command, key) for command in commands.split())
 
 
 def element_target(name: bytes, value: bytes) -> dict[str, str]:

@@ -74,7 +74,9 @@ async def list_keys(client: Client, request: Browse, folder: bytes) -> Sheet:
         cursor_bits = CURSOR_BITS if client.database.tag is None else 8 * KEY_HASH_SIZE
         sheet.searched = cursor / (1 << cursor_bits) if cursor else 1
     elif not rows:
-        sheet.note = "There are no keys yet."
+        sheet.note = (
+            f"There are no keys {'that your role may read' if client.guard else 'yet'}."
+        )
     # Keys often hold these two characters, as in a URL, so they may be meant literally.
     if "?" in request.filter or ("[" in request.filter and "*" in request.filter):
         sheet.note = _PATTERN_NOTE

@@ -25,7 +25,7 @@ from anel.doors.resp.protocol.failure import wrong_arity
 from anel.doors.resp.protocol.inline import split_words
 from anel.doors.resp.transaction import keep
 from anel.errors import AnelError, InvalidRequest, NotAuthorised, NotReady, error_of
-from anel.limits import VIEW_REPLY_VALUES_MAX
+from anel.limits import VIEW_READS_MAX, VIEW_REPLY_VALUES_MAX
 from anel.security.roles import Principal
 
 # Commands without keys that change nothing. Those with keys have the flag "readonly".
@@ -38,6 +38,7 @@ _HARMLESS = frozenset(
 )
 _RING_ERROR = re.compile(r"[A-Z]++ (?:internal )?([ASX][0-9]++): ")
 _CURSOR_AT = {"scan": 1, "hscan": 2, "sscan": 2, "zscan": 2}
+_REPORTS = ("info", "cluster|info")  # Their replies are lines of NAME:VALUE.
 
 
 @contextmanager
@@ -143,20 +144,15 @@ async def run_query(door: RespDoor, query: Query) -> Sheet:
         raise InvalidRequest("write one command; a line such as SELECT 1 may come before it")
     command = _resolved(words)
     is_read = _check(command, words, query)
-    cursor_at = _CURSOR_AT.get(command.name)
-    if cursor_at is not None and query.cursor:
-        words[cursor_at : cursor_at + 1] = [b"%d" % number_in(query.cursor)]
     with connected(door, query.principal) as client:
         for select in before:
             await execute(client, *select)
+        if command.name in _CURSOR_AT:
+            return await _scan(client, command.name, words, query.cursor)
         reply = await execute(client, *words)
-        if command.name == "scan":
-            reply[1] = list(filter(client.may_read, reply[1]))
-        elif command.name == "keys":
+        if command.name == "keys":
             reply = list(filter(client.may_read, reply))
-    if cursor_at is not None:
-        return _scan_sheet(command.name, *reply)
-    columns, rows = _layout(reply)
+    columns, rows = _layout(command.name, reply)
     page, cursor = page_of(rows, query.cursor)
     if cursor and not is_read:  # A second page would run the command again.
         page, cursor = rows, ""
@@ -192,22 +188,38 @@ def _check(command: Command, words: list[bytes], query: Query) -> bool:
     return is_read
 
 
-def _scan_sheet(name: str, cursor: bytes, found: list[bytes]) -> Sheet:
+async def _scan(client: Client, name: str, words: list[bytes], start: str) -> Sheet:
+    """Repeat a command of the SCAN family until it finds something, or has used up its reads."""
+    head, rest = words[: _CURSOR_AT[name]], words[_CURSOR_AT[name] :]
+    if start:
+        rest[:1] = [b"%d" % number_in(start)]
+    for _ in range(VIEW_READS_MAX):
+        cursor, found = await execute(client, *head, *rest)
+        if name == "scan":
+            found = list(filter(client.may_read, found))
+        if found or cursor == b"0":
+            break
+        rest[0] = cursor
     columns = {"hscan": ["Field", "Value"], "zscan": ["Member", "Score"], "sscan": ["Member"]}
-    names = columns.get(name, ["Key"])
+    names = ["Field"] if _omits_values(rest[1:]) else columns.get(name, ["Key"])
     rows = [row_of(found[at : at + len(names)]) for at in range(0, len(found), len(names))]
     return Sheet(names, rows, cursor="" if cursor == b"0" else cursor.decode())
 
 
-def _layout(reply: Any) -> tuple[list[str], list[list[bytes | str | None]]]:
+def _omits_values(options: list[bytes]) -> bool:
+    """Return whether NOVALUES is among a scan's options. All others have one argument."""
+    return b"NOVALUES" in map(bytes.upper, options[::2])
+
+
+def _layout(name: str, reply: Any) -> tuple[list[str], list[list[bytes | str | None]]]:
     def flat(value: Any) -> bytes | str:
         return value if isinstance(value, bytes) else text_of(value)
 
     if isinstance(reply, dict):
-        return ["Field", "Value"], [[name, flat(value)] for name, value in reply.items()]
+        return ["Field", "Value"], [[field, flat(value)] for field, value in reply.items()]
     if isinstance(reply, list):
         return ["#", "Value"], [[str(at), flat(value)] for at, value in enumerate(reply, 1)]
-    if isinstance(reply, bytes) and b"\r\n" in reply:  # INFO and the like.
+    if name in _REPORTS:
         return ["Line"], [
             [line] for line in reply.split(b"\r\n", VIEW_REPLY_VALUES_MAX) if line
         ]

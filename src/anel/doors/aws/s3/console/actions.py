@@ -26,9 +26,15 @@ from anel.errors import (
     partly_done,
 )
 from anel.limits import VIEW_ROWS
+from anel.security.permissions import Kind, Permission
 from anel.security.roles import Principal
 
-CREATE_BUCKET = Action("create", "Create bucket", fields=[Field("bucket", "Name")])
+CREATE_BUCKET = Action(
+    "create",
+    "Create bucket",
+    fields=[Field("bucket", "Name")],
+    needs=(Permission.CREATE, Kind.S3_BUCKET),
+)
 _OPERATIONS = {"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject"}
 _REQUEST_HEADERS = (
     *("content-length", "content-md5", "content-type", "x-amz-content-sha256"),
@@ -76,13 +82,23 @@ def of_folder(bucket: Bucket, *, is_empty_bucket: bool) -> list[Action]:
                 "Delete bucket",
                 target,
                 warning=f"The bucket “{bucket.name}” will be deleted, with any unfinished uploads.",
+                needs=(Permission.DROP, Kind.S3_BUCKET.path(bucket.name)),
             )
         ]
     warning = (
         f"{_LOSSES[bucket.versioning]} "
         f"These objects of “{bucket.name}” will be deleted, and folders with all that they hold:"
     )
-    return [Action("delete", "Delete objects", target, warning=warning, is_for_rows=True)]
+    return [
+        Action(
+            "delete",
+            "Delete objects",
+            target,
+            warning=warning,
+            is_for_rows=True,
+            needs=_modify(bucket),
+        )
+    ]
 
 
 def of_object(bucket: Bucket, stored: Object) -> list[Action]:
@@ -91,7 +107,7 @@ def of_object(bucket: Bucket, stored: Object) -> list[Action]:
         f"The object “{cell(stored.key)}” of “{bucket.name}” will be deleted. "
         + _LOSSES[bucket.versioning]
     )
-    return [Action("delete", "Delete object", target, warning=warning)]
+    return [Action("delete", "Delete object", target, warning=warning, needs=_modify(bucket))]
 
 
 def of_version(bucket: Bucket, stored: Object) -> list[Action]:
@@ -100,7 +116,13 @@ def of_version(bucket: Bucket, stored: Object) -> list[Action]:
         f"A copy of this version, without its ACL, will replace the current “{cell(stored.key)}”. "
         + _LOSSES[bucket.versioning]
     )
-    return [Action("restore", "Restore version", target, warning=warning)]
+    return [
+        Action("restore", "Restore version", target, warning=warning, needs=_modify(bucket))
+    ]
+
+
+def _modify(bucket: Bucket) -> tuple[Permission, str]:
+    return Permission.MODIFY, Kind.S3_BUCKET.path(bucket.name)
 
 
 async def _create(door: AwsDoor, form: Submission) -> Done:

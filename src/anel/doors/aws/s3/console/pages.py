@@ -134,12 +134,8 @@ async def browse(door: AwsDoor, request: Browse) -> Sheet:
 
 async def _buckets(store: ObjectStore, request: Browse) -> Sheet:
     buckets = await store.list_buckets() if store.is_in_use else []
-    shown = [
-        each
-        for each in buckets
-        if each.name.startswith(request.filter)
-        and request.may_read(Kind.S3_BUCKET.path(each.name))
-    ]
+    buckets = [each for each in buckets if request.may_read(Kind.S3_BUCKET.path(each.name))]
+    shown = [each for each in buckets if each.name.startswith(request.filter)]
     page, cursor = page_of(shown, request.cursor)
 
     async def details(listed: Bucket) -> tuple[str, str, str]:
@@ -161,7 +157,7 @@ async def _buckets(store: ObjectStore, request: Browse) -> Sheet:
         rows,
         filter="Name prefix",
         cursor=cursor,
-        note="" if buckets else "There are no buckets yet.",
+        note="" if buckets else request.empty_note("buckets", Kind.S3_BUCKET.prefix_path()),
         actions=[actions.CREATE_BUCKET],
     )
 
@@ -195,7 +191,11 @@ async def _folder(
 ) -> Sheet:
     folder, after = _key(folders), bytes_in(request.cursor).decode(errors="replace")
     listing = await store.list_objects(
-        bucket.name, prefix=folder + request.filter, delimiter="/", after=after, limit=VIEW_ROWS
+        bucket.name,
+        prefix=_key([*folders, request.filter]),
+        delimiter="/",
+        after=after,
+        limit=VIEW_ROWS,
     )
 
     def row(key: str, target: dict[str, str], *details: str) -> Row:
@@ -255,7 +255,7 @@ async def _versions(
     after_id, _, after = bytes_in(request.cursor).decode(errors="replace").partition(" ")
     listing = await store.list_versions(
         bucket_name,
-        prefix=_key(folders) + request.filter if only is None else only,
+        prefix=_key([*folders, request.filter]) if only is None else only,
         delimiter="/",
         after=after,
         after_id=after_id if VERSION_ID.fullmatch(after_id) else "",

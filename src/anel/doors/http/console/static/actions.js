@@ -2,9 +2,9 @@
 
 import { newRequestId, post } from "./api.js";
 import { h, patch } from "./dom.js";
-import { capitalized, number, plural } from "./format.js";
+import { number, plural } from "./format.js";
 import { rowName } from "./rows.js";
-import { errorBanner, unknownOutcomeBanner, withCode } from "./widgets.js";
+import { errorBanner, errorText, unknownOutcomeBanner, withCode } from "./widgets.js";
 
 const READ_ONLY =
   "Editing is off. To turn it on, start with `anel up --console-writes`, or set `console.allow_writes = true` " +
@@ -98,7 +98,7 @@ function ask({ path: [view], crumbs }, action, rows, onEnd) {
       outcome = rows.length > 1 ? { message: `${action.label}: ${count()}` } : answer.data;
       return dialog.close();
     }
-    const reason = [count(), capitalized(answer.error ?? "Stopped before the end.")].join(" ").trim();
+    const reason = [count(), errorText(answer.error ?? "Stopped before the end.")].join(" ").trim();
     patch(status, answer.isUnknown ? unknownOutcomeBanner(reason) : errorBanner(reason));
     if (outcome) {
       confirm.remove();

@@ -21,6 +21,11 @@ export function leavesOpen(status) {
   return [0, 500, 502, 504].includes(status);
 }
 
+/** Returns whether an answer says that the node or the ring cannot serve just now. */
+export function isOutage({ error, status }) {
+  return Boolean(error) && [0, 502, 503].includes(status);
+}
+
 /** Resolves to `{ data }`, which is JSON or a download, or to `{ error, status, isUnknown }` with a message for people. */
 export function get(path, parameters, { isSlow = false } = {}) {
   const signal = AbortSignal.timeout(isSlow ? SLOW_TIMEOUT_MS : POLL_TIMEOUT_MS);
@@ -62,6 +67,6 @@ async function send(url, options) {
     const body = await (headers.has("Content-Disposition") ? response.blob() : response.json());
     return ok ? { data: body } : { error: body.message, status, isUnknown: leavesOpen(status) };
   } catch {
-    return { error: "This node does not answer.", isUnknown: true };
+    return { error: "This node does not answer.", status: 0, isUnknown: true };
   }
 }

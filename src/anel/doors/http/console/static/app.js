@@ -2,26 +2,30 @@
 //
 // A page is a module with one function, `open(page)`, which returns a function that builds the
 // page's content. The frame calls that whenever something changed, and patches the document.
+// All pages are imported at once: a browser does not repeat an import that failed while the node was down.
 
-import { get, pageLink, repeat } from "./api.js";
+import { get, isOutage, pageLink, repeat } from "./api.js";
+import * as chapter from "./chapter.js";
 import { cluster, refreshCluster, refreshFunctions } from "./cluster.js";
+import * as data from "./data.js";
 import { h, patch } from "./dom.js";
+import { forgetStoredDrafts } from "./drafts.js";
+import * as faults from "./faults.js";
+import { capitalized } from "./format.js";
+import * as overview from "./overview.js";
+import * as query from "./query.js";
+import * as requests from "./requests.js";
+import * as ring from "./ring.js";
+import * as top from "./top.js";
+import { uploadReport } from "./upload.js";
 import { healthBadges, verdictBanner } from "./verdict.js";
 import { errorBanner } from "./widgets.js";
 
-const PAGES = {
-  overview: "Overview",
-  ring: "Ring",
-  requests: "Requests",
-  top: "Top",
-  data: "Data",
-  query: "Query",
-  faults: "Faults",
-  chapter: "Chapter",
-};
+const PAGES = { overview, ring, requests, top, data, query, faults, chapter };
 const STATUS_PAUSE_MS = 1000;
 const STATUS_PAUSE_MS_PER_NODE = 50; // The status of a large ring takes longer to compute.
 
+const RETRY_PAUSE_MS = 2000;
 const LOAD_WAIT_MS = 1000; // So long the previous page stays, which avoids a flash and keeps the focus.
 
 let current = null;
@@ -37,6 +41,7 @@ class Page {
     this.parameters = parameters;
     this.view = () => [];
     this.pending = 0;
+    this.keepsPrevious = false; // The previous page stays until this one has its answers, however late.
   }
 
   /** Shows that the page is loading until a promise resolves, and resolves like it. */
@@ -56,17 +61,28 @@ class Page {
 
   /** Resolves when the page has its first answers, or has waited long enough for them. */
   loaded() {
-    return Promise.race([
-      Promise.all(this.#firstAnswers),
-      new Promise((resolve) => setTimeout(resolve, LOAD_WAIT_MS)),
-    ]);
+    const answers = Promise.all(this.#firstAnswers);
+    if (this.keepsPrevious) return answers;
+    return Promise.race([answers, new Promise((resolve) => setTimeout(resolve, LOAD_WAIT_MS))]);
   }
 
-  /** Returns an object that receives `data` or `error` when the answer arrives. */
+  /** Returns an object that receives `data` or `error` when the answer arrives. It asks again during an outage. */
   load(path, parameters) {
+    return this.loadBy(() => get(path, parameters, { isSlow: true }));
+  }
+
+  /** Like `load`, with a function that resolves like `get`. */
+  loadBy(ask) {
     const answer = {};
-    const asked = this.waitFor(get(path, parameters, { isSlow: true }));
-    this.#firstAnswers.push(asked.then((result) => this.change(() => Object.assign(answer, result))));
+    const served = new AbortController();
+    const take = (result) => {
+      if (!isOutage(result)) served.abort();
+      this.change(() => Object.assign(answer, { error: "" }, result));
+    };
+    const first = this.waitFor(ask()).then(take);
+    this.#firstAnswers.push(first);
+    const signal = AbortSignal.any([served.signal, this.#leaving.signal]);
+    first.then(() => repeat(() => ask().then(take), () => RETRY_PAUSE_MS, signal));
     return answer;
   }
 
@@ -110,14 +126,13 @@ class Page {
 }
 
 async function navigate() {
-  const [, asked, query] = location.hash.match(/^#\/(\w+)\??(.*)/) ?? [];
+  const [, asked, parameters] = location.hash.match(/^#\/(\w+)\??(.*)/) ?? [];
   const name = Object.hasOwn(PAGES, asked) ? asked : "overview";
   const main = document.getElementById("page");
   const visit = (arriving = {});
   showLoading();
-  const { open } = await import(`./${name}.js`);
-  const page = new Page(name, new URLSearchParams(query));
-  page.view = open(page);
+  const page = new Page(name, new URLSearchParams(parameters));
+  page.view = PAGES[name].open(page);
   await page.loaded();
   if (arriving !== visit) return page.close(); // The user has gone on meanwhile.
 
@@ -125,7 +140,7 @@ async function navigate() {
   previous?.close();
   current = page;
   arriving = null;
-  document.title = `${PAGES[name]} · Anel`;
+  document.title = `${capitalized(name)} · Anel`;
   if (previous && previous.name !== name) {
     main.replaceChildren();
     main.focus({ preventScroll: true }); // Screen readers start at the new page.
@@ -148,14 +163,15 @@ function draw() {
   patch(document.getElementById("pages"), navigation());
   patch(document.getElementById("health"), healthBadges());
   patch(document.getElementById("verdict"), verdictBanner());
+  patch(document.getElementById("uploads"), uploadReport());
   patch(document.getElementById("page"), current.view());
 }
 
 function navigation() {
-  return Object.entries(PAGES)
-    .filter(([name]) => name !== "faults" || cluster.status.faults_at)
-    .map(([name, title]) =>
-      h("a", { href: pageLink(name), "aria-current": name === current.name ? "page" : null }, title),
+  return Object.keys(PAGES)
+    .filter((name) => name !== "faults" || cluster.status.faults_at)
+    .map((name) =>
+      h("a", { href: pageLink(name), "aria-current": name === current.name ? "page" : null }, capitalized(name)),
     );
 }
 
@@ -170,6 +186,7 @@ async function refresh() {
 }
 
 const pauseMs = () => Math.max(STATUS_PAUSE_MS, STATUS_PAUSE_MS_PER_NODE * cluster.nodes.length);
+document.querySelector("form[action='/logout']")?.addEventListener("submit", forgetStoredDrafts);
 showLoading();
 repeat(refresh, pauseMs);
 repeat(refreshFunctions, () => 2 * pauseMs());

@@ -8,16 +8,19 @@ import { capitalized } from "./format.js";
 import { Listing } from "./listing.js";
 import { isPrefix } from "./merging.js";
 import { rowsTable, save } from "./rows.js";
-import { uploader } from "./upload.js";
+import { UPLOADED, uploader } from "./upload.js";
 import { empty, errorBanner, facts, heading, onSubmit } from "./widgets.js";
 
 let handedOver = {}; // What an action leaves for the page that is opened after it.
+
+const isForRows = (action) => action.is_for_rows;
 
 export function open(page) {
   const path = page.parameters.getAll("path");
   const [filter, cursor] = ["filter", "cursor"].map((name) => page.parameters.get(name));
   const listing = new Listing(page, { path, filter, cursor }, handedOver.isFollowing);
   let { message } = handedOver;
+  page.keepsPrevious = Boolean(handedOver.isSamePlace);
   handedOver = {};
   const selected = new Set();
   let documents = null;
@@ -32,9 +35,15 @@ export function open(page) {
     page.go(`${next}` === `${path}` ? {} : { path: next, filter: null, cursor: null });
   }
 
-  function afterUpload() {
-    message = "";
-    return listing.reload();
+  page.listen(UPLOADED, async () => {
+    if (!listing.sheet?.upload) return;
+    await listing.reload();
+    page.change(() => (message = ""));
+  });
+
+  function refresh() {
+    handedOver = { isFollowing: listing.isFollowing, isSamePlace: true };
+    page.go({});
   }
 
   async function download({ digest }, row) {
@@ -46,14 +55,14 @@ export function open(page) {
 
   const select = (rows, isOn) => page.change(() => rows.forEach((row) => (isOn ? selected.add(row) : selected.delete(row))));
 
-  function buttons(sheet, isForRows) {
+  function buttons(sheet, ofRows) {
     const rows = sheet.rows.filter((row) => selected.has(row));
-    const actions = sheet.actions.filter((action) => action.is_for_rows === isForRows);
+    const actions = sheet.actions.filter((action) => isForRows(action) === ofRows);
     return actions.map((action) => actionButton(sheet, action, rows, (outcome) => afterAction(action, outcome)));
   }
 
   function toolbar(sheet) {
-    const rows = sheet.rows.filter((row) => row.target);
+    const rows = sheet.actions.some(isForRows) ? sheet.rows.filter((row) => row.target) : [];
     const hasAll = rows.every((row) => selected.has(row));
     const toggle = () => page.change(() => (listing.isFollowing = !listing.isFollowing));
     return h(
@@ -78,18 +87,24 @@ export function open(page) {
         sheet.cursor && !sheet.is_partial && link("Next page", { cursor: sheet.cursor }),
       ],
       ifEmpty: cursor ? "There are no more rows." : filter && "Nothing found.",
-      selection: sheet.allows_writes && { selected, select },
+      selection: sheet.allows_writes && sheet.actions.some(isForRows) && { selected, select },
       download,
     });
   }
 
   return () => {
-    const { sheet, error } = listing;
+    const { sheet, error, isFilterRefused } = listing;
+    const refreshButton = h("button", { onclick: refresh }, "Refresh");
     if (!sheet)
       return [
-        heading(path.slice(1).at(-1) ?? "Data", path.length > 0 && h("a", { href: pageLink("data") }, "All data")),
+        heading(
+          path.slice(1).at(-1) ?? "Data",
+          path.length > 0 && h("a", { href: pageLink("data") }, "All data"),
+          error && refreshButton,
+        ),
         h("div.contents", message && h("p.banner.good", { role: "status" }, message)),
         errorBanner(error) || h("section.card", empty("Reading from the ring…")),
+        error && filter && h("section.card", h("div.toolbar", filterForm(page, "Filter", filter))),
       ];
     if (!path.length)
       return [
@@ -97,7 +112,7 @@ export function open(page) {
         tiles(sheet),
       ];
     documents ??= sheet.documents.map((each) => documentView(each, download));
-    uploads ??= sheet.upload ? uploader(page, sheet.upload, afterUpload) : null;
+    uploads ??= sheet.upload ? uploader(page, sheet) : null;
     const content = sheet.image
       ? [h("img.preview", { src: sheet.image, alt: `Preview of ${sheet.title}` })]
       : documents.map((view) => view());
@@ -108,7 +123,7 @@ export function open(page) {
         h(
           "div.buttons",
           sheet.links.length > 0 && tabs(sheet),
-          h("button", { onclick: () => page.go({}) }, "Refresh"),
+          refreshButton,
           sheet.query && h("a.button", { href: pageLink("query", sheet.query) }, "Open as a query"),
           sheet.download && h("a.button", { href: sheet.download, download: true }, "Download"),
           uploads?.buttons(),
@@ -119,8 +134,7 @@ export function open(page) {
         "div.contents",
         obstacles(sheet),
         message && h("p.banner.good", { role: "status" }, message),
-        errorBanner(error || downloadError),
-        uploads?.progress(),
+        !isFilterRefused && errorBanner(error || downloadError),
       ),
       (sheet.facts.length > 0 || !content.length) &&
         h(
@@ -129,7 +143,7 @@ export function open(page) {
           h("div.contents", sheet.facts.length > 0 && facts(sheet.facts)),
           toolbar(sheet),
           h("div.contents", activity(page, listing)),
-          !content.length && list(sheet),
+          isFilterRefused ? errorBanner(error) : !content.length && list(sheet),
           uploads && h("p.note.optional", "Drop files or a folder on this page to upload them."),
         ),
       content.length > 0 && h("div.columns.even", h("section.card", content), h("section.card.tall", list(sheet))),
@@ -191,9 +205,13 @@ function tabs({ links, path: here }) {
 }
 
 function filterForm(page, label, value) {
+  const submit = (form) => {
+    handedOver = { isSamePlace: true };
+    page.go({ filter: form.get("filter") || null, cursor: null });
+  };
   return h(
     "form.fields",
-    { onsubmit: onSubmit((form) => page.go({ filter: form.get("filter") || null, cursor: null })) },
+    { onsubmit: onSubmit(submit) },
     h(
       "label.grows",
       label,

@@ -11,6 +11,7 @@ const FOLLOW_PAUSE_MS = 1000;
 const FOUND_ROWS = 50; // A search pauses once it has found so many more.
 const UNASKED_STEPS_MAX = 10; // Merely opening a page must not scan a whole large database.
 const KEPT_ROWS_MAX = 500; // The page is drawn anew every second.
+const REFUSALS = [400, 413, 414, 431]; // The request is invalid or too long.
 
 export class Listing {
   #page;
@@ -19,11 +20,12 @@ export class Listing {
   #wantedRows = FOUND_ROWS;
   #stepsLeft;
   #hasFollowed = false;
+  isFilterRefused = false;
 
   constructor(page, parameters, isFollowing) {
     this.#page = page;
     this.#parameters = parameters;
-    this.#answer = page.load("/data", parameters);
+    this.#answer = page.loadBy(() => this.#open());
     this.#stepsLeft = parameters.filter ? Infinity : UNASKED_STEPS_MAX - 1;
     this.isFollowing = isFollowing;
     page.repeat(async () => this.isRunning && this.#step(), STEP_PAUSE_MS);
@@ -56,6 +58,17 @@ export class Listing {
 
   async reload() {
     this.#answer.data = (await this.#get()) ?? this.sheet;
+  }
+
+  /** Gets the first step. If the filter is refused, the page still has its facts and its box, but no rows. */
+  async #open() {
+    const ask = (changes) => get("/data", { ...this.#parameters, ...changes }, { isSlow: true });
+    const answer = await ask();
+    if (!this.#parameters.filter || !REFUSALS.includes(answer.status)) return answer;
+    const { data } = await ask({ filter: null, cursor: null });
+    this.isFilterRefused = Boolean(data?.filter);
+    if (!this.isFilterRefused) return answer;
+    return { ...answer, data: { ...data, rows: [], cursor: "", is_partial: false } };
   }
 
   async #get(changes) {

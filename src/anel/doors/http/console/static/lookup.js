@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { capitalized, listed, microseconds, plural } from "./format.js";
 import { arrow } from "./geometry.js";
 import * as picture from "./ring-picture.js";
-import { card, choice, errorBanner, facts, nodeLabel, stateBadge, table } from "./widgets.js";
+import { card, choice, errorBanner, errorText, facts, nodeLabel, stateBadge, table } from "./widgets.js";
 
 const ROUTES = { direct: "Directly", chord: "By Chord's fingers" };
 
@@ -172,7 +172,7 @@ function visitsOf(chord, identifier, { route, hops }) {
 }
 
 function copiesCard({ data, error }) {
-  if (!data) return error && card("Copies", h("p.note", capitalized(error)));
+  if (!data) return error && card("Copies", h("p.note", errorText(error)));
   const tones = { current: "good", unreachable: "bad" };
   const states = data.replicas.map(({ node, state }) =>
     h("span", nodeLabel(nodeById(node)), " ", h("span.badge", { class: tones[state] ?? "warn" }, state)),

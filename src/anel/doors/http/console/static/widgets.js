@@ -17,20 +17,25 @@ export function card(title, ...content) {
 }
 
 export function errorBanner(message) {
-  return message && h("p.banner.bad", { role: "alert" }, withCode(capitalized(message)));
+  return message && h("p.banner.bad", { role: "alert" }, errorText(message));
+}
+
+/** Returns an error as the start of a sentence. It may quote users' text anywhere, so no character changes. */
+export function errorText(message) {
+  return /^\p{Ll}/u.test(message) ? `Error: ${message}` : message;
 }
 
 /** Like `errorBanner`, for a request that may have changed data all the same. */
 export function unknownOutcomeBanner(reason) {
   const warning = "The outcome is unknown: a change may or may not have been made. Check the data before you try again.";
-  return h("p.banner.warn", { role: "alert" }, `${warning}\n${capitalized(reason)}`);
+  return h("p.banner.warn", { role: "alert" }, `${warning}\n${errorText(reason)}`);
 }
 
 export function empty(...content) {
   return h("p.empty", content);
 }
 
-/** Returns a message of the node with its `commands` set as code. */
+/** Returns Anel's own advice with its `commands` set as code. It is not for errors, which quote users' text. */
 export function withCode(text) {
   return text.split("`").map((part, index) => (index % 2 ? h("code", part) : part));
 }
