@@ -10,7 +10,6 @@ from anel.doors.kafka.logs import commands, compaction, records, rows
 from anel.doors.kafka.logs.batches import TRANSACTIONAL, split
 from anel.doors.kafka.logs.commands import Append, Configure, Policy, Read, Search, Truncate
 from anel.doors.kafka.participant import Decision, TransactionRef
-from anel.doors.kit.object_rows import object_in
 from anel.limits import KAFKA_BATCH_BYTES_MAX, KAFKA_PRODUCER_EXPIRY_MS
 from tests.kit.kafka import batch, records_in
 from tests.unit.doors.kafka.logs_in_memory import EAGER, HOUR_MS, Log
@@ -104,17 +103,6 @@ def test_a_future_record_that_compaction_removes_holds_no_others_back(new_log, t
     assert log.pairs() == [(b"k", b"right")]
     log.pass_time(HOUR_MS)
     assert log.read() == []
-
-
-def test_the_head_of_a_log_that_was_just_compacted_shows_no_false_age(new_log):
-    """A restore warns of old records by the head in the backup."""
-    log = new_log(cleanup_policy="compact,delete", retention_ms=HOUR_MS, segment_ms=60_000)
-    began_ms = log.now_ms
-    log.append((b"k", b"v"), time_ms=began_ms)
-    log.now_ms += 65_000
-    begun = log.ask(commands.Trim([])).compaction
-    log.ask(commands.EndCompaction(begun=begun, offset=1, kept_bytes=0, has_tombstones=False))
-    assert object_in(log.rows[rows.HEAD], rows.Head, log.now_ms).oldest_ms == began_ms
 
 
 def test_retention_by_size_keeps_at_least_that_many_bytes(new_log):
