@@ -16,6 +16,7 @@ from anel.doors.aws.sqs.broker import Broker
 from anel.doors.aws.sqs.commands import Confirm, Purge, Send
 from anel.errors import NoSpace, Overloaded
 from anel.notices import Notice
+from anel.testing import cluster
 from tests.kit import aws
 from tests.kit.aws import refused
 from tests.kit.notices import noticed
@@ -189,6 +190,31 @@ def test_a_message_that_has_expired_while_it_was_relayed_is_not_acknowledged(sns
     monkeypatch.setattr(Broker, "run", run_six_minutes_later)
     with refused("MessageExpired", "InternalServerError"):
         sns.publish(TopicArn=topic, Message="m", MessageGroupId="g")
+
+
+def test_a_relay_that_has_paused_for_long_delivers_no_second_copy(monkeypatch):
+    relays, run = [], Broker.run
+
+    async def keep_or_repeat(broker, name, command):
+        if name == queue.name and isinstance(command, Send):
+            relays.append(command)
+            command = relays[0]
+        return await run(broker, name, command)
+
+    with (
+        cluster(1, store="memory") as ring,
+        closing(aws.connect(ring.nodes[0].url("aws"), "sns")) as sns,
+        closing(aws.connect(ring.nodes[0].url("aws"), "sqs")) as sqs,
+    ):
+        topic, queue, dead = fifo_topic(sns), Queue(sqs, fifo=True), Queue(sqs, fifo=True)
+        policy = json.dumps({"deadLetterTargetArn": dead.arn})
+        subscribe(sns, topic, queue, RawMessageDelivery="true", RedrivePolicy=policy)
+        monkeypatch.setattr(Broker, "run", keep_or_repeat)
+        sns.publish(TopicArn=topic, Message="a", MessageGroupId="g")
+        ring.skew(0, 660_000)
+        with refused("some queues may have it", "InternalServerError"):
+            sns.publish(TopicArn=topic, Message="b", MessageGroupId="g")
+        assert (drain(queue), drain(dead)) == (["a"], [])
 
 
 def test_a_fifo_topic_goes_on_beside_a_deleted_queue(sns, sqs):

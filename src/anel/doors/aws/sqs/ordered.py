@@ -7,12 +7,10 @@ publisher is shown all that is still ahead of its messages. See `anel.doors.aws.
 from collections.abc import Iterator
 
 from anel.doors.aws.sqs import delivery
-from anel.doors.aws.sqs.commands import Append, Confirm, Delivery, Receipt, Refusal, Reply, Sent
+from anel.doors.aws.sqs.commands import EXPIRED, Append, Confirm, Delivery, Receipt, Reply, Sent
 from anel.doors.aws.sqs.queue import Queue
 from anel.doors.aws.sqs.rows import State
 from anel.limits import SQS_RECEIVED_BYTES_MAX, SQS_SLICE_MESSAGES
-
-_EXPIRED = Refusal("MessageExpired", "it has waited too long")
 
 
 def append(queue: Queue, command: Append, stamp: int) -> Reply:
@@ -26,7 +24,7 @@ def append(queue: Queue, command: Append, stamp: int) -> Reply:
 
 def confirm(queue: Queue, command: Confirm) -> Reply:
     if command.expiry_ms <= queue.now_ms:  # Later messages may have passed an expired one.
-        return Reply(_EXPIRED)
+        return Reply(EXPIRED)
     for state in filter(None, map(queue.state, command.relayed)):
         queue.remove(state)
     return _pending(queue, command.awaited)
