@@ -77,14 +77,22 @@ class Site:
         found = self.sns.list_subscriptions_by_topic(TopicArn=SNS_TOPIC)["Subscriptions"]
         return [each["Endpoint"].rpartition(":")[2] for each in found]
 
-    def changes(self):
+    def shard(self):
         arn = self.db.describe_table(TableName="orders")["Table"]["LatestStreamArn"]
         (shard,) = self.streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]
-        iterator = self.streams.get_shard_iterator(
-            StreamArn=arn, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON"
-        )
-        found = self.streams.get_records(ShardIterator=iterator["ShardIterator"])["Records"]
-        return [each["dynamodb"]["Keys"]["p"]["S"] for each in found]
+        return {"StreamArn": arn, "ShardId": shard["ShardId"]}
+
+    def numbered_changes(self, kind="TRIM_HORIZON", **start):
+        """Yield the key and the sequence number of each record in the stream."""
+        found = self.streams.get_shard_iterator(**self.shard(), ShardIteratorType=kind, **start)
+        iterator = found["ShardIterator"]
+        while (page := self.streams.get_records(ShardIterator=iterator))["Records"]:
+            for each in page["Records"]:
+                yield each["dynamodb"]["Keys"]["p"]["S"], each["dynamodb"]["SequenceNumber"]
+            iterator = page["NextShardIterator"]
+
+    def changes(self, kind="TRIM_HORIZON", **start):
+        return [key for key, _ in self.numbered_changes(kind, **start)]
 
     def indexed(self):
         items = self.db.scan(TableName="orders", IndexName="by_g")["Items"]

@@ -1,6 +1,7 @@
 """An object is wholly the ring's or wholly one backup's, wherever a restore is interrupted."""
 
 import json
+import time
 from contextlib import ExitStack, closing
 from functools import partial
 from itertools import count
@@ -17,6 +18,7 @@ from anel.cli.backup.backup_commands import backup as backup_command
 from anel.cli.backup.backup_commands import restore as restore_command
 from anel.cli.backup.restore_link import RestoreLink
 from anel.cli.failures import CommandFailed
+from anel.doors.aws.dynamodb.streams import _SEQUENCE_BASE
 from anel.doors.aws.sqs.backlog import depth_of
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import rows as log_rows
@@ -29,7 +31,7 @@ from anel.runtime.host.door_backend import DoorBackend
 from anel.supervisors.data_folder import DataFolder
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.clients.all_ports.test_restore_parts import live_keys
-from tests.kit.kafka import checked
+from tests.kit.kafka import checked, records_in
 from tests.kit.kafka_groups import Member, Producer, read_committed
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
@@ -261,10 +263,60 @@ def test_an_old_backup_brings_no_offset_into_a_shard_that_the_ring_has(
 def test_a_stream_from_a_backup_that_is_days_old_reuses_no_number(site, backups, monkeypatch):
     pass_two_days(site, monkeypatch)
     site.restore(backups[1])
+    first_number = f"{_SEQUENCE_BASE + 1_000 * int(site.shard()['ShardId'].split('-')[1])}"
     assert Member(site.kafka, "copier").committed(CHANGES)["committed_offset"] == 1
     site.db.put_item(TableName="orders", Item={"p": {"S": "new"}})
     assert wait_until(site.changes) == ["new"]
     assert site.kafka.bounds(CHANGES)[0] > 1_000_000  # The lost ring went on from offset 1.
+    # A reader is told of the record that it has missed, and of no other.
+    assert site.kafka.fetch(CHANGES, 0)["error_code"] == Code.OFFSET_OUT_OF_RANGE
+    with pytest.raises(ClientError, match="TrimmedDataAccess"):
+        site.changes("AT_SEQUENCE_NUMBER", SequenceNumber=first_number)
+    assert site.changes("AFTER_SEQUENCE_NUMBER", SequenceNumber=first_number) == ["new"]
+
+
+@pytest.mark.parametrize("kept", [["a", "b"], []], ids=["records", "never written"])
+def test_a_reader_that_was_ahead_of_the_backup_skips_no_later_record(kept, tmp_path):
+    def put(*keys):
+        for key in keys:
+            site.db.put_item(TableName="orders", Item={"p": {"S": key}})
+        wait_until(lambda: set(keys) <= set(site.changes()))
+
+    def read_after(number):
+        return site.changes("AFTER_SEQUENCE_NUMBER", SequenceNumber=number)
+
+    with ExitStack() as stack:
+        site = Site(stack, "rocksdb")
+        site.create_table()
+        put(*kept)
+        for generation in range(2):
+            bounds, numbers = site.kafka.bounds(CHANGES), dict(site.numbered_changes())
+            folder = site.back_up(tmp_path / str(generation))
+            put("lost", "lost too")
+            checkpoint, offset = (
+                dict(site.numbered_changes())["lost too"],
+                site.kafka.bounds(CHANGES)[1],
+            )
+            site.restore(folder, replace=True)
+            assert (site.kafka.bounds(CHANGES), dict(site.numbered_changes())) == (
+                bounds,
+                numbers,
+            )
+            assert read_after(checkpoint) == []
+            began_ms, new = (
+                time.time_ns() // 1_000_000,
+                [f"{generation}{n}" for n in "xyz"],
+            )
+            put(*new)
+            assert read_after(checkpoint) == new
+            assert len(records_in(checked(site.kafka.fetch(CHANGES, offset))["records"])) == 3
+            kept = [*kept, *new]
+            records = site.kafka.read(CHANGES)
+            assert (site.changes(), len(records)) == (kept, len(kept))
+            assert site.kafka.list_offset(CHANGES, began_ms)["offset"] == records[-3].offset
+        for at, record in enumerate(records):
+            at_time = site.changes("AT_TIMESTAMP", Timestamp=record.timestamp // 1_000)
+            assert set(kept[at:]) <= set(at_time)
 
 
 @pytest.mark.parametrize("keyspace", ["anel_aws", "anel_kafka"])

@@ -18,8 +18,16 @@ from anel.doors.kit.backups.objects import (
 )
 from anel.doors.kit.changes.outbox import Shard
 from anel.doors.kit.changes.outliving import PARTITION, outliving_in
-from anel.doors.kit.changes.shards import HEAD, STREAMS, is_idle, restarted_head, shard_key
+from anel.doors.kit.changes.shards import (
+    HEAD,
+    STREAMS,
+    is_idle,
+    is_new,
+    resumed_head,
+    shard_key,
+)
 from anel.doors.kit.changes.tables import own_name, streams_of
+from anel.storage.store import Record
 
 _STREAMS = f"{AWS}.{STREAMS}"
 
@@ -46,23 +54,24 @@ def _shard(
     positions = partial(reader.positions, shard.name, shard.name)
     root = Row(_STREAMS, key, HEAD, reader.row(_STREAMS, key, HEAD))
 
-    def contents(_: Attempt) -> Contents:
+    def head(attempt: Attempt) -> list[Record]:
+        return [(HEAD, resumed_head(shard, root.raw, attempt.stamp // 1000))]
+
+    def contents(attempt: Attempt) -> Contents:
         return Contents(
-            [(HEAD, root.raw)],
+            head(attempt),
             rows=lambda after: reader.rows(_STREAMS, key, max(after, HEAD)),
             positions=positions(),
         )
 
-    def restarted(attempt: Attempt) -> Contents:
-        return Contents([(HEAD, restarted_head(attempt.stamp // 1000))], positions=positions())
-
-    if not root.raw:  # A place in an empty shard is before the records of every history.
-        yield from (each._replace(name="", judge=compare) for each in positions())
-    elif is_idle(root.raw, reader.now_ms):
-        # Readers may hold later numbers than an old head. It has no records that could be hidden.
-        yield Large(name, root, restarted, _judge)
-    else:
-        yield Large(name, root, contents, _judge, in_schema=in_schema)
+    if root.raw:
+        has_records = not is_idle(root.raw, reader.now_ms)  # Only those can be hidden.
+        yield Large(name, root, contents, _judge, in_schema=in_schema if has_records else None)
+        return
+    # A place in an empty shard is before the records of every history.
+    yield from (each._replace(name="", judge=compare) for each in positions())
+    if is_new(shard, reader.now_ms):  # Its first numbers may have been given after the backup.
+        yield Large("", root, lambda attempt: Contents(head(attempt)), _judge)
 
 
 def _judge(root: Row, present: bytes, now_ms: int) -> Verdict:

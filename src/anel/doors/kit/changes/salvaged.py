@@ -1,8 +1,10 @@
 """The shards of tables' streams after damage (`anel.doors.kit.backups.mending`).
 
-A shard's numbers have no gaps. So it is trimmed up to its last lost record, and its readers learn
+Readers expect consecutive numbers. So a shard is trimmed up to its last lost record, and they learn
 of the loss as they learn of expired records.
 """
+
+from collections.abc import Iterable
 
 from anel.data.schema.schema import AWS
 from anel.doors.kit.backups.mending import Check, Mender, Remains, rows_of
@@ -43,8 +45,8 @@ def _mend(mender: Mender) -> None:
             _trim(shard, shards.numbers_in(head), name)
 
 
-def _trim(shard: Remains, numbers: range, name: str) -> None:
-    for number in reversed(numbers):
+def _trim(shard: Remains, newest_first: Iterable[int], name: str) -> None:
+    for number in newest_first:
         if not shard.row(suffix := record_suffix(number)):
             if shard.is_hit(suffix):  # Otherwise it has expired, like all before it.
                 shard.remove((record_suffix(0), suffix))

@@ -6,15 +6,18 @@ A shard is one partition of `anel_aws.streams`, with three kinds of row::
 
     head             its first number, its next one, and the time of its last record
     mark, item       the stamp of the item's last change that was appended
-    record, number   one change; numbers have no gaps
+    record, number   one change
 
 All of them expire, so a stream that is gone leaves nothing behind. The head lasts longest, since it
 shows a late reader what it has missed. A shard whose head has expired starts again at the present
 time in microseconds, which is above all its earlier numbers.
+
+Numbers are consecutive within a *run*. A restore starts a new run at the present time, since
+readers may hold numbers that were given after the backup. The head lists the earlier runs.
 """
 
 from bisect import bisect_left
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from hashlib import blake2b
 from typing import NamedTuple
 
@@ -98,26 +101,32 @@ class Records(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         first: The number of the first change, or where to continue if there is none.
         end: A lower bound for the number of the shard's next change.
-        origin: The number at which the shard started, or started again.
+        origin: The number at which the shard started, or started again without its earlier runs.
+        expired: The bounds of the wanted numbers that have expired, in the first run that has any.
     """
 
     first: int
     end: int
     changes: list[ItemChange]
     origin: int
+    expired: tuple[int, int] | None = None
 
-    def count_trimmed(self, start: int) -> int:
-        """Return how many records from `start` on expired before this read.
 
-        A `start` of 0 asks for the oldest record, and so misses none.
-        """
-        return self.first - max(start, self.origin) if start else 0
+class _Run(NamedTuple):
+    first: int
+    end: int
+    last_ms: int
 
 
 class _Head(NamedTuple):
     first: int
     end: int
     last_ms: int
+    earlier: tuple[_Run, ...] = ()
+
+    @property
+    def runs(self) -> tuple[_Run, ...]:
+        return (*self.earlier, _Run(self.first, self.end, self.last_ms))
 
 
 _encode = msgspec.msgpack.encode
@@ -160,7 +169,7 @@ async def find_time(ring: Ring, shard: Shard, time_ms: int) -> int:
     while low < high:
         middle = (low + high) // 2
         found = await read_shard(ring, shard, middle, count=1)
-        if found.changes and found.changes[0].time_ms >= time_ms and found.first == middle:
+        if found.changes and found.changes[0].time_ms >= time_ms and not found.expired:
             high = middle
         else:  # It is too early, or has just expired.
             low = middle + 1
@@ -210,7 +219,7 @@ def _erase(rows: Rows, moment: Moment) -> tuple[Record, ...]:
 
 
 def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Record, ...]:
-    first, end, last_ms = _head(changes[0].feed.shard, rows, moment)
+    first, end, last_ms, earlier = _head(changes[0].feed.shard, rows, moment)
     marks: dict[bytes, int] = {}
     records = []
     for change in changes:
@@ -231,7 +240,7 @@ def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Reco
         records.append(
             (mark, _row(stamp.to_bytes(8, "big"), since_ms + _MARKS_LAST_MS, moment))
         )
-    head = _encode(_Head(first, end, last_ms))
+    head = _encode(_Head(first, end, last_ms, earlier))
     return (*records, (HEAD, _row(head, since_ms + _HEAD_LASTS_MS, moment)))
 
 
@@ -239,18 +248,25 @@ def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
     def is_retained(number: int) -> bool:
         return bool(_value(rows.read(record_suffix(number)), moment))
 
-    head = _head(request.shard, rows, moment)
-    first = max(request.start, head.first)
-    if first < head.end and not is_retained(first):
-        first += bisect_left(range(first, head.end), True, key=is_retained)
+    runs = _head(request.shard, rows, moment).runs
+    if len(runs) > 1 and runs[-1].first == runs[-1].end and request.start <= runs[-2].end:
+        runs = runs[:-1]  # The shard's end jumps only with a record, so no reader seems to lag.
+    expired = None
+    for run in runs:
+        first = wanted = max(request.start, run.first)
+        if first < run.end and not is_retained(first):
+            first += bisect_left(range(first, run.end), True, key=is_retained)
+            expired = expired or (wanted, first)
+        if first < run.end:
+            break
     changes: list[ItemChange] = []
     size_bytes = 0
-    end = min(first + request.count, head.end)
+    end = min(first + request.count, run.end)
     for _, raw in rows.scan(record_suffix(first), record_suffix(max(first, end))):
         changes.append(_decode_change(_value(raw, moment)))
         if (size_bytes := size_bytes + len(raw)) >= DYNAMODB_PAGE_BYTES_MAX:
             break
-    return Records(first, head.end, changes, head.first)
+    return Records(first, runs[-1].end, changes, runs[0].first, expired)
 
 
 def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:
@@ -258,20 +274,42 @@ def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:
         return msgspec.msgpack.decode(value, type=_Head)
     require_unclaimed(rows, "the stream")
     # An hour back, so that a reader whose leader's clock is ahead cannot skip the next records.
-    is_new = moment.now_ms < shard.enabled_ms + RETENTION_MS
-    start = (shard.enabled_ms if is_new else moment.now_ms - 3_600_000) * 1000
-    return _Head(start, start, 0)
+    start_ms = shard.enabled_ms if is_new(shard, moment.now_ms) else moment.now_ms - 3_600_000
+    return _Head(start_ms * 1000, start_ms * 1000, 0)
 
 
-def numbers_in(head_row: bytes) -> range:
-    """Return the numbers that a shard has given to records, some of which may have expired."""
-    return range(*msgspec.msgpack.decode(_value(head_row, Moment(1, 0, 0)), type=_Head)[:2])
+def is_new(shard: Shard, now_ms: int) -> bool:
+    """Return whether a shard without a head would start at its stream's first number."""
+    return now_ms < shard.enabled_ms + RETENTION_MS
+
+
+def numbers_in(head_row: bytes) -> Iterator[int]:
+    """Yield the numbers of a shard's records, the newest first; some may have expired."""
+    for run in reversed(_head_in(head_row).runs):
+        yield from reversed(range(run.first, run.end))
 
 
 def is_idle(head_row: bytes, now_ms: int) -> bool:
     """Return whether a shard's last record is so old that only its head is left."""
-    head = msgspec.msgpack.decode(kept_value(head_row, 0), type=_Head)
-    return 0 < head.last_ms <= now_ms - _MARKS_LAST_MS
+    return 0 < _head_in(head_row).last_ms <= now_ms - _MARKS_LAST_MS
+
+
+def resumed_head(shard: Shard, head_row: bytes, now_ms: int) -> bytes:
+    """Return a backup's head row with a new run; b"" stands for a shard that was never written."""
+    start, expiry_ms = shard.enabled_ms * 1000, now_ms + _MARKS_LAST_MS
+    head = _head_in(head_row) if head_row else _Head(start, start, 0)
+    if head_row:
+        expiry_ms = max(expiry_ms, *(each.expiry_ms for each in row.decode(head_row)))
+    # A run is kept for as long as a head, which bounds their number by a year's restores.
+    since_ms = now_ms - _HEAD_LASTS_MS
+    earlier = [run for run in head.runs if run.first < run.end and run.last_ms > since_ms]
+    first = max(now_ms * 1000, head.end)
+    resumed = _Head(first, first, head.last_ms, tuple(earlier or head.runs[:1]))
+    return _row(_encode(resumed), expiry_ms, Moment(1, now_ms, 0))
+
+
+def _head_in(head_row: bytes) -> _Head:
+    return msgspec.msgpack.decode(kept_value(head_row, 0), type=_Head)
 
 
 def restarted_head(now_ms: int) -> bytes:
