@@ -66,6 +66,9 @@ class _Connection:
     def is_secure(self) -> bool:
         return False
 
+    def before_logout(self) -> None:
+        pass
+
     def has_client_left(self) -> bool:
         return False
 

@@ -52,7 +52,7 @@ class Change(NamedTuple):
         options: Of the table that the change is about.
         statements: They make the change; `{table}` and `{create}` are filled in.
         role: Sends the requests.
-        is_stale_write: Judges an acknowledged write by the TTL of its row, as a list of rows.
+        is_stale_write: Judges a write by the TTL of its row, as a list of rows.
     """
 
     name: str
@@ -80,7 +80,7 @@ CHANGES = (
         "root",
         lambda rows: not rows,
     ),
-    Change("revoked", "", ("REVOKE ALL ON TABLE {table} FROM clerk",), "clerk", lambda _: True),
+    Change("revoked", "", ("REVOKE ALL ON TABLE {table} FROM clerk",), "clerk", bool),
 )
 # Nothing changes here. Its writes are under way all the time, so that some of them are retried.
 STEADY = Change("steady", "", (), "root", lambda rows: not rows, shows_old_value=False)
@@ -227,7 +227,8 @@ class ReturnStorm:
         if not key:
             is_stale = answer.rows == [[OLD]] and not is_excused
             return is_stale and f"a read of {table.name} was served by the old rules"
-        if outcome == "unknown":
+        # The clerk's connection is closed with its replies unsent, but its writes leave rows.
+        if outcome == "unknown" and table.change.role != "clerk":
             return None
         rows = self._insist(other, f"SELECT TTL(v) FROM {table.name} WHERE k = {key}").rows
         if outcome == "refused":

@@ -34,7 +34,11 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
         (admission,) = door.admissions
         admission.enter(10 * ADMISSION_WINDOW_MIN)  # It stops counting after a second.
         connection = SimpleNamespace(
-            client="h:1", write=len, close=bool, has_client_left=lambda: has_left
+            client="h:1",
+            write=len,
+            close=bool,
+            before_logout=bool,
+            has_client_left=lambda: has_left,
         )
         frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))
         door.session(connection).receive(2 * frame)

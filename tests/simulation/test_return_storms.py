@@ -9,7 +9,10 @@ import pytest
 
 from anel.node.returning.absence import Absence
 from anel.node.returning.outdated_programs import OutdatedPrograms
+from anel.runtime.admin.role_connections import RoleConnections
+from anel.runtime.net.listener import Connection
 from tests.simulation.return_storm import Away, ReturnStorm
+from tests.simulation.rights_storm import READS, SELECTS, WITHDRAWALS, Plan, RightsStorm
 from tests.simulation.seeds import seeds
 
 pytestmark = pytest.mark.sim
@@ -46,3 +49,30 @@ def test_a_node_that_does_not_wait_is_caught(monkeypatch, way):
 def test_peers_that_take_programs_from_before_the_return_are_caught(monkeypatch):
     monkeypatch.setattr(OutdatedPrograms, "start", lambda _: None)
     assert _is_caught(Away.CUT_OFF)
+
+
+@pytest.mark.parametrize("seed", seeds(3))
+def test_a_read_in_flight_shows_nothing_from_after_the_loss_of_its_rights(seed):
+    assert RightsStorm(seed).run() == []
+
+
+def _leaks():
+    storm = RightsStorm(0, Plan(WITHDRAWALS[1]))
+    storm.run()
+    return storm.leaks
+
+
+def test_no_door_leaks_where_every_door_would(monkeypatch):
+    assert _leaks() == []
+    monkeypatch.setattr(RoleConnections, "_note_unanswered", lambda _: None)
+    assert _leaks() == [*READS, *SELECTS]
+
+
+def test_replies_that_are_not_withheld_are_caught(monkeypatch):
+    monkeypatch.setattr(Connection, "_withhold", lambda *_: None)
+    assert _leaks()
+
+
+def test_replies_that_outlast_their_login_unnoticed_are_caught(monkeypatch):
+    monkeypatch.setattr(Connection, "before_logout", lambda _: None)
+    assert {"GET and RESET", "GetItem", "a bucket"} <= set(_leaks())

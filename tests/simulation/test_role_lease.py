@@ -293,9 +293,8 @@ def test_long_polls_of_kafka_and_sqs_at_a_paused_node_go_on_by_the_present_roles
         kafka(producer, "Produce", acks=1, timeout_ms=5_000, topics=topics)
         ring.run(5_000)
         ring.servers[2].resume()
-        ring.until(lambda: receiver.heard and consumer.heard)
-        assert b"AccessDenied" in receiver.heard
-        assert b"lamp" not in consumer.heard
+        ring.until(lambda: receiver.is_closed and consumer.is_closed)
+        assert receiver.heard + consumer.heard == b""
         assert b"a lamp" in sender.ask(sqs("ReceiveMessage"))  # It has not become invisible.
 
 
@@ -325,7 +324,22 @@ def test_a_node_that_wakes_cut_off_lapses_after_a_short_wait():
         ring.run(ABSENCE_HOLD_MS_MAX + 100)
         assert subscriber.is_closed
         assert client.heard.startswith((LOADING, b"-CLUSTERDOWN"))
-        assert waiter.heard.startswith(b"-")
+        assert waiter.is_closed
+
+
+def test_a_node_that_stalls_again_and_again_answers_a_role_without_the_log():
+    with leased_ring(role_lease_s=60) as ring:
+        server, client = ring.servers[2], redis(ring, 2)
+        server.node.schema.catch_up = lambda _: None
+        client.send("PING")
+        for _ in range(
+            10
+        ):  # The request waits through four further stalls, and so does its reply.
+            server.pause()
+            ring.run(1_100)
+            server.resume()
+            ring.run(100)
+        assert client.heard == b"+PONG\r\n"
 
 
 def test_cql_quotes_no_statements_after_a_lapse():

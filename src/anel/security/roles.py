@@ -36,6 +36,7 @@ class Roles:
         is_lapse_provisional: Whether the node has only just woken, so that its peers may yet end
             the lapse. Clients then wait: their input is held back, and they lose no subscription.
         version: Grows with each change, also of `lapse`.
+        when_changing: Called before each such change.
         listeners: Called after each such change.
         when_recreated: Called with the name of each role that `replace_all` takes for a new one.
     """
@@ -46,6 +47,7 @@ class Roles:
         self.lapse = ""
         self.is_lapse_provisional = False
         self.version = 0
+        self.when_changing: list[Callback] = []
         self.listeners: list[Callable[[], None]] = []
         self.when_recreated: list[Callable[[str], None]] = []
 
@@ -151,6 +153,14 @@ class Roles:
 
     def take(self, changes: Changes) -> None:
         """Apply committed changes and notify the listeners."""
+        self._begin_change()
+        self._apply(changes)
+
+    def _begin_change(self) -> None:
+        for callback in self.when_changing:
+            callback()
+
+    def _apply(self, changes: Changes) -> None:
         for name, role in changes.items():
             if role is None:
                 self._by_name.pop(name, None)
@@ -164,8 +174,9 @@ class Roles:
 
     def set_lapse(self, reason: str, *, is_provisional: bool = False) -> None:
         """Set `lapse`, and make the doors check their clients again."""
+        self._begin_change()
         self.lapse, self.is_lapse_provisional = reason, is_provisional
-        self.take({})
+        self._apply({})
 
     def replace_all(self, roles: list[Role]) -> None:
         """Jump to a later state of all roles, without knowing the changes that led to it.
@@ -173,6 +184,7 @@ class Roles:
         A role that has none of its former credentials may have been dropped and created again,
         so its sessions are treated like those of a dropped role.
         """
+        self._begin_change()
         for role in roles:
             former = self.get(role.name)
             if (
@@ -184,7 +196,7 @@ class Roles:
                 for callback in self.when_recreated:
                     callback(role.name)
         gone = {role.name: None for role in self}
-        self.take(gone | {role.name: role for role in roles})
+        self._apply(gone | {role.name: role for role in roles})
 
     def _forget_removed_credentials(self, role: Role) -> None:
         principals = self._principals.get(role.name, {})
@@ -310,6 +322,28 @@ class Principal:
             pattern.kind is kind and self.may(permission, pattern.path)
             for pattern in filter(None, map(pattern_of, self._held))
         )
+
+    def rights(self) -> set[tuple[str, str]]:
+        """Return everything that gives it access; a change that removes none takes nothing away.
+
+        Redis rules count as a whole, and so does their absence, since new rules may also forbid.
+        """
+        role, credential = self.role, self.credential
+        if role is None:
+            return set()
+        rights = {("own Redis rules", role.redis)}
+        if credential is not None and credential.kind == "key" and role.accepts(credential):
+            rights.add(("access key", credential.id))
+        if not self._roles.lapse or self._roles.is_lapse_provisional:
+            rights.add(("lease", ""))
+        for each in self._own_roles():
+            if each.is_superuser:
+                rights.add(("superuser", ""))
+            if each.redis:
+                rights.add(("Redis rules", each.redis))
+            for path, held in each.permissions.items():
+                rights.update((permission, path) for permission in held)
+        return rights
 
     def _refresh(self) -> None:
         if self._version == self._roles.version:

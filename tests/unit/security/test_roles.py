@@ -1,10 +1,11 @@
 """Under test: what a role may do, through grants on wider resources and roles it belongs to."""
 
 import pytest
+from msgspec.structs import replace
 
 from anel.errors import InvalidRequest
 from anel.security.permissions import Permission, covering, role_path, table_path
-from anel.security.role import Role
+from anel.security.role import KEY_PREFIX, Credential, Role
 from anel.security.roles import ANYONE, Roles
 
 SELECT, MODIFY = Permission.SELECT, Permission.MODIFY
@@ -103,3 +104,30 @@ def test_grants_and_revokes_keep_one_order() -> None:
     assert role.revoked("data/b", SELECT).revoked("data/a", SELECT).permissions == {
         "data/a": ("MODIFY",)
     }
+
+
+ANA = Role("ana", member_of=("clerk",), secrets={KEY_PREFIX + "key": b""})
+CLERK = Role("clerk", is_superuser=True, redis="+get ~*").granted("data/shop", SELECT)
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_loss"),
+    [
+        ({"ana": None}, True),
+        ({"ana": replace(ANA, member_of=())}, True),
+        ({"ana": replace(ANA, secrets={})}, True),
+        ({"ana": replace(ANA, redis="-@all")}, True),
+        ({"clerk": replace(CLERK, is_superuser=False)}, True),
+        ({"clerk": replace(CLERK, redis="+get ~a")}, True),
+        ({"clerk": CLERK.revoked("data/shop", SELECT)}, True),
+        ({"clerk": CLERK.granted("data/shop", MODIFY)}, False),
+        ({"ana": replace(ANA, passwords=("another",))}, False),
+        ({"bob": Role("bob")}, False),
+    ],
+)
+def test_rights_shrink_exactly_if_a_change_may_take_access_away(changes, is_loss) -> None:
+    roles = roles_of(ANA, CLERK)
+    ana = roles.principal("ana", Credential("key", "key"))
+    before = ana.rights()
+    roles.take(changes)
+    assert (before <= ana.rights()) is not is_loss

@@ -105,6 +105,7 @@ class Client:
         address: HOST:PORT.
         principal: None until a client that must log in has done so.
         node_address: Where this client reaches the node, if not at its advertised address.
+        before_logout: See `anel.doors.kit.door.Connection`; a client may log in again.
         login: Takes the next message of a SASL exchange that is under way, and returns the reply.
         is_login_unframed: Those messages come without a request around them (SaslHandshake 0).
         must_close: The connection ends after the current response.
@@ -113,6 +114,7 @@ class Client:
     address: str
     principal: Principal | None
     node_address: Address | None = None
+    before_logout: Callable[[], None] = lambda: None
     login: Callable[[bytes], Awaitable[bytes]] | None = None
     is_login_unframed: bool = False
     must_close: bool = False

@@ -81,7 +81,9 @@ class KafkaSession(PacedSession):
         self._broker = broker
         self._connection = connection
         principal = broker.backend.logins.without_login("kafka")
-        self._client = Client(connection.client, principal, node_address)
+        self._client = Client(
+            connection.client, principal, node_address, connection.before_logout
+        )
         self._input = bytearray()
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
@@ -99,6 +101,10 @@ class KafkaSession(PacedSession):
         return not self._is_posted and all(
             slot.call is not None and slot.call.is_waiting for slot in self._slots
         )
+
+    @property
+    def has_requests(self) -> bool:
+        return self._is_posted or bool(self._slots)
 
     @property
     def logged_in_as(self) -> Principal | None:

@@ -22,7 +22,7 @@ from anel.doors.kit.session import PacedSession
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.limits import HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX, HTTP_PIPELINE_MAX
-from anel.security.roles import Principal
+from anel.security.roles import Anyone, Principal
 
 _VERSIONS = ("1.0", "1.1")
 _GO_ON = b"HTTP/1.1 100 Continue\r\n\r\n"  # RFC 9110, section 10.1.1.
@@ -457,6 +457,8 @@ class HttpSession(PacedSession):
             self._answered(keep)
 
     def _answered(self, keep_alive: bool) -> None:
+        if self._principal is not None and not isinstance(self._principal, Anyone):
+            self.connection.before_logout()
         self._is_answering, self._on_gone, self._principal = False, None, None
         if not keep_alive:
             self._end()

@@ -75,6 +75,11 @@ class PacedSession:
         return not self._is_posted
 
     @property
+    def has_requests(self) -> bool:
+        """A request is in flight; override it if `is_idle` ignores some."""
+        return not self.is_idle
+
+    @property
     def logged_in_as(self) -> Principal | None:
         """Whom the connection serves; it is closed when that login is withdrawn."""
         return None

@@ -3,9 +3,14 @@
 A node closes those of a dropped role or key as soon as it learns of the change. A role that may not
 log in keeps its connections, as in Redis and Cassandra, until an operator orders them closed.
 
-Source: docs/design/security.md#withdrawing-access.
+A node that was away may have run a role's requests after the ring took away its rights. So when it
+learns of such a loss, it drops the connections that still wait for replies to that role, and with
+them the replies that the listener has withheld.
+
+Source: CORRECTNESS 13; docs/design/security.md#withdrawing-access.
 """
 
+import logging
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TypeAlias
@@ -15,7 +20,8 @@ import msgspec
 from anel.env import NodeId, address_text, short
 from anel.errors import LoginFailed
 from anel.node.node import Node
-from anel.runtime.net.listener import Listener
+from anel.node.returning.absence import Absence
+from anel.runtime.net.listener import Connection, Listener
 from anel.security.roles import Principal
 
 _CLOSE = "close-connections"  # Sent between nodes: never change it.
@@ -24,6 +30,8 @@ _TIMEOUT_MS = 3_000  # Far above a round trip, and an operator waits for it.
 _ATTEMPTS_MAX = 5
 _RETRY_MS = 200
 
+_log = logging.getLogger("anel.security")
+
 Closed: TypeAlias = Callable[[dict[NodeId, str]], None]
 """Gets the nodes that have not confirmed an order, each with a name for people."""
 
@@ -31,9 +39,16 @@ Closed: TypeAlias = Callable[[dict[NodeId, str]], None]
 class RoleConnections:
     """Closes connections on this node, and orders the other nodes to do so."""
 
-    def __init__(self, node: Node, listeners: Mapping[str, Listener]) -> None:
+    def __init__(self, node: Node, listeners: Mapping[str, Listener], absence: Absence) -> None:
         self._node = node
         self._listeners = listeners
+        self._absence = absence
+        # Both are filled only while the roles change.
+        self._unanswered: dict[Principal, list[Connection]] = {}
+        self._rights_before: dict[Principal, set[tuple[str, str]]] = {}
+        node.roles.when_changing.append(self._note_unanswered)
+        # First, since other listeners may end the absence, or flush a connection.
+        node.roles.listeners.insert(0, self._drop_unanswered)
         node.door_calls.answerers[_CLOSE] = self._on_order
         # Posted, since the change may come from a request of one of these connections.
         node.roles.listeners.append(partial(node.env.post, self._close))
@@ -75,6 +90,27 @@ class RoleConnections:
     def _close(self, role: str = "") -> None:
         for listener in self._listeners.values():
             listener.expel(partial(_objection, role))
+
+    def _note_unanswered(self) -> None:
+        if not self._absence.is_away:
+            return
+        for listener in self._listeners.values():
+            for login, connection in listener.unanswered():
+                self._unanswered.setdefault(login, []).append(connection)
+        self._rights_before = {login: login.rights() for login in self._unanswered}
+
+    def _drop_unanswered(self) -> None:
+        """Drop without an error, since a write among the requests may have taken effect."""
+        unanswered, self._unanswered = self._unanswered, {}
+        for login, connections in unanswered.items():
+            if not self._rights_before.pop(login) <= login.rights():
+                _log.info(
+                    "%s lost rights while this node was away; closing its busy connections: %d",
+                    login.name,
+                    len(connections),
+                )
+                for connection in connections:
+                    connection.abort()
 
     def _log_index(self) -> int:
         position = self._node.log.position

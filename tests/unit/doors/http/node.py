@@ -216,6 +216,7 @@ class Browser:
             client="127.0.0.1:1",
             write=self._take,
             close=self._close,
+            before_logout=lambda: None,
             is_secure=lambda: self.is_secure,
         )
         self.session = HttpSession(self.door, connection)

@@ -14,6 +14,7 @@ from anel.runtime.net.client_quota import ClientQuota
 from anel.runtime.net.listener import OUTPUT_BYTES_HIGH, Connection, Listener
 from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.net.tls_link import Guard
+from anel.security.roles import ANYONE, NOBODY
 from anel.system import IS_LINUX
 from anel.system.sockets import has_peer_closed
 from tests.unit.runtime.world import PATIENCE_S, until
@@ -26,6 +27,8 @@ class Echo:
         self.connection = connection
         self.paused = False
         self.is_idle = True
+        self.has_requests = False
+        self.logged_in_as = None
         self.is_stranger = False
         self.is_receiving = False
         self.is_held = False
@@ -133,6 +136,8 @@ def door(loop: asyncio.AbstractEventLoop) -> Door:
 class Away:
     """An absence that lasts until the test ends it."""
 
+    is_away = True
+
     def __init__(self) -> None:
         self.present_until_ns = 0
         self.waiting = []
@@ -158,6 +163,65 @@ def test_held_input_and_its_end_are_passed_on_in_their_order(loop, door):
         (resume,) = away.waiting
         resume()  # The node has stalled again meanwhile.
         assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two"
+
+    loop.run_until_complete(scenario())
+
+
+async def withheld(door, login, *replies):
+    """Connect a client, and write each reply in a turn of its own while the node is away."""
+    reader, writer = await door.call()
+    await until(lambda: door.sessions)
+    (session,) = door.sessions
+    session.logged_in_as = login
+    door.listener.absence = Away()
+    for reply in replies:
+        session.connection.write(reply)
+        session.connection.flush()
+    return reader, writer, session
+
+
+@pytest.mark.parametrize("end", ["close", "half-close", "drain"])
+def test_withheld_replies_leave_in_their_order_before_the_connection_ends(loop, door, end):
+    async def scenario():
+        door.listener.serves_half_closed = True
+        reader, writer, session = await withheld(door, NOBODY, b"one", b" two")
+        assert session.is_held
+        session.logged_in_as = None
+        session.connection.write(b" three")
+        if end == "close":
+            session.connection.close()
+        elif end == "half-close":
+            writer.write_eof()
+            await until(lambda: session.connection._has_ended)
+        else:
+            session.connection.hang_up()
+            draining = loop.create_task(door.listener.drain(PATIENCE_S))
+        assert door.listener.traffic.output_bytes == 0
+        assert list(door.listener.unanswered()) == [(NOBODY, session.connection)]
+        for resume in door.listener.absence.waiting:
+            resume()
+        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two three"
+        assert end != "drain" or await draining
+
+    loop.run_until_complete(scenario())
+
+
+@pytest.mark.parametrize("login", [None, ANYONE], ids=["stranger", "anonymous"])
+def test_no_reply_is_withheld_from_a_client_without_a_role(loop, door, login):
+    async def scenario():
+        reader, _, _ = await withheld(door, login, b"one")
+        assert await asyncio.wait_for(reader.readexactly(3), PATIENCE_S) == b"one"
+
+    loop.run_until_complete(scenario())
+
+
+def test_an_expelled_client_gets_no_withheld_reply(loop, door):
+    async def scenario():
+        reader, _, _ = await withheld(door, NOBODY, b"one")
+        door.listener.expel(lambda _: AnelError("dropped"))
+        for resume in door.listener.absence.waiting:
+            resume()
+        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b""
 
     loop.run_until_complete(scenario())
 

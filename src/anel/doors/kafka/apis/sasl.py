@@ -102,6 +102,7 @@ async def _log_in(client: Client, check: Callable[[Entered], None]) -> None:
     def entered(outcome: Principal | LoginFailed) -> None:
         # An order to close the role's connections may come before this flow's next step.
         if isinstance(outcome, Principal):
+            client.before_logout()
             client.principal = outcome
         checked.fire(outcome)
 
