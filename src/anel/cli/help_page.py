@@ -30,7 +30,7 @@ GROUPS = {
         "keyspace": "List, create, alter and drop keyspaces.",
         "files": "Store and fetch files of any size.",
         "seed": "Serve the files to BitTorrent clients.",
-        "copy": "Copy a Redis or S3 server to another, and compare them.",
+        "copy": "Copy Redis, S3, Kafka or CQL data to another server.",
     },
     "Break a ring": {
         "kill": "Kill a node, as in a crash.",

@@ -1,6 +1,7 @@
 """Under test: anel.cli.commands: `up` is the same both ways; exit codes."""
 
 import json
+import subprocess
 import sys
 
 import click
@@ -77,6 +78,11 @@ def test_decommission_is_leave_by_another_name(monkeypatch: pytest.MonkeyPatch) 
 def exit_code(monkeypatch: pytest.MonkeyPatch, *arguments: str) -> int:
     monkeypatch.setattr(sys, "argv", ["anel", *arguments])
     return commands.run()
+
+
+def test_the_package_runs_as_a_module() -> None:
+    command = [sys.executable, "-m", "anel", "--version"]
+    assert subprocess.check_output(command, text=True).startswith("anel ")
 
 
 def test_a_wrong_call_ends_with_2_and_says_how(
