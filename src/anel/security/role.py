@@ -33,6 +33,8 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
             key that never enters the ring's log.
         declared: What declarations have given to each role; only one role has this record
             (`anel.runtime.declared.roles`).
+        id: Tells it from other roles of its name, in the things that it has created
+            (`anel.security.creators`). Empty until it first asks to create one.
     """
 
     name: str
@@ -44,6 +46,7 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
     redis: str = ""
     secrets: dict[str, bytes] = {}
     declared: dict[str, tuple[str, ...]] = {}
+    id: str = ""
 
     @property
     def is_open(self) -> bool:

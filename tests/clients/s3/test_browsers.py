@@ -104,6 +104,73 @@ def test_any_page_embeds_a_public_object_but_cannot_read_it(s3, bucket, url):
         assert send("GET", f"{url}2", headers={"Origin": origin}).code == "AccessForbidden"
 
 
+LOCAL = IMAGE | {"Referer": "http://localhost:3000/"}
+
+
+def test_a_page_of_loopback_embeds_images_sounds_and_videos(s3, place):
+    url = s3.generate_presigned_url("get_object", place)
+    assert send("GET", url, headers=LOCAL).code == "NoSuchKey"
+    for content_type in ("image/png", "audio/wav", "Video/MP4; codecs=avc1"):
+        s3.put_object(**place, Body=b"media", ContentType=content_type)
+        got = send("GET", url, headers=LOCAL)
+        assert (got.body, got.headers["cross-origin-resource-policy"]) == (b"media", None)
+        assert (got.headers["x-content-type-options"], got.headers["vary"]) == (
+            "nosniff",
+            "Referer",
+        )
+        assert got.headers["access-control-allow-origin"] is None
+    for page in ("https://127.0.0.2", "http://[::1]:5173", "http://shop.localhost:8000"):
+        assert send("HEAD", url, headers=IMAGE | {"Referer": f"{page}/cart"}).status == 200
+    assert send("GET", url, headers=LOCAL | {"Range": "bytes=1-2"}).body == b"ed"
+    overrides = "&response-content-type=video/webm&response-content-disposition=inline"
+    assert send("GET", url + overrides, headers=LOCAL).headers["content-type"] == "video/webm"
+
+
+def test_no_other_page_embeds_them_and_a_page_of_loopback_does_nothing_else(s3, place):
+    s3.put_object(**place, Body=b"media", ContentType="image/png")
+    url = s3.generate_presigned_url("get_object", place).partition("?")[0]
+    for page in (
+        *(EVIL, "", "http://localhost.evil.example", "http://127.0.0.1.evil.example"),
+        *("http://localhost:80@evil.example", "http://evil.example/http://localhost/"),
+        *("http://notlocalhost", "http://10.0.0.1", "file://localhost"),
+    ):
+        assert send("GET", url, headers=IMAGE | {"Referer": page}).code == "AccessForbidden", (
+            page
+        )
+    fetch = LOCAL | {"Origin": "http://localhost:3000"}
+    for method, target, headers in (
+        ("GET", url, IMAGE),
+        ("GET", url, fetch),
+        *((method, url, LOCAL) for method in ("PUT", "DELETE")),
+        *(("GET", f"{url}?{name}", LOCAL) for name in ("tagging", "acl", "torrent")),
+        ("GET", url.rpartition("/")[0], LOCAL),
+    ):
+        assert send(method, target, headers=headers).code == "AccessForbidden", (method, target)
+
+
+def test_a_page_of_loopback_embeds_no_other_type_even_by_an_override(s3, place):
+    url = s3.generate_presigned_url("get_object", place)
+    for other in (
+        *("text/html", "text/javascript", "image/svg+xml", "IMAGE/SVG", "binary/octet-stream"),
+        "image/png;a=b, text/html",
+    ):
+        for stored, served in ((other, ""), (other, "image/png"), ("image/png", other)):
+            etag = s3.put_object(**place, Body=b"secret", ContentType=stored)["ETag"]
+            target = url + f"&response-content-type={quote(served)}" * bool(served)
+            for headers in (LOCAL, LOCAL | {"If-None-Match": etag}):
+                assert send("GET", target, headers=headers).code == "AccessForbidden", target
+
+
+def test_the_log_says_why_a_page_was_refused(anel_aws):
+    for _ in range(2):
+        send("GET", f"{anel_aws.url}/bucket/key", headers=IMAGE | {"Referer": f"{EVIL}/"})
+    (line,) = (
+        each for each in anel_aws.ring.nodes[0].log_lines() if "aws.cors_origins" in each
+    )
+    assert EVIL in line
+    assert "/bucket/key" in line
+
+
 def test_a_preflight_is_answered_by_the_buckets_rules(s3, bucket, url):
     assert s3.get_bucket_cors(Bucket=bucket)["CORSRules"] == [RULE]
 

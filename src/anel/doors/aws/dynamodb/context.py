@@ -12,6 +12,7 @@ from anel.doors.aws.service import Caller
 from anel.doors.aws.shapes import Json, Structure
 from anel.doors.kit.changes.relay import Relay
 from anel.doors.kit.ring import Ring
+from anel.security.creators import required_creator
 from anel.security.permissions import Permission, table_path
 
 _QUICK_ITEM_BYTES = 16 * 1_024  # Even as a list of numbers, it is parsed in some 20 ms.
@@ -54,6 +55,22 @@ class Context(NamedTuple):
     def managed_table(self, name_or_arn: str, *permissions: Permission) -> ItemTable:
         """Like `table`, for operations on the table itself, whose not-found error names it."""
         return self._find(table_name(name_or_arn), permissions, is_named=True)
+
+    def table_to_change(
+        self, name_or_arn: str, permission: Permission
+    ) -> tuple[ItemTable, Catalog]:
+        """Like `managed_table`, but also admit the table's creator (`anel.security.creators`).
+
+        Returns:
+            The table, and the catalog through which the caller may change it.
+        """
+        if table := self.catalog.find(table_name(name_or_arn)):
+            resource = table_path(KEYSPACE, table.stored.name)
+            creator = required_creator(self.caller.principal, permission, resource)
+            if creator and creator == table.settings.creator:
+                self.caller.on_access(resource)
+                return table, self.catalog.confined_to(creator)
+        return self.managed_table(name_or_arn, permission), self.catalog
 
     def visible_tables(self) -> list[ItemTable]:
         """List the tables that the caller may describe."""

@@ -55,8 +55,9 @@ async def _create(
     call: Call, region: str, documents: dict[str, bytes], *, is_public: bool
 ) -> None:
     name = call.bucket_name
+    creator = await call.store.ring.creator_id(call.caller.principal, call.caller.origin)
     try:
-        await call.store.create_bucket(name, region, documents)
+        await call.store.create_bucket(name, region, documents, creator=creator)
     except ObjectError as error:
         # In its first region, S3 lets the owner create a bucket again, and resets its ACL.
         if error.reason != "BucketAlreadyOwnedByYou" or region != _FIRST_REGION:
@@ -65,8 +66,7 @@ async def _create(
         if not documents.items() <= present.items():  # These would silently be ignored.
             raise
         if ACL in present and not is_public:
-            call.require(Permission.ALTER, name)
-            await acls.set_bucket_acl(call, is_public=False)
+            await acls.set_bucket_acl(await call.permitted(Permission.ALTER), is_public=False)
     if is_public:
         await acls.set_bucket_acl(call, is_public=True)
 

@@ -47,6 +47,8 @@ class Call(NamedTuple):
             For an upload by form, these are the form's fields.
         query, query_lists: The last value of each field, and all its values.
         is_outsider: The caller lacks the operation's permission, and gets only what is public.
+        is_from_local_page: A page of the browser's own machine embeds the object, so the outsider
+            also gets images, sounds and videos (CORRECTNESS 24).
     """
 
     store: ObjectStore
@@ -60,6 +62,7 @@ class Call(NamedTuple):
     payload: Readable
     request_id: str
     is_outsider: bool = False
+    is_from_local_page: bool = False
 
     @property
     def place(self) -> Json:
@@ -118,6 +121,17 @@ class Call(NamedTuple):
 
     def require(self, permission: Permission, bucket_name: str) -> None:
         self.caller.require(permission, Kind.S3_BUCKET.path(bucket_name))
+
+    async def permitted(self, permission: Permission) -> "Call":
+        """Require a permission on the bucket; its creator's call can change only that bucket."""
+        resource = Kind.S3_BUCKET.path(self.bucket_name)
+        creator = await self.caller.require_or_creator(permission, resource, self._find_creator)
+        return self._replace(store=self.store.confined_to(creator)) if creator else self
+
+    async def _find_creator(self) -> str:
+        name = self.bucket_name
+        bucket = await self.store.find_bucket(name) if BUCKET_NAME.fullmatch(name) else None
+        return bucket.creator if bucket else ""
 
     def cause(self, event: str = "") -> Cause:
         caller = self.caller

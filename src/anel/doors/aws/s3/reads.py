@@ -32,6 +32,10 @@ _PLAYER_SANDBOX = "sandbox allow-same-origin"
 _PLAYED = re.compile(
     r"((audio|video)/[a-z0-9.-]++|application/ogg)( *+;[^,]*+)?", re.IGNORECASE
 )
+# Without SVG, which may have scripts.
+_IMAGE = re.compile(r"image/(?!svg)[a-z0-9.-]++( *+;[^,]*+)?", re.IGNORECASE)
+# No browser may take these bytes for a script, and no cache may give them to another page.
+_FOR_LOCAL_PAGE = (("X-Content-Type-Options", "nosniff"), ("Vary", "Referer"))
 EMBEDDING = "Cross-Origin-Resource-Policy"
 _CACHING = ("cache-control", "expires")
 
@@ -39,8 +43,10 @@ _CACHING = ("cache-control", "expires")
 async def head_object(call: Call) -> Response:
     """Return the response to a GET, with a body that has not been read yet."""
     found = await call.object()
-    call.check_public(is_public=found.is_public)
-    if call.is_outsider and any(name.startswith("response-") for name in call.query):
+    is_local_media = call.is_from_local_page and _is_media(call, found)
+    call.check_public(is_public=found.is_public or is_local_media)
+    has_overrides = any(name.startswith("response-") for name in call.query)
+    if call.is_outsider and has_overrides and not is_local_media:
         message = "Request specific response headers cannot be used for anonymous GET requests."
         raise S3Error("InvalidRequest", message)
     check_unchanged(call.headers, found)
@@ -52,6 +58,8 @@ async def head_object(call: Call) -> Response:
     headers += version_headers(found.version_id)
     if found.is_public:
         headers.append((EMBEDDING, "cross-origin"))
+    elif is_local_media:
+        headers += _FOR_LOCAL_PAGE
     if is_known(call.headers, found):
         headers += [(name, stored[name]) for name in _CACHING if name in stored]
         return Response(b"", status=304, headers=tuple(headers), is_verbatim=True)
@@ -75,6 +83,13 @@ async def head_object(call: Call) -> Response:
     span = span or range(found.size if span is None else 0)
     source = call.store.read(found, span.start, span.stop)
     return Response(b"", content_type, status, tuple(headers), source, is_verbatim=True)
+
+
+def _is_media(call: Call, found: Object) -> bool:
+    """Return whether an object is an image, a sound or a video, both as stored and as served."""
+    stored = found.metadata.headers.get("content-type", "")
+    served = call.query.get("response-content-type", stored)
+    return all(_IMAGE.fullmatch(each) or _PLAYED.fullmatch(each) for each in (stored, served))
 
 
 async def get_object(call: Call) -> Response:

@@ -57,9 +57,10 @@ class S3:
             request["Headers"],
             request["Payload"],
             request["RequestId"],
+            is_from_local_page=request.get("IsFromLocalPage", False),
         )
         if known not in (PREFLIGHT, HEALTH):
-            call = _authorized(call, known)
+            call = await _authorized(call, known)
             _check_headers(call)
             encryption.check_headers(call, known.name)
             if known not in (LIST_BUCKETS, CREATE_BUCKET):
@@ -77,7 +78,7 @@ class S3:
             raise of_store(error) from None
 
 
-def _authorized(call: Call, known: Operation) -> Call:
+async def _authorized(call: Call, known: Operation) -> Call:
     """Refuse a caller who lacks the permission, or confine them to what is public."""
     principal, resource = call.caller.principal, Kind.S3_BUCKET.path(call.bucket_name)
     permission = known.permission
@@ -96,9 +97,8 @@ def _authorized(call: Call, known: Operation) -> Call:
         raise call.denied()
     if known is LIST_BUCKETS:
         call.caller.require_some(permission, Kind.S3_BUCKET)
-    else:
-        call.require(permission, call.bucket_name)
-    return call
+        return call
+    return await call.permitted(permission)
 
 
 async def _refuse_marker(call: Call) -> None:
@@ -113,6 +113,8 @@ async def _refuse_marker(call: Call) -> None:
 
 async def _may_know_of(call: Call, error: ObjectError) -> bool:
     """Return whether an outsider learns of an error: only of a key that a listing would lack."""
+    if call.is_from_local_page:
+        return True  # Otherwise a wrong key would be blamed on CORS.
     if error.reason != "NoSuchKey":
         return False
     try:

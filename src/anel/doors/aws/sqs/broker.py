@@ -28,7 +28,6 @@ from anel.limits import KEY_BATCH_BYTES_MAX, SQS_SLICE_MESSAGES
 
 TOPICS = "topics"
 _MESSAGE_WEIGHT = KEY_BATCH_BYTES_MAX // SQS_SLICE_MESSAGES  # Bounds the messages in a batch.
-_DELETE_QUEUE = commands.Purge(deletes_queue=True)
 _SLICES_MAX = 16  # Of dead letters and gaps that one attempt to receive works through.
 
 
@@ -71,7 +70,7 @@ class Broker:
             raise
         if reply.has_filled:
             self.watches.announce(name.encode())
-        elif command == _DELETE_QUEUE:
+        elif isinstance(command, commands.Purge) and command.deletes_queue:
             self.watches.announce(name.encode())  # Its long polls end.
         return reply
 

@@ -17,8 +17,11 @@ _ARN = re.compile(rf"arn:aws[a-z-]*+:sqs:[a-z0-9-]*+:[0-9]*+:({_NAME.pattern})")
 
 
 class Context(NamedTuple):
+    """One request's view of the queues; `creator` is the result of `Caller.require_or_creator`."""
+
     broker: Broker
     caller: Caller
+    creator: str = ""
 
     def url(self, name: str) -> str:
         return f"{self.caller.endpoint}/{self.caller.account}/{name}"
@@ -50,6 +53,11 @@ class Context(NamedTuple):
 
     async def describe(self, name: str) -> Description | None:
         return (await self.broker.run(name, Describe())).description
+
+    async def creator_of(self, name: str) -> str:
+        self.broker.check_ready()
+        description = await self.describe(name) if is_queue_name(name) else None
+        return description.settings.creator if description else ""
 
     async def existing(self, name: str) -> Description:
         description = await self.describe(name) if is_queue_name(name) else None

@@ -4,6 +4,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from anel.doors.kafka.apis.creators import (
+    may_on,
+    required_creator,
+)
 from anel.doors.kafka.broker import Broker, Call
 from anel.doors.kafka.codec import Message
 from anel.doors.kafka.errors import Code, KafkaError, kafka_error
@@ -11,6 +15,7 @@ from anel.doors.kafka.topics.catalog import unknown_topic
 from anel.doors.kafka.topics.topic import NameOrId, Topic
 from anel.flow import gather
 from anel.limits import KAFKA_PARTITIONS_AT_ONCE
+from anel.security import creators
 from anel.security.permissions import Permission
 
 # For a read that the ring could not serve. Java's consumer gives up on REQUEST_TIMED_OUT, while
@@ -47,6 +52,15 @@ async def _find(
     if names and isinstance(names[0], bytes):
         found = await catalog.find_by_id(names, fresh=fresh)
         return {id_: topic for id_, topic in found.items() if call.may_see(topic.name)}
+    if permission in creators.RIGHTS:
+        # Logs are keyed by their topic's id, so a later topic of the same name is out of reach.
+        asked = [
+            n for n in names if call.may(permission, n) or required_creator(call, permission, n)
+        ]
+        topics = await catalog.find(asked, fresh=True)
+        return {
+            name: topic for name, topic in topics.items() if may_on(call, permission, topic)
+        }
     return await catalog.find([n for n in names if call.may(permission, n)], fresh=fresh)
 
 

@@ -97,7 +97,9 @@ def _mend_bucket(catalog: Remains, name: str, shards: list[Remains]) -> Bucket |
         catalog.put(listing, Bucket(name, head.created_ms, head.region))
     if lacks_settings := shards[0].lacks(DOCUMENTS):
         # Nothing may stay public, or go on expiring, by a document that nobody can see.
-        head = Bucket(name, head.created_ms, head.region, versioning=head.versioning)
+        head = Bucket(
+            name, head.created_ms, head.region, versioning=head.versioning, creator=head.creator
+        )
         mender.report(f"the settings of bucket {name}, such as its policy and lifecycle rules")
     for shard in shards:
         if lacks_settings or shard.lacks(HEAD):

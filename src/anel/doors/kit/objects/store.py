@@ -7,6 +7,7 @@ Refusals are `ObjectError`s. Callers validate names, sizes and the order of part
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from copy import copy
 from functools import cached_property, partial
 from types import NoneType
 from typing import TypeVar, cast
@@ -99,6 +100,13 @@ class ObjectStore:
         self.ring = self.parts.ring
         # Clients fetch a large object in thousands of ranges, and each looks it up again.
         self._latest_large: tuple[Raw, Object] | None = None
+        self._creator = ""
+
+    def confined_to(self, creator: str) -> "ObjectStore":
+        """Return a store that configures and deletes only in the buckets of one creator."""
+        confined = copy(self)
+        confined._creator = creator
+        return confined
 
     @cached_property
     def _reclaimer(self) -> Reclaimer:
@@ -123,10 +131,11 @@ class ObjectStore:
         *,
         public: PublicAccess | None = None,
         versioning: str = "",
+        creator: str = "",
     ) -> Bucket:
         self._table()
         bare = Bucket(name, self.backend.now_ms(), region)
-        head = replace(bare, public=public, versioning=versioning)
+        head = replace(bare, public=public, versioning=versioning, creator=creator)
         bucket = replace(head, documents=documents or {})
         first, *others = shards_of(name)
         await self._transact(
@@ -164,7 +173,7 @@ class ObjectStore:
         if (await self.list_versions(name, limit=1)).entries:
             raise not_empty()
         uploads = await self.list_uploads(name, limit=1)
-        drops = zip(shards, map(commands.Drop, watches), strict=True)
+        drops = zip(shards, (commands.Drop(it, self._creator) for it in watches), strict=True)
         await self._transact((CATALOG, commands.Unregister(name)), *drops)
         if uploads.entries:
             pace_of(self.parts).hurry()  # The transaction does not report their parts.
@@ -186,7 +195,8 @@ class ObjectStore:
         The `rules`, `notifications`, `public` access or `versioning` that follow from it change in
         the same transaction. If the bucket is not as `expected`, the error is OperationAborted.
         """
-        shards, change = shards_of(name), commands.SetDocument(kind, document, expected)
+        shards = shards_of(name)
+        change = commands.SetDocument(kind, document, expected, self._creator)
         if all(each is None for each in (rules, notifications, public, versioning)):
             return await self.run(shards[0], change, NoneType)
         new = commands.SetRules(
@@ -321,7 +331,7 @@ class ObjectStore:
         A bucket with versioning answers with the version that it has removed instead, or, if none
         is named, with the delete marker that it has added.
         """
-        command = commands.Delete(key, condition, cause, version_id)
+        command = commands.Delete(key, condition, cause, version_id, self._creator)
         return await self.run(shard_of(bucket, key), command, _DELETED)
 
     async def delete_many(

@@ -32,7 +32,7 @@ async def untag_resource(context: Context, request: Json) -> Json:
 
 
 async def list_tags_of_resource(context: Context, request: Json) -> Json:
-    tags = _resource(context, request).settings.tags
+    tags = context.managed_table(_arn_in(request)).settings.tags
     return {"Tags": [{"Key": key, "Value": value} for key, value in tags.items()]}
 
 
@@ -41,13 +41,13 @@ async def describe_continuous_backups(context: Context, request: Json) -> Json:
 
 
 async def update_continuous_backups(context: Context, request: Json) -> Json:
-    name = context.managed_table(request["TableName"], Permission.ALTER).name
+    table, catalog = context.table_to_change(request["TableName"], Permission.ALTER)
     wanted, days = request["PointInTimeRecoverySpecification"], 0
     if wanted["PointInTimeRecoveryEnabled"]:
         context.caller.check_unenforced("Point-in-time recovery", ValidationError)
         days = wanted.get("RecoveryPeriodInDays", _RECOVERY_DAYS_MAX)
-    table = await context.catalog.alter(
-        name,
+    table = await catalog.alter(
+        table.name,
         lambda old: (replace(old.settings, recovery_days=days), list(old.indexes.values())),
     )
     return _continuous_backups(table)
@@ -76,7 +76,7 @@ async def describe_contributor_insights(context: Context, request: Json) -> Json
 
 
 async def get_resource_policy(context: Context, request: Json) -> Json:
-    _resource(context, request)
+    context.managed_table(_arn_in(request))
     raise AwsError(
         "PolicyNotFoundException",
         f"Resource-based policy not found for the provided ResourceArn: {request['ResourceArn']}",
@@ -109,8 +109,9 @@ async def describe_endpoints(context: Context, request: Json) -> Json:
 async def _retag(
     context: Context, request: Json, change: Callable[[dict[str, str]], dict[str, str]]
 ) -> Json:
-    await context.catalog.alter(
-        _resource(context, request, Permission.ALTER).name,
+    table, catalog = context.table_to_change(_arn_in(request), Permission.ALTER)
+    await catalog.alter(
+        table.name,
         lambda table: (
             replace(table.settings, tags=change(table.settings.tags)),
             list(table.indexes.values()),
@@ -119,13 +120,13 @@ async def _retag(
     return {}
 
 
-def _resource(context: Context, request: Json, *permissions: Permission) -> ItemTable:
-    arn = request["ResourceArn"]
+def _arn_in(request: Json) -> str:
+    arn: str = request["ResourceArn"]
     if not TABLE_ARN.fullmatch(arn):
         raise ValidationError(
             f"Invalid TableArn: Invalid ResourceArn provided as input {shown(arn)}"
         )
-    return context.managed_table(arn, *permissions)
+    return arn
 
 
 def _resource_shape(**own: Shape) -> Structure:
