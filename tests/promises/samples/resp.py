@@ -110,7 +110,7 @@ class LargeString(String):
         door.setbit(self.key, 8 * number, 1)
 
     def content(self, door):
-        value, part = door.get(self.key), door.getrange(self.key, 131_060, 131_090)
+        value, part = door.get(self.key), door.getrange(self.key, 131_050, 131_100)
         return (
             sha1(value or b"", usedforsecurity=False).hexdigest(),
             part,
