@@ -251,17 +251,18 @@ def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
     runs = _head(request.shard, rows, moment).runs
     if len(runs) > 1 and runs[-1].first == runs[-1].end and request.start <= runs[-2].end:
         runs = runs[:-1]  # The shard's end jumps only with a record, so no reader seems to lag.
-    expired = None
+    expired, first, end = None, request.start, 0
     for run in runs:
-        first = wanted = max(request.start, run.first)
-        if first < run.end and not is_retained(first):
-            first += bisect_left(range(first, run.end), True, key=is_retained)
+        wanted = max(request.start, run.first)
+        first, end = wanted, run.end
+        if first < end and not is_retained(first):
+            first += bisect_left(range(first, end), True, key=is_retained)
             expired = expired or (wanted, first)
-        if first < run.end:
+        if first < end:
             break
     changes: list[ItemChange] = []
     size_bytes = 0
-    end = min(first + request.count, run.end)
+    end = min(first + request.count, end)
     for _, raw in rows.scan(record_suffix(first), record_suffix(max(first, end))):
         changes.append(_decode_change(_value(raw, moment)))
         if (size_bytes := size_bytes + len(raw)) >= DYNAMODB_PAGE_BYTES_MAX:
