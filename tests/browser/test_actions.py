@@ -264,6 +264,7 @@ def test_a_search_can_be_stopped_and_finds_nothing_only_at_its_end(
     page, console, cache, monkeypatch
 ):
     monkeypatch.setattr(listing, "VIEW_READS_MAX", 1)
+    monkeypatch.setattr("anel.doors.resp.server.scan._FURTHER_KEYS", 0)
     cache.mset({f"user:{n:03}": n for n in range(300)})
     held = []
     page.route("**/data?*cursor=*", lambda route: held.append(route), times=1)

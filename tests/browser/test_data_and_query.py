@@ -268,7 +268,7 @@ def guarded():
         query(root, "redis", "ACL SETUSER bia on >other %R~shown ~own +@read +@write")
         assert act(root, "s3", "create", {"bucket": "photos"})[0] == 200
         assert root.send("PUT", "/object", b"x", bucket="photos", key="a")[0] == 200
-        grant(node, "bia", "select", "s3-bucket:photos")
+        grant(root, "bia", ["SELECT"], "s3-bucket:photos")
         yield node
 
 

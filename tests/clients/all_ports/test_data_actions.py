@@ -3,21 +3,19 @@
 import json
 from contextlib import closing
 from itertools import product
-from tempfile import NamedTemporaryFile
 from urllib.parse import parse_qs
 
 import pytest
 import redis
-from click.testing import CliRunner
 from confluent_kafka import Producer
 
-from anel.cli.commands import cli
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.views import bytes_text
 from anel.doors.resp.console import actions, listing
 from anel.doors.resp.console.queries import connected, execute
 from anel.errors import OutcomeUnknown
 from anel.registry import DOORS, load
+from anel.security.permissions import resource_named
 from anel.testing import cluster
 from tests.clients.all_ports.test_data_views import (
     NASTY,
@@ -161,14 +159,15 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
             assert act(reader, "s3", "delete", {"bucket": "things", "folder": "d/"})[0] == 403
 
 
-def grant(node, role, permissions, resource):
-    contact = "{}:{}".format(*node.address("http"))
-    words = ["role", "grant", role, permissions, "--on", resource, "--contact", contact]
-    with NamedTemporaryFile("w", buffering=1) as file:
-        file.write("secret\n")
-        login = {"ANEL_USER": "root", "ANEL_PASSWORD_FILE": file.name}
-        result = CliRunner().invoke(cli, words, env=login)
-    assert result.exit_code == 0, result.output
+def grant(root, role, permissions, resource):
+    order = {
+        "do": "grant",
+        "name": role,
+        "permissions": permissions,
+        "resource": resource_named(resource),
+    }
+    status, answer = root.send("POST", "/roles", json.dumps(order))
+    assert status == 200, answer
 
 
 def test_a_role_is_offered_the_actions_for_which_it_has_the_permission(patient_nodes):
@@ -186,17 +185,17 @@ def test_a_role_is_offered_the_actions_for_which_it_has_the_permission(patient_n
             assert names("redis", "db0", "k") == ["add", "remove"]
             assert names("redis", "db0", "k", "f") == ["edit", "remove"]
             for view, kind, permission, expected in (
-                ("s3", "s3-bucket", "drop", ["drop"]),
-                ("sqs", "queue", "modify", ["send", "purge"]),
-                ("sns", "sns-topic", "modify", ["publish"]),
-                ("topics", "kafka-topic", "modify", ["produce"]),
+                ("s3", "s3-bucket", "DROP", ["drop"]),
+                ("sqs", "queue", "MODIFY", ["send", "purge"]),
+                ("sns", "sns-topic", "MODIFY", ["publish"]),
+                ("topics", "kafka-topic", "MODIFY", ["produce"]),
             ):
                 assert act(root, view, "create", VALUES[view])[0] == 200
-                grant(node, "ana", "select", f"{kind}:absent")
+                grant(root, "ana", ["SELECT"], f"{kind}:absent")
                 assert ana.get("/data", path=view)["note"].endswith("that your role may read.")
-                grant(node, "ana", "select", f"{kind}:things")
+                grant(root, "ana", ["SELECT"], f"{kind}:things")
                 assert names(view) == names(view, "things") == []
-                grant(node, "ana", f"create,{permission}", f"{kind}:th*")
+                grant(root, "ana", ["CREATE", permission], f"{kind}:th*")
                 assert (names(view), names(view, "things")) == (["create"], expected)
 
 
@@ -458,6 +457,7 @@ def test_a_key_is_found_at_once_and_a_pattern_in_steps(
     node, http, cache, monkeypatch, database
 ):
     monkeypatch.setattr(listing, "VIEW_READS_MAX", 3)
+    monkeypatch.setattr("anel.doors.resp.server.scan._FURTHER_KEYS", 0)
     path, names = ("redis", f"db{database}"), [f"user:{n:04}" for n in range(1_500)]
     with redis.Redis(*node.address("resp"), db=database) as client:
         for start in range(0, len(names), 500):
