@@ -4,22 +4,18 @@ In one Raft group, Redis's rows are on a few nodes only, so no node can infer th
 own store. Each therefore gossips this estimate with its disk space (`anel.node.fitting`).
 """
 
-from bisect import bisect_right
-from collections.abc import Iterator, Mapping
-from itertools import accumulate
+from collections.abc import Mapping
 from math import isclose
 
 from anel.data.log_entry import LOG_TABLE_ID
 from anel.data.schema.schema import REDIS, REDIS_TABLE
-from anel.flow import pause
-from anel.limits import KIB, LEAVES
+from anel.derived.table_bytes import Budget, TableBytes
+from anel.limits import MIB
 from anel.repair.services import RepairServices
-from anel.storage.summary import leaf_bounds
 
-_PAGES = 32  # Of Redis's table, and as many of all other tables together.
-_PAGE = 16, 64 * KIB  # In records and bytes.
+_BUDGET = Budget(65_536, 16 * MIB)  # For Redis's table, and for all others together.
+_SHARE_MIN = 1 / 256  # Of that budget, for one table: four draws.
 _DRIFT = 1 / 8  # A sample serves until the store's size or its rows have changed by so much.
-_PAUSE_MS = 1
 
 
 class RedisSize:
@@ -53,23 +49,11 @@ class RedisSize:
         return ({redis.id: rows.pop(redis.id, 0)} if redis else {}), rows
 
     async def _row_bytes(self, rows: Mapping[bytes, int]) -> float:
-        means = []
-        for table, leaf in self._leaves(rows):
-            if records := self._store.outline(*leaf_bounds(table, leaf), *_PAGE).records:
-                means.append(sum(len(key) + len(row) for key, row in records) / len(records))
-            await pause(self._services.env, _PAUSE_MS)
-        return sum(means) / len(means) if means else 1.0
-
-    def _leaves(self, rows: Mapping[bytes, int]) -> Iterator[tuple[bytes, int]]:
-        """Yield the table and the leaf of rows at equal distances, so that each row weighs alike."""
-        step = max(1, sum(rows.values()) / _PAGES)
-        rank = step / 2
+        env, total_rows, total_bytes = self._services.env, sum(rows.values()), 0
         for table, count in rows.items():
-            ends: list[int] = []
-            while rank < count:
-                if table in self._store.tables():  # It may have been dropped during a pause.
-                    summary = self._store.summary(table)
-                    ends = ends or [*accumulate(summary.records_between(0, LEAVES))]
-                    yield table, min(bisect_right(ends, rank), LEAVES - 1)
-                rank += step
-            rank -= count
+            if count:
+                share = max(count / total_rows, _SHARE_MIN)
+                budget = Budget(*(round(share * each) for each in _BUDGET))
+                size = TableBytes(env, self._store, table, budget, counts_parts=False)
+                total_bytes += await size.measure()
+        return max(total_bytes / total_rows, 1)
