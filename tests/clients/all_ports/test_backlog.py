@@ -54,17 +54,19 @@ def test_one_node_exports_the_rings_figures_and_another_takes_over(patient_nodes
         queue.send("later", DelaySeconds=900)
         queue.receive(2, VisibilityTimeout=900)
         with Wire(ring.nodes[1].address("kafka")) as wire:
-            topic, member = wire.create(partitions=2), Member(wire, GROUP)
+            topic, member = wire.create(partitions=3), Member(wire, GROUP)
             for index, committed in enumerate((1, 4)):
                 wire.append(topic, *[b"x"] * 10, index=index)
                 checked(member.commit(topic, committed, index))
+            wire.append(topic, *[b"x"] * 3, index=2)
         expected = {
             ("anel_queue_messages", queue.name, "waiting"): 5,
             ("anel_queue_messages", queue.name, "in_flight"): 2,
             ("anel_queue_messages", queue.name, "delayed"): 1,
             ("anel_queue_messages", empty.name, "waiting"): 0,
             ("anel_queue_oldest_age_seconds", empty.name): 0,
-            ("anel_consumer_lag", GROUP, topic): 15,
+            ("anel_consumer_lag", GROUP, topic): 18,
+            ("anel_consumer_uncommitted_lag", GROUP, topic): 3,
             ("anel_consumer_members", GROUP): 0,
             ("anel_backlog_unmeasured",): 0,
             ("anel_backlog_hidden",): 0,
@@ -79,7 +81,7 @@ def test_one_node_exports_the_rings_figures_and_another_takes_over(patient_nodes
             lines = depth["lines"] + lag["lines"]
             return [(line["path"], line["values"][-1]) for line in lines]
 
-        drawn = [(["sqs", queue.name], 5), (["sqs", empty.name], 0), (["groups", GROUP], 15)]
+        drawn = [(["sqs", queue.name], 5), (["sqs", empty.name], 0), (["groups", GROUP], 18)]
         wait_until(lambda: charted() == drawn)
 
         exporter.kill()

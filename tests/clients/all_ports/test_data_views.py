@@ -708,7 +708,7 @@ def test_a_groups_lag_does_not_show_the_end_of_a_table_that_the_role_may_not_rea
         assert Member(wire, "readers").commit("table.k.fed", 0)["error_code"] == 0
     assert [each[0] for each in cells(browse(root, "groups", "readers"))] == ["table.k.fed"]
     assert cells(browse(ana, "groups", "readers")) == []
-    assert cells(browse(ana, "groups")) == [["readers", "empty", "classic", "0", "0", ""]]
+    assert cells(browse(ana, "groups")) == [["readers", "empty", "classic", "0", "unknown", ""]]
 
 
 def test_a_query_calls_the_current_version_of_a_function(ring, http) -> None:

@@ -12,6 +12,7 @@ from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis, lag, offsets, store
 from anel.doors.kafka.logs.access import run_command
 from anel.doors.kafka.topics import catalog
+from anel.doors.kafka.topics.table_topics import TableTopics
 from anel.doors.kit.ring import Ring
 from anel.errors import Overloaded
 from anel.flow import Flow
@@ -214,11 +215,18 @@ def test_a_groups_lag_is_read_on_any_node(ring, wire, group):
     server, found = ring.nodes[1].server, Future()
 
     async def read():
-        backend = DoorBackend(server.node, server.running.env, server.running.logins)
-        found.set_result(await lag.lag_of(Ring(backend), group))
+        node = Ring(DoorBackend(server.node, server.running.env, server.running.logins))
+        listed = [
+            each for each in await store.Groups(node).listings() if each.group_id == group
+        ]
+        found.set_result(await lag.lags_of(node, TableTopics(node), listed))
 
     ring.nodes[1]._call(lambda: Flow(server.running.env, read))
-    assert [(*each, each.offsets) for each in found.result(60)] == [(topic, 1, 1, 3, 2)]
+    (lags,) = found.result(60)
+    assert [(*each, each.offsets) for each in lags] == [
+        (topic, 0, None, 0, 0, 0),
+        (topic, 1, 1, 0, 3, 2),
+    ]
 
 
 def test_groups_share_the_reads_of_their_logs(ring, wire, group, monkeypatch):

@@ -12,12 +12,12 @@ from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.broker import Broker
 from anel.doors.kafka.console import actions
 from anel.doors.kafka.errors import KafkaError
-from anel.doors.kafka.groups.lag import Lag, describe_logs, lag_of
+from anel.doors.kafka.groups.lag import Lag, describe_logs, lags_of, uncommitted
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import records
 from anel.doors.kafka.logs.access import is_table_key
 from anel.doors.kafka.logs.commands import Describe, Reply
-from anel.doors.kafka.logs.tail import READ_BYTES, Tail, newest, read_from
+from anel.doors.kafka.logs.tail import READ_BYTES, Found, Tail, newest, read_from
 from anel.doors.kafka.topics.topic import Topic
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.views import (
@@ -47,6 +47,15 @@ _GROUP_FACTS = ("State", "Protocol", "Members", "Lag")
 _PARTITIONS = "partitions"
 _NO_RECORDS = "The topic has no records."
 _COLUMNS = ("Offset", "Partition", "Time", "Key", "Value")
+_COUNT_NOTE = "Records are counted by offsets, including transaction markers."
+_MARKS = {
+    "aborted": "its transaction was aborted, so consumers of committed records skip it",
+    "pending": "its transaction, or an earlier one in its partition, is still open",
+}
+_UNCOMMITTED_NOTE = (
+    "A partition without a commit is counted from its start. "
+    "A consumer that begins at the end, or that does not commit, may have less to read."
+)
 _FOLLOWED_PARTITIONS_MAX = 500  # Their offsets must fit into a URL.
 
 
@@ -115,7 +124,7 @@ async def _topic(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     if rest[2:]:
         raise request.not_found()
     if not rest and request.after:
-        return await _arrivals(broker, request, topic, range(topic.partitions))
+        return await _arrivals(broker, request, topic)
     if not rest:
         sheet = await (_search if request.filter else _newest)(broker, request, topic)
         sheet.filter, sheet.links = "Key, value or header contains", _tabs(topic)
@@ -130,7 +139,7 @@ async def _topic(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     if rest[1:]:
         return await _record(broker, request, topic.log_key(number), offset)
     if request.after:
-        return await _arrivals(broker, request, topic, [number])
+        return await _arrivals(broker, request, topic, number)
     return await _records(broker, request, topic, number)
 
 
@@ -168,7 +177,7 @@ async def _topics(broker: Broker, request: Browse) -> Sheet:
         rows.append(
             Row([topic.name, str(topic.partitions), *_cleanup(topic), *figures], [topic.name])
         )
-    note = "Records are counted by offsets, including transaction markers." if rows else ""
+    note = _COUNT_NOTE if rows else ""
     if not (topics or request.filter):
         note = request.empty_note("topics", Kind.KAFKA_TOPIC.prefix_path())
     return Sheet(
@@ -208,17 +217,26 @@ async def _newest(broker: Broker, request: Browse, topic: Topic) -> Sheet:
     """Show the newest records of all partitions."""
     logs = await _bounds(broker, topic, range(topic.partitions))
     rows, has_more = await _newest_rows(broker, topic, dict(enumerate(logs)))
-    values = (*_sizes(topic, logs), f"{topic.partitions:,}", *_cleanup(topic))
-    facts = list(
-        zip(("Records", "Size", "Partitions", "Cleanup", "Retention"), values, strict=True)
-    )
+    note = _COUNT_NOTE + " Open a partition for older records." * has_more
     return Sheet(
         list(_COLUMNS),
         rows,
-        facts + await _readers(request, topic),
-        note="Open a partition for older records." if has_more else "" if rows else _NO_RECORDS,
+        await _topic_facts(broker, request, topic, logs),
+        note=note if rows or has_more else _NO_RECORDS,
         follow=FROM_START * (topic.partitions <= _FOLLOWED_PARTITIONS_MAX),
     )
+
+
+async def _topic_facts(
+    broker: Broker, request: Browse, topic: Topic, logs: Sequence[Reply]
+) -> list[tuple[str, str]]:
+    names = ("Records", "Size", "Partitions", "Cleanup", "Retention")
+    values = (*_sizes(topic, logs), f"{topic.partitions:,}", *_cleanup(topic))
+    return [*zip(names, values, strict=True), *await _readers(broker, request, topic)]
+
+
+def _partition_facts(log: Reply) -> list[tuple[str, str]]:
+    return [("First offset", f"{log.start:,}"), ("Next offset", f"{log.end:,}")]
 
 
 async def _newest_rows(
@@ -234,20 +252,32 @@ async def _newest_rows(
 
 
 async def _arrivals(
-    broker: Broker, request: Browse, topic: Topic, numbers: Sequence[int]
+    broker: Broker, request: Browse, topic: Topic, partition: int | None = None
 ) -> Sheet:
-    """Show the records that came after the offsets in `request.after`, one for each partition."""
+    """Show the records that came after the offsets in `request.after`, one for each partition.
+
+    A row stays on the page as it is, so a record is shown only once its outcome is known.
+    """
+    numbers = range(topic.partitions) if partition is None else [partition]
     seen = dict(zip(numbers, map(number_in, request.after.split(".")), strict=False))
-    logs = {
-        number: replace(log, start=max(log.start, seen.get(number, 0)))
-        for number, log in zip(numbers, await _bounds(broker, topic, numbers), strict=True)
+    logs = await _bounds(broker, topic, numbers)
+    arrived = {
+        number: replace(log, start=max(log.start, seen.get(number, 0)), end=log.stable)
+        for number, log in zip(numbers, logs, strict=True)
     }
-    rows, has_more = await _newest_rows(broker, topic, logs)
+    rows, has_more = await _newest_rows(broker, topic, arrived)
+    if partition is None:
+        facts = await _topic_facts(broker, request, topic, logs)
+    else:
+        facts = _partition_facts(logs[0])
+    if unstable := sum(log.end - log.stable for log in logs):
+        facts.append(("Held back by open transactions", f"{unstable:,}"))
     return Sheet(
         list(_COLUMNS),
         rows,
+        facts,
         note="Records came faster than they can be shown, so some are left out." * has_more,
-        follow=".".join(str(log.end) for log in logs.values()),
+        follow=".".join(str(log.stable) for log in logs),
     )
 
 
@@ -275,7 +305,7 @@ async def _search(broker: Broker, request: Browse, topic: Topic) -> Sheet:
         found = [
             each
             for each in some
-            if each.offset >= offset and any(_contains(each, text) for text in texts)
+            if each.offset >= offset and any(_contains(each.record, text) for text in texts)
         ]
         room, reads = VIEW_ROWS - len(rows), reads + 1
         rows += (_row_of(topic, number, each) for each in found[:room])
@@ -326,7 +356,7 @@ async def _records(broker: Broker, request: Browse, topic: Topic, number: int) -
     return Sheet(
         ["Offset", "Time", "Key", "Value"],
         [_row_of(topic, number, record, names_partition=False) for record in found],
-        [("First offset", f"{log.start:,}"), ("Next offset", f"{log.end:,}")],
+        _partition_facts(log),
         filter="From offset",
         cursor="" if position is None else str(position),
         links=_tabs(topic),
@@ -337,10 +367,10 @@ async def _records(broker: Broker, request: Browse, topic: Topic, number: int) -
 
 async def _from(
     broker: Broker, key: bytes, log: Reply, offset: int
-) -> tuple[list[records.Record], int | None]:
+) -> tuple[list[Found], int | None]:
     """Return a page of records from an offset on, and where the next page begins."""
     offset = max(offset, log.start)
-    found: list[records.Record] = []
+    found: list[Found] = []
     for _ in range(VIEW_READS_MAX):
         if offset >= log.end:
             break
@@ -352,10 +382,10 @@ async def _from(
     return found, offset if offset < log.end else None
 
 
-def _row_of(
-    topic: Topic, number: int, record: records.Record, *, names_partition: bool = True
-) -> Row:
-    place = [str(record.offset), *[str(number)] * names_partition]
+def _row_of(topic: Topic, number: int, found: Found, *, names_partition: bool = True) -> Row:
+    record, mark = found
+    offset = f"{record.offset} ({mark})" if mark else str(record.offset)
+    place = [offset, *[str(number)] * names_partition]
     return row_of(
         [*place, time_text(record.timestamp), record.key, record.value],
         [topic.name, f"partition {number}", f"offset {record.offset}"],
@@ -368,13 +398,16 @@ async def _record(broker: Broker, request: Browse, key: bytes, offset: int) -> S
     found = (
         (await read_from(broker.logs, key, offset))[0] if log.start <= offset < log.end else []
     )
-    record = next((each for each in found if each.offset == offset), None)
-    if record is None:
+    wanted = next((each for each in found if each.offset == offset), None)
+    if wanted is None:
         raise request.not_found()
+    record, mark = wanted
     headers = records.headers_of(record)
     page, cursor = page_of(headers, request.cursor)
     parts = {"Key": record.key, "Value": record.value}
     facts = [("Time", time_text(record.timestamp)), ("Timestamp", str(record.timestamp))]
+    if mark:
+        facts.insert(0, (mark.capitalize(), _MARKS[mark].capitalize()))
     facts += (
         (f"{name} size", "null" if part is None else size_text(len(part)))
         for name, part in parts.items()
@@ -397,12 +430,10 @@ async def browse_groups(broker: Broker, request: Browse) -> Sheet:
         matching = [each for each in groups if request.filter in each.group_id]
         page, cursor = page_of(matching, request.cursor)
         rows = []
-        for group in page:
-            lags = await _visible_lag(broker, request, group)
-            topics = cell(", ".join(dict.fromkeys(each.topic for each in lags)))
-            rows.append(
-                Row([cell(group.group_id), *_summary(group, lags), topics], [group.group_id])
-            )
+        for group, lags in zip(page, await _visible_lags(broker, request, page), strict=True):
+            topics = UNKNOWN if isinstance(lags, AnelError) else ", ".join(_topics_in(lags))
+            cells = cell(group.group_id), *_summary(group, lags), cell(topics)
+            rows.append(Row([*cells], [group.group_id]))
         note = "" if groups else request.empty_note("consumer groups", Kind.GROUP.prefix_path())
         return Sheet(
             ["Group", *_GROUP_FACTS, "Topics"],
@@ -415,26 +446,19 @@ async def browse_groups(broker: Broker, request: Browse) -> Sheet:
     found = next((each for each in groups if [each.group_id] == list(request.path)), None)
     if found is None:
         raise request.not_found()
-    lags = await _visible_lag(broker, request, found)
+    (lags,) = await _visible_lags(broker, request, [found])
+    if isinstance(lags, AnelError):
+        raise lags
     shown, cursor = page_of(lags, request.cursor)
     return Sheet(
         ["Topic", "Partition", "Committed offset", "Next offset", "Lag"],
-        [
-            Row(
-                [
-                    lag.topic,
-                    *(f"{n:,}" for n in (lag.partition, lag.committed, lag.end, lag.offsets)),
-                ]
-            )
-            for lag in shown
-        ],
+        list(map(_lag_row, shown)),
         list(zip(_GROUP_FACTS, _summary(found, lags), strict=True)),
         cursor=cursor,
+        note=_UNCOMMITTED_NOTE * bool(uncommitted(lags)),
         total=len(lags),
         actions=actions.of_group(
-            found.group_id,
-            list(dict.fromkeys(each.topic for each in lags)),
-            has_members=found.members > 0,
+            found.group_id, _topics_in(lags), has_members=found.members > 0
         ),
     )
 
@@ -444,34 +468,55 @@ async def _readable_groups(request: Browse) -> list[Listing]:
     return [each for each in groups if request.may_read(Kind.GROUP.path(each.group_id))]
 
 
-async def _visible_lag(broker: Broker, request: Browse, group: Listing) -> list[Lag]:
-    """Return a group's lag, without the topics that the caller may not read."""
-    lags = await lag_of(request.ring, group.group_id)
+async def _visible_lags(
+    broker: Broker, request: Browse, groups: Sequence[Listing]
+) -> list[list[Lag] | AnelError]:
+    """Return each group's lag, without the topics that the caller may not read."""
+    found = await lags_of(request.ring, broker.tables, groups)
     hidden = {
         name
         for name, topic in broker.tables.all().items()
         if not all(request.principal.may(*need) for need in broker.tables.needs(topic))
     }
-    return [
-        each
-        for each in lags
-        if each.topic not in hidden and request.may_read(Kind.KAFKA_TOPIC.path(each.topic))
-    ]
+
+    def is_visible(lag: Lag) -> bool:
+        return lag.topic not in hidden and request.may_read(Kind.KAFKA_TOPIC.path(lag.topic))
+
+    return [it if isinstance(it, AnelError) else list(filter(is_visible, it)) for it in found]
 
 
-def _summary(group: Listing, lags: Sequence[Lag]) -> tuple[str, ...]:
+def _topics_in(lags: Sequence[Lag]) -> list[str]:
+    return list(dict.fromkeys(each.topic for each in lags))
+
+
+def _lag_row(lag: Lag) -> Row:
+    committed = "no commit" if lag.committed is None else f"{lag.committed:,}"
+    return Row([lag.topic, f"{lag.partition:,}", committed, f"{lag.end:,}", f"{lag.offsets:,}"])
+
+
+def _summary(group: Listing, lags: Sequence[Lag] | AnelError) -> tuple[str, ...]:
     state = group.state.name.replace("_", " ").lower()
-    return state, group.type, str(group.members), f"{sum(each.offsets for each in lags):,}"
+    return state, group.type, str(group.members), _lag_text(lags)
 
 
-async def _readers(request: Browse, topic: Topic) -> list[tuple[str, str]]:
+def _lag_text(lags: Sequence[Lag] | AnelError) -> str:
+    if isinstance(lags, AnelError) or not lags:  # Without a topic, nothing says what is unread.
+        return UNKNOWN
+    total, guessed = sum(each.offsets for each in lags), uncommitted(lags)
+    return (
+        f"{total:,} ({guessed:,} in partitions without a commit)" if guessed else f"{total:,}"
+    )
+
+
+async def _readers(broker: Broker, request: Browse, topic: Topic) -> list[tuple[str, str]]:
     """Return the lag of the groups that read a topic; only the first page of groups is searched."""
-    ring, groups = request.ring, await _readable_groups(request)
-    facts = []
-    for group in groups[:VIEW_ROWS]:
-        lags = [each for each in await lag_of(ring, group.group_id) if each.topic == topic.name]
-        if lags:
-            facts.append((f"Lag of {cell(group.group_id)}", _summary(group, lags)[-1]))
+    groups = await _readable_groups(request)
+    found = await lags_of(request.ring, broker.tables, groups[:VIEW_ROWS], topic.name)
+    facts = [
+        (f"Lag of {cell(group.group_id)}", _lag_text(lags))
+        for group, lags in zip(groups, found, strict=False)
+        if lags
+    ]
     if groups[VIEW_ROWS:]:
         facts.append(
             ("Other groups", f"{len(groups) - VIEW_ROWS:,}, under Kafka consumer groups")

@@ -1,16 +1,23 @@
-"""How far a group is behind its topics, for dashboards. It needs no open door."""
+"""How far a group is behind its topics, for dashboards. It needs no open door.
 
-from collections import Counter
+A group's topics are those in which it has an offset, and those that its members subscribe to. All
+their partitions count, since a consumer commits nothing in one from which it has not yet read.
+"""
+
 from collections.abc import Iterator, Sequence
 from functools import partial
+from itertools import groupby
+from operator import attrgetter
 from typing import NamedTuple
 
-from anel.doors.kafka.groups.commands import Offset
+from anel.doors.kafka.groups.commands import Offset, ReadTopics, TopicPartition
+from anel.doors.kafka.groups.embedded import PROTOCOL_TYPE
 from anel.doors.kafka.groups.store import Groups, Listing
 from anel.doors.kafka.logs import commands
 from anel.doors.kafka.logs.access import is_table_key, run_command
 from anel.doors.kafka.topics.catalog import read_topics
 from anel.doors.kafka.topics.table_topics import TableTopics
+from anel.doors.kafka.topics.topic import Topic, is_valid_name
 from anel.doors.kit.backlog import Figure
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.ring import Ring
@@ -24,66 +31,86 @@ _GROUPS_AT_ONCE = 256
 
 
 class Lag(NamedTuple):
-    """One partition for which a group has committed an offset."""
+    """A group's place in one partition; `committed` is None if it has no offset there."""
 
     topic: str
     partition: int
-    committed: int
+    committed: int | None
+    start: int
     end: int
 
     @property
     def offsets(self) -> int:
-        """The lag as Kafka's tools show it; markers and removed records count too."""
-        return max(self.end - self.committed, 0)
+        """The offsets after the commit, or else all; as in Kafka's tools, markers count too."""
+        return max(self.end - (self.start if self.committed is None else self.committed), 0)
 
 
-async def lag_of(ring: Ring, group_id: str) -> list[Lag]:
-    """Return a group's lag in order of topic and partition; empty if there is no such group."""
-    [lags] = await _lags_of(ring, TableTopics(ring), [group_id])
-    if isinstance(lags, AnelError):
-        raise lags
-    return lags
+class _Places(NamedTuple):
+    offsets: dict[TopicPartition, Offset]
+    subscribed: list[str]
 
 
-async def _lags_of(
-    ring: Ring, tables: TableTopics, group_ids: Sequence[str]
+class _Bounds(NamedTuple):
+    topic: Topic
+    logs: list[commands.Reply]
+
+
+def uncommitted(lags: Sequence[Lag]) -> int:
+    """Return the part of the lag that is counted from the start of partitions."""
+    return sum(each.offsets for each in lags if each.committed is None)
+
+
+async def lags_of(
+    ring: Ring, tables: TableTopics, groups: Sequence[Listing], only_topic: str = ""
 ) -> list[list[Lag] | AnelError]:
-    """Read the offsets of some groups, and then each of their topics and logs once."""
-    wanted: dict[tuple[str, bytes], set[int]] = {}  # Partitions, by their topic's name and id.
+    """Return each group's lag, in order of topic and partition. Each log is read once."""
 
-    async def offsets_of(group_id: str) -> list[Offset]:
-        committed = (await Groups(ring).committed(group_id)).offsets
-        offsets = [each for _, each in sorted(committed.items())]
-        for each in offsets:
-            wanted.setdefault((each.at.topic, each.topic_id), set()).add(each.at.partition)
-        return offsets
+    async def places_of(group: Listing) -> _Places:
+        store, subscribed = Groups(ring), []
+        if group.members and group.protocol_type == PROTOCOL_TYPE:
+            subscribed = (await store.run(group.group_id, ReadTopics())).topics
+        offsets = (await store.committed(group.group_id)).offsets
+        return _Places(offsets, list(filter(is_valid_name, subscribed)))
 
-    async def ends_of(name_and_id: tuple[str, bytes]) -> dict[int, int]:
-        name, topic_id = name_and_id
+    def names_in(places: _Places) -> list[str]:
+        names = dict.fromkeys((*places.subscribed, *(at.topic for at in places.offsets)))
+        return sorted(name for name in names if only_topic in ("", name))
+
+    async def bounds_of(name: str) -> _Bounds | None:
         topic = tables.all().get(name) or (await read_topics(ring, [name])).get(name)
-        if topic is None or topic.id != topic_id:
-            return {}
-        partitions = sorted(wanted[name_and_id])
-        logs = await describe_logs(ring, tables, list(map(topic.log_key, partitions)))
-        return {number: log.end for number, log in zip(partitions, logs, strict=True)}
+        if topic is None:
+            return None
+        keys = [topic.log_key(number) for number in range(topic.partitions)]
+        return _Bounds(topic, await describe_logs(ring, tables, keys))
 
-    def compare(offsets: list[Offset]) -> list[Lag] | AnelError:
-        lags = []
-        for each in offsets:
-            found = ends[each.at.topic, each.topic_id]
-            if isinstance(found, AnelError):
+    def compare(places: _Places) -> list[Lag] | AnelError:
+        lags: list[Lag] = []
+        for name in names_in(places):
+            if isinstance(found := bounds[name], AnelError):
                 return found
-            if found:
-                lags.append(Lag(*each.at, each.offset, found[each.at.partition]))
+            lags += _lags_in(found, places) if found else ()
         return lags
 
-    committed = await for_each(ring, group_ids, offsets_of)
-    ends = dict(zip(wanted, await for_each(ring, list(wanted), ends_of), strict=True))
+    of_groups = await for_each(ring, groups, places_of)
+    known = (each for each in of_groups if isinstance(each, _Places))
+    names = list(dict.fromkeys(name for places in known for name in names_in(places)))
+    bounds = dict(zip(names, await for_each(ring, names, bounds_of), strict=True))
     results = []
-    for offsets in committed:
-        results.append(offsets if isinstance(offsets, AnelError) else compare(offsets))
+    for places in of_groups:
+        results.append(places if isinstance(places, AnelError) else compare(places))
         await ring.let_others_run()
     return results
+
+
+def _lags_in(bounds: _Bounds, places: _Places) -> list[Lag]:
+    """Return the lag in each partition; nothing if the group only read an earlier namesake."""
+    topic, lags = bounds.topic, []
+    for number, log in enumerate(bounds.logs):
+        offset = places.offsets.get(TopicPartition(topic.name, number))
+        committed = offset.offset if offset and offset.topic_id == topic.id else None
+        lags.append(Lag(topic.name, number, committed, log.start, log.end))
+    has_commits = any(each.committed is not None for each in lags)
+    return lags if has_commits or topic.name in places.subscribed else []
 
 
 async def describe_logs(
@@ -105,7 +132,7 @@ async def measure(ring: Ring) -> list[Figure]:
     figures: list[Figure] = []
     for start in range(0, len(groups), _GROUPS_AT_ONCE):
         some = groups[start : start + _GROUPS_AT_ONCE]
-        found = await _lags_of(ring, tables, [each.group_id for each in some])
+        found = await lags_of(ring, tables, some)
         for group, lags in zip(some, found, strict=True):
             figures += _figures_of(group, lags, tables)
             await ring.let_others_run()
@@ -120,10 +147,11 @@ def _figures_of(
         yield Figure("anel_consumer_members", (name,), None, needs)
         return
     yield Figure("anel_consumer_members", (name,), group.members, needs)
-    by_topic = Counter[str]()
-    for lag in lags:
-        by_topic[lag.topic] += lag.offsets
-    for topic, offsets in by_topic.items():
+    for topic, partitions in groupby(lags, attrgetter("topic")):
+        in_topic = list(partitions)
         of_topic = [(Permission.DESCRIBE, Kind.KAFKA_TOPIC.path(topic))]
         of_topic += tables.needs(tables.all()[topic]) if topic in tables.all() else []
-        yield Figure("anel_consumer_lag", (name, topic), offsets, needs + of_topic)
+        labels, total = (name, topic), sum(each.offsets for each in in_topic)
+        yield Figure("anel_consumer_lag", labels, total, needs + of_topic)
+        if guessed := uncommitted(in_topic):
+            yield Figure("anel_consumer_uncommitted_lag", labels, guessed, needs + of_topic)

@@ -1,9 +1,10 @@
 """Reads logs backward, for people who want to see the newest records first."""
 
 from collections.abc import Sequence
+from typing import Literal, NamedTuple
 
 from anel.doors.kafka.logs import batches, records
-from anel.doors.kafka.logs.access import Logs
+from anel.doors.kafka.logs.access import Logs, stable_batches
 from anel.doors.kafka.logs.commands import Read, Reply
 from anel.limits import KIB, VIEW_READS_MAX, VIEW_ROWS
 
@@ -11,15 +12,37 @@ READ_BYTES = 64 * KIB
 _FIRST_SPAN = 4  # Offsets; few, because each record may need a read of its own.
 
 
+class Found(NamedTuple):
+    """A record, and why consumers of committed records do not get it, if they do not.
+
+    Attributes:
+        mark: `pending` if its transaction, or an earlier one in its log, is still open.
+    """
+
+    record: records.Record
+    mark: Literal["", "aborted", "pending"]
+
+    @property
+    def offset(self) -> int:
+        return self.record.offset
+
+
 async def read_from(
     logs: Logs, key: bytes, offset: int, enough: int = 2 * VIEW_ROWS
-) -> tuple[list[records.Record], int]:
+) -> tuple[list[Found], int]:
     """Read whole batches from the one around an offset on; also return where they end."""
-    reply = (await logs.run(key, Read(offset, READ_BYTES))).checked()
-    found: list[records.Record] = []
-    for header, batch in batches.split(reply.records):
+    reply = (await logs.run(key, Read(offset, READ_BYTES, is_committed=True))).checked()
+    is_unstable = not reply.records and reply.stable <= offset < reply.end
+    if is_unstable:
+        reply = (await logs.run(key, Read(offset, READ_BYTES))).checked()
+    found: list[Found] = []
+    for header, batch, is_aborted in stable_batches(reply):
+        is_pending = is_unstable and header.attributes & batches.TRANSACTIONAL
         if not header.attributes & batches.CONTROL:
-            found += await records.unpack_in_slices(batch, logs.pace)
+            found += (
+                Found(each, "pending" if is_pending else "aborted" if is_aborted else "")
+                for each in await records.unpack_in_slices(batch, logs.pace)
+            )
         if len(found) > enough and header.last_offset >= offset:
             return found, header.last_offset + 1
     return found, reply.offset
@@ -40,7 +63,7 @@ class Tail:
         self._bounds = bounds
         self._end = min(end, bounds.end)  # Of the records that are not read yet.
         self._span = _FIRST_SPAN
-        self._read: list[records.Record] = []
+        self._read: list[Found] = []
         self.reads = 0
 
     @property
@@ -53,20 +76,20 @@ class Tail:
     @property
     def next_ms(self) -> int:
         """The next record's timestamp; until that is read, the greatest in the log."""
-        return self._read[-1].timestamp if self._read else self._bounds.time_ms
+        return self._read[-1].record.timestamp if self._read else self._bounds.time_ms
 
     @property
     def has_record(self) -> bool:
         """Whether a record is buffered, so that `pop` needs no `read` first."""
         return bool(self._read)
 
-    def pop(self) -> records.Record:
+    def pop(self) -> Found:
         return self._read.pop()
 
     async def read(self) -> None:
         """Read the span before the records that were popped; it may turn out to be empty."""
         offset = start = max(self._end - self._span, self._bounds.start)
-        found: list[records.Record] = []
+        found: list[Found] = []
         for _ in range(VIEW_READS_MAX):
             some, offset = await read_from(self._logs, self._key, offset)
             self.reads += 1
@@ -81,9 +104,9 @@ class Tail:
         self._span = max(1, self._span // 8)  # Large records; the span's end was not reached.
 
 
-async def newest(tails: Sequence[Tail], reads_max: int) -> list[tuple[int, records.Record]]:
+async def newest(tails: Sequence[Tail], reads_max: int) -> list[tuple[int, Found]]:
     """Return a page of the logs' newest records, each with its log's position in `tails`."""
-    found: list[tuple[int, records.Record]] = []
+    found: list[tuple[int, Found]] = []
     while len(found) < VIEW_ROWS:
         left = [index for index, tail in enumerate(tails) if tail.position is not None]
         if not left:
