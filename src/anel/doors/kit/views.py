@@ -188,6 +188,7 @@ class Sheet(msgspec.Struct):
         searched: Marks a step of a search or a listing, whose rows add to those of the earlier
             steps. It is the share of the data that has been searched, or 0 if that is not known.
         follow: Asks, as `Browse.after`, for newer rows. They come newest first.
+        is_changing: The page shows work in progress, so the browser asks for it again and again.
         image: The URL of a picture that is safe to show.
         allows_writes: Whether this node accepts actions. The HTTP door fills it in.
     """
@@ -210,6 +211,7 @@ class Sheet(msgspec.Struct):
     is_partial: bool = False
     searched: float | None = None
     follow: str = ""
+    is_changing: bool = False
     image: str = ""
     actions: list[Action] = []
     allows_writes: bool = False

@@ -9,7 +9,7 @@ from anel.doors.aws.console import queue_actions
 from anel.doors.aws.documents import Collection, Document
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.sns.topics import NAME, decode_topic
-from anel.doors.aws.sqs import commands, context, follow_ups, rows
+from anel.doors.aws.sqs import commands, context, follow_ups, moves, rows
 from anel.doors.aws.sqs.backlog import Depth, depth_of, queue_names
 from anel.doors.aws.sqs.broker import TOPICS
 from anel.doors.kit.many_reads import for_each
@@ -18,6 +18,7 @@ from anel.doors.kit.ring import Ring, call
 from anel.doors.kit.views import (
     UNKNOWN,
     Browse,
+    Crumb,
     Row,
     Sheet,
     cell,
@@ -84,7 +85,7 @@ async def _depth(ring: Ring, name: str) -> Depth | None:
 def _depth_cells(depth: Depth | AnelError) -> list[str]:
     if isinstance(depth, AnelError):
         return [UNKNOWN] * len(_DEPTH)
-    described, oldest_s = depth
+    described, oldest_s = depth.description, depth.oldest_s
     counts = (described.waiting, described.in_flight, described.delayed)
     oldest = UNKNOWN if oldest_s is None else duration_text(oldest_s) if any(counts) else "none"
     return [*(f"{count:,}" for count in counts), oldest]
@@ -124,14 +125,16 @@ async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
     found, has_dead_letters = [], False
     for state in states:
         if message := await queue.message(state):
-            cells = [message.body, *_state_cells(state), message.group or None]
+            cells = [message.body, *_state_cells(state, message), message.group or None]
             found.append(row_of(cells, [name, f"message {state.number}"], VIEW_PREVIEW_CHARS))
             has_dead_letters |= bool(message.source)
     attributes = depth.description.settings.attributes
     facts = list(zip(_DEPTH, _depth_cells(depth), strict=True))
     facts.append(("Visibility timeout", f"{attributes['VisibilityTimeout']} s"))
-    if "RedrivePolicy" in attributes:
-        facts.append(("Redrive policy", attributes["RedrivePolicy"]))
+    target, receives_max = moves.redrive_policy(depth.description.settings)
+    if target:
+        receives = f"{receives_max:,} receive{'s' * (receives_max != 1)}"
+        facts.append(("Dead letters", f"move to {target} after {receives}"))
     for task in depth.description.tasks[:1]:
         outcome = f"{task.status.lower()}, {task.moved:,} of {task.to_move:,} moved"
         facts.append(
@@ -140,13 +143,20 @@ async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
     actions = queue_actions.of_queue(name, has_dead_letters=has_dead_letters)
     note = "" if found or cursor or request.cursor else "The queue has no messages."
     return Sheet(
-        ["Body", *_STATE, "Group"], found, facts, cursor=cursor, note=note, actions=actions
+        ["Body", *_STATE, "Group"],
+        found,
+        facts,
+        cursor=cursor,
+        note=note,
+        links=[Crumb("Dead-letter queue", [target])] if target and target != name else [],
+        is_changing=any(task.status == "RUNNING" for task in depth.description.tasks),
+        actions=actions,
     )
 
 
-def _state_cells(state: rows.State) -> tuple[str, str, str]:
+def _state_cells(state: rows.State, message: commands.Message) -> tuple[str, str, str]:
     phase = state.phase.name.replace("_", " ").lower()
-    return phase, str(state.receives), time_text(state.sent_ms)
+    return phase, str(message.earlier_receives + state.receives), time_text(state.sent_ms)
 
 
 async def _message(request: Browse, name: str) -> Sheet:
@@ -160,7 +170,7 @@ async def _message(request: Browse, name: str) -> Sheet:
         raise UnknownTable("this message has been deleted, or has moved to another queue")
     facts = {
         "Message id": message.id,
-        **dict(zip(_STATE, _state_cells(state), strict=True)),
+        **dict(zip(_STATE, _state_cells(state, message), strict=True)),
         "First received": time_text(state.first_received_ms) if state.first_received_ms else "",
         "Hidden until": time_text(state.until_ms)
         if state.phase is not rows.Phase.WAITING
@@ -182,6 +192,7 @@ async def _message(request: Browse, name: str) -> Sheet:
         note="" if message.attributes else "The message has no attributes.",
         total=len(message.attributes),
         documents=[document("Body", message.body.encode())],
+        links=[Crumb("Source queue", [message.source])] if message.source else [],
     )
 
 

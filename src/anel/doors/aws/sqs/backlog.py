@@ -29,11 +29,12 @@ class Depth(NamedTuple):
     """A queue's message counts, and the age of its oldest message.
 
     `oldest_s` is 0 for an empty queue, and None while the oldest message has not been found
-    yet.
+    yet. No message has a number below `first_number`.
     """
 
     description: commands.Description
     oldest_s: float | None
+    first_number: int = 0
 
 
 async def queue_names(ring: Ring) -> list[str]:
@@ -64,6 +65,7 @@ async def depth_of(
             searched.pop(name, None)  # Earlier messages are back.
             continue
         searched[name] = reply.oldest.number, depth.description.restored_at
+        depth = depth._replace(first_number=reply.oldest.number)
         if reply.oldest.age_ms is not None:
             return depth._replace(oldest_s=reply.oldest.age_ms / 1000)
     return depth

@@ -2,6 +2,7 @@
 
 import re
 from contextlib import suppress
+from typing import NamedTuple
 from urllib.parse import quote, unquote_plus
 
 import msgspec
@@ -73,18 +74,32 @@ async def transfer(door: AwsDoor, who: Principal, request: Request) -> Response:
     return as_file(response._replace(headers=kept), key.rstrip("/").rpartition("/")[2])
 
 
-def of_folder(bucket: Bucket, *, is_empty_bucket: bool) -> list[Action]:
+def of_empty_bucket(bucket: Bucket, *, has_versions: bool) -> list[Action]:
+    warning = f"The bucket “{bucket.name}” will be deleted, with any unfinished uploads."
+    obstacle = "The bucket can be deleted once its old versions are gone." * has_versions
     target = {"bucket": bucket.name}
-    if is_empty_bucket:
-        return [
-            Action(
-                "drop",
-                "Delete bucket",
-                target,
-                warning=f"The bucket “{bucket.name}” will be deleted, with any unfinished uploads.",
-                needs=(Permission.DROP, Kind.S3_BUCKET.path(bucket.name)),
-            )
-        ]
+    drop = Action(
+        "drop", "Delete bucket", target, [], warning, obstacle, needs=_destroy(bucket)
+    )
+    return [*of_versions(bucket, ""), drop] if has_versions else [drop]
+
+
+def of_versions(bucket: Bucket, folder: str) -> list[Action]:
+    place = f"under “{cell(folder)}” in" if folder else "of"
+    warning = (
+        f"All old versions and delete markers {place} “{bucket.name}” will be deleted for good, "
+        "so that deleted objects cannot be restored. Current objects stay."
+    )
+    if bucket.versioning == SUSPENDED:  # A new object takes the id of the old version `null`.
+        warning += " Versioning is suspended, so one that is written meanwhile may be lost."
+    target = {"bucket": bucket.name, "folder": folder}
+    return [
+        Action("prune", "Delete old versions", target, warning=warning, needs=_destroy(bucket))
+    ]
+
+
+def of_folder(bucket: Bucket) -> list[Action]:
+    target = {"bucket": bucket.name}
     warning = (
         f"{_LOSSES[bucket.versioning]} "
         f"These objects of “{bucket.name}” will be deleted, and folders with all that they hold:"
@@ -119,6 +134,10 @@ def of_version(bucket: Bucket, stored: Object) -> list[Action]:
     return [
         Action("restore", "Restore version", target, warning=warning, needs=_modify(bucket))
     ]
+
+
+def _destroy(bucket: Bucket) -> tuple[Permission, str]:
+    return Permission.DROP, Kind.S3_BUCKET.path(bucket.name)
 
 
 def _modify(bucket: Bucket) -> tuple[Permission, str]:
@@ -168,6 +187,64 @@ async def _delete_folder(door: AwsDoor, form: Submission) -> Done:
     return Done("The folder was deleted.", cursor=following[1] if following else "")
 
 
+class _Version(NamedTuple):
+    """One entry of ListObjectVersions; `key` is encoded as in a URL."""
+
+    key: str
+    id: str
+    is_marker: bool
+    is_latest: bool
+
+
+async def _prune(door: AwsDoor, form: Submission) -> Done:
+    """Delete the next page of old versions. The cursor is `>` and the last key that is done."""
+    cursor = form.optional("cursor") or ">"
+    query = {
+        "prefix": form.optional("folder"),
+        "key-marker": unquote_plus(cursor[1:]),
+        "max-keys": str(VIEW_ROWS),
+        "encoding-type": "url",
+    }
+    listing = (await _call(door, form, "ListObjectVersions", query=query)).body.decode()
+    versions = _versions_in(listing)
+    has_more = _member(listing, "IsTruncated") == "true"
+    unfinished = versions[-1].key if has_more else None  # It may have more on the next page.
+    # A key's latest marker goes last, or else an old version would become the current one.
+    doomed = [
+        each
+        for each in reversed(versions)
+        if not (each.is_latest and (not each.is_marker or each.key == unfinished))
+    ]
+    for count, each in enumerate(doomed):
+        try:
+            key = unquote_plus(each.key)
+            await _call(door, form, "DeleteObject", key, query={"versionId": each.id})
+        except AnelError as error:
+            if count or form.optional("cursor"):
+                raise partly_done("some old versions were deleted", error) from None
+            raise
+    finished = [f">{each.key}" for each in versions if each.key != unfinished]
+    following = [cursor, *finished][-1] if has_more else ""
+    return Done("The old versions were deleted.", cursor=following)
+
+
+def _versions_in(listing: str) -> list[_Version]:
+    return [
+        _Version(
+            _member(entry, "Key"),
+            _member(entry, "VersionId"),
+            kind == "DeleteMarker",
+            _member(entry, "IsLatest") == "true",
+        )
+        for kind, entry in re.findall(r"<(Version|DeleteMarker)>(.*?)</\1>", listing, re.DOTALL)
+    ]
+
+
+def _member(xml: str, name: str) -> str:
+    found = re.search(f"<{name}>([^<]*+)", xml)
+    return found[1] if found else ""
+
+
 async def _restore(door: AwsDoor, form: Submission) -> Done:
     source = quote(f"{form.text('bucket')}/{_key(form)}") + f"?versionId={form.text('version')}"
     await _call(door, form, "CopyObject", _key(form), {"x-amz-copy-source": source})
@@ -208,4 +285,10 @@ def _parameters(door: AwsDoor, request: Request, bucket_name: str, key: str) -> 
     }
 
 
-ACTIONS = {"create": _create, "drop": _drop, "delete": _delete, "restore": _restore}
+ACTIONS = {
+    "create": _create,
+    "drop": _drop,
+    "delete": _delete,
+    "prune": _prune,
+    "restore": _restore,
+}

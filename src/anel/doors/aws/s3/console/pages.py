@@ -224,6 +224,12 @@ async def _folder(
     facts += (("Public", cell(each)) for each in public.described())
     facts += (("Events", f"{', '.join(n.events)} to {n.target}") for n in bucket.notifications)
     pages = list(_OF_FOLDERS) if bucket.versioning else [_SIZE]
+    note = "" if rows or request.filter or listing.next else "There are no objects here."
+    offered = actions.of_folder(bucket)
+    if note and not (folders or after):
+        has_versions = bool((await store.list_versions(bucket.name, limit=1)).entries)
+        note += " Deleted ones remain under “All versions”." * has_versions
+        offered = actions.of_empty_bucket(bucket, has_versions=has_versions)
     may_write = request.principal.may(Permission.MODIFY, Kind.S3_BUCKET.path(bucket.name))
     return Sheet(
         ["Name", "Size", "Modified", "Public"],
@@ -231,12 +237,10 @@ async def _folder(
         [] if folders else facts,
         filter="Name prefix",
         cursor=(listing.next or "").encode().hex(),
-        note="" if rows or request.filter or listing.next else "There are no objects here.",
+        note=note,
         links=[Crumb(_OF_FOLDERS[each], [*request.path, _ITSELF, each]) for each in pages],
         upload=_url(bucket=bucket.name, key=folder) if may_write else "",
-        actions=actions.of_folder(
-            bucket, is_empty_bucket=not (rows or folders or request.filter or after)
-        ),
+        actions=offered,
     )
 
 
@@ -282,11 +286,17 @@ async def _versions(
     if listing.next is not None and only in (None, listing.next):
         place_id = listing.entries[-1].place_id if listing.entries else ""
         cursor = f"{place_id} {listing.next}".encode().hex()
+    offered = []
+    if (
+        only is None and rows and not request.filter
+    ):  # A filter would seem to limit the deletion.
+        offered = actions.of_versions(await store.get_bucket(bucket_name), _key(folders))
     return Sheet(
         ["Name", "Version", "Size", "Modified", "Current"],
         rows,
         filter="Name prefix" if only is None else "",
         cursor=cursor,
+        actions=offered,
     )
 
 

@@ -30,6 +30,7 @@ export class Listing {
     this.isFollowing = isFollowing;
     page.repeat(async () => this.isRunning && this.#step(), STEP_PAUSE_MS);
     page.repeat(async () => Boolean(this.isFollowing && this.sheet?.follow) && this.#follow(), FOLLOW_PAUSE_MS);
+    page.repeat(async () => Boolean(this.sheet?.is_changing) && this.reload(), FOLLOW_PAUSE_MS);
   }
 
   get sheet() {
