@@ -1,7 +1,8 @@
 """An operator finds the hottest keys, what takes the space, and the steps of slow requests.
 
 Under test: anel.cli.admin.top, anel.doors.http.inspection.top, anel.doors.kit.usage,
-anel.doors.aws.usage, anel.doors.kafka.usage and anel.doors.resp.console.usage.
+anel.doors.kit.console.table_survey, anel.doors.aws.usage, anel.doors.kafka.usage and
+anel.doors.resp.console.usage.
 """
 
 import json

@@ -10,7 +10,8 @@ _KEY_CHARS_MAX = 48  # So that a line fits a terminal; --json has more.
 
 
 def top(contact: Contact, minutes: int, count: int, *, as_json: bool) -> None:
-    report = contact.get("/top", minutes=str(minutes)) | contact.get_slowly("/space")
+    hot, space = contact.get("/top", minutes=str(minutes)), contact.get_slowly("/space")
+    report = hot | space | {"silent": max(hot["silent"], space.get("silent", 0))}
     report["omitted"] += len(report["largest"][count:])
     del report["hottest"][count:], report["largest"][count:]
     emit(report, as_json=as_json, text=lambda: f"{_hottest(report)}\n\n{_largest(report)}")
@@ -41,6 +42,8 @@ def _largest(report: dict[str, Any]) -> str:
     table = table_text(("kind", "name", "size"), rows, right=(2,))
     more = f"\n  and {report['omitted']:,} smaller ones" if report["omitted"] else ""
     title = "Largest data, by the size of one copy before compression"
+    if report["silent"]:
+        title += f"\nThis is measured without {nodes_text(report['silent'])}."
     return f"{title}\n\n{table if rows else '  Nothing is stored.'}{more}"
 
 

@@ -1,7 +1,9 @@
 """DynamoDB's tables, queues and buckets in `anel top` (`anel.doors.kit.usage`)."""
 
+from bisect import bisect_right
 from collections.abc import Mapping
 from functools import cached_property
+from math import ceil
 
 from anel.data.mutation import prefix_of
 from anel.data.schema.keyspace import Table
@@ -10,14 +12,18 @@ from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.dynamodb.catalog import Catalog
 from anel.doors.aws.sqs import rows as queue_rows
 from anel.doors.aws.sqs.backlog import depth_of, queue_names
+from anel.doors.aws.sqs.commands import Message
 from anel.doors.aws.sqs.follow_ups import QUEUES
+from anel.doors.kit.console.table_survey import Stored
 from anel.doors.kit.many_reads import for_each
+from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects.rows import CATALOG, OBJECTS
 from anel.doors.kit.usage import Place, Size, Usage, sizes_or_unknown
 from anel.doors.kit.views import cell
+from anel.limits import VIEW_READS_MAX
 from anel.security.permissions import Kind
 
-_MESSAGES_SAMPLED = 50
+_SPANS, _MESSAGES_READ = 16, 128  # A queue of up to 2,048 small messages is read whole.
 _LISTINGS_MAX = 50  # Of a thousand objects each, which is a few seconds' work.
 
 
@@ -41,32 +47,49 @@ class QueueUsage(Usage):
         name = key.decode(errors="replace")
         return Place("queue", cell(name)) if self._may_read(name) else None
 
-    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
+    def tables(self) -> list[Table]:
+        return [each for each in super().tables() if each.name != QUEUES]
+
+    async def sizes(self, stored: Mapping[bytes, Stored]) -> list[Size]:
         ring = self.request.ring
         names = list(filter(self._may_read, await queue_names(ring)))
         queues = sizes_or_unknown("queue", names, await for_each(ring, names, self._size))
-        others = [each for each in self.keyspace.tables if each.name != QUEUES]
-        return queues + await self.table_sizes(others, rows)
+        return queues + await super().sizes(stored)
 
     def _may_read(self, name: str) -> bool:
         return self.request.may_read(Kind.QUEUE.path(name))
 
     async def _size(self, name: str) -> Size:
-        """Multiply the number of messages by the mean size of the newest ones."""
+        """Divide the messages into spans by their numbers, and read the beginning of each."""
         ring, table = self.request.ring, self.keyspace.table(QUEUES)
-        depth = await depth_of(ring, name, searches_max=1)
+        depth = await depth_of(ring, name, VIEW_READS_MAX)
         counts = None if depth is None else depth.description
         count = counts.waiting + counts.delayed + counts.in_flight if counts else 0
-        if table is None or not count:
+        if table is None or depth is None or not count:
             return Size("queue", name, 0, "exact")
         prefix = prefix_of(table.id, murmur3_token(name.encode()), name.encode())
-        first, last = queue_rows.body_row(0), queue_rows.body_row((1 << 64) - 1)
-        sampled = min(count, _MESSAGES_SAMPLED)
-        page = await ring.read_page(
-            table, prefix + first, prefix + last, backward=True, rows_max=sampled
+        raw = await ring.read_row(table, prefix + queue_rows.HEAD)
+        head = object_in(raw, queue_rows.Head, ring.backend.now_ms())
+        first, end = depth.first_number, head.next_number if head else 0
+        width = max(ceil((end - first) / _SPANS), _MESSAGES_READ)
+        size_bytes = 0.0
+        for start in range(first, end, width):
+            size_bytes += await self._span_bytes(table, prefix, start, min(start + width, end))
+        return Size("queue", name, round(size_bytes), "about")
+
+    async def _span_bytes(self, table: Table, prefix: bytes, first: int, end: int) -> float:
+        ring = self.request.ring
+        low, high = (prefix + queue_rows.body_row(each) for each in (first, end))
+        page = await ring.read_page(table, low, high, backward=False, rows_max=_MESSAGES_READ)
+        messages = (object_in(raw, Message, ring.backend.now_ms()) for _, raw in page.rows)
+        size_bytes = sum(each.size_bytes for each in messages if each)
+        if page.resume is None or not page.rows:
+            return size_bytes
+        numbers = range(first, end)
+        read = bisect_right(
+            numbers, page.rows[-1][0], key=lambda each: prefix + queue_rows.body_row(each)
         )
-        sizes = [len(raw) for _, raw in page.rows]
-        return Size("queue", name, count * sum(sizes) // max(len(sizes), 1), "about")
+        return size_bytes * len(numbers) / read
 
 
 class BucketUsage(Usage):
@@ -78,8 +101,11 @@ class BucketUsage(Usage):
         name, _, shard = key.decode(errors="replace").rpartition("/")
         return Place("bucket", cell(name), f"shard {shard}") if self._may_read(name) else None
 
-    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
-        del rows
+    def tables(self) -> list[Table]:
+        return []
+
+    async def sizes(self, stored: Mapping[bytes, Stored]) -> list[Size]:
+        del stored
         store = self.door.objects
         buckets = await store.list_buckets() if store.is_in_use else []
         names = [each.name for each in buckets if self._may_read(each.name)]

@@ -7,6 +7,7 @@ from anel.doors.kafka.broker import Broker
 from anel.doors.kafka.groups.lag import describe_logs
 from anel.doors.kafka.logs.access import LOGS, is_table_key
 from anel.doors.kafka.topics.topic import Topic
+from anel.doors.kit.console.table_survey import Stored
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.usage import Place, Size, Usage, sizes_or_unknown
 from anel.security.permissions import Kind
@@ -25,8 +26,11 @@ class TopicUsage(Usage):
             (Place("topic", each.name, f"partition {partition}") for each in topics), None
         )
 
-    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
-        del rows
+    def tables(self) -> list[Table]:
+        return []
+
+    async def sizes(self, stored: Mapping[bytes, Stored]) -> list[Size]:
+        del stored
         # The changes of a table are stored with it.
         topics = [each for each in await self._topics() if not is_table_key(each.id)]
         found = await for_each(self.request.ring, topics, self._size)

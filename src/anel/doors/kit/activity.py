@@ -85,7 +85,6 @@ class Activity:
     Args:
         memory_bytes: Returns the resident memory of the node's process.
         partitions: The coordinator's sample of partitions.
-        rows: Returns the number of rows in the node's store, by table id.
     """
 
     def __init__(
@@ -98,7 +97,6 @@ class Activity:
         roles: Roles,
         memory_bytes: Callable[[], int],
         partitions: HotKeys | None = None,
-        rows: Callable[[], dict[bytes, int]] = dict,
     ) -> None:
         self._world = world
         self._node = node
@@ -120,7 +118,6 @@ class Activity:
             "requests": self._own_requests,
             "trace": self._own_trace,
             "hot_keys": self._own_hot_keys,
-            "rows": lambda _: rows(),
         }
         self._schedule_tick()
 
@@ -182,7 +179,7 @@ class Activity:
             protocols.append(series)
         return Stats(steps[0] * step_ms, step_ms, list(memory), protocols, memory)
 
-    # Hot keys and rows.
+    # Hot keys.
 
     def hot_keys(
         self, minutes: int, done: Callable[[list[dict[str, list[HotKey]]]], None]
@@ -199,10 +196,6 @@ class Activity:
         sources = {door: meter.hot_keys for door, meter in self.meters.items()}
         sources[PARTITIONS] = self._partitions
         return {name: each.hottest(minutes) for name, each in sources.items()}
-
-    def rows(self, done: Callable[[list[dict[bytes, int]]], None]) -> None:
-        """Collect how many rows each node has, by table id."""
-        self._calls.ask(lambda replies: done(list(replies.values())), "rows")
 
     # Single requests.
 

@@ -6,21 +6,16 @@ role may not read.
 """
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from typing import Any, Literal, NamedTuple
 
 import msgspec
 
 from anel.data.schema.keyspace import Keyspace, Table
 from anel.data.schema.table_shape import shape_of
-from anel.doors.kit.many_reads import for_each
+from anel.doors.kit.console.table_survey import Stored
 from anel.doors.kit.views import Browse, cell
 from anel.errors import AnelError
 from anel.security.permissions import Permission, table_path
-from anel.storage.summary import after
-
-_SAMPLE_ROWS = 200
-_SAMPLE_BYTES = 1 << 20  # Large rows end a sample early.
 
 
 class Place(NamedTuple):
@@ -77,40 +72,27 @@ class Usage:
     def name_of(self, table: Table) -> str:
         return f"{table.keyspace}.{table.name}"
 
-    async def sizes(self, rows: Mapping[bytes, float]) -> list[Size]:
+    async def sizes(self, stored: Mapping[bytes, Stored]) -> list[Size]:
         """Measure everything in the keyspace that the role may see.
 
         Args:
-            rows: About how many rows one copy of each table has, by its id; 0 if it is missing.
+            stored: What the nodes store of each of `tables`, by its id, if that is known.
         """
-        return await self.table_sizes(self.keyspace.tables, rows)
+        found = []
+        for table in self.tables():
+            name, figures = self.name_of(table), stored.get(table.id)
+            if figures is None or (figures.is_partial and not figures.rows):
+                found.append(Size(self.kind, name, 0, "unknown"))
+            elif figures.is_partial:
+                found.append(Size(self.kind, name, figures.size_bytes, "at least"))
+            elif figures.rows:
+                found.append(Size(self.kind, name, figures.size_bytes, "about"))
+        return found
 
-    async def table_sizes(
-        self, tables: Sequence[Table], rows: Mapping[bytes, float]
-    ) -> list[Size]:
-        shown = [
-            each
-            for each in tables
-            if rows.get(each.id) and self.request.may_read(table_path(each.keyspace, each.name))
-        ]
-        found = await for_each(self.request.ring, shown, partial(self._table_size, rows))
-        return sizes_or_unknown(self.kind, list(map(self.name_of, shown)), found)
-
-    async def _table_size(self, rows: Mapping[bytes, float], table: Table) -> Size:
-        """Multiply the number of rows by the mean size of the first ones, whose tokens are hashes."""
-        sizes: list[int] = []
-        pages = self.request.ring.scan(table, table.id, after(table.id), rows_max=_SAMPLE_ROWS)
-        async for page in pages:
-            sizes += (len(key) + len(raw) for key, raw in page.rows)
-            if page.resume is not None and _is_sample(sizes):
-                estimate = sum(sizes) / len(sizes) * max(rows[table.id], len(sizes))
-                return Size(self.kind, self.name_of(table), round(estimate), "about")
-        return Size(self.kind, self.name_of(table), sum(sizes), "exact")
-
-
-def _is_sample(sizes: Sequence[int]) -> bool:
-    """Return whether so many rows have been read that their mean will do."""
-    return len(sizes) >= _SAMPLE_ROWS or sum(sizes) >= _SAMPLE_BYTES
+    def tables(self) -> list[Table]:
+        """List the tables that `sizes` shows as such."""
+        may_read = self.request.may_read
+        return [it for it in self.keyspace.tables if may_read(table_path(it.keyspace, it.name))]
 
 
 def sizes_or_unknown(

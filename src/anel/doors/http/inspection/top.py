@@ -12,6 +12,7 @@ from anel.data.schema.schema import BUCKETS, FILES, OWNERS, REDIS, REDIS_TABLE
 from anel.derived.hot_keys import KEY_BYTES_MAX, ONE_IN, HotKey
 from anel.doors.http.backend import InspectedHost
 from anel.doors.kit.activity import PARTITIONS
+from anel.doors.kit.console.table_survey import survey
 from anel.doors.kit.ring import Ring, call
 from anel.doors.kit.usage import Place, Size, Usage
 from anel.doors.kit.views import Browse, cell
@@ -48,10 +49,15 @@ class TopReport(msgspec.Struct):
 
 
 class SpaceReport(msgspec.Struct):
-    """The response of /space: the largest first, and how many smaller ones are left out."""
+    """The response of /space: the largest first, and how many smaller ones are left out.
+
+    Attributes:
+        silent: How many nodes did not measure their tables.
+    """
 
     largest: list[Size]
     omitted: int
+    silent: int
 
 
 class Top:
@@ -111,25 +117,18 @@ class Top:
         return await usage.place_of(table, key)
 
     async def space(self) -> SpaceReport:
-        answers = await call(self._host.activity.rows)
-        nodes = max(len(self._backend.liveness()), len(answers))  # Not those that are out.
+        usages = [await self._usage(each) for each in self._backend.schema.keyspaces()]
+        tables = [table for usage in usages for table in usage.tables()]
+        stored, silent = await survey(self._request.ring, tables)
         sizes: list[Size] = []
-        for keyspace in self._backend.schema.keyspaces():
-            # The nodes that did not answer are taken to hold as much as the others.
-            copies = min(keyspace.replication_factor, nodes) * len(answers) / nodes
-            rows = {
-                table.id: sum(each.get(table.id, 0) for each in answers) / (copies or 1)
-                for table in keyspace.tables
-            }
-            if keyspace.replication.has_one_group:  # A node has all of its rows, or none.
-                rows = {id_: max((it.get(id_, 0) for it in answers), default=0) for id_ in rows}
+        for usage in usages:
             try:
-                sizes += await (await self._usage(keyspace)).sizes(rows)
+                sizes += await usage.sizes(stored)
             except RequestFailed:  # Its list of queues, topics or buckets could not be read.
-                sizes.append(Size("keyspace", keyspace.name, 0, "unknown"))
+                sizes.append(Size("keyspace", usage.keyspace.name, 0, "unknown"))
         sizes = [it for it in sizes if it.bytes >= _INTERNAL_BYTES_MIN or not _is_internal(it)]
         sizes.sort(key=lambda size: (size.precision != "unknown", -size.bytes, size.name))
-        return SpaceReport(sizes[:TOP_LISTED_MAX], len(sizes[TOP_LISTED_MAX:]))
+        return SpaceReport(sizes[:TOP_LISTED_MAX], len(sizes[TOP_LISTED_MAX:]), silent)
 
     async def _usage(self, keyspace: Keyspace) -> Usage:
         if keyspace.name not in self._usages:

@@ -1,18 +1,38 @@
 // The page "Top": the hottest keys, and which tables, queues, topics and buckets take the space.
 
+import { get } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, capitalized, number, plural } from "./format.js";
+import { bytes, capitalized, clock, number, plural } from "./format.js";
 import { card, choice, empty, errorBanner, heading, table } from "./widgets.js";
 
 const PERIODS = { 1: "1 minute", 5: "5 minutes", 60: "1 hour" };
 const HOT_PAUSE_MS = 3000;
+const RETRY_PAUSE_MS = 5000;
+const REST_FACTOR = 3; // A slow measurement is repeated less often, since the ring is already in trouble.
+const REST_MS_MAX = 30_000;
 const ROWS_MAX = 10;
 
 export function open(page) {
   const asked = page.parameters.get("minutes");
   const minutes = Object.hasOwn(PERIODS, asked) ? asked : "5";
   const hot = page.poll("/top", { minutes }, HOT_PAUSE_MS);
-  const space = page.load("/space"); // Only once, since it reads from every table.
+  const space = { dueMs: 0 };
+  // A measurement reads from every table, so it is repeated only on request, or while sizes are missing.
+  async function measure() {
+    const beganMs = Date.now();
+    if (space.isRunning || beganMs < space.dueMs) return false;
+    page.change(() => (space.isRunning = true));
+    const { data, error } = await get("/space", {}, { isSlow: true });
+    const isIncomplete = !data || data.largest.some(({ precision }) => precision === "unknown") || data.silent > 0;
+    const measuredMs = Date.now();
+    const dueMs = isIncomplete ? measuredMs + Math.min(REST_FACTOR * (measuredMs - beganMs), REST_MS_MAX) : Infinity;
+    page.change(() => Object.assign(space, { data, error, dueMs, measuredMs, isRunning: false }));
+  }
+  function measureAgain() {
+    space.dueMs = 0;
+    measure();
+  }
+  page.repeat(measure, RETRY_PAUSE_MS);
   return () => [
     heading(
       "Top",
@@ -20,7 +40,11 @@ export function open(page) {
       choice("Period", PERIODS, minutes, (value) => page.go({ minutes: value })),
     ),
     card("Hottest keys", errorBanner(hot.error), hot.data && hottest(hot.data)),
-    card("Largest data", errorBanner(space.error), space.data && largest(space.data)),
+    card(
+      ["Largest data", h("button", { onclick: measureAgain, "aria-disabled": Boolean(space.isRunning) }, "Measure again")],
+      errorBanner(space.error),
+      space.data ? largest(space.data, space.measuredMs) : !space.error && empty("Measuring…"),
+    ),
   ];
 }
 
@@ -49,7 +73,7 @@ function hottest({ hottest: keys, one_in: oneIn, silent }) {
   ];
 }
 
-function largest({ largest: sizes, omitted }) {
+function largest({ largest: sizes, omitted, silent }, measuredMs) {
   const most = Math.max(1, ...sizes.map((size) => size.bytes));
   const text = ({ precision, bytes: size }) =>
     precision === "unknown" ? precision : `${precision === "exact" ? "" : precision} ${bytes(size)}`.trim();
@@ -57,6 +81,11 @@ function largest({ largest: sizes, omitted }) {
   const more = omitted > 0 && `${plural(omitted, "smaller one")} not shown.`;
   return [
     sizes.length ? table("Largest data", columns, sizes) : empty("Nothing is stored."),
-    h("p.note", "A size is that of one copy, before compression. ", more),
+    h(
+      "p.note",
+      `Measured at ${clock(measuredMs)}${silent ? `, without ${plural(silent, "node")}, which did not answer` : ""}. `,
+      "A size is that of one copy, before compression. Deleted rows count until they are purged. ",
+      more,
+    ),
   ];
 }
