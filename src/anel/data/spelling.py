@@ -7,7 +7,8 @@ r"""Stores the spelling of keys that contain decimals, which their sort keys los
     map's key           its cell's value: value spelling size(4) MARK
 
 A set or a map stores a spelling only if it differs from what the sort key gives. It is part of the
-element's cell, and so has that cell's timestamp and expiry.
+element's cell, and so has that cell's timestamp and expiry. A map also stores it if the value itself
+ends with MARK.
 
 Every write that does not only delete has the hidden cells, so the latest one decides. They belong
 to the row as a whole: they never expire, keep no row alive, and are purged with the
