@@ -49,19 +49,7 @@ async def run_query(
         request |= {"Limit": VIEW_ROWS} | ({"NextToken": query.cursor} if query.cursor else {})
     else:
         query.check_write()
-    caller = caller_of(query.principal, query.address)
-    for _ in range(
-        VIEW_READS_MAX
-    ):  # The limit counts the items that were read, not the matches.
-        response = await call_service(
-            item_actions.API, door, caller, "ExecuteStatement", request
-        )
-        items = msgspec.json.decode(
-            msgspec.json.encode(response["Items"])
-        )  # Some are raw JSON.
-        if items or "NextToken" not in response:
-            break
-        request = request | {"NextToken": response["NextToken"]}
+    items, cursor = await _execute(door, query, request)
     if statement.verb != "SELECT" and not items:
         return Sheet(note="Done.")
     table = Catalog(Ring(door.backend)).find(statement.table)
@@ -80,7 +68,24 @@ async def run_query(
             row.path = link_to(table.name, item_actions.item_name(table, item))
             row.target = item_actions.item_target(table, item)
         found.append(row)
-    return Sheet([*map(cell, names), *last_column], found, cursor=response.get("NextToken", ""))
+    return Sheet([*map(cell, names), *last_column], found, cursor=cursor)
+
+
+async def _execute(door: AwsDoor, query: Query, request: Json) -> tuple[list[Json], str]:
+    """Read on until some items match, since `Limit` counts all; also return the next cursor."""
+    caller = caller_of(query.principal, query.address)
+    items: list[Json] = []
+    cursor = ""
+    for _ in range(VIEW_READS_MAX):
+        response = await call_service(
+            item_actions.API, door, caller, "ExecuteStatement", request
+        )
+        items = msgspec.json.decode(msgspec.json.encode(response["Items"]))  # Some are raw.
+        cursor = response.get("NextToken", "")
+        if items or not cursor:
+            break
+        request = request | {"NextToken": cursor}
+    return items, cursor
 
 
 def _text(value: Value) -> str:

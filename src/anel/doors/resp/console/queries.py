@@ -193,6 +193,8 @@ async def _scan(client: Client, name: str, words: list[bytes], start: str) -> Sh
     head, rest = words[: _CURSOR_AT[name]], words[_CURSOR_AT[name] :]
     if start:
         rest[:1] = [b"%d" % number_in(start)]
+    cursor = b"0"
+    found: list[bytes] = []
     for _ in range(VIEW_READS_MAX):
         cursor, found = await execute(client, *head, *rest)
         if name == "scan":
