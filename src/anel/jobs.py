@@ -15,7 +15,7 @@ from functools import partial
 from typing import Protocol, TypeGuard
 
 from anel.env import Callback, Timer
-from anel.errors import AnelError, DoorError
+from anel.errors import AnelError, DoorError, Unavailable
 from anel.flow import Flow, Signal
 
 _FAILURES_TOLERATED = 2  # In a row. A peer's restart can cost so many runs.
@@ -82,6 +82,7 @@ class JobRecord:
         self.last_error = self.waiting_for = ""
         self.when_failed: Callable[[object], None] = _ignore
         self._running = 0
+        self._lacked_nodes = False  # At its last failure.
 
     @property
     def is_running(self) -> bool:
@@ -132,9 +133,15 @@ class JobRecord:
         if is_logged and (not self.failures_in_a_row or text != self.last_error):
             _log.warning("could not %s: %s", self.name, text)
         self.last_error, self.failed_ns = text, self._now_ns()
+        self._lacked_nodes = isinstance(error, Unavailable)
         self.failed_runs += 1
         self.failures_in_a_row += 1
         self.when_failed(error)
+
+    def node_returned(self) -> None:
+        """Count anew if it has failed for lack of nodes, since its next run may be far off."""
+        if self._lacked_nodes:
+            self.failures_in_a_row = 0
 
 
 def _ignore(_: object) -> None:
@@ -273,6 +280,10 @@ class Jobs:
         for job in jobs:
             self.add(job)
             job.start()
+
+    def node_returned(self) -> None:
+        for job in self:
+            job.node_returned()
 
     def stop(self) -> None:
         for job in self:

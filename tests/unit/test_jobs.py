@@ -5,7 +5,8 @@ from functools import partial
 
 import pytest
 
-from anel.errors import DiskFailed
+from anel.data.consistency import ConsistencyLevel
+from anel.errors import DiskFailed, Unavailable
 from anel.flow import pause
 from anel.jobs import Job, Jobs
 from tests.kit.ring import WholeRing
@@ -98,3 +99,18 @@ def test_the_table_stops_timers_and_runs(ring, chore):
     before = chore.runs, len(checks)
     ring.world.run(5_000)
     assert (chore.runs, len(checks), chore.is_running) == (*before, False)
+
+
+@pytest.mark.parametrize(
+    ("error", "stays"),
+    [(Unavailable(ConsistencyLevel.QUORUM, 2, 1), False), (DiskFailed("no"), True)],
+)
+def test_a_warning_for_lack_of_nodes_ends_when_one_returns(error, stays):
+    ring = WholeRing(2, rows=0, replication=2)
+    ring.node(0).jobs.add(chore := Chore(ring.node(0).env))
+    for _ in range(3):
+        chore.fail(error)
+    assert chore.keeps_failing
+    for callback in ring.node(0).membership.when_up:
+        callback(ring.node(1).settings.node)
+    assert chore.keeps_failing == stays

@@ -175,7 +175,7 @@ class Sweeper(Job):
     def _on_timer(self) -> None:
         backend = self._store.backend
         if self._waits_ms and not is_first_alive(backend):
-            self._waits_ms, self._left_bytes = [], 0
+            self._waits_ms, self._left_bytes, self.failures_in_a_row = [], 0, 0
             self._pace.hurry()  # The node that sweeps now takes over.
         if self._pace.claim_sweep(is_space_needed=self._is_space_needed()):
             self._waits_ms = [0, self._store.lease_ms, self._age_ms]
