@@ -206,7 +206,7 @@ def sample_ring(folder: Path) -> Iterator[SampleRing]:
 
 def stand_in_machines(page: Page, ring: SampleRing) -> None:
     """Make the status say that the nodes are processes on two machines, whose backups fail."""
-    status = json.loads(ring.http("GET", "status"))
+    status = json.loads(ring.http("GET", "ring/status"))
     for node in status["nodes"]:
         machine, process = divmod(node.pop("node"), 2)
         name = f"db{machine + 1}"
@@ -244,14 +244,17 @@ class LargeRing:
         for machine in ring.machines:
             machine.settings = replace(machine.settings, number=machine.index)
         ring.start_all()
-        self.admin = NodeAdmin(
-            ring.machines[0].node,
-            backend_of(ring.machines[0].node),
-            "large",
-            is_ready=lambda: True,
-            waits_for=str,
-            lag_ms=float,
-            own_measures=tuple,
+        self.admin, *_ = (  # The others answer the first one's calls for their statuses.
+            NodeAdmin(
+                machine.node,
+                backend_of(machine.node),
+                "large",
+                is_ready=lambda: True,
+                waits_for=str,
+                lag_ms=float,
+                own_measures=tuple,
+            )
+            for machine in ring.machines
         )
         self._run_until(lambda nodes: all(each.number is not msgspec.UNSET for each in nodes))
         for index in (12, 41):
@@ -270,12 +273,15 @@ class LargeRing:
             query = parse_qs(urlsplit(route.request.url).query)
             found = [self.admin.lookup("", query["key"])]
             if "trace" in query:
-                bits, start = int(query["bits"][0]), int(query["from"][0])
-                self.admin.trace(found.pop(), bits, found.append, start)
+                start = int(query["from"][0]) if "from" in query else None
+                self.admin.trace(found.pop(), int(query["bits"][0]), found.append, start)
                 assert self._world.run(5_000, lambda: bool(found))
             route.fulfill(body=msgspec.json.encode(found[0]))
 
-        status, ring = map(msgspec.json.encode, (self.admin.status(), self.admin.ring_report()))
+        joined = []
+        self.admin.relay.ring_status("", joined.append)
+        assert self._world.run(5_000, lambda: bool(joined))
+        status, ring = map(msgspec.json.encode, (joined[0], self.admin.ring_report()))
         page.route("**/status", lambda route: route.fulfill(body=status))
         page.route("**/ring", lambda route: route.fulfill(body=ring))
         page.route("**/lookup?*", lookup)

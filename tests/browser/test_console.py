@@ -151,12 +151,8 @@ def test_the_overview_shows_a_failing_function(console: Page, ring: SampleRing) 
 def test_a_lookup_is_drawn_directly_and_along_the_fingers(
     console: Page, ring: SampleRing
 ) -> None:
-    def names_a_leader() -> bool:  # The page asks once, and an election may be under way.
-        look_up(console, "greeting")
-        expect(rows(console, "Versions of each cell").first).to_be_visible()
-        return console.get_by_text("Raft leader").is_visible()
-
-    wait_until(names_a_leader)
+    look_up(console, "greeting")
+    expect(console.get_by_text("Raft leader")).to_be_visible()
     expect(
         console.get_by_text(json.loads(ring.http("GET", "lookup?key=greeting"))["token"])
     ).to_be_visible()
@@ -166,6 +162,8 @@ def test_a_lookup_is_drawn_directly_and_along_the_fingers(
     audit(console)
 
     press(console, "By Chord's fingers")
+    console.get_by_label("Start at").select_option(label="node 1")  # Node 0 owns the key.
+    arrive(console)
     expect(rows(console, "Hops").nth(1)).to_be_visible()
     hops = [row.locator("td").all_inner_texts() for row in rows(console, "Hops").all()]
     expect(console.locator(".ring .arrow")).to_have_count(len(hops) - 1)
@@ -309,7 +307,7 @@ def test_a_slow_page_shows_that_it_is_loading(console: Page) -> None:
 def test_users_tables_come_before_anels_own(console: Page) -> None:
     follow(console, "Ring")
     expect(console.get_by_role("option")).to_contain_text(
-        ["Redis keys", "shop.people", "anel_aws."]
+        ["Redis, database 0", "shop.people", "anel_aws."]
     )
     expect(console.locator("select > option", has_text="anel_")).to_have_count(0)
 
@@ -477,7 +475,7 @@ def test_a_killed_node_is_shown_suspect_dead_and_back(console: Page) -> None:
     expect(console.get_by_text(re.compile("on node 0 for node 1"))).to_be_visible()
     press(console, "Stop writing")
     expect(console.locator("#health")).to_contain_text("At risk: 2 of 3 up")
-    for words in ("One more failure could stop all keys.", "Node 1 is down.", "Start node 1"):
+    for words in ("One more failure could stop all keys.", "Node 1 is down.", "anel start 1"):
         expect(console.locator("#verdict")).to_contain_text(words)
     audit(console)
     size, banner = console.viewport_size, console.locator("#verdict details")

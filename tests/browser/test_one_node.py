@@ -48,7 +48,7 @@ def test_the_overview_and_the_status_lead_with_what_one_node_risks(page, node):
     audit(page)
     node.anel("backup", "--target", "saved").check_returncode()
     expect(main).not_to_contain_text("None recorded")
-    status = node.anel("status").stdout
+    status = node.anel("status", "--details").stdout
     facts = [line.split()[0] for line in status.split("\n\n")[2].splitlines()]
     assert facts[:4] == ["copies", "backup", "disk", "size"]
     assert "bucket small" in status

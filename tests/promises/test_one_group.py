@@ -78,7 +78,7 @@ def test_a_new_ring_shows_its_one_group_and_keeps_a_limit_through_a_node_outside
     with Ring(tmp_path / "data", 4, has_roles=False) as ring:
         inside = holders(ring)
         (outside,) = set(ring.members) - set(inside)
-        print(status := ring.anel("status"))
+        print(status := ring.anel("status", "--details"))
         assert f"kept in one Raft group, on nodes {', '.join(map(str, inside))}" in status
         assert status.count("+ Redis") == 3
         assert " % of Redis's copies" in ring.anel(

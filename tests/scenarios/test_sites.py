@@ -87,8 +87,8 @@ def test_two_sites_have_all_majorities_in_the_same_one(order, main):
     assert ring.voters()[main] > ring.voters()[other]
     assert survivals(ring.node(0), ())[1:] == [
         f"the loss of datacenter {other}",
-        f"not the loss of datacenter {main}, which would stop {KAFKA}, {S3}, redis, shop and "
-        "the ring's log",
+        f"not the loss of datacenter {main}, which would stop redis, shop, the ring's log, "
+        f"{KAFKA} and {S3}",
     ]
 
 

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from anel.cli.admin.verdict import Report
 from anel.doors.http.availability import is_hindered, what_works
 from anel.doors.http.backend import KeyspaceReport
+from anel.doors.http.ring_status.names import Report
 from anel.printable import printable
 
 _NAMES_SHOWN = 4  # Of the keyspaces that share a line.

@@ -1,14 +1,9 @@
 """Healing in `anel status`, and `anel ring --suspend-healing`."""
 
-from collections.abc import Collection
-
-import msgspec
-
-from anel.cli.admin.verdict import Report
 from anel.cli.contact import Contact
-from anel.cli.node_numbers import Node, by_number
 from anel.cli.screen import emit
-from anel.doors.http.forecast import LossReport, forecast_of
+from anel.doors.http.forecast import OF_THREE
+from anel.doors.http.ring_status.names import Node, Report, by_number
 from anel.printable import duration_text, printable
 
 
@@ -24,37 +19,15 @@ def suspend(contact: Contact, seconds: int, *, as_json: bool) -> None:
     emit(answer | {"text": text}, as_json=as_json, text=lambda: text)
 
 
-def joined_healing(reports: Collection[Report], nodes: list[Node]) -> Report:
-    """Return the outlook of the node that will act first.
-
-    Each node counts for itself how long another has been dead, and begins anew when it restarts.
-    """
-
-    def urgency(report: Report) -> tuple[int, bool, bool, int]:
-        healing = report["healing"]
-        in_s = healing["begins_in_seconds"]
-        return -report["epoch"], not healing["nodes"], in_s is None, in_s or 0
-
-    first = min(reports, key=urgency)
-    healing: Report = first["healing"]
-    notes = [by_number(line, nodes) for line in healing["notes"]]
-    current = [each for each in reports if each["epoch"] == first["epoch"]]
-    forecast = None if healing["nodes"] else _joined_forecast(current, nodes)
-    return healing | {"notes": notes, "forecast": forecast}
-
-
-def _joined_forecast(reports: Collection[Report], nodes: list[Node]) -> Report | None:
-    """Join the nodes' forecasts. Each judges its own loss first, so together they know all."""
-    forecasts = [it for each in reports if (it := each["healing"]["forecast"])]
-    if not forecasts:
-        return None
-    told = [msgspec.convert(loss, LossReport) for each in forecasts for loss in each["losses"]]
-    # Where nodes differ, the one that sees an obstacle is believed.
-    losses = {each.node: each for each in sorted(told, key=lambda each: bool(each.cause))}
-    forecast = forecast_of([*losses.values()], forecasts[0]["nodes"])
-    forecast.notes = [by_number(line, nodes) for line in forecast.notes]
-    joined: Report = msgspec.to_builtins(forecast)
-    return joined
+def is_healing_routine(report: Report, nodes: list[Node]) -> bool:
+    """Return whether `healing_text` has only a forecast that leaves nothing to do."""
+    healing = report["healing"]
+    if healing["notes"] or any(node["returns_in_seconds"] >= 0 for node in nodes):
+        return False
+    forecast = healing["forecast"]
+    return (
+        not forecast or forecast["would_heal"] is not False or forecast["notes"] == [OF_THREE]
+    )
 
 
 def healing_text(report: Report, nodes: list[Node]) -> str:

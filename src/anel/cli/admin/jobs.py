@@ -1,22 +1,10 @@
-"""The nodes' background jobs in `anel status`: their warnings, and the table of `--jobs`."""
+"""The nodes' background jobs in `anel status`: the table of `--jobs`."""
 
-from collections.abc import Iterable
-
-from anel.cli.admin.verdict import Report
-from anel.cli.node_numbers import Node, by_number, short_name
 from anel.cli.screen import table_text
+from anel.doors.http.ring_status.names import Node, Report, by_number, short_name
 from anel.printable import duration_text, printable
 
 _COLUMNS = ("node", "job", "runs", "failures", "time spent", "last run", "state")
-
-
-def joined_jobs(reports: Iterable[Report]) -> dict[str, list[Report]]:
-    """Return each node's jobs by its id."""
-    return {each["node"]: each["jobs"] for each in reports if each["jobs"]}
-
-
-def job_warnings(jobs: dict[str, list[Report]]) -> list[str]:
-    return [job["warning"] for own in jobs.values() for job in own if job["warning"]]
 
 
 def jobs_text(jobs: dict[str, list[Report]], nodes: list[Node]) -> str:

@@ -1,7 +1,6 @@
 """Where things are, in `anel status`: the datacenters with their distances, the leaders, and Redis."""
 
-from anel.cli.admin.verdict import Report
-from anel.cli.node_numbers import Node, short_name
+from anel.doors.http.ring_status.names import Node, Report, short_name
 from anel.printable import printable
 
 

@@ -1,67 +1,10 @@
-"""The verdict in `anel status`: the gravest of those that the nodes give, and their measurements."""
-
-from collections.abc import Iterable, Sequence
-from typing import Any, TypeAlias
+"""The lines of `anel status` on the verdict, the nodes' measurements and the manual."""
 
 from anel import manual
-from anel.cli.node_numbers import Node, by_number
+from anel.doors.http.ring_status.names import Node, Report, by_number
 from anel.printable import duration_text, percent_text
 
-Report: TypeAlias = dict[str, Any]
-
 _LOSS_SHOWN = 0.2  # A peer that pauses for a moment loses less.
-_STATES = ("well", "at risk", "failing")
-# What the command sees of a node's process, or of its HTTP port, before the other nodes notice.
-_UNNOTICED = {"stopped": "is stopped", "paused": "is paused", "silent": "does not answer"}
-
-
-def trouble_in(report: Report) -> tuple[int, bool]:
-    """Return a key by which the report of the node that sees most trouble is the greatest."""
-    return _STATES.index(report["health"]["state"]), bool(report["problems"])
-
-
-def joined_verdict(gravest: Report, reports: Iterable[Report], nodes: list[Node]) -> Report:
-    """Return the verdict of the gravest report, with what only the command has noticed."""
-    health: Report = gravest["health"]
-    alike = (each["health"] for each in reports)
-    # A node that has restarted does not know for how long the ring has been like this.
-    since_s = max(each["since_seconds"] for each in alike if each["state"] == health["state"])
-    unnoticed = [
-        cause_of([node["id"]], _UNNOTICED[node["state"]])
-        for node in nodes
-        if node["state"] in _UNNOTICED and node["seen_as"] == "up"
-    ]
-    if unnoticed and health["state"] == "well":
-        effect = "the other nodes have not yet noticed a failure"
-        health, since_s = health | {"state": "at risk", "effect": effect}, 0
-    return health | {
-        "since_seconds": since_s,
-        "effect": by_number(health["effect"], nodes),
-        "causes": numbered_causes((*health["causes"], *unnoticed), nodes),
-    }
-
-
-def cause_of(absent: Sequence[str], predicate: str, remedy: str = "") -> Report:
-    """Return a cause that the command has found itself, in the form of those that nodes report."""
-    names = names_of(absent)
-    return {
-        "text": f"{names} {predicate}",
-        "remedy": remedy or f"start {names} again, or check why the others get no answer",
-        "absent": list(absent),
-        "splits_ring": False,
-        "page": "" if remedy else manual.DEAD_NODE,
-    }
-
-
-def numbered_causes(causes: Iterable[Report], nodes: list[Node]) -> list[Report]:
-    return [
-        cause | {part: by_number(cause[part], nodes) for part in ("text", "remedy")}
-        for cause in causes
-    ]
-
-
-def names_of(ids: Iterable[str]) -> str:
-    return " and ".join(f"node {each[:8]}" for each in ids)
 
 
 def effect_lines(health: Report) -> list[str]:

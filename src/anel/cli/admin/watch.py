@@ -10,6 +10,7 @@ from typing import Any
 from anel.cli.admin.status import gather, status_text
 from anel.cli.contact import Contact
 from anel.cli.failures import EXIT_WELL
+from anel.doors.http.ring_status.names import Node, by_number, names_of
 from anel.errors import AnelError, LoginFailed
 from anel.printable import printable
 from anel.supervisors.data_folder import DataFolder
@@ -20,13 +21,17 @@ _HOME, _CLEAR_LINE, _CLEAR_BELOW = "\x1b[H", "\x1b[K", "\x1b[J"
 
 
 def watch(
-    find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool, with_jobs: bool = False
+    find: Callable[[], tuple[Contact, DataFolder]],
+    *,
+    as_json: bool,
+    with_jobs: bool = False,
+    with_details: bool = False,
 ) -> int:
     """Redraw on a terminal; elsewhere print each status that differs from the one before."""
     before = ""
     try:
         while True:
-            text = _look(find, as_json=as_json, with_jobs=with_jobs)
+            text = _look(find, as_json=as_json, with_jobs=with_jobs, with_details=with_details)
             clock = time.strftime("%H:%M:%S")
             if sys.stdout.isatty() and not as_json:
                 lines = [f"{clock}    Ctrl-C ends", "", *text.splitlines()]
@@ -43,7 +48,11 @@ def watch(
 
 
 def _look(
-    find: Callable[[], tuple[Contact, DataFolder]], *, as_json: bool, with_jobs: bool = False
+    find: Callable[[], tuple[Contact, DataFolder]],
+    *,
+    as_json: bool,
+    with_jobs: bool = False,
+    with_details: bool = False,
 ) -> str:
     try:
         contact, folder = find()
@@ -55,13 +64,13 @@ def _look(
     if as_json:
         return json.dumps(report)
     try:
-        requests = [("requests", _requests_text(contact.get("/stats")))]
+        requests = [("requests", _requests_text(contact.get("/stats"), report["nodes"]))]
     except AnelError:  # The node is starting.
         requests = []
-    return status_text(report, requests, with_jobs=with_jobs)
+    return status_text(report, requests, with_jobs=with_jobs, with_details=with_details)
 
 
-def _requests_text(stats: dict[str, Any]) -> str:
+def _requests_text(stats: dict[str, Any], nodes: list[Node]) -> str:
     lines = []
     for each in stats["protocols"]:
         rate, errors, p50, p99 = (
@@ -72,7 +81,10 @@ def _requests_text(stats: dict[str, Any]) -> str:
             parts += [f"p50 {p50:,.2f} ms, p99 {p99:,.2f} ms"] if p50 is not None else []
             parts += [f"errors {_rate_text(errors)}"] if errors else []
             lines.append(", ".join(parts))
-    return "\n".join(lines) or "none"
+    lines = lines or ["none"]
+    if missing := [node["id"] for node in nodes if node["id"] not in stats["nodes"]]:
+        lines.append(by_number(f"those through {names_of(missing)} are not known", nodes))
+    return "\n".join(lines)
 
 
 def _rate_text(rate: float) -> str:

@@ -1,5 +1,6 @@
 """Which requests work in a keyspace, in the words of both `anel status` and the console."""
 
+from anel.data.schema.schema import REDIS
 from anel.doors.http.backend import KeyspaceReport
 from anel.printable import share_text
 
@@ -26,13 +27,15 @@ def what_works(keyspace: KeyspaceReport) -> str:
 def _requests(keyspace: KeyspaceReport) -> list[str]:
     """Describe Redis and the like, whose clients choose no level, and which need a majority."""
     share = keyspace.levels.get("QUORUM", 0)
+    has_levels = keyspace.name == REDIS  # `resp.consistency` can ask for one copy, or for all.
     if share <= 0:
-        return ["no writes or consistent reads, for lack of a majority"]
+        weak = " (except weak reads, where they are turned on)" * has_levels
+        return [f"no writes or reads{weak}, for lack of a majority"]
     if share < 1:
         return [f"{share_text(share)} of keys; the others lack a majority of their copies"]
     if keyspace.full_share:
         return []  # The caller says what works.
-    if is_hindered(keyspace):  # `resp.consistency` can ask for every copy.
+    if has_levels and is_hindered(keyspace):
         return ["writes, and reads that need only a majority"]
     return ["reads and writes"]
 

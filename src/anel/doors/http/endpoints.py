@@ -26,7 +26,14 @@ from anel.doors.http.metrics import Sample, render
 from anel.doors.http.restore import restore
 from anel.doors.kit.http import JSON, Request, Respond, Response
 from anel.doors.kit.origin import refusal_of_origin
-from anel.errors import InvalidRequest, NotReady, RequestFailed, RequestRefused, error_of
+from anel.errors import (
+    AnelError,
+    InvalidRequest,
+    NotReady,
+    RequestFailed,
+    RequestRefused,
+    error_of,
+)
 from anel.files.torrent import ANNOUNCE
 from anel.flow import drained
 from anel.limits import HEALING_SUSPENDED_S_MAX, NODES_MAX
@@ -39,13 +46,14 @@ GETS = {
     "/readyz": "200 once the node is ready, its peers see it and it has caught up",
     "/status": "the ring as this node sees it",
     "/statuses": "the status of every node that answers this one",
+    "/ring/status": "those statuses joined into one, as `anel status` shows it",
     "/ring": "all vnodes in token order",
     "/lookup": "the replicas of a key",
     "/metrics": "Prometheus metrics",
     "/keyspaces": "all keyspaces",
     "/faults": "the faults of a ring of `anel up --faults`",
 }
-_STATUSES = "/statuses"
+_STATUSES, _RING_STATUS = "/statuses", "/ring/status"
 HEALTH = ("/healthz", "/livez", "/readyz")
 POSTS = {
     "/keyspaces": "create, alter or drop a keyspace",
@@ -140,7 +148,7 @@ class Endpoints:
             SCRAPE: answering(tracker.scrape, tracker_error),
             SEEDS: answering(tracker.register),
         }
-        assert self._gets.keys() | {_STATUSES} == GETS.keys()
+        assert self._gets.keys() | {_STATUSES, _RING_STATUS} == GETS.keys()
         assert self._posts.keys() | self._audited_posts.keys() == POSTS.keys()
 
     def answer(self, request: Request, respond: Respond) -> None:
@@ -155,6 +163,9 @@ class Endpoints:
             try:
                 if request.path == _STATUSES:
                     self._backend.relay.statuses(lambda statuses: respond(_json(statuses)))
+                    return
+                if request.path == _RING_STATUS:
+                    self._ring_status(request, respond)
                     return
                 if request.path == "/lookup" and "trace" in request.query:
                     self._trace(request, respond)
@@ -184,6 +195,12 @@ class Endpoints:
                     InvalidRequest(f"{request.path[:100]} not found; available: {paths}"), 404
                 )
             )
+
+    def _ring_status(self, request: Request, respond: Respond) -> None:
+        def done(status: object) -> None:
+            respond(failure(status) if isinstance(status, AnelError) else _json(status))
+
+        self._backend.relay.ring_status(request.principal.name, done)
 
     def _page(self, request: Request) -> Response:
         from anel.doors.http.console.pages import console_page  # Only for browsers.
@@ -218,7 +235,7 @@ class Endpoints:
                 "partition key; &trace=1 adds the route there"
             )
         table = request.query.get("table", [""])[-1]
-        return self._backend.lookup(table, texts)
+        return self._backend.lookup(table, texts, _database(request))
 
     def _trace(self, request: Request, respond: Respond) -> None:
         def found(report: LookupReport | RequestFailed) -> None:
@@ -354,6 +371,13 @@ def _bits(request: Request) -> int:
     text = request.query.get("bits", [str(TOKEN_BITS)])[-1]
     if not (text.isascii() and text.isdecimal() and 1 <= int(text[:4]) <= TOKEN_BITS):
         raise InvalidRequest(f"invalid bits {text[:40]!r}: use 1 to {TOKEN_BITS}")
+    return int(text)
+
+
+def _database(request: Request) -> int:
+    text = request.query.get("database", ["0"])[-1]
+    if not (text.isascii() and text.isdecimal() and len(text) <= 2):
+        raise InvalidRequest(f"invalid database {text[:40]!r}: use a number, such as 0")
     return int(text)
 
 

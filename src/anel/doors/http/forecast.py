@@ -7,7 +7,7 @@ import msgspec
 from anel.ring.obstacle import Cause
 
 _NAMED_MAX = 5  # Nodes in one sentence; the others are only counted.
-_OF_THREE = "with three nodes, a dead node's copies come back when it returns or is replaced"
+OF_THREE = "with three nodes, a dead node's copies come back when it returns or is replaced"
 
 
 class LossReport(msgspec.Struct):
@@ -47,7 +47,7 @@ def forecast_of(losses: Sequence[LossReport], nodes: int) -> ForecastReport:
     losses = sorted(losses, key=lambda each: each.node)
     if nodes == 3 and {each.cause for each in losses} == {Cause.FEWER_COPIES}:
         # Such a ring is complete, so it is given no task.
-        return ForecastReport(would_heal=False, nodes=nodes, losses=losses, notes=[_OF_THREE])
+        return ForecastReport(would_heal=False, nodes=nodes, losses=losses, notes=[OF_THREE])
     notes = list(_obstacles(losses, nodes))
     would_heal = False if notes else len(losses) >= nodes or None
     if would_heal:

@@ -27,7 +27,8 @@ from anel.node.parts import NodeParts
 
 _JUDGE_BEATS = 10  # For the log and for `since_s`, while nobody asks.
 _WAIT_BEATS = 5  # Between two looks at what a ring without Raft groups waits for.
-_KEYSPACES_NAMED_MAX = 3
+# Users' keyspaces are named up to the maximum, and Anel's own only up to the minimum.
+_KEYSPACES_NAMED_MIN, _KEYSPACES_NAMED_MAX = 3, 8
 
 _log = logging.getLogger("anel.node")
 
@@ -204,6 +205,9 @@ def _worst(margins: list[tuple[Margin, list[str]]], share_of: Callable[[Margin],
     if all(share_of(margin) == share for margin, _ in margins):
         return keys_text(share)
     names = [name for margin, some in margins if share_of(margin) == share for name in some]
-    named, more = names[:_KEYSPACES_NAMED_MAX], len(names) - _KEYSPACES_NAMED_MAX
+    of_users = [name for name in names if not name.startswith("anel_")]
+    names.sort(key=lambda name: name not in of_users)
+    count = min(max(len(of_users), _KEYSPACES_NAMED_MIN), _KEYSPACES_NAMED_MAX)
+    named, more = names[:count], len(names) - count
     listed = ", ".join(named) + (f" and {more} more" if more > 0 else "")
     return f"{keys_text(share)} of the keyspace{'s' * (len(names) > 1)} {listed}"

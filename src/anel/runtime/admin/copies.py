@@ -8,13 +8,12 @@ from anel.data.schema.schema import REDIS, REDIS_TABLE
 from anel.data.schema.table_shape import after, shape_of
 from anel.data.token import murmur3_token
 from anel.doors.http.backend import Copies, Copy
-from anel.doors.resp.databases import DATABASES, SINGLE
 from anel.env import NodeId
-from anel.errors import InvalidRequest, UnknownTable
+from anel.errors import UnknownTable
 from anel.internode.messages import PageRequest, Status, pack_read_page, unpack_read_page_reply
 from anel.limits import RANGE_BYTES_MAX, WHY_ROWS_MAX
 from anel.node.node import Node
-from anel.runtime.admin.key_lookup import partition_key
+from anel.runtime.admin.key_lookup import partition_key, redis_database
 from anel.storage.store import Record
 
 _TIMEOUT_MS = 1_000  # Below the two seconds that CLI commands wait for a node.
@@ -31,10 +30,7 @@ def read_copies(
         raise UnknownTable(f"there is no table {name[:100]}; name one as KEYSPACE.TABLE")
     key = partition_key(keyspace, table, texts)
     if (keyspace_name, table_name) == (REDIS, REDIS_TABLE):
-        databases = SINGLE if node.ring.view.is_database_0_single else DATABASES
-        if not 0 <= database < len(databases):
-            raise InvalidRequest(f"invalid database {database}; use 0 to {len(databases) - 1}")
-        prefix, suffix = databases[database].place(table.id, key)
+        prefix, suffix = redis_database(node.ring.view, database).place(table.id, key)
         start, end = prefix + suffix, prefix + suffix + b"\0"
     else:
         start = prefix = prefix_of(table.id, murmur3_token(key), key)

@@ -13,7 +13,9 @@ from anel.data.schema.table_shape import ShapeColumn, TableShape
 from anel.data.types.cql_type import CqlType
 from anel.data.types.json_text import parse_json
 from anel.data.types.parse import parse_type
+from anel.doors.resp.databases import DATABASES, SINGLE, Database
 from anel.errors import InvalidRequest
+from anel.ring.ring_view import RingView
 
 REDIS = "redis"
 _HEX = "0x"
@@ -51,6 +53,14 @@ def partition_key(keyspace: Keyspace, table: Table | None, texts: Sequence[str])
     return shape.partition_key(
         [_value(type_, text) for type_, text in zip(types, texts, strict=True)]
     )
+
+
+def redis_database(view: RingView, number: int) -> Database:
+    """Return a database of Redis, or raise `InvalidRequest` if there is none of that number."""
+    databases = SINGLE if view.is_database_0_single else DATABASES
+    if not 0 <= number < len(databases):
+        raise InvalidRequest(f"invalid database {number}; use 0 to {len(databases) - 1}")
+    return databases[number]
 
 
 def _plain(text: str) -> bytes:

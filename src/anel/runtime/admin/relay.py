@@ -4,6 +4,8 @@ Source: docs/design/deployment.md#nodes-behind-a-service.
 """
 
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 
 import msgspec
 
@@ -12,6 +14,7 @@ from anel.doors.http.backend import Answer, StatusReport
 from anel.env import NodeId, short
 from anel.errors import InvalidRequest, RequestFailed
 from anel.node.node import Node
+from anel.runtime.admin.ring_status import RingStatus
 
 _STATUS, _ACCEPT_LOSS = "status", "accept-loss"  # Sent between nodes: never change them.
 # A node that takes longer is left out. Commands wait two seconds for a node's own answer too.
@@ -22,16 +25,22 @@ class Relay:
     """Implements `anel.doors.http.backend.RelayPort`, and answers the relays of other nodes.
 
     Args:
-        status: Returns this node's status.
+        status: Returns this node's status, as a role of that name may read it.
         accept_loss: Accepts this node's data loss, or raises `InvalidRequest`.
+        data: The node's folder, if it has one.
     """
 
     def __init__(
-        self, node: Node, status: Callable[[], StatusReport], accept_loss: Callable[[str], None]
+        self,
+        node: Node,
+        status: Callable[[str], StatusReport],
+        accept_loss: Callable[[str], None],
+        data: Path | None,
     ) -> None:
         self._node = node
         self._status = status
         self._accept_loss = accept_loss
+        self._ring_status = RingStatus(node, self._ask_peers, data)
         node.door_calls.answerers[_STATUS] = self._on_status
         node.door_calls.answerers[_ACCEPT_LOSS] = self._on_accept_loss
 
@@ -41,8 +50,14 @@ class Relay:
             others = {peer.hex(): msgspec.Raw(text or b"{}") for peer, text in replies.items()}
             done({own.node: own, **others})
 
-        own = self._status()
-        self._node.door_calls.ask(_STATUS, b"", on_replies, _TIMEOUT_MS)
+        own = self._status("")
+        self._ask_peers(on_replies)
+
+    def ring_status(self, reader: str, done: Callable[[object], None]) -> None:
+        self._ring_status.get(partial(self._status, reader), done)
+
+    def _ask_peers(self, done: Callable[[dict[NodeId, bytes]], None]) -> None:
+        self._node.door_calls.ask(_STATUS, b"", done, _TIMEOUT_MS)
 
     def accept_loss(self, node: str, done: Answer) -> None:
         peer = next((it for it in self._node.membership.live_peers() if it.hex() == node), None)
@@ -62,7 +77,7 @@ class Relay:
 
     def _on_status(self, *_: object) -> bytes:
         try:
-            return msgspec.json.encode(self._status())
+            return msgspec.json.encode(self._status(""))
         except Exception as error:  # noqa: BLE001 - It fails this request, nothing else.
             fault(error)
             return b""

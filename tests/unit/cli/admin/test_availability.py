@@ -32,6 +32,16 @@ def test_redis_has_no_levels_of_cql(every_copy, full_share, text):
     assert works_text([redis]) == f"redis (replication 3): {text}"
 
 
+@pytest.mark.parametrize(
+    ("quorum", "text"),
+    [(1, "reads and writes"), (0, "no writes or reads, for lack of a majority")],
+)
+def test_the_other_protocols_have_only_reads_that_need_a_majority(quorum, text):
+    items = keyspace("dynamodb", quorum, needs_majority=True)
+    items["levels"]["ALL"] = 0
+    assert works_text([items]) == f"dynamodb (replication 3): {text}"
+
+
 def test_many_keyspaces_are_counted():
     text = works_text([keyspace(name) for name in ("anel_buckets", *"bcdefg")])
     assert text == "b, c, d and 4 more keyspaces (replication 3): ONE, QUORUM"

@@ -1,4 +1,4 @@
-"""Under test: anel.cli.admin.partition tells nodes that are cut off from nodes that are down."""
+"""Under test: anel.doors.http.ring_status.partition tells nodes that are cut off from nodes that are down."""
 
 import copy
 

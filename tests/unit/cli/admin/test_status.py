@@ -11,6 +11,7 @@ import anel
 from anel import manual
 from anel.cli.admin import status
 from anel.doors.http.backend import KeyspaceReport, NodeReport, StatusReport
+from anel.doors.http.ring_status.joining import sum_of_debts
 from anel.errors import CommandFailed
 from anel.supervisors.data_folder import DataFolder
 from tests.kit.contact import FixedContact
@@ -91,10 +92,13 @@ def test_only_who_has_heard_all_nodes_says_that_all_writes_are_everywhere(
     seen = report(node("a", is_self=True), node("b"))
     for other, said in (
         ({}, "`anel --user NAME status` also checks"),
-        (seen, "all writes are fully"),
+        (report(node("b", is_self=True)), "all writes are fully"),
+        (None, "the nodes that answer know of no write"),
     ):
         monkeypatch.setattr(status, "ask_all", lambda *_, b=other: {"a:1": seen, "b:1": b})
-        status.status(contact_of(json.loads(json.dumps(seen))), folder, as_json=False)
+        status.status(
+            contact_of(json.loads(json.dumps(seen))), folder, as_json=False, with_details=True
+        )
         text = capsys.readouterr().out
         assert said in text
         assert "\n  id        state" in text  # No column of numbers that nobody gave.
@@ -149,7 +153,7 @@ def test_look_ups_by_chord_are_added_up(
     seen = report(node("a", is_self=True), node("b")) | {"node": "a", "chord": told}
     other = report(node("b", is_self=True)) | {"node": "b", "chord": told}
     monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen, "b:1": other})
-    status.status(contact_of(seen), folder, as_json=False)
+    status.status(contact_of(seen), folder, as_json=False, with_details=True)
     text = capsys.readouterr().out
     assert (
         "4 look-ups of 1.5 hops; 97.0 % of requests found their replicas in the cache" in text
@@ -208,11 +212,11 @@ def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
         {"writes": 1200, "bytes": 2048, "heal_seconds": 3.0, "waits_for": ["b" * 32]},
         {"writes": 34, "bytes": 0, "heal_seconds": 8.2, "waits_for": []},
     ]
-    debt = status.sum_of_debts(debts)
+    debt = sum_of_debts(debts)
     text = status.debt_text(debt, [node("b") | {"node": 2}])
     assert text == "1,234 writes, 2.0 KiB, not fully replicated: about 8 s once node 2 is back"
     assert status.debt_text({**debt, "writes": 1}, []).startswith("1 write, ")
-    assert status.sum_of_debts([]) == {
+    assert sum_of_debts([]) == {
         "writes": 0,
         "bytes": 0,
         "heal_seconds": 0.0,
@@ -226,7 +230,8 @@ def test_what_all_nodes_owe_is_added_up_and_the_absent_are_named() -> None:
 )
 def test_nothing_lacks_only_where_nothing_is_owed(writes: int, said: str, gathered) -> None:
     debt = {"writes": writes, "bytes": 9, "heal_seconds": 1.0, "waits_for": []}
-    told = gathered(report(node("a"), node("b"))) | {"debt": debt, "asked_all": True}
+    told = gathered(report(node("a"), node("b"))) | {"debt": debt}
+    told["measurements"]["b" * 32] = told["measurements"]["a" * 32]
     assert dict(status.facts_of(told, told["nodes"]))["replication"] == said
 
 
@@ -242,6 +247,36 @@ def test_one_node_names_its_levels_only_if_requests_fail(
     facts = dict(status.facts_of(told, told["nodes"]))
     assert list(facts)[:2] == ["copies", "backup"]
     assert ("works now" in facts, "replication" in facts) == (is_shown, False)
+
+
+LAGGING = {"writes": 5, "bytes": 9, "heal_seconds": 1.0, "waits_for": []}
+
+
+@pytest.mark.parametrize(
+    ("change", "shown"),
+    [
+        ({}, []),
+        ({"functions": {"f": "running"}, "survives": ["the loss of any one node"]}, []),
+        ({"functions": {"f": "failing"}}, ["functions"]),
+        ({"survives": ["not the loss of a node"]}, ["exposed"]),
+        ({"behind": ["node 2 lags"]}, ["replication"]),
+        ({"debt": LAGGING}, ["debt"]),
+        ({"aftermath": ["a loss"]}, ["past"]),
+        ({"log": "the schema is too large"}, ["ring"]),
+        ({"keyspaces": [as_json(KeyspaceReport("shop", 3, levels=LEVELS))]}, ["works"]),
+    ],
+)
+def test_a_well_ring_shows_only_what_needs_attention(change, shown, monkeypatch, folder):
+    seen = report(node("a", is_self=True), node("b"))
+    seen |= {"keyspaces": [], "log": "the schema can change"} | change
+    other = report(node("b", is_self=True))
+    monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen, "b:1": other})
+    joined = status.gather(contact_of(seen), folder)
+    _, table, facts = status.status_text(joined).split("\n\n")
+    assert [line.split()[0] for line in facts.splitlines()] == [*shown, "more"]
+    assert not any(title in table for title in ("share", "hints"))
+    detailed = status.status_text(joined, with_details=True)
+    assert all(word in detailed for word in ("share", "hints kept", "measured", "ring log"))
 
 
 def test_a_change_is_told_with_who_lacks_how_much() -> None:

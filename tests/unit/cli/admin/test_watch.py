@@ -23,7 +23,10 @@ def test_it_shows_each_change_with_request_rates_until_ctrl_c(monkeypatch, tmp_p
     def find():
         if error := next(looks):
             raise error
-        answers = {"/status": copy.deepcopy(seen), "/stats": {"protocols": [redis]}}
+        answers = {
+            "/status": copy.deepcopy(seen),
+            "/stats": {"nodes": ["a" * 32], "protocols": [redis]},
+        }
         return FixedContact(answers), DataFolder(str(tmp_path))
 
     monkeypatch.setattr(status, "ask_all", lambda *_: {"a:1": seen})
@@ -32,3 +35,8 @@ def test_it_shows_each_change_with_request_rates_until_ctrl_c(monkeypatch, tmp_p
     text = capsys.readouterr().out
     assert (text.count("no ring yet"), text.count("1 of 1 nodes up")) == (1, 1)
     assert "Redis 1,200/s, p50 0.20 ms, p99 3.00 ms, errors 0.5/s" in text
+
+
+def test_rates_that_lack_a_node_say_so():
+    text = watch._requests_text({"nodes": ["a" * 32], "protocols": []}, [node("a"), node("b")])
+    assert text == "none\nthose through node bbbbbbbb are not known"

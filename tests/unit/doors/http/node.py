@@ -105,7 +105,7 @@ class FakeNode:
         ranges = [RangeReport("-5", "aa" * 16), RangeReport(str(2**62), "bb" * 16)]
         return RingReport("cc" * 16, 3, "Murmur3Partitioner", ranges)
 
-    def lookup(self, table: str, texts: Sequence[str]) -> LookupReport:
+    def lookup(self, table: str, texts: Sequence[str], database: int = 0) -> LookupReport:
         if table not in ("", "redis"):
             raise UnknownTable(f"there is no keyspace {table}; see all")
         return LookupReport(table, ", ".join(texts), "42", self.nodes[:1])
@@ -166,6 +166,9 @@ class FakeNode:
 
     def statuses(self, done) -> None:
         done({"aa" * 16: self.status()})
+
+    def ring_status(self, reader, done) -> None:
+        done(self.status(reader))
 
     def order_roles(self, order, by, done) -> None:
         done(b'{"error": {"code": "Q3", "message": "no such order"}}')

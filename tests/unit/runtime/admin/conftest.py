@@ -25,5 +25,5 @@ def gathered(monkeypatch, tmp_path):
 
 @pytest.fixture
 def shown(gathered):
-    """Return a function that gives the text of `anel status`."""
-    return lambda ring: " ".join(status.status_text(gathered(ring)).split())
+    """Return a function that gives the text of `anel status --details`."""
+    return lambda ring: " ".join(status.status_text(gathered(ring), with_details=True).split())

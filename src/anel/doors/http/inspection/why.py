@@ -79,8 +79,12 @@ def explain(copies: Copies, key: str, now_ms: int) -> WhyReport:
     for records in held.values():
         for suffix, value in records.items():
             merged[suffix] = mutation.merge_record(suffix, merged.get(suffix, b""), value)
+    # A quiet group keeps the leader that it had, even if that is dead or has lost its majority.
+    is_led = copies.leader in answered and 2 * len(answered) > len(copies.by_node)
     replicas = [
-        ReplicaState(node.hex(), _state(held.get(node), merged), node == copies.leader)
+        ReplicaState(
+            node.hex(), _state(held.get(node), merged), is_led and node == copies.leader
+        )
         for node in copies.by_node
     ]
     cells = list(islice(_cells(shape, held, merged, now_ms), WHY_CELLS_MAX + 1))
@@ -191,7 +195,9 @@ def _reason(ranked: list[Entry], *, is_everywhere: bool) -> str:
     winner, *losers = ranked
     if not losers:
         return (
-            "All copies have this write." if is_everywhere else "Some copies lack this write."
+            "Every copy that was read has this write."
+            if is_everywhere
+            else "Some copies lack this write."
         )
     rival = losers[0]
     lead_us = winner.timestamp - rival.timestamp

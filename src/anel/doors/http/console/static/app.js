@@ -6,7 +6,7 @@
 
 import { get, isOutage, pageLink, repeat } from "./api.js";
 import * as chapter from "./chapter.js";
-import { cluster, refreshCluster, refreshFunctions } from "./cluster.js";
+import { cluster, refreshCluster } from "./cluster.js";
 import * as data from "./data.js";
 import { h, patch } from "./dom.js";
 import { forgetStoredDrafts } from "./drafts.js";
@@ -189,4 +189,3 @@ const pauseMs = () => Math.max(STATUS_PAUSE_MS, STATUS_PAUSE_MS_PER_NODE * clust
 document.querySelector("form[action='/logout']")?.addEventListener("submit", forgetStoredDrafts);
 showLoading();
 repeat(refresh, pauseMs);
-repeat(refreshFunctions, () => 2 * pauseMs());

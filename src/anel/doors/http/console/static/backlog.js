@@ -3,7 +3,7 @@
 import { pageLink } from "./api.js";
 import { chart, legendEntry } from "./chart.js";
 import { h } from "./dom.js";
-import { clock, duration, number, plural } from "./format.js";
+import { clock, duration, number } from "./format.js";
 import { card, errorBanner, table } from "./widgets.js";
 
 const PAUSE_MS = 5000;
@@ -53,10 +53,10 @@ export function backlogView(page) {
       );
     };
     return card(
-      ["Backlog", h("span.note", `at ${clock(time.start_ms + at * time.step_ms)}`)],
+      ["Backlog", charts.length > 0 && h("span.note", `at ${clock(time.start_ms + at * time.step_ms)}`)],
       errorBanner(error),
       data.unmeasured > 0 &&
-        h("p.banner.warn", `${plural(data.unmeasured, "figure")} of queues or groups could not be measured.`),
+        h("p.banner.warn", `${charts.length ? "Some" : "The"} queues and consumer groups could not be measured.`),
       h("div.charts.backlog", charts.map(column)),
     );
   };

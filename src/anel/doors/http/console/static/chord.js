@@ -33,7 +33,7 @@ export class ChordRing {
     return this.positions.find((position) => position.identifier >= identifier) ?? this.positions[0];
   }
 
-  /** Returns the node's vnode that owns an identifier, or else its last one before it. */
+  /** Returns the node's vnode that owns an identifier, or else its last one before it. Its lookups start there. */
   positionOf(id, identifier) {
     const owner = this.successor(identifier);
     const own = this.positions.filter((position) => position.id === id);

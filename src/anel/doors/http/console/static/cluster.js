@@ -1,6 +1,7 @@
-// The ring as the serving node sees it: /status and /ring, in the form that the pages need.
+// The ring as `anel status` shows it: /ring/status and /ring, in the form that the pages need.
 
 import { get } from "./api.js";
+import { listed } from "./format.js";
 
 const COLOURS = 10; // More confuse. A larger ring has a colour for each machine, or is all grey.
 const STATES = {
@@ -12,6 +13,8 @@ const STATES = {
   out: { sign: "○", tone: "warn" },
   recovering: { sign: "↻", tone: "warn" },
 };
+const NAMED_MAX = 4;
+const UNSERVING = ["stopped", "paused", "silent"]; // Known before the other nodes notice.
 
 export const cluster = {
   status: null,
@@ -29,7 +32,7 @@ let vnodesEpoch = null;
 const numbers = new Map(); // A node that restarts is up a moment before its number is gossiped.
 
 export async function refreshCluster() {
-  const { data: status, error = "" } = await get("/status");
+  const { data: status, error = "" } = await get("/ring/status");
   cluster.error = error;
   if (!status) return;
   if (status.epoch !== vnodesEpoch) await refreshVnodes();
@@ -40,17 +43,27 @@ export async function refreshCluster() {
   status.keyspaces.sort((one, other) => one.is_own - other.is_own);
   cluster.status = status;
   cluster.nodes = inOrder(status.nodes).map(describe);
+  cluster.failingFunctions = Object.keys(status.functions).filter((name) => status.functions[name] === "failing");
 }
 
-/** Asks all nodes, which is slow while one is paused, so the status does not wait for it. */
-export async function refreshFunctions() {
-  const { data: states } = await get("/functions/states");
-  if (states) cluster.failingFunctions = Object.keys(states).filter((name) => states[name] === "failing");
+/** Returns the nodes that have not contributed to the status. */
+export function unheardNodes() {
+  return cluster.nodes.filter((node) => !(node.id in cluster.status.measurements));
+}
+
+/** Returns the state in which the serving node sees a node, for `stateBadge`. */
+export function seenAs(node) {
+  return { state: node.seen_as, ...(STATES[node.seen_as] ?? STATES.suspect) };
 }
 
 /** Returns the node with this id, or a stand-in for one that has left the ring. */
 export function nodeById(id) {
   return cluster.nodes.find((node) => node.id === id) ?? describe({ id, state: "unknown" });
+}
+
+/** Returns "node 1 and node 2", or the number of many nodes. */
+export function namesOf(nodes) {
+  return nodes.length > NAMED_MAX ? `${nodes.length} nodes` : listed(nodes.map((node) => node.name));
 }
 
 export function isAlone() {
@@ -86,10 +99,19 @@ function describe(node, place, all = []) {
   const mark = String(node.node ?? node.name ?? node.id.slice(0, 8));
   const machines = [...new Set(all.map(machineOf))];
   const coloured = all.length <= COLOURS ? place : machines.indexOf(machineOf(node));
+  const state = UNSERVING.includes(node.state) && node.seen_as !== "up" ? node.seen_as : node.state;
+  const remarks = [
+    state !== node.state && node.state,
+    node.is_out && state !== "out" && "out",
+    node.is_passed && "passed",
+    node.is_cut_off && "cut off",
+  ];
   return {
     ...node,
-    ...(STATES[node.state] ?? STATES.suspect),
-    words: [node.state, node.is_out && node.state !== "out" && "out", node.is_passed && "passed"].filter(Boolean).join(", "),
+    ...(STATES[node.is_cut_off ? "suspect" : state] ?? STATES.suspect),
+    state,
+    isTroubled: state !== "up" || Boolean(node.is_cut_off),
+    words: [state, ...remarks].filter(Boolean).join(", "),
     mark,
     name: `node ${mark}`,
     colour: place != null && machines.length <= COLOURS ? `c${coloured}` : "grey",

@@ -1,7 +1,7 @@
 // The page "Faults": break the nodes of `anel up --faults`, and watch the ring cope.
 
 import { get, post } from "./api.js";
-import { cluster, ownNode, refreshCluster } from "./cluster.js";
+import { cluster, ownNode, refreshCluster, seenAs } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, clock, milliseconds, plural } from "./format.js";
 import { band, describeRing, isRelayed, links, nodeDiscs, ringPicture } from "./ring-picture.js";
@@ -49,6 +49,7 @@ export function open(page) {
   const writes = testWrites(page);
   let error = "";
   let injectedAt = -Infinity;
+  const underWay = new Set(); // Until an order has ended, its button still looks possible.
   // A killed node is suspect for only a second, so the status is read more often after a fault.
   page.repeat(
     async () => performance.now() - injectedAt < CLOSE_WATCH_MS && refreshCluster(),
@@ -56,11 +57,15 @@ export function open(page) {
   );
 
   async function inject(action, node) {
+    const order = `${action} ${node.id}`;
+    if (underWay.has(order)) return;
+    underWay.add(order);
     injectedAt = performance.now();
     page.change(() => events.add(`${ACTIONS[action].event} ${node.name}.`));
     ({ error } = await post("/faults", { do: action, node: node.node, other: nextOf(node).node, delay_ms: DELAY_MS }));
     if (error) events.add("That failed.");
     const answer = await get("/faults");
+    underWay.delete(order);
     page.change(() => Object.assign(faults, answer));
   }
 
@@ -84,7 +89,7 @@ export function open(page) {
           title: help,
           "aria-label": `${label} ${node.name}`,
           "aria-disabled": !isPossible[action],
-          onclick: () => isPossible[action] && inject(action, node),
+          onclick: ({ detail: clicks }) => clicks < 2 && isPossible[action] && inject(action, node),
         },
         label,
       );
@@ -102,10 +107,10 @@ export function open(page) {
   return () => {
     events.watch();
     const caption = (node) =>
-      [faultWords(faultsOf(node)), node.state !== "up" && node.state].filter(Boolean).join(", ");
+      [faultWords(faultsOf(node)), node.seen_as !== "up" && node.seen_as].filter(Boolean).join(", ");
     const columns = [
       { title: "Node", cell: nodeLabel },
-      { title: "Seen as", cell: stateBadge },
+      { title: "Seen as", cell: (node) => stateBadge(seenAs(node)) },
       { title: "Fault", cell: (node) => faultWords(faultsOf(node)) || "none" },
       { title: "Actions", class: "wide", cell: buttons },
     ];
@@ -158,12 +163,12 @@ class EventLog {
   }
 
   watch() {
-    for (const { id, name, state } of cluster.nodes) {
+    for (const { id, name, seen_as: state } of cluster.nodes) {
       const before = this.#states.get(id) ?? state;
       if (state !== before) this.add(`${capitalized(name)} is ${state === "up" ? "up again" : state}.`);
       this.#states.set(id, state);
     }
-    const isBehind = cluster.status.behind.length > 0 || cluster.nodes.some((node) => node.state !== "up");
+    const isBehind = cluster.status.behind.length > 0 || cluster.nodes.some((node) => node.isTroubled);
     if (this.#wasBehind && !isBehind) this.add("Every replica has caught up.");
     this.#wasBehind = isBehind;
   }

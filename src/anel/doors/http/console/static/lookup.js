@@ -1,7 +1,8 @@
 // The page "Ring" with a key: its replicas, the way to them, and what each of them holds.
 
+import { get } from "./api.js";
 import { ChordRing } from "./chord.js";
-import { cluster, nodeById, ownNode } from "./cluster.js";
+import { cluster, namesOf, nodeById, ownNode } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, listed, microseconds, plural } from "./format.js";
 import { arrow } from "./geometry.js";
@@ -9,48 +10,49 @@ import * as picture from "./ring-picture.js";
 import { card, choice, errorBanner, errorText, facts, nodeLabel, stateBadge, table } from "./widgets.js";
 
 const ROUTES = { direct: "Directly", chord: "By Chord's fingers" };
+const ONE_GROUP = "The pointer marks the key's token. Redis is kept in one Raft group, so all its keys have the same replicas.";
+const PAUSE_MS = 2000;
 
 export function lookupView(page, asked) {
   const route = page.parameters.get("route") === "chord" ? "chord" : "direct";
-  const chord = new ChordRing();
-  const lookup = page.load("/lookup", asked);
   const startId = page.parameters.get("start") ?? ownNode().id;
-  const from = chord.positions.find(({ id }) => id === startId)?.identifier;
-  // The trace fails where a node on the way is down, and the copies need the right to read.
-  const trace = page.load("/lookup", { ...asked, trace: 1, bits: chord.bits, from });
-  const copies = page.load("/why", asked);
+  const lookup = page.poll("/lookup", asked, PAUSE_MS);
+  const copies = page.poll("/why", asked, PAUSE_MS); // It needs the right to read.
+  let trace = {}; // It fails where a node on the way is down.
+  page.repeat(async () => (trace = await traceFrom(startId, asked)), PAUSE_MS);
   let shownHop = 0;
   const showHop = (index) => page.change(() => (shownHop = index));
 
   return () => {
-    if (!lookup.data) {
+    if (!lookup.data || lookup.error) {
       const drawing = picture.ringPicture(picture.describeRing(), picture.band(), picture.nodeDiscs());
       return { drawing, side: errorBanner(lookup.error) };
     }
     const token = BigInt(lookup.data.token);
     const replicas = lookup.data.replicas.flatMap(({ id }) => cluster.nodes.filter((node) => node.id === id));
     const isOrdered = copies.data?.is_serial ?? asked.table === "redis";
-    const leaderId = copies.data?.replicas.find((replica) => replica.is_leader)?.node;
-    const leader = isOrdered ? replicas.find((node) => node.id === leaderId) : undefined;
+    const leaderId = !copies.error && copies.data?.replicas.find((replica) => replica.is_leader)?.node;
+    const lacksMajority = isOrdered && 2 * replicas.filter(isReached).length <= replicas.length;
+    const leader = isOrdered && !lacksMajority && replicas.find((node) => node.id === leaderId && isReached(node));
     const way =
       route === "chord"
-        ? chordWay(chord, chord.identifierOf(token), trace, shownHop, showHop)
-        : directWay(token, replicas, { isOrdered, leader }, trace.data?.route?.one_hop);
+        ? chordWay(token, trace, shownHop, showHop)
+        : directWay(token, replicas, { isOrdered, lacksMajority, leader }, trace.data?.route?.one_hop);
     const owner = cluster.vnodes.find((vnode) => vnode.token >= token) ?? cluster.vnodes[0];
     const layers = [
       picture.band((vnode) => vnode === owner),
       way.layers,
       picture.keyPointer(picture.turnOfToken(token)),
     ];
-    const labels = replicas.map((node) => [nodeLabel(node), node.state !== "up" && stateBadge(node)]);
+    const labels = replicas.map((node) => [nodeLabel(node), node.isTroubled && stateBadge(node)]);
     const summary = facts([
       ["Token", h("code", lookup.data.token)],
       ["Replicas", h("span.labels", labels)],
-      ["Raft leader", leader && nodeLabel(leader)],
+      ["Raft leader", lacksMajority ? "none, for lack of a majority" : leader && nodeLabel(leader)],
     ]);
     return {
       drawing: picture.ringPicture(`The way of a lookup from ${ownNode().name}`, layers),
-      caption: way.caption,
+      caption: route === "direct" && lookup.data.follows_token === false ? ONE_GROUP : way.caption,
       side: card(
         ["Lookup", choice("Route", ROUTES, route, (value) => page.go({ route: value }))],
         summary,
@@ -62,6 +64,23 @@ export function lookupView(page, asked) {
   };
 }
 
+function isReached(node) {
+  return node.seen_as !== "dead";
+}
+
+// A route starts at the node's nearest vnode, as that of `anel lookup --trace` does.
+async function traceFrom(startId, asked) {
+  const chord = new ChordRing();
+  let from = null; // The serving node finds its own.
+  if (startId !== ownNode().id) {
+    const found = await get("/lookup", asked);
+    if (!found.data) return found;
+    from = chord.positionOf(startId, chord.identifierOf(BigInt(found.data.token)))?.identifier;
+    if (from == null) return { error: `${capitalized(nodeById(startId).name)} has no vnode to start at.` };
+  }
+  return { chord, ...(await get("/lookup", { ...asked, trace: 1, bits: chord.bits, from })) };
+}
+
 // A node that routes by Chord shows the way of its own requests, so there is no choice.
 function startChooser(page, startId) {
   const options = cluster.nodes.map(({ id, name }) =>
@@ -69,20 +88,21 @@ function startChooser(page, startId) {
   );
   const onchange = (event) => page.go({ start: event.target.value });
   return (
-    !cluster.status.chord && h("label", "Start at the first vnode of ", h("select", { onchange }, options))
+    !cluster.status.chord && h("label", "Start at ", h("select", { onchange }, options))
   );
 }
 
-function directWay(token, replicas, { isOrdered, leader }, oneHop) {
+function directWay(token, replicas, { isOrdered, lacksMajority, leader }, oneHop) {
   const self = ownNode();
   const { radius, centres } = picture.nodeLayout();
   // Only replicas know their leader. Other nodes try the first replica, which normally leads.
-  const relay = leader || (isOrdered && replicas.find((node) => node.state !== "dead")) || self;
+  const relay = leader || (isOrdered && !lacksMajority && replicas.find(isReached)) || self;
   const others = replicas.filter((node) => node.id !== relay.id);
-  const names = listed(others.map((node) => node.name));
+  const [reached, lost] = [others.filter(isReached), others.filter((node) => !isReached(node))];
+  const names = listed(reached.map((node) => node.name));
   const hop = (from, to, order) =>
     arrow(centres.get(from.id), centres.get(to.id), radius + 4, {
-      class: to.state === "dead" && "lost",
+      class: !isReached(to) && "lost",
       "data-key": token,
       "--order": order,
     });
@@ -92,12 +112,15 @@ function directWay(token, replicas, { isOrdered, leader }, oneHop) {
     isForwarded &&
       `It sends the request straight to ${relay.name}, ${leader ? "the leader" : "which normally leads"}.`,
     leader && !isForwarded && "It is the leader itself, so the request needs no hop.",
-    others.length > 0 &&
+    reached.length > 0 &&
+      !lacksMajority &&
       (isOrdered ? `The leader replicates a write to ${names}.` : `It sends a write to ${names} at once.`),
+    lost.length > 0 && `${capitalized(namesOf(lost))} cannot be reached.`,
+    lacksMajority && "A write fails, since the key has no leader without a majority of its replicas.",
   ];
   const involved = [self, relay, ...replicas].map((node) => node.id);
   const caption = (node) =>
-    node.state !== "up" ? node.state : node.id === leader?.id ? "leader" : node.is_self && "asked";
+    node.isTroubled ? node.words : node.id === leader?.id ? "leader" : node.is_self && "asked";
   return {
     layers: [
       picture.nodeDiscs({ isChosen: ({ id }) => involved.includes(id), caption }),
@@ -119,9 +142,11 @@ function directWay(token, replicas, { isOrdered, leader }, oneHop) {
   };
 }
 
-function chordWay(chord, identifier, trace, shown, showHop) {
-  if (!trace.data) return { steps: errorBanner(trace.error) };
-  const visits = visitsOf(chord, identifier, trace.data);
+function chordWay(token, { chord, data, error }, chosen, showHop) {
+  if (!data) return { steps: errorBanner(error) };
+  const identifier = chord.identifierOf(token);
+  const visits = visitsOf(chord, identifier, data);
+  const shown = Math.min(chosen, visits.length - 1); // The route may have become shorter.
   const hopButton = (_, index) =>
     h(
       "button.plain",
@@ -172,7 +197,7 @@ function visitsOf(chord, identifier, { route, hops }) {
 }
 
 function copiesCard({ data, error }) {
-  if (!data) return error && card("Copies", h("p.note", errorText(error)));
+  if (!data || error) return error && card("Copies", h("p.note", errorText(error)));
   const tones = { current: "good", unreachable: "bad" };
   const states = data.replicas.map(({ node, state }) =>
     h("span", nodeLabel(nodeById(node)), " ", h("span.badge", { class: tones[state] ?? "warn" }, state)),

@@ -3,7 +3,7 @@
 import { pageLink } from "./api.js";
 import { backlogView } from "./backlog.js";
 import { chart, legendEntry } from "./chart.js";
-import { cluster, isAlone, machineOf, nodeById, ownNode } from "./cluster.js";
+import { cluster, isAlone, machineOf, namesOf, nodeById, ownNode, unheardNodes } from "./cluster.js";
 import { h } from "./dom.js";
 import { bytes, capitalized, clock, duration, listed, milliseconds, number, plural } from "./format.js";
 import { limitsView } from "./limits.js";
@@ -28,7 +28,6 @@ const WINDOWS = { minutes: "5 minutes", hours: "6 hours" };
 const PERCENTILES = ["p50", "p95", "p99"];
 const POINTS_MIN = 15;
 const STATS_PAUSE_MS = 2000;
-const PEERS_PAUSE_MS = 15000; // Every node works out its whole status for this.
 
 export function open(page) {
   const period = page.parameters.get("window") === "hours" ? "hours" : "minutes";
@@ -36,29 +35,34 @@ export function open(page) {
   const traffic = trafficView(page, stats);
   const backlog = backlogView(page);
   const limits = limitsView(page);
-  const peers = page.poll("/statuses", {}, PEERS_PAUSE_MS, { isAwaited: false });
   return () => [
     heading(
       "Overview",
-      isAlone() ? "This node runs alone." : `The whole ring, as ${ownNode().name} sees it.`,
+      scope(),
       choice("Period", WINDOWS, period, (value) => page.go({ window: value })),
     ),
     functionsBanner(),
     backupBanner(),
-    warningsBanner(peers),
-    noticesBanner(peers),
+    sentencesBanner(cluster.status.warnings),
+    sentencesBanner(cluster.status.hints, "notices"),
     movementCard(),
     isAlone()
       ? [loneNodeCards(), limits(), levelsCard(), traffic(), backlog(), nodesCard(stats.data)]
       : [
-          h("div.columns", ringCard(peers), traffic()),
+          h("div.columns", ringCard(), traffic()),
           backlog(),
           limits(),
           nodesCard(stats.data),
-          h("div.columns", replicationCard(lackingWrites(peers), lastBackup()), levelsCard()),
+          h("div.columns", replicationCard(cluster.status.debt.writes, lastBackup()), levelsCard()),
         ],
-    upkeepCard(peers),
+    upkeepCard(),
   ];
+}
+
+function scope() {
+  if (isAlone()) return "This node runs alone.";
+  const unheard = unheardNodes();
+  return unheard.length ? `The ring without ${namesOf(unheard)}, from which no answer came.` : "The whole ring.";
 }
 
 // Without a second copy, the data depends on the backup and the disk.
@@ -90,33 +94,14 @@ function loneNodeCards() {
   );
 }
 
-// Returns a list of the status from all nodes that answer. One that failed to make its status sends {}.
-function ofAllNodes(peers, field) {
-  const others = Object.entries(peers.data ?? {}).filter(([id]) => id !== cluster.status.node);
-  return [cluster.status, ...others.map(([, status]) => status)].flatMap((status) => status[field] ?? []);
+function sentencesBanner(texts, kind) {
+  const lines = texts.map((text) => h("p", withCode(`${capitalized(text)}.`)));
+  return lines.length ? h("div.banner.warn.warnings", { class: kind }, lines) : h("div", { hidden: true }); // Keeps the place.
 }
 
-function noticesBanner(peers) {
-  const lines = [...new Set(ofAllNodes(peers, "hints"))].map((text) => h("p", withCode(`${capitalized(text)}.`)));
-  return lines.length ? h("div.banner.warn.warnings.notices", lines) : h("div", { hidden: true }); // Keeps the place.
-}
-
-function warningsBanner(peers) {
-  const ofJobs = ofAllNodes(peers, "jobs").map((job) => job.warning).filter(Boolean);
-  const foreseen = ofAllNodes(peers, "outlook").map((outage) => outage.warning);
-  const lines = [...new Set([...foreseen, ...cluster.status.warnings, ...ofJobs])].map((text) => h("p", withCode(`${capitalized(text)}.`)));
-  return lines.length ? h("div.banner.warn.warnings", lines) : h("div", { hidden: true }); // Keeps the place.
-}
-
-// Each node counts its own hints and the Raft groups that it leads. The others' reports may be
-// some seconds old, so they count only while they wait for a node that is down.
-function lackingWrites(peers) {
-  const [own, ...others] = ofAllNodes(peers, "debt");
-  return others.filter((debt) => debt.waits_for.length).reduce((sum, debt) => sum + debt.writes, own.writes);
-}
-
-function ringCard(peers) {
-  const lacking = lackingWrites(peers);
+function ringCard() {
+  const lacking = cluster.status.debt.writes;
+  const isCounted = lacking > 0 || !(cluster.status.behind.length || unheardNodes().length);
   const up = cluster.nodes.filter((node) => node.state === "up");
   const live = cluster.nodes.filter((node) => node.state !== "dead");
   const total = (figure, nodes = live) => nodes.reduce((sum, node) => sum + Math.max(0, node[figure]), 0);
@@ -130,7 +115,7 @@ function ringCard(peers) {
       ...(total("reclaimable_bytes") ? [["Reclaimable", bytes(total("reclaimable_bytes"))]] : []),
       ...(total("waiting_bytes") ? [["Waits for a node", bytes(total("waiting_bytes"))]] : []),
       ...(fullIn.length ? [["First disk full in", duration(Math.min(...fullIn))]] : []),
-      ["Writes to repair", !lacking && cluster.status.behind.length ? "not counted yet" : number(lacking)],
+      ["Writes to repair", isCounted ? number(lacking) : "not known"],
     ]),
   );
 }
@@ -175,9 +160,17 @@ function trafficView(page, stats) {
       })),
       { title: "Err/s", class: "number", cell: (protocol) => number(protocol.error_rate[at]) },
     ];
+    const missing = cluster.nodes.filter((node) => !stats.data.nodes.includes(node.id));
+    const idle = missing.length ? "" : "No client has sent a request in this period.";
     const moment = `at ${clock(time.start_ms + at * time.step_ms)}`;
     return card(
-      ["Traffic", h("span.note", total(busiest) ? moment : "No client has sent a request in this period.")],
+      ["Traffic", h("span.note", total(busiest) ? moment : idle)],
+      h(
+        "div",
+        errorBanner(stats.error && `${stats.error} These figures are old.`),
+        missing.length > 0 &&
+          h("p.banner.warn", `The latest requests and errors of ${namesOf(missing)} are missing from these figures.`),
+      ),
       h(
         "div.charts.pairs",
         plot("Operations", "per second", byProtocol("rate")),
@@ -210,9 +203,11 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
   const label = (door) => protocols.find((protocol) => protocol.door === door)?.label ?? door;
   const ports = (node) =>
     Object.entries(node.doors).map(([door, address]) => `${label(door)}\u00a0${address.split(":").at(-1)}`);
+  const unheard = unheardNodes();
   const name = (node) => [
     nodeLabel(node),
     node.is_self && !isAlone() && h("span.note", " (this\u00a0one)"),
+    unheard.includes(node) && node.rows >= 0 && h("p.note", "Its figures are the last that it reported."),
     node.damage && h("p.bad", node.damage),
     node.disk && h("p.warn", `Its disk is ${node.disk}.`),
     node.returns_in_seconds > 0 && h("p.note", `It takes its share again in ${duration(node.returns_in_seconds)}.`),
@@ -235,7 +230,7 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
     { title: "Free", class: "number", cell: (node) => bytes(node.free_bytes) },
     { title: "Memory", class: "number", cell: (node) => bytes(memory[node.id]) },
     { title: "Hints", needsPeers: true, class: "number", cell: (node) => number(node.hints) },
-    { title: "In sync", needsPeers: true, cell: (node) => (node.state === "dead" ? "–" : node.in_sync ? "yes" : "not yet") },
+    { title: "In sync", needsPeers: true, cell: (node) => (unheard.includes(node) ? "–" : node.in_sync ? "yes" : "not yet") },
   ].filter((column) => !(column.needsPeers && isAlone()));
   const isUp = (node) => node.state === "up";
   const machines = Map.groupBy(cluster.nodes, machineOf);
@@ -250,10 +245,9 @@ function nodesCard({ protocols = [], memory_bytes: memory = {} } = {}) {
 }
 
 // What this node does by itself, and why deleted data still takes disk space.
-function upkeepCard(peers) {
-  const { jobs } = cluster.status;
-  const byStage = Map.groupBy(ofAllNodes(peers, "deleted"), (each) => each.stage);
-  const deleted = [...byStage.values()].map((alike) => alike.reduce((most, each) => (each.bytes > most.bytes ? each : most)));
+function upkeepCard() {
+  const { deleted } = cluster.status;
+  const jobs = cluster.status.jobs[cluster.status.node] ?? [];
   const ago = (seconds) => (seconds == null ? "never" : `${duration(seconds)} ago`);
   const state = (job) => [
     job.waiting_for ? withCode(`waits for ${job.waiting_for}`) : job.is_running ? "running" : "idle",

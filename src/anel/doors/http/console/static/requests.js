@@ -1,9 +1,9 @@
 // The page "Requests": a live sample, the slowest ones, and one request as a sequence diagram.
 
 import { pageLink } from "./api.js";
-import { nodeById } from "./cluster.js";
+import { cluster, namesOf, nodeById } from "./cluster.js";
 import { h } from "./dom.js";
-import { clock, microseconds } from "./format.js";
+import { clock, microseconds, plural } from "./format.js";
 import { sequenceDiagram } from "./sequence.js";
 import { card, choice, empty, errorBanner, facts, heading, nodeLabel, table } from "./widgets.js";
 
@@ -22,11 +22,15 @@ export function open(page) {
 
 function listView(page, kind) {
   const answer = page.poll("/requests", { kind }, LIST_PAUSE_MS);
-  let frozen = null; // While paused, the list stands still so that a row can be chosen.
-  const pause = () => page.change(() => (frozen = frozen ? null : answer.data?.requests));
+  let requests = null;
+  let isPaused = false;
+  const pause = () => page.change(() => (isPaused = !isPaused));
 
   return () => {
-    const requests = frozen ?? answer.data?.requests;
+    // The list stands still so that a row can be chosen, and Enter opens the one that has the focus.
+    const hasFocus = Boolean(document.activeElement?.closest(".requests tbody"));
+    if (!requests || !(isPaused || hasFocus)) requests = answer.data?.requests;
+    const missing = cluster.nodes.filter((node) => ["suspect", "dead"].includes(node.seen_as));
     const longest = Math.max(1, ...(requests ?? []).map((request) => request.duration_us));
     const duration = ({ duration_us: us }) => [h("span.meter", { "--part": us / longest }), microseconds(us)];
     const columns = [
@@ -47,13 +51,20 @@ function listView(page, kind) {
     return [
       heading(
         "Requests",
-        "Open a request to see how it travelled through the ring.",
+        hasFocus
+          ? "The list stands still while one of its rows has the focus."
+          : "Open a request to see how it travelled through the ring.",
         choice("List", KINDS, kind, (value) => page.go({ kind: value })),
-        h("button", { onclick: pause }, frozen ? "Resume" : "Pause"),
+        h("button", { onclick: pause }, isPaused ? "Resume" : "Pause"),
       ),
       h(
-        "section.card.tall",
-        errorBanner(answer.error),
+        "section.card.tall.requests",
+        // One element for both banners, since a table that changed its place would lose the focus.
+        h(
+          "div",
+          errorBanner(answer.error),
+          missing.length > 0 && h("p.banner.warn", `The requests through ${namesOf(missing)} are missing from this list.`),
+        ),
         requests && (requests.length ? table("Requests", columns, requests) : empty(NOTHING_YET[kind])),
       ),
     ];
@@ -79,7 +90,8 @@ function requestView(page, kind, id) {
       h("section.card", facts(summary), errorBanner(request.error)),
       card(
         "Messages",
-        request.steps.length ? diagram(request) : empty("This request was timed, but not traced."),
+        request.has_steps ? diagram(request) : empty("This request was timed, but not traced."),
+        request.omitted_steps > 0 && h("p.note", `The trace omits ${plural(request.omitted_steps, "later step")}.`),
       ),
     ];
   };

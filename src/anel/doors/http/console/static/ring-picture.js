@@ -29,7 +29,7 @@ export function ringPicture(label, ...layers) {
 }
 
 export function describeRing() {
-  const trouble = cluster.nodes.filter((node) => node.state !== "up");
+  const trouble = cluster.nodes.filter((node) => node.isTroubled);
   return [
     `A ring of ${plural(cluster.nodes.length, "node")} and ${plural(cluster.vnodes.length, "token range")}`,
     ...trouble.map((node) => `${node.name} is ${node.words}`),
@@ -86,7 +86,8 @@ export function isRelayed(one, other) {
 }
 
 function linkClass(...ends) {
-  return ends.some((node) => node.state === "dead") ? "cut" : isRelayed(...ends) && "relayed";
+  const isCut = ends.some((node) => node.state === "dead") || ends[0].is_cut_off !== ends[1].is_cut_off;
+  return isCut ? "cut" : isRelayed(...ends) && "relayed";
 }
 
 /** Returns the links between all nodes of a small ring; `classOf(one, other)` styles each. */
@@ -102,7 +103,7 @@ export function links(classOf = linkClass) {
 }
 
 /** Returns a disc for each node, with its `caption(node)` below where there is room. */
-export function nodeDiscs({ isChosen, choose, caption = (node) => node.state !== "up" && node.words } = {}) {
+export function nodeDiscs({ isChosen, choose, caption = (node) => node.isTroubled && node.words } = {}) {
   const { radius, centres, isGrid } = nodeLayout();
   const discs = cluster.nodes.map((node) =>
     disc(node, centres.get(node.id), radius, {
@@ -126,10 +127,10 @@ export function disc(node, centre, radius, { caption, emphasis, onclick } = {}) 
   return svg(
     "g.disc",
     { class: classes, transform: `translate(${xy(centre)})`, onclick },
-    svg("title", `${node.name}: ${node.state}`),
+    svg("title", `${node.name}: ${node.words}`),
     svg("circle", { r: radius }),
     svg("text", { "font-size": Math.min(radius, 7 + radius / 2, (3 * radius) / node.mark.length) }, node.mark),
-    node.state !== "up" && sign,
+    node.isTroubled && sign,
     caption && svg("text.caption", { y: centre.y < -1 ? -radius - 13 : radius + 13 }, caption),
   );
 }

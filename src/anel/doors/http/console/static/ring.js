@@ -7,10 +7,13 @@ import { lookupView } from "./lookup.js";
 import * as picture from "./ring-picture.js";
 import { card, heading, nodeLabel, nodeShare, onSubmit, stateBadge, table } from "./widgets.js";
 
+const DATABASES = 16;
+
 export function open(page) {
   const key = page.parameters.getAll("key");
   const tableName = page.parameters.get("table") ?? "redis";
-  const view = key.length ? lookupView(page, { table: tableName, key }) : ownersView(page);
+  const database = page.parameters.get("database");
+  const view = key.length ? lookupView(page, { table: tableName, key, database }) : ownersView(page);
   return () => {
     const { drawing, caption, side, below } = view();
     const size = `${plural(cluster.vnodes.length, "token range")} on ${plural(cluster.nodes.length, "node")}`;
@@ -19,25 +22,32 @@ export function open(page) {
       h(
         "div.columns.even",
         h("figure.card.sticky", drawing, h("figcaption", caption)),
-        h("div.stack", lookupForm(page, tableName, key), side),
+        h("div.stack", lookupForm(page, tableName, key, database), side),
       ),
       below,
     ];
   };
 }
 
-function lookupForm(page, tableName, key) {
-  const option = (name) =>
-    h("option", { value: name, selected: name === tableName }, name === "redis" ? "Redis keys" : name);
+function lookupForm(page, tableName, key, database) {
+  const chosen = database && database !== "0" ? `redis ${database}` : tableName;
+  const option = (value, label = value) => h("option", { value, selected: value === chosen }, label);
   const optionsOf = (isOwn) =>
     cluster.status.keyspaces
       .filter(({ name, is_own: own }) => name !== "redis" && own === isOwn)
       .flatMap(({ name, tables }) => tables.map((each) => option(`${name}.${each}`)));
   const own = optionsOf(true);
-  const options = [option("redis"), optionsOf(false), own.length > 0 && h("optgroup", { label: "Anel's own" }, own)];
+  const databases = Array.from({ length: DATABASES - 1 }, (_, at) => option(`redis ${at + 1}`, `Redis, database ${at + 1}`));
+  const options = [
+    option("redis", "Redis, database 0"),
+    optionsOf(false),
+    h("optgroup", { label: "Redis's other databases" }, databases),
+    own.length > 0 && h("optgroup", { label: "Anel's own" }, own),
+  ];
   const submit = (form) => {
-    const [table, text] = [form.get("table"), form.get("key")];
-    page.go({ table, key: table === "redis" ? text : text.split(" | ") });
+    const [table, number] = form.get("table").split(" ");
+    const text = form.get("key");
+    page.go({ table, database: number, key: table === "redis" ? text : text.split(" | ") });
   };
   const value = key.join(" | ");
   const input = { name: "key", value, required: true, placeholder: "user:1", autocomplete: "off" };
@@ -47,7 +57,7 @@ function lookupForm(page, tableName, key) {
       "form.fields",
       { onsubmit: onSubmit(submit) },
       h("label.grows", "Key", h("input", { ...input, spellcheck: "false" })),
-      h("label", "In", h("select", { name: "table", "data-key": tableName }, options)),
+      h("label", "In", h("select", { name: "table", "data-key": chosen }, options)),
       h("button.primary", "Look up"),
     ),
     !key.length && h("p.note", "Separate the columns of a compound key: ", h("code", "Lisboa | 2026"), "."),

@@ -1,4 +1,4 @@
-// The verdict on the ring's health, at the top of every page. The node judges; this only shows it.
+// The verdict on the ring's health, at the top of every page. It is that of `anel status`; this only shows it.
 
 import { cluster, isAlone } from "./cluster.js";
 import { h } from "./dom.js";
@@ -17,9 +17,16 @@ export function healthBadges() {
   const { nodes, failingFunctions, status } = cluster;
   const up = nodes.filter((node) => node.state === "up").length;
   const out = nodes.filter((node) => node.is_out).length;
+  const cutOff = nodes.filter((node) => node.is_cut_off).length;
   const functions = failingFunctions.length ? `, ${plural(failingFunctions.length, "function")} failing` : "";
-  const state = `${capitalized(status.health.state)}: ${up} of ${nodes.length} up${out ? `, ${out} out` : ""}${functions}`;
+  const state = `${capitalized(status.health.state)}: ${up} of ${nodes.length} up${out ? `, ${out} out` : ""}${cutOff ? `, ${cutOff} cut off` : ""}${functions}`;
   return stateBadge({ ...LOOKS[status.health.state], state });
+}
+
+// A step is a sentence, or begins with a bare command, which must be shown as it is typed.
+function advice(step) {
+  const [, command, rest] = step.match(/^(anel [^;]*)(.*)/s) ?? [];
+  return command ? [h("code", command), rest] : withCode(`${capitalized(step)}.`);
 }
 
 /** Returns what is wrong, why, and what to do next in three lines, which unfold; in a ring that is well, only notes. */
@@ -39,13 +46,13 @@ export function verdictBanner() {
       "summary",
       h("span.title", h("b", `The ${isAlone() ? "node" : "ring"} is ${health.state}`), since),
       h("span.brief", gist.map((text) => withCode(`${capitalized(text)}. `))),
-      h("span.brief", h("strong", "Next: "), withCode(`${nextStep.split(/\.\s/)[0]}.`)),
+      h("span.brief", h("strong", "Next: "), advice(nextStep.split(/\.\s/)[0])),
     ),
     h(
       "dl",
       line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
       line("Why", health.causes.map((cause) => sentence(cause.text))),
-      line("Next step", sentence(nextStep)),
+      line("Next step", h("p", advice(nextStep))),
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
       purge.notes.length > 0 && line("Deleted data", purge.notes.map(sentence)),
       pages.length > 0 && line("Manual", pages.map((page) => h("p", h("code", page)))),

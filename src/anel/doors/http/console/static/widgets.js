@@ -1,6 +1,6 @@
 // The small parts that several pages share.
 
-import { cluster, isAlone } from "./cluster.js";
+import { cluster, isAlone, namesOf, unheardNodes } from "./cluster.js";
 import { h } from "./dom.js";
 import { capitalized, percent, plural } from "./format.js";
 
@@ -114,7 +114,9 @@ export function replicationCard(lackingWrites, ...more) {
       ? h("ul.lines.bounded", { tabindex: 0, "aria-label": "What replicas lack" }, items)
       : isAlone()
         ? h("p", "This node has the only copy.")
-        : h("p.good", "✓ All writes are fully replicated."),
+        : unheardNodes().length
+          ? h("p", "The nodes that answer know of no write that a replica lacks.")
+          : h("p.good", "✓ All writes are fully replicated."),
     (healing.forecast?.notes ?? []).map((line) => h("p.note", withCode(`${capitalized(line)}.`))),
     nextStep && health.state === "well" && h("p.note", "Next: ", withCode(nextStep)),
     more,
@@ -125,7 +127,12 @@ export function replicationCard(lackingWrites, ...more) {
 export function levelsCard() {
   const { keyspaces } = cluster.status;
   if (isAlone() && !keyspaces.some(isHindered)) return null;
-  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.full_share, each.needs_majority]));
+  const unnoticed = unheardNodes().filter((node) => node.isTroubled && ["up", "suspect"].includes(node.seen_as));
+  if (unnoticed.length) {
+    return card("What works now", h("p", `That is not known while the other nodes still count on ${namesOf(unnoticed)}.`));
+  }
+  const cutOff = cluster.nodes.filter((node) => node.is_cut_off);
+  const groups = Map.groupBy(keyspaces, (each) => JSON.stringify([each.replication, each.levels, each.needs_majority, each.works]));
   // The clients of Redis and the like choose no consistency level.
   const withoutLevels = [...groups.values()].filter(([keyspace]) => keyspace.needs_majority);
   const withLevels = [...groups.values()].filter(([keyspace]) => !keyspace.needs_majority);
@@ -141,7 +148,7 @@ export function levelsCard() {
       applies(keyspace, level) ? availability(keyspace.levels[level], keyspace.full_share) : h("span.note", "too few copies"),
   }));
   return card(
-    "What works now",
+    ["What works now", cutOff.length > 0 && h("span.note", `except through ${namesOf(cutOff)}`)],
     withoutLevels.length > 0 && table("Requests by keyspace", [...columns, requests], withoutLevels, { stacks: true }),
     withLevels.length > 0 && table("Levels by keyspace", [...columns, ...levels], withLevels, { stacks: true }),
   );
@@ -156,7 +163,7 @@ function isHindered(keyspace) {
 }
 
 function requestsThatWork(keyspace) {
-  if (!isHindered(keyspace)) return h("span.good", `✓\u00a0${keyspace.works}`);
+  if (keyspace.levels.QUORUM >= 1 && !keyspace.full_share) return h("span.good", `✓\u00a0${keyspace.works}`);
   return h("span", { class: keyspace.levels.QUORUM > 0 ? "warn" : "bad" }, keyspace.works);
 }
 

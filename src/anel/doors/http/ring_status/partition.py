@@ -1,13 +1,13 @@
-"""A network partition in `anel status`.
+"""A network partition in the status of the whole ring.
 
 A node cannot tell a dead peer from one that it does not reach, so each side takes the other for
-dead. The command can: it has an answer from both.
+dead. Whoever has an answer from both sides can.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
-from anel.cli.admin.verdict import Report, cause_of, names_of, numbered_causes, trouble_in
-from anel.cli.node_numbers import by_number
+from anel.doors.http.ring_status.names import Report, by_number, names_of
+from anel.doors.http.ring_status.verdict import cause_of, numbered_causes, trouble_in
 
 
 def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
@@ -43,7 +43,7 @@ def explain_partition(joined: Report, reports: Iterable[Report]) -> None:
     joined["survives"] = [by_number(line, nodes) for line in view["survives"]]
 
 
-def cut_off_hints(nodes: list[Report], answers: dict[str, Report]) -> list[str]:
+def cut_off_hints(nodes: list[Report], answers: Mapping[str, Report | None]) -> list[str]:
     """Point out the nodes that count as dead, although they have answered by rejecting our login."""
     hints = []
     for node in nodes:

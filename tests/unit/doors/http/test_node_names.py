@@ -1,6 +1,6 @@
-"""Under test: anel.cli.node_numbers."""
+"""Under test: anel.doors.http.ring_status.names."""
 
-from anel.cli.node_numbers import by_number
+from anel.doors.http.ring_status.names import by_number
 
 
 def test_a_short_id_becomes_a_number_and_a_whole_id_stays():
