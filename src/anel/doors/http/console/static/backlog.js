@@ -11,7 +11,14 @@ const POINTS_MIN = 7;
 const CHARTS = {
   depth: { title: "Queue depth", unit: "messages", subject: "Queue", value: "Waiting", format: number },
   age: { title: "Oldest message", unit: "seconds", subject: "Queue", value: "Age", format: duration },
-  lag: { title: "Consumer lag", unit: "offsets", subject: "Group and topic", value: "Lag", format: number },
+  lag: {
+    title: "Consumer lag",
+    unit: "offsets",
+    subject: "Group and topic",
+    value: "Lag",
+    format: number,
+    note: "A partition without a commit counts from its start.",
+  },
 };
 
 export function backlogView(page) {
@@ -30,7 +37,7 @@ export function backlogView(page) {
     const style = (place) => [`c${place % 10}`, `dash${place % 4}`];
 
     const column = ({ name, count, lines: all }) => {
-      const { title, unit, subject, value, format } = CHARTS[name];
+      const { title, unit, subject, value, format, note } = CHARTS[name];
       const lines = all.map((line) => ({
         ...line,
         values: line.values.slice(skipped),
@@ -47,6 +54,7 @@ export function backlogView(page) {
         h(
           "div",
           table(title, columns, lines),
+          note && h("p.note", note),
           count > lines.length &&
             h("p.note", `The highest ${lines.length} of ${number(count)}. `, link("See all", lines[0].path[0])),
         ),
