@@ -59,6 +59,7 @@ BOUNDED = {
     "missed_keys": "by MEMORY_BYTES_MAX, while a member is behind",
     "blocks": "by leaves of a table",
     "handlers": "one for each type of message",
+    "answerers": "one for each type of call",
     "listeners": "wired once",
     "token_map": "by ranges of the ring",
     "of": "by ranges of the ring",
