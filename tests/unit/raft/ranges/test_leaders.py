@@ -46,6 +46,16 @@ def test_with_virtual_nodes_a_sets_leader_is_one_of_its_primaries_and_none_leads
     assert max(led.values()) < 1.2 * LEAVES / nodes
 
 
+@pytest.mark.parametrize("vnodes", [1, VNODES_PER_NODE])
+@pytest.mark.parametrize("seed", range(5))
+def test_in_a_ring_of_three_redis_shares_the_one_group_of_all_other_data(seed, vnodes):
+    view = replace(view_of(World(seed), 3, vnodes), has_group_per_set=True)
+    assignments = assignments_of(0, view, COPIES.in_one_group()) + assignments_of(
+        1, view, COPIES
+    )
+    assert len({each.group for each in assignments}) == 1
+
+
 @pytest.mark.parametrize(
     ("nodes", "layout"), [(3, "per-set"), (5, "per-set"), (4, "per-primary")]
 )
