@@ -10,13 +10,17 @@ the folder's cluster name.
 
 import json
 import os
+import shlex
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import cache
 from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPSConnection
 from ssl import SSLCertVerificationError, SSLContext
 from typing import Any, TypeAlias
 from urllib.parse import urlencode
+
+import msgspec
 
 from anel.cli.credentials import CREDENTIALS, check_readable, enter
 from anel.cli.failures import CommandFailed, NoAnswer
@@ -31,7 +35,8 @@ from anel.runtime.identity import have_all_left
 from anel.runtime.net.certificate_expiry import RENEW, is_expiry
 from anel.runtime.process_settings import process_folders
 from anel.supervisors.data_folder import DataFolder
-from anel.supervisors.failures import NothingRuns
+from anel.supervisors.failures import NoRing, NothingRuns
+from anel.supervisors.up_options import DATA_DEFAULT
 
 CONTACT_DEFAULT = "127.0.0.1:8500"
 PATIENCE_SECONDS = 2.0
@@ -50,6 +55,10 @@ _BINARY = "application/octet-stream"
 
 Json: TypeAlias = Any  # The shapes of responses are in anel.doors.http.backend.
 Body: TypeAlias = dict[str, Any]
+
+
+class _Home(msgspec.Struct):
+    ring_folder: str
 
 
 class Contact:
@@ -219,6 +228,27 @@ def find(contact: str | None, folder: DataFolder) -> Contact:
         addresses or stopped,
         f"start the ring in {folder.path} with `anel up{folder.option}`",
         cluster_name=ring["cluster_name"],
+    )
+
+
+def with_running_ring(error: NoRing) -> NothingRuns:
+    """Return an error that names the folder of the ring that `anel status` would find, if any."""
+    if not error.is_default:
+        return error
+    try:
+        # Not by `ask`, which would prompt for a password.
+        with closing(connection_to(CONTACT_DEFAULT, PATIENCE_SECONDS)) as connection:
+            connection.request("GET", "/status")
+            folder = msgspec.json.decode(
+                connection.getresponse().read(), type=_Home
+            ).ring_folder
+    except (OSError, HTTPException, AnelError, msgspec.DecodeError):
+        return error
+    if not folder:
+        return error
+    return NothingRuns(
+        f"there is no ring in {DataFolder(DATA_DEFAULT).path}; for the ring that runs at "
+        f"{CONTACT_DEFAULT}, add --data {shlex.quote(folder)}"
     )
 
 

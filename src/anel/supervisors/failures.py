@@ -15,6 +15,14 @@ class NothingRuns(CommandFailed, code="L4"):
     """No `anel up` runs on this data folder."""
 
 
+class NoRing(NothingRuns):
+    """The folder holds no ring; `is_default` if the user has not chosen it."""
+
+    def __init__(self, message: str, *, is_default: bool) -> None:
+        super().__init__(message)
+        self.is_default = is_default
+
+
 class RingDiffers(CommandFailed, code="L6"):
     """The data folder holds another ring than the one asked for."""
 

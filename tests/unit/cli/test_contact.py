@@ -18,7 +18,7 @@ from anel.cli.admin.roles import show as show_roles
 from anel.cli.contact import CONTACT_DEFAULT, Contact, find
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.supervisors.data_folder import FORMAT, DataFolder
-from anel.supervisors.failures import NothingRuns
+from anel.supervisors.failures import NoRing, NothingRuns
 
 Serve = Callable[[str], "Door"]
 
@@ -41,7 +41,10 @@ class _Answers(BaseHTTPRequestHandler):
         assert isinstance(self.server, Door)
         self.server.asked.append(f"{self.command} {self.path}")
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        body = json.dumps({"cluster_name": self.server.cluster_name}).encode()
+        answer = {"cluster_name": self.server.cluster_name}
+        if self.path == "/status":
+            answer["ring_folder"] = f"/rings/{self.server.cluster_name}"
+        body = json.dumps(answer).encode()
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -124,6 +127,20 @@ def test_a_named_door_is_asked_whatever_the_folder_holds(tmp_path: Path, serve: 
 def test_a_named_folder_without_a_ring_is_an_error_and_not_another_ring(tmp_path: Path) -> None:
     with pytest.raises(NothingRuns, match="there is no ring in"):
         find(None, DataFolder(str(tmp_path / "mistyped")))
+
+
+def test_without_a_ring_in_the_default_folder_the_error_names_that_of_the_running_one(
+    tmp_path: Path, serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def message(folder: str) -> str:
+        with pytest.raises(NoRing) as caught:
+            DataFolder(folder).running()
+        return str(under_test.with_running_ring(caught.value))
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(under_test, "CONTACT_DEFAULT", serve("my ring").address)
+    assert message("data").endswith("add --data '/rings/my ring'")
+    assert "/rings" not in message("mistyped")
 
 
 def test_the_folder_of_a_node_that_is_stopped_is_told_from_an_empty_one(tmp_path: Path) -> None:

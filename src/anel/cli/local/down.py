@@ -13,7 +13,7 @@ from anel.cli.screen import emit, tell_person
 from anel.supervisors import leftovers
 from anel.supervisors.control import tell
 from anel.supervisors.data_folder import DataFolder
-from anel.supervisors.failures import NothingRuns
+from anel.supervisors.failures import NoRing, NothingRuns
 
 # How long to retry an `anel up` that does not accept commands.
 PATIENCE_SECONDS, STEP_SECONDS = 10.0, 0.05
@@ -28,7 +28,10 @@ def down(data: str, *, delete_data: bool, yes: bool, as_json: bool = False) -> i
     """Stop the ring and return the exit code."""
     folder = DataFolder(data)
     if folder.read() is None:
-        raise NothingRuns(f"there is no ring in {folder.path}; give its folder with --data DIR")
+        raise NoRing(
+            f"there is no ring in {folder.path}; give its folder with --data DIR",
+            is_default=not folder.option,
+        )
     if delete_data and not yes and not _agreed(folder):
         write("nothing was stopped or deleted")
         return EXIT_FAILED

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from anel.errors import CommandFailed
 from anel.printable import printable
 from anel.supervisors.data_folder import DataFolder
+from anel.supervisors.failures import NoRing
 
 _POLL_S = 0.2
 _FIRST_BYTES = 1 << 16  # Of a file's end; more is read if that holds too few events.
@@ -92,9 +93,10 @@ class Logs:
         if unknown := [number for number in numbers if number not in self._logs]:
             raise CommandFailed(f"there is no node {unknown[0]} in {folder.path}")
         if not self._logs:
-            raise CommandFailed(
+            raise NoRing(
                 f"there is no log in {folder.path}; give a ring's folder with --data DIR. A node "
-                "that logs to stderr has its log in the container's output or in journalctl"
+                "that logs to stderr has its log in the container's output or in journalctl",
+                is_default=not folder.option,
             )
 
     def last(self, count: int) -> Iterator[str]:

@@ -12,6 +12,7 @@ import msgspec
 
 from anel.doors.http.backend import Answer, FaultOrder, FaultReport
 from anel.errors import InvalidRequest, NotReady, NotSupported, RequestFailed, RequestRefused
+from anel.system.paths import exists
 
 _ANSWER_S_MAX = 50  # Below the minute after which the HTTP port closes a silent connection.
 _OFF = "this ring takes no faults; start a test ring with `anel up --faults`"
@@ -64,6 +65,12 @@ class FaultRelay:
             return msgspec.json.decode(text, type=_RingFile).up
         except (OSError, msgspec.MsgspecError) as error:
             raise NotSupported(_OFF) from error
+
+
+def ring_folder_of(node_folder: Path) -> str:
+    """Return the folder of the `anel up` ring to which a node's folder belongs, or ""."""
+    folder = node_folder.absolute().parent
+    return str(folder) if exists(folder / "ring.json") else ""
 
 
 async def _send(control: str, order: FaultOrder) -> RequestRefused | RequestFailed | None:
