@@ -281,13 +281,13 @@ class BackedUpQueues(BackedUp, QueueStorm):
         copies = {
             (it.body, it.id) for it in self.history.deliveries if it.queue == "copies.fifo"
         }
-        counts = Counter(body for body, _ in copies)
+        counts = Counter(body for body, _ in sorted(copies))
         new = {it.body for it in self.history.sendings}
         return [
             *complaints,
             *(
                 f"copies.fifo has {counts[it]} of {it}"
-                for it in sorted({*counts, *new})
+                for it in sorted(new.union(counts))
                 if counts[it] != 1
             ),
             *original.history.lost_by_restore(self.history, *original.backup_span),
