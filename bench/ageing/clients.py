@@ -66,6 +66,9 @@ class _Connection:
     def is_secure(self) -> bool:
         return False
 
+    def pause_if_away(self) -> None:
+        pass
+
     def before_logout(self) -> None:
         pass
 

@@ -244,15 +244,7 @@ class RightsStorm:
     def _resume(self, server):
         ring, plan, node = self._ring, self.plan, server.node
         if plan.roles_lag_ms:
-            lagging = (
-                (node.roles, "take"),
-                (node.roles, "replace_all"),
-                (node.schema, "catch_up"),
-            )
-            for owner, name in lagging:
-                setattr(
-                    owner, name, _delayed(node.env, plan.roles_lag_ms, getattr(owner, name))
-                )
+            delay_news_of_roles(node, plan.roles_lag_ms)
         if plan.breaks_links:
             hosts = [machine.host for machine in ring.machines]
             for end in ring.network.ends_of(hosts[self._late]):
@@ -301,6 +293,13 @@ class RightsStorm:
             for frame in _kafka_login(role):
                 wire.ask(frame)
         return wire
+
+
+def delay_news_of_roles(node, delay_ms):
+    """Make a node apply changes of roles, and end its reads of the log, later than other news."""
+    calls = (node.roles, "take"), (node.roles, "replace_all"), (node.schema, "catch_up")
+    for owner, name in calls:
+        setattr(owner, name, _delayed(node.env, delay_ms, getattr(owner, name)))
 
 
 def _delayed(env, delay_ms, call):

@@ -38,6 +38,7 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
             write=len,
             close=bool,
             before_logout=bool,
+            pause_if_away=bool,
             has_client_left=lambda: has_left,
         )
         frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))

@@ -65,6 +65,7 @@ def _leaks():
 def test_no_door_leaks_where_every_door_would(monkeypatch):
     assert _leaks() == []
     monkeypatch.setattr(RoleConnections, "_note_unanswered", lambda _: None)
+    monkeypatch.setattr(Connection, "pause_if_away", lambda _: None)
     assert _leaks() == [*READS, *SELECTS]
 
 
@@ -75,4 +76,5 @@ def test_replies_that_are_not_withheld_are_caught(monkeypatch):
 
 def test_replies_that_outlast_their_login_unnoticed_are_caught(monkeypatch):
     monkeypatch.setattr(Connection, "before_logout", lambda _: None)
+    monkeypatch.setattr(Connection, "pause_if_away", lambda _: None)
     assert {"GET and RESET", "GetItem", "a bucket"} <= set(_leaks())

@@ -20,6 +20,7 @@ from tests.kit.kafka import batch, first_partition, on_partition, request_frame
 from tests.pairs.aws import json_call
 from tests.pairs.scenes.kafka import _APIS
 from tests.simulation.return_storm import PASSWORD
+from tests.simulation.rights_storm import delay_news_of_roles
 from tests.simulation.seeds import seeds
 from tests.simulation.tuned_ring import BOOTSTRAPPING, Wire, kafka, tuned_ring
 
@@ -327,14 +328,79 @@ def test_a_node_that_wakes_cut_off_lapses_after_a_short_wait():
         assert waiter.is_closed
 
 
+def revoke_during_pause(ring, door):
+    """Pause node 2 once both roles have requests in flight, and take the clerk's rights."""
+    server = ring.servers[2]
+    ring.until(lambda: len(list(server.listeners[door].unanswered())) == 2)
+    server.pause()
+    ring.run(1_100)
+    ring.insist(0, "REVOKE ALL ON ALL KEYSPACES FROM clerk")
+    delay_news_of_roles(server.node, 300)
+
+
+def add_clerk_and_auditor(ring):
+    for role in ("clerk", "auditor"):
+        ring.add_role(role)
+        ring.insist(0, f"GRANT ALL ON ALL KEYSPACES TO {role}")
+    ring.run(500)
+
+
+@pytest.mark.parametrize("ahead", ["GET other", "SET a 1\r\nSET b 1"], ids=["read", "stretch"])
+def test_a_queued_command_copies_nothing_by_the_rights_from_before_a_pause(ahead):
+    with leased_ring(role_lease_s=60) as ring:
+        add_clerk_and_auditor(ring)
+        root, clients = redis(ring, 0), {}
+        assert root.ask("SET {cart} an-apple") == b"+OK\r\n"
+        for role in ("clerk", "auditor"):
+            clients[role] = redis(ring, 2, role)
+            assert b"an-apple" in clients[role].ask("GET {cart}")
+        for role, client in clients.items():
+            client.send(f"{ahead}\r\nSELECT 0\r\nCOPY {{cart}} {{cart}}{role}")
+        revoke_during_pause(ring, "resp")
+        assert root.ask("SET {cart} the-lamp") == b"+OK\r\n"
+        ring.servers[2].resume()
+        ring.run(6_000)
+        assert root.ask("GET {cart}clerk") == b"$-1\r\n"
+        assert clients["auditor"].heard.endswith(b":1\r\n")
+        assert b"the-lamp" in root.ask("GET {cart}auditor")
+
+
+def test_a_queued_batch_is_not_produced_by_the_rights_from_before_a_pause():
+    def frame(name, **request):
+        return request_frame(_APIS[name], _APIS[name].usual_version, request)
+
+    def produce(value):
+        topics = on_partition("orders", records=batch(value.encode()))
+        return frame("Produce", acks=1, timeout_ms=5_000, topics=topics)
+
+    with leased_ring(role_lease_s=60) as ring:
+        add_clerk_and_auditor(ring)
+        root = broker(ring, 0)
+        topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
+        kafka(root, "CreateTopics", topics=[topic], timeout_ms=5_000)
+        clients = {role: broker(ring, 2, role) for role in ("clerk", "auditor")}
+        for client in clients.values():
+            client.ask(produce("first"))
+        ring.run(500)
+        ahead = frame("ListOffsets", topics=on_partition("orders", wanted_timestamp=-1))
+        for role, client in clients.items():
+            client.send(ahead + produce(f"by the {role}"))
+        revoke_during_pause(ring, "kafka")
+        ring.servers[2].resume()
+        ring.run(6_000)
+        topics = on_partition("orders", fetch_offset=0, max_bytes=9_999)
+        records = root.ask(frame("Fetch", min_bytes=1, max_bytes=9_999, topics=topics))
+        assert b"by the auditor" in records
+        assert b"by the clerk" not in records
+
+
 def test_a_node_that_stalls_again_and_again_answers_a_role_without_the_log():
     with leased_ring(role_lease_s=60) as ring:
         server, client = ring.servers[2], redis(ring, 2)
         server.node.schema.catch_up = lambda _: None
         client.send("PING")
-        for _ in range(
-            10
-        ):  # The request waits through four further stalls, and so does its reply.
+        # The request waits through four further stalls, and so does its reply.
+        for _ in range(10):
             server.pause()
             ring.run(1_100)
             server.resume()

@@ -164,6 +164,7 @@ class KafkaSession(PacedSession):
     def _next_slice(self) -> None:
         """Take a turn even after the client has hung up, as `_may_begin` explains."""
         self._is_posted = False
+        self._connection.pause_if_away()
         self._advance()
         if not self.is_over:
             self._write(b"")  # Makes the listener check `paused` again.
@@ -273,6 +274,8 @@ class KafkaSession(PacedSession):
 
     def _go_on(self) -> None:
         was_paused = self.paused
+        if self._input:
+            self._connection.pause_if_away()
         self._advance()
         if was_paused and not self.is_over:
             self._write(b"")  # Makes the listener check `paused` again.

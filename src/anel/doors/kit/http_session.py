@@ -398,6 +398,10 @@ class HttpSession(PacedSession):
         else:
             self._advance()
 
+    def _next_slice(self) -> None:
+        self.connection.pause_if_away()
+        super()._next_slice()
+
     def _advance(self) -> None:
         if self._is_running:
             return

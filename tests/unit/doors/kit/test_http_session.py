@@ -43,7 +43,11 @@ class Client:
         self.heard = b""
         self.is_closed = False
         connection = SimpleNamespace(
-            write=self._hear, close=self._close, is_secure=lambda: False, client="127.0.0.1:1"
+            write=self._hear,
+            close=self._close,
+            is_secure=lambda: False,
+            client="127.0.0.1:1",
+            pause_if_away=bool,
         )
         self.session = HttpSession(door, connection)
 
@@ -125,6 +129,21 @@ def test_a_request_whose_turn_does_not_come_is_refused_before_any_work():
     assert (len(door.running), door.admission.refused) == (1, 1)
     assert not second.is_closed
     assert not second.session.paused
+
+
+def test_a_request_whose_turn_comes_while_the_node_is_away_waits_for_its_return():
+    door = SlowDoor()
+    door.admission = Admission(door.clock, refuses=False)
+    Client(door).post("/", b"one")
+    client = Client(door)
+    client.post("/", b"two")
+    client.session.connection.has_client_left = bool
+    client.session.connection.pause_if_away = client.session.pause
+    door.clock.advance(3 * ADMISSION_STUCK_MS)
+    assert len(door.running) == 1
+    client.session.resume()
+    door.clock.advance(3 * ADMISSION_STUCK_MS)
+    assert len(door.running) == 2
 
 
 @pytest.mark.parametrize("is_streamed", [False, True])
