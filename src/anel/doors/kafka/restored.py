@@ -85,9 +85,8 @@ def _find_topics(reader: Reader, wanted: Wanted | None) -> Iterator[Large]:
             "up to 249 letters, digits, '.', '_' and '-', and no name of a table's topic"
         )
     copy_id = blake2b(old.id + new_name.encode(), digest_size=len(old.id)).digest()
-    yield _topic(
-        reader, old, old if new_name == name else replace(old, name=new_name, id=copy_id)
-    )
+    copy = replace(old, name=new_name, id=copy_id, creator="")
+    yield _topic(reader, old, old if new_name == name else copy)
 
 
 def _topic(reader: Reader, old: Topic, named: Topic) -> Large:

@@ -50,6 +50,8 @@ def _queue(reader: Reader, old: bytes, new: bytes) -> Large | None:
     head = object_in(reader.row(_QUEUES, old, HEAD), Head, reader.now_ms)
     if settings is None or head is None:
         return None
+    if old != new:
+        root = root._replace(raw=object_row(replace(settings, creator="")))
 
     def rows(after: bytes) -> Iterator[Record]:
         # A renamed copy must not continue the original's redrive.
