@@ -314,3 +314,50 @@ def test_a_restore_brings_the_right_back_only_with_its_role(ring, ana, bia):
                 assert has_no_right(kind, creator, f"{name}-b")
                 kind.alter(creator, name)
                 kind.drop(creator, name)
+
+
+def test_a_copy_that_a_restore_makes_has_no_creator(ring, ana):
+    name, backup = next(_names), ring.data.parent / "backup to copy from"
+    options = {"--bucket": Bucket(), "--queue": Queue(), "--table": Table()}
+    options |= {"--topic": KafkaTopic()}
+    for kind in options.values():
+        kind.create(ana, name)
+    ring.anel("backup", "--to", backup)
+    for option in options:
+        ring.anel("restore", backup, option, name, "--as", f"{name}-copy")
+    assert [it for it in options if not has_no_right(options[it], ana, f"{name}-copy")] == []
+
+
+def test_a_declared_role_keeps_its_things_in_a_new_ring_with_its_declaration(tmp_path):
+    app = login_of("app")
+    (file := tmp_path / "declared.toml").write_text(
+        f'role.app = {{password = "{app.password}", grants.all = ["CREATE"]}}'
+    )
+    variables = {"ANEL_PASSWORDS": "required", "ANEL_DECLARE_FILE": str(file)}
+
+    def wire_to(ring):
+        with ring.clients() as clients:
+            return Wire(clients.address("kafka"), app)
+
+    with Ring(tmp_path / "data", 1, **variables) as ring, wire_to(ring) as wire:
+        wire.create("orders")
+        ring.anel("backup", "--to", tmp_path / "backup")
+    with Ring(tmp_path / "new", 1, **variables) as ring, wire_to(ring) as wire:
+        ring.anel("restore", tmp_path / "backup", "--roles")
+        wire.delete("orders")
+
+
+def test_the_right_holds_at_every_node_also_if_one_was_down(tmp_path):
+    name = next(_names)
+    with Ring(tmp_path / "data", 3, ANEL_PASSWORDS="required") as ring:
+        add_role(ring, "ana", "create")
+        with all_clients(ring, login_of("ana")) as ana:
+            ring.kill(2)
+            for kind in KINDS:
+                kind.create(ana, name)
+        ring.start(2)
+        ring.members.reverse()
+        with all_clients(ring, login_of("ana")) as ana:
+            for kind in KINDS:
+                kind.alter(ana, name)
+                kind.drop(ana, name)

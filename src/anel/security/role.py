@@ -1,5 +1,6 @@
 """The stored record of a role: its passwords, memberships and permissions."""
 
+from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -89,3 +90,8 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
         if permissions:
             kept[resource] = tuple(sorted(permissions))
         return msgspec.structs.replace(self, permissions=dict(sorted(kept.items())))
+
+
+def declared_names(roles: Iterable[Role]) -> set[str]:
+    """Return the names of those among a ring's roles that a declaration has ever named."""
+    return {name for role in roles for name in role.declared}

@@ -182,3 +182,18 @@ def test_roles_name_their_unreadable_keys_and_what_the_rings_own_lack(ring: Ring
         outcome = put(reader.granted("data", "MODIFY"), app, is_dry_run=is_dry_run)
         assert outcome.lesser_roles == ["role reader"]
         assert outcome.unreadable_keys == ["access key KEY of role app"]
+
+
+def test_only_a_declared_role_that_has_created_nothing_gets_its_former_id(ring: Ring) -> None:
+    def roles(declared: list[str], **ids: str) -> bytes:
+        creators = [Role(name, id=id_).granted("data", "CREATE") for name, id_ in ids.items()]
+        record = Role("record", declared=dict.fromkeys(declared, ("role",)))
+        return msgspec.msgpack.encode([*creators, record])
+
+    ring.ask(PutRoles(roles(["app", "busy", "new"], app="", busy="own", new="", old="")))
+    backup = roles(["app", "busy", "old"], app="a", busy="b", new="c", old="d")
+    for is_dry_run, app_id in ((True, ""), (False, "a")):
+        outcome = ring.ask(PutRoles(backup, is_dry_run=is_dry_run))
+        assert outcome.lesser_roles == ["role busy", "role new", "role old"]
+        ids = {role.name: role.id for role in ring.node.roles if role.id}
+        assert ids == {"busy": "own"} | ({"app": app_id} if app_id else {})
