@@ -190,10 +190,10 @@ def test_only_a_declared_role_that_has_created_nothing_gets_its_former_id(ring: 
         record = Role("record", declared=dict.fromkeys(declared, ("role",)))
         return msgspec.msgpack.encode([*creators, record])
 
-    ring.ask(PutRoles(roles(["app", "busy", "new"], app="", busy="own", new="", old="")))
-    backup = roles(["app", "busy", "old"], app="a", busy="b", new="c", old="d")
-    for is_dry_run, app_id in ((True, ""), (False, "a")):
+    ring.ask(PutRoles(roles(["idle", "busy", "new"], idle="", busy="own", new="", old="")))
+    backup = roles(["idle", "busy", "old"], idle="a", busy="b", new="c", old="d")
+    for is_dry_run, idle_id in ((True, ""), (False, "a")):
         outcome = ring.ask(PutRoles(backup, is_dry_run=is_dry_run))
         assert outcome.lesser_roles == ["role busy", "role new", "role old"]
         ids = {role.name: role.id for role in ring.node.roles if role.id}
-        assert ids == {"busy": "own"} | ({"app": app_id} if app_id else {})
+        assert ids == {"busy": "own"} | ({"idle": idle_id} if idle_id else {})
