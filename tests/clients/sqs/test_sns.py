@@ -131,6 +131,17 @@ def test_a_fifo_topic_answers_a_duplicate_as_it_did_the_first(sns, sqs):
     assert envelope["MessageAttributes"] == {"a": {"Type": "String", "Value": "b"}}
 
 
+def test_a_message_that_no_filter_passes_uses_up_its_deduplication_id(sns, sqs):
+    topic, queue = fifo_topic(sns), Queue(sqs, fifo=True)
+    policy = {"FilterPolicy": '{"colour": ["red"]}', "FilterPolicyScope": "MessageBody"}
+    subscribe(sns, topic, queue, RawMessageDelivery="true", **policy)
+    publish = partial(sns.publish, TopicArn=topic, MessageGroupId="g")
+    publish(Message='{"colour": "blue"}', MessageDeduplicationId="1")
+    publish(Message='{"colour": "red", "n": 1}', MessageDeduplicationId="1")
+    publish(Message='{"colour": "red", "n": 2}', MessageDeduplicationId="2")
+    assert drain(queue) == ['{"colour": "red", "n": 2}']
+
+
 def test_a_failing_queue_fails_only_its_own_messages_and_then_catches_up(sns, sqs, monkeypatch):
     monkeypatch.setattr(ordered, "SQS_SLICE_MESSAGES", 4)
     topic, run = fifo_topic(sns), Broker.run

@@ -140,11 +140,13 @@ class Queue(HttpClient):
             }
         return entry
 
-    def _add(self, entry, source="queue"):
+    def _add(self, entry, source="queue", is_wanted=True):
         if self._is_fifo:
             if (once := (source, entry["MessageDeduplicationId"])) in self._deduplicated:
                 return
             self._deduplicated.add(once)
+        if not is_wanted:  # A topic deduplicates before it filters, so the id is used up.
+            return
         body, phase = entry["MessageBody"], _DELAYED if "DelaySeconds" in entry else _WAITING
         self._messages[body] = Message(body, entry.get("MessageGroupId", ""), phase)
 
@@ -176,8 +178,7 @@ class Queue(HttpClient):
         text = yield from self._sns(action, TopicArn=self._topic, **fields)
         self.expect("the published", text.count("<MessageId>"), len(drawn))
         for entry, colour in drawn:
-            if colour == "red":
-                self._add(entry, "topic")
+            self._add(entry, "topic", is_wanted=colour == "red")
 
     # Receiving.
 
