@@ -461,6 +461,7 @@ def test_a_table_that_exists_for_dynamodb_is_on_every_live_node(town):
     _while_spreading(town, partial(town.sdk.start, first), has_it)
     assert town.aws(1, "CreateTable", **definition("orders")).code == "ResourceInUseException"
     assert has_it(town.node(LATE))
+    town.loses = lambda *_: False  # Node 0 leads the table's group.
     assert town.aws(LATE, "PutItem", **ITEM) == {}
 
 

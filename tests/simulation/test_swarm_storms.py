@@ -45,6 +45,7 @@ def test_seeds_draw_every_feature_and_leave_each_out():
         for feature in {*script.workloads, *script.settings, *(s.kind for s in script.steps)}
     )
     of_other_storms = {Kind.PROBE, Kind.PLACE, Kind.HUNG_DISK}
+    of_other_storms |= {Kind.CUT_LINK, Kind.CUT_LINK_ONE_WAY}
     of_other_storms |= {Kind.READ_GLITCH, Kind.READ_OUTAGE, Kind.BAD_SECTOR}
     features = {*CLIENTS_MAX, *SETTINGS, *Kind} - of_other_storms
     assert {each for each in features if not 0 < seen[each] < 200} == {Kind.CLIENT}
