@@ -51,7 +51,7 @@ fi
 
 # pip would judge the markers by this system. Only cqlsh needs pure-sasl, which has no wheel.
 # numpy is left out, since it calls functions of the C library that Wine 8 lacks.
-pins=$(cd requirements && sed -n 's/;.*//; /^[a-z]/p' runtime.txt tools.txt test.txt certs.txt |
+pins=$(cd requirements && sed -n '/python_version < "3.12"/d; s/;.*//; /^[a-z]/p' runtime.txt tools.txt test.txt certs.txt |
     grep -Ev '^(uvloop|cqlsh|pure-sasl)==')
 if [ "$pins" != "$(cat "$home/.made")" ]; then
     echo "Installing what the tests need into $1/windows"
