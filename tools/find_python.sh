@@ -2,7 +2,7 @@
 # Print the Pythons of this machine that can run Anel, newest first, one a line: version, path.
 #
 # A Python fits when it is CPython 3.11 to 3.14 and can make a virtual environment; newer ones lack
-# wheels of rocksdict and lupa. NEWEST=3.13 lowers that bound. Version managers put scripts on the
+# wheels of rocksdict and lz4. NEWEST=3.13 lowers that bound. Version managers put scripts on the
 # PATH that cannot run, so each candidate is asked.
 #
 #   tools/find_python.sh                  all that fit
@@ -14,7 +14,7 @@
 # build them unless told otherwise, is up to a quarter slower.
 
 NEWEST=${NEWEST:-3.14}
-INSTALLED=3.13 # Every dependency and every example has wheels for it.
+INSTALLED=$NEWEST
 
 ask='import platform, sys
 fits = (3, 11) <= sys.version_info[:2] <= (3, '${NEWEST#3.}') and platform.python_implementation() == "CPython"

@@ -33,7 +33,7 @@ jobs:
           fetch-depth: 0 # `make wheel` refuses a shallow clone.
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - name: Check that the tag names this version
         run: test "v$(PYTHONPATH=src python -c 'import anel; print(anel.__version__)')" = "$GITHUB_REF_NAME"
       - name: Build the wheel, and try it on this architecture

@@ -6,14 +6,14 @@ runs:
   steps:
     - uses: actions/setup-python@v5
       with:
-        python-version: "3.11"
+        python-version-file: .python-version
     - uses: actions/setup-go@v5
       with:
-        go-version: "1.25"
+        go-version: "1.27"
         cache: false
     - uses: actions/setup-node@v4
       with:
-        node-version: "20"
+        node-version: "26"
     - uses: mamba-org/setup-micromamba@v2 # It installs Traefik, Helm and redis-server.
     - name: Install the programs that the tests run
       shell: bash

@@ -119,8 +119,8 @@ def test_without_a_python_that_fits_the_first_installer_that_works_gets_one(
     machine.has("micromamba", '#!/bin/sh\necho "$@" >&2\n')
     machine.has("uv", "#!/bin/sh\nexit 2\n")
     answer = machine.find("--first", str(tmp_path))
-    assert answer.stdout == f"{tmp_path}/interpreter/bin/python3.13\n"
-    assert f"-p {tmp_path}/interpreter -c conda-forge python=3.13" in answer.stderr
+    assert answer.stdout == f"{tmp_path}/interpreter/bin/python3.14\n"
+    assert f"-p {tmp_path}/interpreter -c conda-forge python=3.14" in answer.stderr
     machine.has("uv", '#!/bin/sh\necho "$UV_PYTHON_INSTALL_DIR/python"\n')
     assert machine.find("--first", str(tmp_path)).stdout == f"{tmp_path}/interpreter/python\n"
 
