@@ -105,7 +105,7 @@ class VectorMatrix:
         if is_cut:
             norms = self._norms[: len(self._keys)]
             scores = dots - norms[slots] ** 2 / 2 if self._similarity == "euclidean" else dots
-            margin = _MARGIN * (float(norms.max()) + float(np.sqrt(target @ target))) ** 2
+            margin = _MARGIN * (float(norms.max(axis=0)) + float(np.sqrt(target @ target))) ** 2
             slots = slots[scores >= np.partition(scores, -count)[-count] - margin]
         distances = np.concatenate(
             [
@@ -124,7 +124,7 @@ class VectorMatrix:
         vectors = self._vectors[slots].astype(np.float64)
         if self._similarity == "euclidean":
             return np.asarray(np.linalg.norm(vectors - target, axis=1))
-        return -(vectors @ target)
+        return np.asarray(-(vectors @ target))
 
     def _decode(self, value: bytes) -> NDArray[np.float64] | None:
         """Decode a vector, normalized for cosine; None if it is unusable (see `defect_of`)."""

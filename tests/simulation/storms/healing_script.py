@@ -123,8 +123,9 @@ def healing_script(seed: int) -> HealingScript:
     drawn = replace(drawn, options=options, sites=1, steps=(), changes=True)
     purges = random.random() < 0.25
     count = random.choice((1, 1, 1, 2, 2, 2, 3) if nodes < 8 else (1, 1, 2))
+    drawn = replace(drawn, purges=purges)
     return HealingScript(
-        **{each.name: getattr(drawn, each.name) for each in fields(drawn)} | {"purges": purges},
+        **{each.name: getattr(drawn, each.name) for each in fields(drawn)},
         shape=shape,
         # Only a chain keeps the copies of a row on distinct machines, whichever node goes.
         is_chain=shape is Shape.MACHINES or random.random() < 0.4,

@@ -234,7 +234,7 @@ def _mirror(fields: list[Field], asked: Any, code: int, message: str | None) -> 
         asked = {next(field.name for field in fields if field.name not in errors): asked}
     answer: Message = {}
     for field in fields:
-        value = errors.get(field.name, asked.get(field.name))
+        value: Any = errors.get(field.name, asked.get(field.name))
         if value is not None and field.members and field.is_array:
             answer[field.name] = [_mirror(field.members, each, code, message) for each in value]
         elif value is not None:

@@ -164,7 +164,7 @@ def read_parameters(operation: str, keys: Sequence[Key]) -> Json:
     """Return the parameters of a TransactGetItems, a GetItem, or a Query of one partition."""
     if operation == "TransactGetItems":
         return {"TransactItems": [{"Get": _address(key)} for key in keys]}
-    address = _address(keys[0]) | {"ConsistentRead": True}
+    address: Json = _address(keys[0]) | {"ConsistentRead": True}
     if operation == "Query":
         address["KeyConditionExpression"] = "p = :p"
         address["ExpressionAttributeValues"] = {":p": address.pop("Key")["p"]}

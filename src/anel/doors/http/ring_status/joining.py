@@ -43,7 +43,7 @@ def joined_status(
     def numbered(lines: Iterable[str]) -> list[str]:
         return list(dict.fromkeys(by_number(line, nodes) for line in lines))
 
-    report = first | {"nodes": nodes}
+    report: Report = first | {"nodes": nodes}
     report["debt"] = sum_of_debts([own["debt"] for own in reports])
     report["chord"] = _added([own["chord"] for own in reports if own["chord"]])
     report["clock_lead_seconds"] = max(own["clock_lead_seconds"] for own in reports)
