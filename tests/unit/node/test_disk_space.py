@@ -73,7 +73,7 @@ def is_refused(ring, *commands):
 
 
 def test_a_short_disk_is_a_problem_and_refuses_nothing(ring, disks):
-    assert ring.node(0).health.findings() == []
+    assert ring.world.run(GOSSIP_MS, lambda: not ring.node(0).health.findings())
     disks.leave_free(ring, SHORT, SHORT, SHORT)
     assert "is short of disk space" in ring.node(0).health.findings()[0].text
     assert ring.ask(0, "SET new value") == "OK"
