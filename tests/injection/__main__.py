@@ -14,6 +14,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 from tests.injection.points import Plan, calls_in, points_in
+from tests.process.kit.shims import compile_shim
 
 _SET_CHILD_SUBREAPER = 36  # prctl(2): the helpers of a killed command become our children.
 _PRELOADED = (
@@ -62,8 +63,7 @@ def main():
 def _run_with_shim():
     with TemporaryDirectory(prefix="injection-") as home:
         shim, plan = Path(home, "shim.so"), Path(home, "plan").resolve()
-        source = Path(__file__).with_name("shim.c")
-        subprocess.run(["cc", "-O", "-shared", "-fPIC", "-o", shim, source], check=True)
+        compile_shim(Path(__file__).with_name("shim.c"), shim)
         plan.write_bytes(bytes(Plan()))
         own = {name: it for name, it in os.environ.items() if not re.match("ANEL_|AWS_", name)}
         own |= {"INJECTION_PLAN": str(plan), "LD_PRELOAD": str(shim)}

@@ -2,7 +2,6 @@
 
 import json
 import re
-import subprocess
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from urllib.error import HTTPError
@@ -12,6 +11,7 @@ from anel.runtime.net.faults import Faults
 from tests.clients.kit.every_port import Access
 from tests.process.kit.init_machine import PASSWORD, USER, InitMachine, succeed
 from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, own_offset
+from tests.process.kit.shims import compile_shim
 from tests.process.kit.waiting import wait_until
 
 
@@ -82,8 +82,7 @@ def _hang_flag(disk):
 def half_sick_ring(disks, count):
     hosts = [f"127.0.51.{number + 1}" for number in range(count)]
     folder, offset, shim = disks / "files", int(own_offset(1)), disks / "hung_disk.so"
-    source = Path(__file__).with_name("hung_disk.c")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, source], check=True)
+    compile_shim(Path(__file__).with_name("hung_disk.c"), shim)
     succeed("init", "--folder", folder, "--port-offset", offset, *hosts)
 
     def machine(host):

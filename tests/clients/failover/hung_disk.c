@@ -1,4 +1,5 @@
 /* Holds up a process's fsyncs while the file HUNG_DISK_FILE exists. */
+#define _GNU_SOURCE
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
