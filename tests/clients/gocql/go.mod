@@ -1,8 +1,8 @@
 module anel.test/gocql
 
-go 1.19
+go 1.27
 
 require (
-	github.com/apache/cassandra-gocql-driver/v2 v2.1.2
+	github.com/apache/cassandra-gocql-driver/v2 v2.2.0
 	gopkg.in/inf.v0 v0.9.1
 )

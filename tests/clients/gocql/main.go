@@ -26,7 +26,7 @@ func must(err error) {
 	}
 }
 
-func equal(found, wanted interface{}) {
+func equal(found, wanted any) {
 	if !reflect.DeepEqual(found, wanted) {
 		panic(fmt.Sprintf("found %#v, wanted %#v", found, wanted))
 	}
@@ -68,16 +68,16 @@ func everyType(s *gocql.Session) {
 	u, err := gocql.ParseUUID("550e8400-e29b-41d4-a716-446655440000")
 	must(err)
 	va, _ := new(big.Int).SetString("-123456789012345678901234567890", 10)
-	wanted := map[string]interface{}{
+	wanted := map[string]any{
 		"k": 1, "bi": int64(-1 << 62), "bl": []byte{0, 255}, "bo": true, "da": day,
 		"de": inf.NewDec(-123456789, 5), "do": 2.25,
 		"du": gocql.Duration{Months: 1, Days: 2, Nanoseconds: 3}, "fl": float32(1.5),
 		"ine": net.IP{10, 0, 0, 1}, "si": int16(-300), "te": "José", "ti": 13 * time.Hour, "ts": when,
 		"tu": tu, "ty": int8(-128), "u": u, "va": va, "li": []int{3, 1, 3},
 		"se": []string{"a", "b"}, "ma": map[string]int{"one": 1},
-		"ud": map[string]interface{}{"street": "Rua", "number": 5},
+		"ud": map[string]any{"street": "Rua", "number": 5},
 	}
-	names, marks, values := "", "", []interface{}{}
+	names, marks, values := "", "", []any{}
 	for name, value := range wanted {
 		if name == "ud" {
 			value = address{"Rua", 5}
@@ -86,7 +86,7 @@ func everyType(s *gocql.Session) {
 		values = append(values, value)
 	}
 	must(s.Query(`INSERT INTO every (`+names[2:]+`) VALUES (`+marks[2:]+`)`, values...).Exec())
-	found := map[string]interface{}{}
+	found := map[string]any{}
 	must(s.Query(`SELECT * FROM every WHERE k = ?`, 1).MapScan(found))
 	for name, value := range wanted {
 		if dec, is := value.(*inf.Dec); is {
@@ -106,14 +106,12 @@ func everyType(s *gocql.Session) {
 func pages(s *gocql.Session) {
 	must(s.Query(`CREATE TABLE paged (k int, c int, PRIMARY KEY (k, c))`).Exec())
 	var group sync.WaitGroup
-	for k := 0; k < 8; k++ {
-		group.Add(1)
-		go func(k int) {
-			defer group.Done()
-			for c := 0; c < 60; c++ {
+	for k := range 8 {
+		group.Go(func() {
+			for c := range 60 {
 				must(s.Query(`INSERT INTO paged (k, c) VALUES (?, ?)`, k, c).Exec())
 			}
-		}(k)
+		})
 	}
 	group.Wait()
 	iter := s.Query(`SELECT k, c FROM paged`).PageSize(37).Iter()
@@ -135,7 +133,7 @@ func batches(s *gocql.Session) {
 	must(s.Query(`CREATE TABLE batched (k int PRIMARY KEY, v text)`).Exec())
 	for _, kind := range []gocql.BatchType{gocql.LoggedBatch, gocql.UnloggedBatch} {
 		batch := s.NewBatch(kind)
-		for k := 0; k < 10; k++ {
+		for k := range 10 {
 			batch.Query(`INSERT INTO batched (k, v) VALUES (?, ?)`, k, fmt.Sprint(k, kind))
 		}
 		batch.Query(`DELETE FROM batched WHERE k = 99`)
@@ -158,14 +156,14 @@ func conditions(s *gocql.Session) {
 	must(err)
 	equal(applied, false)
 	equal(v, "first")
-	held := map[string]interface{}{}
+	held := map[string]any{}
 	change := `UPDATE conditions SET v = ? WHERE k = ? IF v = ?`
 	applied, err = s.Query(change, "third", 1, "second").MapScanCAS(held)
 	must(err)
 	equal(applied, false)
-	equal(held, map[string]interface{}{"v": "first"})
+	equal(held, map[string]any{"v": "first"})
 	applied, err = s.Query(change, "third", 1, "first").SerialConsistency(gocql.LocalSerial).
-		MapScanCAS(map[string]interface{}{})
+		MapScanCAS(map[string]any{})
 	must(err)
 	equal(applied, true)
 	must(s.Query(`SELECT v FROM conditions WHERE k = 1`).Consistency(gocql.Serial).Scan(&v))
@@ -174,7 +172,7 @@ func conditions(s *gocql.Session) {
 
 func counters(s *gocql.Session) {
 	must(s.Query(`CREATE TABLE counters (k int PRIMARY KEY, n counter)`).Exec())
-	for i := 0; i < 5; i++ {
+	for i := range 5 {
 		must(s.Query(`UPDATE counters SET n = n + ? WHERE k = ?`, int64(i), 1).Exec())
 	}
 	batch := s.NewBatch(gocql.CounterBatch)
@@ -202,8 +200,8 @@ func columnAdded(s *gocql.Session, version int) {
 	table := fmt.Sprintf("growing%d", version)
 	must(s.Query(`CREATE TABLE ` + table + ` (k int PRIMARY KEY, v text)`).Exec())
 	must(s.Query(`INSERT INTO `+table+` (k, v) VALUES (?, ?)`, 1, "old").Exec())
-	for _, wanted := range []map[string]interface{}{{"k": 1, "v": "old"}, {"k": 1, "a": "new", "v": "old"}} {
-		found := map[string]interface{}{}
+	for _, wanted := range []map[string]any{{"k": 1, "v": "old"}, {"k": 1, "a": "new", "v": "old"}} {
+		found := map[string]any{}
 		must(s.Query(`SELECT * FROM `+table+` WHERE k = ?`, 1).MapScan(found))
 		equal(found, wanted)
 		if len(wanted) == 2 {
@@ -218,9 +216,9 @@ func changes(s *gocql.Session, keyspace string) {
 	must(s.Query(`INSERT INTO changing (k, v) VALUES (?, ?)`, 1, 2).Exec())
 	must(s.Query(`ALTER TABLE changing ADD w text`).Exec())
 	must(s.Query(`INSERT INTO changing (k, w) VALUES (?, ?)`, 1, "new").Exec())
-	found := map[string]interface{}{}
+	found := map[string]any{}
 	must(s.Query(`SELECT * FROM changing WHERE k = ?`, 1).MapScan(found))
-	equal(found, map[string]interface{}{"k": 1, "v": 2, "w": "new"})
+	equal(found, map[string]any{"k": 1, "v": 2, "w": "new"})
 	must(s.AwaitSchemaAgreement(context.Background()))
 	// It keeps what it knows of a keyspace until an event tells it otherwise.
 	for end := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Millisecond) {
@@ -238,7 +236,7 @@ func changes(s *gocql.Session, keyspace string) {
 func writeOnDemand(s *gocql.Session) {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		failed := 0
-		for k := 0; k < 30; k++ {
+		for k := range 30 {
 			query := s.Query(`INSERT INTO numbers (k) VALUES (?)`, k).Idempotent(true)
 			if query.RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: 2}).Exec() != nil {
 				failed++

@@ -1,6 +1,6 @@
 module anel.test/workflows
 
-go 1.22
+go 1.27
 
 require github.com/gocql/gocql v1.7.0
 

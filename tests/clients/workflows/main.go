@@ -136,13 +136,11 @@ func fireTimers(session *gocql.Session, workflow, fired, last int) {
 func forEachWorkflow(work func(workflow int)) {
 	var group sync.WaitGroup
 	for worker := range workers {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			for workflow := worker * workflows / workers; workflow < (worker+1)*workflows/workers; workflow++ {
 				work(workflow)
 			}
-		}()
+		})
 	}
 	group.Wait()
 }

@@ -48,7 +48,7 @@ func main() {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
 	var sentinels []string
-	for _, host := range strings.Fields(os.Getenv("HOSTS")) {
+	for host := range strings.FieldsSeq(os.Getenv("HOSTS")) {
 		sentinels = append(sentinels, host+":"+os.Getenv("PORT"))
 	}
 	client := redis.NewFailoverClient(&redis.FailoverOptions{

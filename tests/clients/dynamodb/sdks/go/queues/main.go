@@ -26,8 +26,7 @@ func expect(found, wanted any) {
 }
 
 func expectError[T error](_ any, err error) {
-	var wanted T
-	if !errors.As(err, &wanted) {
+	if wanted, ok := errors.AsType[T](err); !ok {
 		panic(fmt.Sprintf("found %v, wanted %T", err, wanted))
 	}
 }
