@@ -49,13 +49,14 @@ unpack_promtool() {
 advice_for() {
     case $1 in
         redis-cli | redis-benchmark) debian=redis-tools ;;
-        node | npm) debian='nodejs npm' ;;
         etcd) debian=etcd-server ;;
         aws) debian=awscli ;;
         rclone | restic) debian=$1 ;;
         *) debian= ;; # Debian lacks it, or has another release than the tests need.
     esac
-    if [ -n "$debian" ]; then
+    if [ "$1" = node ] || [ "$1" = npm ]; then
+        echo "install Node.js 26 with npm, or install micromamba"
+    elif [ -n "$debian" ]; then
         echo "install it (on Debian: sudo apt-get install $debian), or install micromamba"
     else
         echo "install micromamba, through which make gets it from conda-forge"
@@ -81,7 +82,7 @@ for program; do
         tofu) package="opentofu terraform-provider-aws=6.46" ;;
         redis-*) package=redis-server=$REDIS ;;
         valkey-server) package=valkey-server=9 ;;
-        node | npm) package=nodejs ;;
+        node | npm) package=nodejs=26 ;;
         *) package=$program ;;
     esac
     home=programs
