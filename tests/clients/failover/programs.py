@@ -11,7 +11,7 @@ import sys
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from tests.clients.kit.installing import install, install_python
+from tests.clients.kit.installing import install, install_java, install_python
 
 HERE = Path(__file__).parent
 
@@ -60,11 +60,7 @@ def go_and_node(folder):
 
 
 def java(folder):
-    fetch = ["mvn", "-q", "dependency:copy-dependencies", f"-DoutputDirectory={folder}"]
-    install(fetch, HERE / "java")
-    path = f"{folder}:{folder}/*"
-    install(["javac", "-cp", path, "-d", str(folder), "Failover.java"], HERE / "java")
-    command = ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Failover"]
+    command = install_java(HERE / "java", folder, "Failover")
     return {name: [[*command, name]] for name in ("jedis", "lettuce", "redisson")}
 
 

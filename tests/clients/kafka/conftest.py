@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from anel.testing.local_ring import LocalRing
-from tests.clients.kit.installing import install
+from tests.clients.kit.installing import install_java
 from tests.kit.kafka import Wire
 
 MEMBERS = Path(__file__).parent / "members"
@@ -24,14 +24,7 @@ def bootstrap(ring):
 
 @pytest.fixture(scope="session")
 def java_program(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("java")
-    install(
-        ["mvn", "-q", "dependency:copy-dependencies", f"-DoutputDirectory={folder}"],
-        MEMBERS / "java",
-    )
-    path = f"{folder}:{folder}/*"
-    install(["javac", "-cp", path, "-d", str(folder), "Member.java"], MEMBERS / "java")
-    return ["java", "-XX:TieredStopAtLevel=1", "-cp", path, "Member"]
+    return install_java(MEMBERS / "java", tmp_path_factory.mktemp("java"), "Member")
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """Each of Kafka's clients produces, consumes, and rebalances in a group of three processes.
 
-The programs are in `members/`. Java's client needs a JDK and Maven, so its test exists only with
+The programs are in `members/`. Java's client needs JDK 25 and Maven, so its test exists only with
 ANEL_JAVA=1.
 """
 

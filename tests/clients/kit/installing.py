@@ -24,7 +24,7 @@ def install(command: Sequence[str], folder: Path) -> None:
         )
         if ended.returncode == 0:
             return
-        assert pause_s is not None, ended.stderr
+        assert pause_s is not None, ended.stdout + ended.stderr  # Maven complains on stdout.
         time.sleep(pause_s)
 
 
@@ -45,3 +45,11 @@ def install_node(folder: Path) -> Path:
     options = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"]
     install(["npm", "ci", *options], folder)
     return folder
+
+
+def install_java(source: Path, folder: Path, name: str) -> list[str]:
+    """Build a Maven project of one class in a folder, and return the command that runs it."""
+    shutil.copytree(source, folder, dirs_exist_ok=True)
+    install(["mvn", "-q", "-B", "dependency:copy-dependencies", "compiler:compile"], folder)
+    path = f"{folder}/target/classes:{folder}/target/dependency/*"
+    return ["java", "-XX:TieredStopAtLevel=1", "-cp", path, name]
