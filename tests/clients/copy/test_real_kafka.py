@@ -135,14 +135,18 @@ def test_the_check_of_the_mirror_maker_recipe_passes_after_a_healthy_move(kafka,
     kafka_data.fill(kafka)
     kafka.delete("timeless")  # MirrorMaker would give its record a time.
     kafka_data.fill_many(kafka, "many", RECORDS // 10)
-    kafka.commit("finished", "many", kafka.end("many"))
+    # A busy MirrorMaker translates only the positions at a partition's end.
+    groups = ("finished", "connect-sink")  # By default it would skip the second.
+    for group in groups:
+        kafka.commit(group, "many", kafka.end("many"))
     ends = {"many": kafka.end("many"), "trimmed": 60, "compressible.replica": 3}
     with jvm.mirror_maker(recipe(kafka, ring)):
         wait_until(
             lambda: (
                 all(ring.end(topic) == end for topic, end in ends.items())
-                and ring.positions("many")[0].get("finished") == (ends["many"], "")
-                and "connect-sink" in ring.positions("trimmed")[0]
+                and all(
+                    ring.positions("many")[0].get(it) == (ends["many"], "") for it in groups
+                )
             ),
             within_ms=MIRRORING_MS,
             showing=lambda: check(kafka, ring),

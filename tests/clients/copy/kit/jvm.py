@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 from contextlib import closing, contextmanager
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -14,13 +15,14 @@ from anel.testing.free_ports import HOST, FreePorts
 from tests.process.kit.waiting import wait_until
 
 HOME = Path(sys.prefix) / "jvm"
-JAVA_VERSION = "17"  # The only one on which both servers run.
+JAVA_VERSIONS = {"cassandra": 17, "kafka": 25}  # Cassandra 5.0 runs on no later one.
+_JVM_FOLDERS = {"/usr/lib/jvm": "*", "/Library/Java/JavaVirtualMachines": "*/Contents/Home"}
 START_S = 300  # Cassandra needs a minute on a busy machine.
 _KAFKA_PARTS = "kafka_2.13 connect-mirror connect-runtime connect-json"
 _ARTIFACTS = {
-    "cassandra": ["org.apache.cassandra:cassandra-all:5.0.5"],
+    "cassandra": ["org.apache.cassandra:cassandra-all:5.0.9"],
     "kafka": [
-        *(f"org.apache.kafka:{part}:4.1.1" for part in _KAFKA_PARTS.split()),
+        *(f"org.apache.kafka:{part}:4.4.0" for part in _KAFKA_PARTS.split()),
         "org.slf4j:slf4j-simple:1.7.36",
     ],
 }
@@ -131,7 +133,7 @@ def _java(server, *words):
     jars = HOME / server / "lib"
     assert jars.is_dir(), f"{server} has not been fetched: run python -m {__spec__.name}"
     frugal = ("-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
-    return ["java", *frugal, "-cp", f"{jars}{os.sep}*", *words]
+    return [_find_java(JAVA_VERSIONS[server]), *frugal, "-cp", f"{jars}{os.sep}*", *words]
 
 
 def _of_kafka(words):
@@ -190,19 +192,31 @@ def _fetch(server, artifacts):
     (folder / "pom.xml").rename(fetched)
 
 
-def _java_version():
-    if shutil.which("java") is None:
-        return None
-    shown = subprocess.run(["java", "-version"], capture_output=True, text=True, check=False)
-    found = re.search(r'version "(\d+)', shown.stderr)
-    return found and found[1]
+@cache
+def _find_java(version):
+    """Return the `java` of that release: on the PATH, in JAVA_HOME, or among the system's."""
+    homes = [Path(home)] if (home := os.environ.get("JAVA_HOME")) else []
+    for folder, pattern in _JVM_FOLDERS.items():
+        homes += sorted(Path(folder).glob(pattern))
+    for java in filter(None, map(shutil.which, ["java", *(it / "bin/java" for it in homes)])):
+        shown = subprocess.run([java, "-version"], capture_output=True, text=True, check=False)
+        if re.search(rf'version "{version}\b', shown.stderr):
+            return java
+    return None
 
 
 def main():
-    if _java_version() != JAVA_VERSION or shutil.which("mvn") is None:
+    missing = [
+        f"Java {version} for {server.title()}"
+        for server, version in JAVA_VERSIONS.items()
+        if _find_java(version) is None
+    ]
+    if shutil.which("mvn") is None:
+        missing.append("Maven")
+    if missing:
         sys.exit(
-            f"Cassandra and Kafka need Java {JAVA_VERSION} and Maven on the PATH: install "
-            f"openjdk-{JAVA_VERSION}-jre-headless and maven, or leave them out with make moves JVM="
+            f"Install {' and '.join(missing)}, or leave both servers out with make moves JVM=. "
+            f"Java is looked for on the PATH, in JAVA_HOME, and in {' and '.join(_JVM_FOLDERS)}."
         )
     for server, artifacts in _ARTIFACTS.items():
         _fetch(server, artifacts)
