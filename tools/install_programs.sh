@@ -83,6 +83,7 @@ for program; do
         redis-*) package=redis-server=$REDIS ;;
         valkey-server) package=valkey-server=9 ;;
         node | npm) package=nodejs=26 ;;
+        go) package=go-nocgo ;; # It fetches the release that a go.mod names.
         *) package=$program ;;
     esac
     home=programs
