@@ -376,6 +376,7 @@ def grow_a_ring(reader: Reader) -> None:
     reader.run("anel ring --resume-healing")
     reader.run("anel add --nodes 2 --dry-run --contact", contact)
     reader.run_all("anel add")  # Nodes 3, 4 and 5.
+    assert "ring log" in reader.run("anel status --details")
     reader.run("anel leave 1")
     reader.run("anel leave ID", contact | {"ID": node_id(reader, 3)})
     reader.run("anel keyspace alter")
@@ -437,6 +438,7 @@ def recover_a_dead_node(reader: Reader) -> None:
         wait_for(reader, "recover-a-dead-node.md")
         reader.run(f"anel {cure}", instead)
         wait_for(reader, " is well: ")
+    assert "replication" in reader.run("anel status --details")
 
 
 @story
@@ -601,3 +603,5 @@ def upgrade(reader: Reader) -> None:
     reader.shell(start)
     reader.run("NEW status", {"NEW": "anel"})
     assert "lamp" in reader.shell("redis-cli get order")
+    assert "ring log" in reader.run("anel status --details")
+    reader.take("anel restore --replace")  # The sentence names a fault of an earlier release.
