@@ -140,7 +140,8 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
             assert (status, "allow_writes" in message) == (403, True)
             with writes_allowed(node):
                 assert act(HttpClient(node), view, action, values)[0] == 401
-                assert act(reader, view, action, values)[0] == 403, (view, action)
+                if action != "prune":  # Without old versions it only lists, as a reader may.
+                    assert act(reader, view, action, values)[0] == 403, (view, action)
                 assert act(root, view, action, values, {"Content-Type": "text/plain"})[0] == 415
                 for headers in foreign:
                     assert act(root, view, action, values, headers)[0] == 403

@@ -178,11 +178,14 @@ def test_every_operation_needs_its_right_on_the_bucket(closed, s3):
         rest = ("/key" if level == routes.OBJECT else "") + (f"?{name}" if name else "")
         needed = [operation.permission] if operation.permission else ["SELECT", "MODIFY"]
         assert (method in ("GET", "HEAD")) == ("SELECT" in needed), operation.name
+        # The creator of a bucket would have further rights on it.
+        bucket = "shop-new" if "CREATE" in needed else "shop-1"
         for right in keys:
-            assert is_denied(right, method, f"/shop-1{rest}") == (right not in needed), (
+            assert is_denied(right, method, f"/{bucket}{rest}") == (right not in needed), (
                 operation.name
             )
         assert is_denied(needed[0], method, f"/other{rest}"), operation.name
+    s3.delete_bucket(Bucket="shop-new")
     for name in ("shop-2", "other"):
         s3.create_bucket(Bucket=name)
     for rest in ("", "?uploadId=1&partNumber=1"):
