@@ -246,6 +246,7 @@ def test_a_listing_adds_up_its_prefixes_and_pauses_in_a_large_database(
     console, cache, monkeypatch
 ):
     monkeypatch.setattr(listing, "VIEW_READS_MAX", 1)
+    monkeypatch.setattr("anel.doors.resp.server.scan._FURTHER_KEYS", 0)
     cache.mset({f"session:{n}": 1 for n in range(700)})
     cache.mset(dict.fromkeys(("user:1", "user:2", "user:3", "config:main", "motd"), 1))
     console.open("redis", "db0")
