@@ -14,7 +14,7 @@ from tools.tidy import dotted_name
 class LeaderContract(Contract):
     sessions = fields.ListField(subfield=fields.StringField())
     door_side = fields.ListField(subfield=fields.StringField())
-    ignore_imports = fields.ListField(subfield=fields.StringField())
+    ignored_imports = fields.ListField(subfield=fields.StringField())
 
     def check(self, graph: ImportGraph, verbose: bool) -> ContractCheck:
         docstrings = {
@@ -26,7 +26,7 @@ class LeaderContract(Contract):
             for module in docstrings
         }
         # A stale name would weaken the contract unnoticed, so each raises an error here.
-        for ignored in self.ignore_imports:
+        for ignored in self.ignored_imports:
             importer, imported = ignored.split(" -> ")
             imports[importer].remove(imported)
         if unknown := {*self.sessions, *self.door_side} - imports.keys():
