@@ -94,6 +94,8 @@ class Cluster:
         _result(self.admin.delete_topics([topic]))
 
     def clear(self):
+        # A producer would create its topics again when it refreshes their metadata.
+        self._producer = self.producer({"enable.idempotence": True})
         for topic in self.topics():
             self.delete(topic)
         wait_until(lambda: not self.topics())
