@@ -228,8 +228,8 @@ class EndsPagesEarly(MemoryStore):
 
 
 class AppliesHalf(MemoryStore):
-    def write(self, records: Changes, states: Changes) -> None:
-        super().write(records[:1], states)
+    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
+        super().write(records[:1], states, is_patient=is_patient)
 
 
 class WritesStatesApart(MemoryStore):
