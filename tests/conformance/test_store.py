@@ -183,7 +183,7 @@ class ForgetsTheOldHash(MemoryStore):
 
 
 class ForgetsToMarkLeaves(MemoryStore):
-    def write(self, records: Changes, states: Changes) -> None:
+    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
         super().write(records, [change for change in states if change[0][:1] != DIRTY_STATE])
 
 
