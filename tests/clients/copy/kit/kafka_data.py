@@ -152,6 +152,8 @@ class Cluster:
     def positions(self, topic):
         found = defaultdict(dict)
         for group in self.admin.list_consumer_groups().result(PATIENCE_S).valid:
+            if not group.group_id:  # A test leaves one, which the library cannot name.
+                continue
             request = ConsumerGroupTopicPartitions(group.group_id)
             for each in _result(
                 self.admin.list_consumer_group_offsets([request])
