@@ -1,6 +1,6 @@
 """The stored record of a role: its passwords, memberships and permissions."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -9,6 +9,7 @@ NAME_BYTES_MAX = 256
 PASSWORDS_MAX = 16  # Per role. Redis allows several, for rotation without downtime.
 KEY_PREFIX = "AWS4/"  # Precedes the id of an access key in `Role.secrets`.
 NO_PASSWORD = "nopass"  # Starts the Redis rules of a role that takes any password on that port.
+ROLE_ITEM = "role"  # In `Role.declared`: a declaration has created or adopted the role.
 
 
 class Credential(NamedTuple):
@@ -94,4 +95,15 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def declared_names(roles: Iterable[Role]) -> set[str]:
     """Return the names of those among a ring's roles that a declaration has ever named."""
-    return {name for role in roles for name in role.declared}
+    return {
+        name for role in roles for name, items in role.declared.items() if ROLE_ITEM in items
+    }
+
+
+def without_declared_names(record: Role, names: Container[str]) -> Role:
+    """Return a record by which these roles are not declared; their applied items stay listed."""
+    declared = {
+        name: tuple(item for item in items if item != ROLE_ITEM or name not in names)
+        for name, items in record.declared.items()
+    }
+    return msgspec.structs.replace(record, declared=declared)

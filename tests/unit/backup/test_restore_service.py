@@ -197,3 +197,15 @@ def test_only_a_declared_role_that_has_created_nothing_gets_its_former_id(ring: 
         assert outcome.lesser_roles == ["role busy", "role new", "role old"]
         ids = {role.name: role.id for role in ring.node.roles if role.id}
         assert ids == {"busy": "own"} | ({"idle": idle_id} if idle_id else {})
+
+
+def test_a_second_restore_gives_no_id_to_a_namesake_that_was_not_declared(ring: Ring) -> None:
+    by_hand = Role("shop").granted("data", "CREATE")
+    record = Role("applied", declared={"shop": ("role", "password"), "absent": ("role",)})
+    ring.ask(PutRoles(msgspec.msgpack.encode([by_hand])))
+    backup = msgspec.msgpack.encode([replace(by_hand, id="a"), Role("absent"), record])
+    for _ in range(2):
+        assert ring.ask(PutRoles(backup)).lesser_roles == ["role shop"]
+    roles = {role.name: role for role in ring.node.roles}
+    assert roles["shop"] == by_hand
+    assert roles["applied"].declared == {"shop": ("password",), "absent": ("role",)}

@@ -24,11 +24,11 @@ from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.security.password import digest_of
 from anel.security.permissions import pattern_of, permissions_named, resource_named, written
-from anel.security.role import Role
+from anel.security.role import ROLE_ITEM, Role
 from anel.security.roles import Changes, Roles
 
 RECORD = "anel_declared"  # On disk, as are the names of the items: never change.
-_ROLE, _PASSWORD, _SUPERUSER = "role", "password", "superuser"
+_PASSWORD, _SUPERUSER = "password", "superuser"
 _MEMBER, _KEY = "member of ", "access key "  # Each is followed by a name.
 
 
@@ -104,7 +104,7 @@ class DeclaredRoles:
         self._hashes: dict[str, str] = {}  # By role.
         self._fingerprint = ""
         # All roles come first, since the other items may name any of them.
-        self.items = [Item(name, _ROLE, partial(self._create, name)) for name in declared]
+        self.items = [Item(name, ROLE_ITEM, partial(self._create, name)) for name in declared]
         self.items += [item for name in declared for item in self._items_of(name)]
         self.keys = [
             Item(name, _KEY + key_id, partial(self._add_key, name, key_id))
@@ -165,7 +165,7 @@ class DeclaredRoles:
             item
             for item in items
             if (item.role, item.name) not in recorded
-            and not ((item.role, _ROLE) in recorded and roles.get(item.role) is None)
+            and not ((item.role, ROLE_ITEM) in recorded and roles.get(item.role) is None)
         ]
 
     async def _commit(self, what: str, items: list[Item]) -> bool:
