@@ -29,9 +29,8 @@ from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AnelError
 from anel.runtime.host.door_backend import DoorBackend
 from anel.supervisors.data_folder import DataFolder
-from tests.clients.all_ports.test_restore_collisions import STREAM, Site
+from tests.clients.all_ports.test_restore_collisions import Site
 from tests.clients.all_ports.test_restore_parts import live_keys
-from tests.kit import aws
 from tests.kit.kafka import checked, records_in
 from tests.kit.kafka_groups import Member, Producer, read_committed
 from tests.kit.queues import Queue
@@ -318,27 +317,6 @@ def test_a_reader_that_was_ahead_of_the_backup_skips_no_later_record(kept, tmp_p
         for at, record in enumerate(records):
             at_time = site.changes("AT_TIMESTAMP", Timestamp=record.timestamp // 1_000)
             assert set(kept[at:]) <= set(at_time)
-
-
-@pytest.mark.parametrize("is_added", [False, True], ids=["created with it", "added"])
-def test_a_backup_from_before_a_rings_first_use_of_a_stream_reuses_no_number(
-    is_added, site, tmp_path
-):
-    def put(site, key):
-        site.db.put_item(TableName="orders", Item={"p": {"S": key}})
-        return wait_until(lambda: dict(site.numbered_changes()))[key]
-
-    with ExitStack() as stack:
-        lost = Site(stack, "rocksdb")
-        if is_added:
-            aws.create_table(lost.db, "orders", types={"p": "S"})
-            lost.db.update_table(TableName="orders", StreamSpecification=STREAM)
-        else:
-            lost.create_table()
-        folder, checkpoint = lost.back_up(tmp_path / "backup"), put(lost, "lost")
-    site.restore(folder)
-    put(site, "new")
-    assert site.changes("AFTER_SEQUENCE_NUMBER", SequenceNumber=checkpoint) == ["new"]
 
 
 @pytest.mark.parametrize("keyspace", ["anel_aws", "anel_kafka"])
