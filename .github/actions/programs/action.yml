@@ -4,6 +4,9 @@ description: Installs what .ci/run needs, and cannot install without root.
 runs:
   using: composite
   steps:
+    - uses: actions/setup-python@v5 # The oldest supported one, for `make pythons`.
+      with:
+        python-version: "3.11"
     - uses: actions/setup-python@v5
       with:
         python-version-file: .python-version
