@@ -29,11 +29,13 @@ from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AnelError
 from anel.runtime.host.door_backend import DoorBackend
 from anel.supervisors.data_folder import DataFolder
-from tests.clients.all_ports.test_restore_collisions import Site
+from tests.clients.all_ports.test_restore_collisions import STREAM, Site
 from tests.clients.all_ports.test_restore_parts import live_keys
+from tests.kit import aws
 from tests.kit.kafka import checked, records_in
 from tests.kit.kafka_groups import Member, Producer, read_committed
 from tests.kit.queues import Queue
+from tests.process.kit.cql_client import patient_cluster
 from tests.process.kit.waiting import wait_until
 
 TOPIC, QUEUE = Wanted("topic", "events"), Wanted("queue", "jobs")
@@ -317,6 +319,75 @@ def test_a_reader_that_was_ahead_of_the_backup_skips_no_later_record(kept, tmp_p
         for at, record in enumerate(records):
             at_time = site.changes("AT_TIMESTAMP", Timestamp=record.timestamp // 1_000)
             assert set(kept[at:]) <= set(at_time)
+
+
+def put_numbered(site, key):
+    """Write an item, and return the sequence number of its record."""
+    site.db.put_item(TableName="orders", Item={"p": {"S": key}})
+    return wait_until(lambda: dict(site.numbered_changes()).get(key))
+
+
+@pytest.mark.parametrize("is_added", [False, True], ids=["created with it", "added"])
+def test_a_backup_from_before_a_rings_first_use_of_a_stream_reuses_no_number(
+    is_added, site, tmp_path
+):
+    with ExitStack() as stack:
+        lost = Site(stack, "rocksdb")
+        if is_added:
+            aws.create_table(lost.db, "orders", types={"p": "S"})
+            lost.db.update_table(TableName="orders", StreamSpecification=STREAM)
+        else:
+            lost.create_table()
+        folder, checkpoint = lost.back_up(tmp_path / "backup"), put_numbered(lost, "lost")
+    site.restore(folder)
+    put_numbered(site, "new")
+    assert site.changes("AFTER_SEQUENCE_NUMBER", SequenceNumber=checkpoint) == ["new"]
+
+
+def test_a_table_that_is_restored_without_its_records_reuses_no_number(site, backups):
+    site.restore(backups[0], only=Wanted("table", "orders"))
+    put_numbered(site, "new")
+    # The lost ring gave offset 0 to its record.
+    assert len(records_in(checked(site.kafka.fetch(CHANGES, 1))["records"])) == 1
+    assert site.changes() == ["new"]
+
+
+def test_a_stream_that_the_replacing_backup_lacks_reuses_no_number(tmp_path):
+    with ExitStack() as stack:
+        site = Site(stack, "rocksdb")
+        Queue(site.sqs, "jobs")
+        folder = site.back_up(tmp_path / "backup")
+        site.create_table()
+        checkpoint = put_numbered(site, "deleted")
+        site.restore(folder, replace=True)
+        put_numbered(site, "new")
+        assert site.changes("AFTER_SEQUENCE_NUMBER", SequenceNumber=checkpoint) == ["new"]
+
+
+def test_the_topic_of_a_restored_cql_table_reuses_no_offset(site, tmp_path):
+    def run_cql(site, *statements):
+        host, port = site.node.address("cql")
+        with patient_cluster([host], port, protocol_version=4) as cluster:
+            session = cluster.connect()
+            for statement in statements:
+                session.execute(statement)
+
+    def insert(site):
+        run_cql(site, "INSERT INTO shop.orders (id) VALUES (1)")
+        return wait_until(lambda: site.kafka.read("table.shop.orders"))[0].offset
+
+    with ExitStack() as stack:
+        lost = Site(stack, "rocksdb")
+        run_cql(
+            lost,
+            "CREATE KEYSPACE shop WITH replication = "
+            "{'class': 'SimpleStrategy', 'replication_factor': 1}",
+            "CREATE TABLE shop.orders (id int PRIMARY KEY) "
+            "WITH serial = true AND change_topic = true",
+        )
+        folder, checkpoint = lost.back_up(tmp_path / "backup"), insert(lost)
+    site.restore(folder)
+    assert insert(site) > checkpoint
 
 
 @pytest.mark.parametrize("keyspace", ["anel_aws", "anel_kafka"])

@@ -42,7 +42,7 @@ class Relay:
 
     def __init__(self, ring: Ring) -> None:
         self._ring = ring
-        self._batcher = KeyBatcher[Shard, list[ItemChange]](ring.backend.post)
+        self._batcher = KeyBatcher[Shard, Append](ring.backend.post)
 
     async def publish(self, written: Iterable[tuple[Program, Written]]) -> None:
         """Relay the outboxes that some writes have returned, and wait a little for the appends."""
@@ -71,9 +71,11 @@ class Relay:
         by_shard: dict[Shard, list[ItemChange]] = {}  # Two if the stream was re-enabled.
         for change in outbox:
             by_shard.setdefault(change.feed.shard, []).append(change)
+        table = self._ring.backend.table_by_id(key[:TABLE_SIZE])
+        restored_at = table.restored_at if table else 0
         try:
             for shard, changes in by_shard.items():
-                await call(partial(self._submit, shard, changes))
+                await call(partial(self._submit, shard, Append(changes, restored_at)))
         finally:
             appended()
         await self.clear(key, outbox[-1].stamp)
@@ -88,17 +90,18 @@ class Relay:
         program = Program(Language.STREAM, prefix_of_key(key), (suffix,), payload, writes=True)
         return decode_outbox(await self._ring.run(table, program))
 
-    def _submit(self, shard: Shard, changes: list[ItemChange], done: Ran) -> None:
-        size_bytes = sum(change.size_bytes for change in changes)
-        self._batcher.submit(shard, Request(changes, size_bytes, done), self._append)
+    def _submit(self, shard: Shard, append: Append, done: Ran) -> None:
+        size_bytes = sum(change.size_bytes for change in append.changes)
+        self._batcher.submit(shard, Request(append, size_bytes, done), self._append)
 
-    def _append(self, shard: Shard, batch: Sequence[list[ItemChange]], done: BatchDone) -> None:
+    def _append(self, shard: Shard, batch: Sequence[Append], done: BatchDone) -> None:
         def ended(answer: bytes | AnelError) -> None:
             shard_watches(self._ring.backend).announce(watch_key(shard))
             done(answer if isinstance(answer, AnelError) else [answer] * len(batch))
 
         table = streams_table(self._ring)
-        append = Append([change for changes in batch for change in changes])
+        changes = [change for each in batch for change in each.changes]
+        append = Append(changes, max(each.restored_at for each in batch))
         self._ring.submit(table, shard_program(table, shard, append), ended)
 
 

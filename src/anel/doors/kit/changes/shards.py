@@ -13,7 +13,8 @@ shows a late reader what it has missed. A shard whose head has expired starts ag
 time in microseconds, which is above all its earlier numbers.
 
 Numbers are consecutive within a *run*. A restore starts a new run at the present time, since
-readers may hold numbers that were given after the backup. The head lists the earlier runs.
+readers may hold numbers that were given after the backup. The head lists the earlier runs. Where a
+restore has left a shard without a head, its first record starts that run.
 """
 
 from bisect import bisect_left
@@ -57,9 +58,14 @@ _HEAD_LASTS_MS = 366 * RETENTION_MS  # Longer than any reader stays away and the
 
 
 class Append(msgspec.Struct, frozen=True, array_like=True, tag=0):
-    """Appends changes, which must be in order for each item; the answer is empty."""
+    """Appends changes, which must be in order for each item; the answer is empty.
+
+    Attributes:
+        restored_at: The `Table.restored_at` of their table.
+    """
 
     changes: list[ItemChange]
+    restored_at: int = 0
 
 
 class ReadRecords(msgspec.Struct, frozen=True, array_like=True, tag=1):
@@ -182,7 +188,7 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     assert isinstance(rows, Rows)
     request = _decode_payload(payload)
     if isinstance(request, Append):
-        return Outcome(b"", _append(request.changes, rows, moment))
+        return Outcome(b"", _append(request, rows, moment))
     if isinstance(request, Erase):
         return Outcome(b"", _erase(rows, moment))
     if isinstance(request, Keep):
@@ -218,11 +224,15 @@ def _erase(rows: Rows, moment: Moment) -> tuple[Record, ...]:
     )
 
 
-def _append(changes: list[ItemChange], rows: Rows, moment: Moment) -> tuple[Record, ...]:
-    first, end, last_ms, earlier = _head(changes[0].feed.shard, rows, moment)
+def _append(append: Append, rows: Rows, moment: Moment) -> tuple[Record, ...]:
+    # A replacing restore truncates this table, also for streams that its backup lacks.
+    restored_at = max(append.restored_at, rows.truncated_at)
+    first, end, last_ms, earlier = _head(
+        append.changes[0].feed.shard, rows, moment, restored_at
+    )
     marks: dict[bytes, int] = {}
     records = []
-    for change in changes:
+    for change in append.changes:
         mark = _suffix(_MARK, blake2b(change.feed.key.json, digest_size=16).digest())
         appended = marks.get(mark) or int.from_bytes(_value(rows.read(mark), moment), "big")
         if change.stamp <= appended or change.time_ms + RETENTION_MS <= moment.now_ms:
@@ -270,13 +280,14 @@ def _read(request: ReadRecords, rows: Rows, moment: Moment) -> Records:
     return Records(first, runs[-1].end, changes, runs[0].first, expired)
 
 
-def _head(shard: Shard, rows: Rows, moment: Moment) -> _Head:
+def _head(shard: Shard, rows: Rows, moment: Moment, restored_at: int = 0) -> _Head:
     if value := _value(rows.read(HEAD), moment):
         return msgspec.msgpack.decode(value, type=_Head)
     require_unclaimed(rows, "the stream")
     # An hour back, so that a reader whose leader's clock is ahead cannot skip the next records.
     start_ms = shard.enabled_ms if is_new(shard, moment.now_ms) else moment.now_ms - 3_600_000
-    return _Head(start_ms * 1000, start_ms * 1000, 0)
+    head = _Head(start_ms * 1000, start_ms * 1000, 0)
+    return _with_new_run(head, moment.now_ms) if restored_at > head.first else head
 
 
 def is_new(shard: Shard, now_ms: int) -> bool:
@@ -301,12 +312,15 @@ def resumed_head(shard: Shard, head_row: bytes, now_ms: int) -> bytes:
     head = _head_in(head_row) if head_row else _Head(start, start, 0)
     if head_row:
         expiry_ms = max(expiry_ms, *(each.expiry_ms for each in row.decode(head_row)))
+    return _row(_encode(_with_new_run(head, now_ms)), expiry_ms, Moment(1, now_ms, 0))
+
+
+def _with_new_run(head: _Head, now_ms: int) -> _Head:
     # A run is kept for as long as a head, which bounds their number by a year's restores.
     since_ms = now_ms - _HEAD_LASTS_MS
     earlier = [run for run in head.runs if run.first < run.end and run.last_ms > since_ms]
     first = max(now_ms * 1000, head.end)
-    resumed = _Head(first, first, head.last_ms, tuple(earlier or head.runs[:1]))
-    return _row(_encode(resumed), expiry_ms, Moment(1, now_ms, 0))
+    return _Head(first, first, head.last_ms, tuple(earlier or head.runs[:1]))
 
 
 def _head_in(head_row: bytes) -> _Head:
