@@ -209,3 +209,13 @@ def test_a_second_restore_gives_no_id_to_a_namesake_that_was_not_declared(ring: 
     roles = {role.name: role for role in ring.node.roles}
     assert roles["shop"] == by_hand
     assert roles["applied"].declared == {"shop": ("password",), "absent": ("role",)}
+
+
+def test_a_namesake_gets_no_id_after_the_restore_of_a_backup_that_had_none(ring: Ring) -> None:
+    by_hand = Role("till").granted("data", "CREATE")
+    declared = by_hand.granted("data", "SELECT")
+    record = Role("listed", declared={"till": ("role",)})
+    ring.ask(PutRoles(msgspec.msgpack.encode([by_hand])))
+    for id_ in ("", "a"):
+        ring.ask(PutRoles(msgspec.msgpack.encode([replace(declared, id=id_), record])))
+    assert ring.node.roles.get("till") == by_hand
