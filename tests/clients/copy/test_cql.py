@@ -5,9 +5,10 @@ import weakref
 from contextlib import suppress
 from itertools import count
 from random import Random
+from unittest.mock import Mock
 
 import pytest
-from cassandra import DriverException
+from cassandra import DriverException, OperationTimedOut
 from cassandra.cluster import NoHostAvailable
 from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
 
@@ -308,6 +309,25 @@ def test_an_unanswered_write_is_repeated_only_if_that_is_harmless(
     assert f"Copied {int(is_repeated)} row" in copy(source, target)
     assert lost
     assert_same(source, target)
+
+
+def test_a_held_write_to_a_serial_table_ends_the_run_with_advice(source, target, monkeypatch):
+    """It has no write time, so it would overwrite what clients write after a repetition."""
+    table = "CREATE TABLE t (k int PRIMARY KEY, a int) WITH serial = true"
+    fill(source, f"{table}\nINSERT INTO t (k, a) VALUES (1, 1)")
+    held = []
+
+    def hold_first_write(writer, rows):
+        if held:
+            return send_rows(writer, rows)
+        held.append(rows)
+        return Mock(result=Mock(side_effect=OperationTimedOut()))
+
+    send_rows = cql_writer.Writer._send
+    monkeypatch.setattr(cql_writer.Writer, "_send", hold_first_write)
+    with pytest.raises(CommandFailed, match="may still be applied, so first let"):
+        copy(source, target)
+    assert "Copied 1 row" in copy(source, target)
 
 
 @pytest.mark.parametrize("hiding", ["source", "target"])

@@ -15,6 +15,11 @@ from anel.cli.copy.report import EXTRA, Report, interruption
 from anel.cli.failures import CommandFailed
 from anel.data.schema.schema import OWNERS
 
+_MAY_BE_HELD = (
+    ". A request that has timed out may still be applied, so first let a stalled node or tunnel "
+    "recover, or stop it"
+)
+
 
 def run(
     source: Endpoint, target: Endpoint, report: Report, *, writes: bool, replaces: bool
@@ -27,7 +32,7 @@ def run(
                 copy.copy(replaces=replaces)
             copy.compare()
     except Unanswered as error:
-        raise interruption(str(error)) from error
+        raise interruption(str(error).rstrip(".") + _MAY_BE_HELD * writes) from error
     except Failed as error:
         raise CommandFailed(str(error)) from error
 

@@ -143,7 +143,8 @@ class Writer:
         self._regular = _Statements(
             target, target.partition + target.clustering, target.regular
         )
-        self._is_idempotent = is_idempotent(target)
+        # A serial table takes no write times, so a late first attempt would win against clients.
+        self._may_repeat = is_idempotent(target) and not target.is_serial
         self._in_flight: deque[_Request] = deque()
         self._rows: list[Row] = []
         self._size_bytes = self._partitions = 0
@@ -217,7 +218,7 @@ class Writer:
             try:
                 complete(request.future)
             except Unanswered:
-                if not self._is_idempotent:
+                if not self._may_repeat:
                     raise
                 with_retries(lambda: complete(self._send(request.rows)))
         except Refused as error:
