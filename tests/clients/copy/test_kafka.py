@@ -497,10 +497,15 @@ def test_a_topic_or_partition_that_appears_during_the_copy_is_named(source, move
     ]
 
 
-def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(source, monkeypatch):
+@pytest.mark.parametrize("is_leader", [True, False], ids=["the leader", "a follower"])
+def test_all_groups_are_found_soon_after_a_node_of_the_source_has_died(
+    source, monkeypatch, is_leader
+):
     def copy_and_stop(*words):
         copy_topic(*words)
-        ring.nodes[2].stop()
+        port = failing.leader_port("t")
+        by_role = {node.address("kafka")[1] == port: node for node in ring.nodes}
+        by_role[is_leader].stop()
 
     copy_topic = kafka_topic.TopicCopy.copy
     monkeypatch.setattr(kafka_topic.TopicCopy, "copy", copy_and_stop)

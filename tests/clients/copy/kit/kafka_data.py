@@ -137,6 +137,10 @@ class Cluster:
             if name not in ("__consumer_offsets", "__transaction_state")
         }
 
+    def leader_port(self, topic):
+        listed = self.admin.list_topics(topic, PATIENCE_S)
+        return listed.brokers[listed.topics[topic].partitions[0].leader].port
+
     def end(self, topic, partition=0):
         """Return a partition's next offset, or -1 if it does not exist yet."""
         asked = {TopicPartition(topic, partition): OffsetSpec.latest()}
