@@ -1,5 +1,6 @@
 """Under test: `anel copy` of a Kafka topic through connections that break or stall."""
 
+import gc
 import time
 from contextlib import ExitStack, suppress
 from itertools import count
@@ -108,6 +109,8 @@ def test_no_broken_request_makes_a_copy_agree_with_a_difference(
     breaker = (source if broken == "source" else target).breaker
     wanted, agreed = source.content("t"), 0
     for number in count():
+        if number % 20 == 0:  # A process can have only a thousand clients, closed or not.
+            gc.collect()
         topic = unfinished(target) if is_continued else f"copy-{next(_names)}"
         urls = source.url("t"), target.url(topic)
         breaker.arm(fault, number)
