@@ -2,7 +2,7 @@
 
 ::
 
-    PREPARE   link the files that will not change; nodes that do not answer are left out
+    PREPARE   link the files that will not change; silent nodes and hung disks are left out
     PAUSE     report no further fsync, so that nothing new is acknowledged; take the checkpoint
     RESUME    sent once all have answered PAUSE: go on, and confirm that the pause lasted
     KEEP      sent once all have confirmed: link the part files, complete the others, and write the manifest
@@ -18,7 +18,7 @@ Source: CORRECTNESS 28; docs/design/backups.md#one-instant.
 """
 
 import logging
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import IntEnum
@@ -52,6 +52,7 @@ _RETRY_MS = 300
 _ANSWER_MS = 1_000
 _ASKED_MAX = 3  # A node that misses so many questions in a row is taken for absent.
 _WORKING_MS = 20  # Between two questions to a node that works on its files.
+_HUNG_NS = 10_000 * NS_PER_MS  # A disk that is stalled for less may only be busy.
 _ID_CHARS = frozenset("0123456789abcdef-TZ")
 
 log = logging.getLogger("anel.node")
@@ -329,7 +330,8 @@ class Checkpoints:
     ) -> Instant:
         own, is_alive = self._services.self_id, self._services.liveness.is_alive
         alive = [node for node in self._everyone() if node == own or is_alive(node)]
-        prepared = await self._insist(Order(CheckpointStep.PREPARE, id_), alive)
+        insist = partial(self._insist, stopped=stopped)
+        prepared = await insist(Order(CheckpointStep.PREPARE, id_), alive)
         nodes = [node for node in alive if node in prepared]
         _require(State.PREPARED, nodes, prepared)
         self._check_majorities(prepared, stopped)  # Before anybody is paused in vain.
@@ -339,7 +341,7 @@ class Checkpoints:
             nodes,
             await self._ask(Order(CheckpointStep.PAUSE, id_), nodes, timeout_ms),
         )
-        taken = await self._insist(Order(CheckpointStep.RESUME, id_), nodes)
+        taken = await insist(Order(CheckpointStep.RESUME, id_), nodes)
         _require(State.TAKEN, nodes, taken)
         for node, report in taken.items():
             if (report.epoch, report.schema) != (self._ring.epoch, self._schema.digest):
@@ -363,9 +365,7 @@ class Checkpoints:
             max((report.pause_ms for report in taken.values()), default=0),
         )
         _require(
-            State.KEPT,
-            nodes,
-            await self._insist(Order(CheckpointStep.KEEP, id_, instant), nodes),
+            State.KEPT, nodes, await insist(Order(CheckpointStep.KEEP, id_, instant), nodes)
         )
         return instant
 
@@ -404,25 +404,48 @@ class Checkpoints:
                         f"{_named(lacking)} are being refilled; try again when they have finished"
                     )
 
-    async def _insist(self, order: Order, nodes: Sequence[NodeId]) -> dict[NodeId, Report]:
-        """Ask until each node has finished the step or seems absent; return the final reports."""
+    def _suffice(self, nodes: Iterable[NodeId], stopped: Collection[NodeId]) -> bool:
+        try:
+            self._check_majorities(dict.fromkeys(nodes, Report(State.PREPARED)), stopped)
+        except BackupFailed:
+            return False
+        return True
+
+    async def _insist(
+        self, order: Order, nodes: Sequence[NodeId], stopped: Collection[NodeId]
+    ) -> dict[NodeId, Report]:
+        """Ask until each node has finished the step or seems absent; return the final reports.
+
+        A node whose disk hangs counts as absent, if the others suffice.
+        """
         is_keep = order.step is CheckpointStep.KEEP
         limit_ms = CHECKPOINT_KEEP_MS_MAX if is_keep else CHECKPOINT_WORK_MS_MAX
         deadline_ns = self._env.now_ns() + limit_ms * NS_PER_MS
         reports: dict[NodeId, Report] = {}
         misses = dict.fromkeys(nodes, 0)
+        stalled_ns: dict[NodeId, int] = {}
         while True:
             answers = await self._ask(order, list(misses), _ANSWER_MS * self._services.stretch)
+            now_ns, stalled = self._env.now_ns(), self._services.liveness.stalled
+            stalled_ns = {it: stalled_ns.get(it, now_ns) for it in misses if it in stalled}
+            hung = [it for it, at_ns in stalled_ns.items() if now_ns - at_ns > _HUNG_NS]
+            if hung and self._suffice(
+                (it for it in (*reports, *misses) if it not in hung), stopped
+            ):
+                misses = {node: count for node, count in misses.items() if node not in hung}
+            # PREPARE may need no fsync, but such a node could not complete its checkpoint.
+            awaited = stalled_ns if order.step is CheckpointStep.PREPARE else ()
             for node, count in list(misses.items()):
                 report = answers.get(node)
                 misses[node] = count + 1 if report is None else 0
-                if report is not None and report.state is not State.WORKING:
+                is_awaited = node in awaited and node not in hung
+                if report is not None and report.state is not State.WORKING and not is_awaited:
                     reports[node] = report
                 if node in reports or misses[node] == _ASKED_MAX:
                     del misses[node]
-            if not misses or self._env.now_ns() > deadline_ns:
+            if not misses or now_ns > deadline_ns:
                 return reports
-            await pause(self._env, _WORKING_MS)
+            await pause(self._env, _ANSWER_MS if hung else _WORKING_MS)
 
     async def _ask(
         self, order: Order, nodes: Sequence[NodeId], timeout_ms: int

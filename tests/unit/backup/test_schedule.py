@@ -73,6 +73,15 @@ def test_one_node_takes_each_backup_and_another_after_its_death():
     assert site.schedules[first].report().name == "3"
 
 
+def test_a_node_whose_disk_hangs_lets_another_take_the_backup():
+    site = Site()
+    site.run(10)
+    (first,) = site.tries
+    site.ring.hang_disk(first)
+    site.run(60)
+    assert site.tries[-1] != first
+
+
 def test_a_failure_is_reported_by_all_until_another_node_succeeds():
     site = Site()
     site.failing = {0, 1, 2}

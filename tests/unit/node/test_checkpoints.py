@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from anel.backup.losses import TAKEN_META
 from anel.coordinator.fence import Stage, TruncateStep
 from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
@@ -113,6 +114,41 @@ def test_an_undecided_truncation_holds_up_only_a_backup_that_lacks_a_node(is_one
     if is_one_absent:
         ring.ring.crash(2)
     assert ("interrupted truncation" in str(ring.take())) is is_one_absent
+
+
+def hang(ring, index):
+    """Hang a disk, so that its node's checkpoint is completed only once the disk is mended."""
+    store = ring.node(index).store
+    ring.ring.hang_disk(index)
+    store.put_meta(TAKEN_META, b"")
+    ring.files(index).keep = lambda _, done: store.when_durable(lambda: done(None), forced=True)
+
+
+@pytest.mark.parametrize("through", [0, 2])
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_a_node_whose_disk_hangs_is_left_out(through, is_noticed):
+    ring, paused = Ring(), []
+    ring.files(2).when_taken = lambda: paused.append(2)
+    hang(ring, 2)
+    if is_noticed:
+        assert ring.world.run(30_000, lambda: ring.node(through).membership.stalled)
+    assert ring.take(through).missing == [ring.ids[2].hex()]
+    assert bool(paused) is not is_noticed
+
+
+@pytest.mark.parametrize(
+    ("nodes", "hung", "for_ms"), [(3, [2], 8_000), (3, [1, 2], 40_000), (1, [0], 40_000)]
+)
+def test_a_stalled_disk_is_waited_for_briefly_or_while_it_is_needed(nodes, hung, for_ms):
+    ring = Ring(nodes)
+    for index in hung:
+        hang(ring, index)
+    outcomes = ring.begin(ring.node(0).checkpoints.take)
+    ring.world.run(for_ms)
+    for index in hung:
+        ring.ring.mend_disk(index)
+    assert ring.world.run(30_000, lambda: outcomes)
+    assert outcomes[0].missing == []
 
 
 def test_two_backups_at_once_both_succeed():

@@ -2,8 +2,9 @@
 
 Every node gossips the latest backup that it knows of, and the result of its own last attempt.
 When a backup is due and none is running, the live node with the lowest id starts `anel backup`
-in a child process. A node whose attempt failed lets the others go first. There is no consensus:
-nodes that disagree about who is alive may take two backups, which share their chunks.
+in a child process. A node whose attempt failed, or whose disk hangs, lets the others go first. There
+is no consensus: nodes that disagree about who is alive may take two backups, which share their
+chunks.
 
 Source: docs/design/backups.md#targets.
 """
@@ -165,7 +166,8 @@ class Schedule(Job):
             each.is_running or self._age_s(each.failed_s) < retry_s for each in states.values()
         ):
             return False
-        first = min(states, key=lambda node: (states[node].failed_s, node))
+        stalled = self._node.membership.stalled
+        first = min(states, key=lambda node: (node in stalled, states[node].failed_s, node))
         return first == self._node.settings.node
 
     def _live_states(self) -> dict[NodeId, _State]:
