@@ -5,7 +5,7 @@
     propose    build an entry from the local state, and append it by Paxos (`log_program`)
                  decided     apply it and report success
                  behind      read and apply the missing entries, then build the entry again
-                 no reply    retry until LOG_PROPOSE_MS; then the outcome is unknown
+                 no reply    retry until LOG_PROPOSE_MS, and at least once; then the outcome is unknown
                  no entry    a change of schema or roles is needless or invalid in the local state:
                              read the log, and judge it again if there were missing entries
     apply      pass entry n to the applier of its kind, only after n - 1; then store the position
@@ -350,9 +350,10 @@ class RingLog:
         made = position.configuration
         able = sum(self.voters.can_vote(node) for node in made.nodes)
         is_hopeless = able < made.required and not proposal.may_have_happened
-        if not proposal.is_decided and (
-            is_hopeless or self._env.now_ns() >= proposal.deadline_ns
-        ):
+        # One silent proposer can use up all the time, although the next one would answer.
+        is_first_silence = proposal.may_have_happened and not proposal.tries
+        is_late = self._env.now_ns() >= proposal.deadline_ns and not is_first_silence
+        if not proposal.is_decided and (is_hopeless or is_late):
             self._give_up(proposal, made)
             return
         self.retried += 1

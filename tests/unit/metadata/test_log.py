@@ -19,7 +19,7 @@ from anel.errors import (
     Unconfirmed,
 )
 from anel.internode.messages import Status
-from anel.limits import LOG_SLOTS
+from anel.limits import LOG_SLOTS, NS_PER_MS
 from anel.metadata import log as ring_log
 from anel.metadata.log import RingLog
 from anel.metadata.log_store import LogStore
@@ -167,6 +167,19 @@ def test_a_change_without_a_quorum_is_refused_and_the_message_names_the_log(
     town.world.run(3_000)
     assert town.node(2).schema.table("shop", "cart") is None
     assert isinstance(town.change(2, table("cart")), Unconfirmed | None)
+
+
+@pytest.mark.parametrize(("timeout_ms", "stretch"), [(2_000, 4), (30_000, 1)])
+def test_a_change_outlasts_a_paused_proposer_however_long_the_timeouts_are(
+    timeout_ms: int, stretch: int
+) -> None:
+    town = WholeRing(rows=0, settings={"write_timeout_ms": timeout_ms})
+    for number in range(3):
+        town.node(number).stretch_timeouts(stretch)
+    town.ring.machines[0].env.stall(60_000 * NS_PER_MS)
+    create = town.node(1).schema.create_keyspace
+    outcome = town.outcome(lambda done: create("shop", 3, done=done), 15_000)
+    assert isinstance(outcome, Unconfirmed | None)
 
 
 def test_a_change_that_nobody_confirms_is_unknown(
