@@ -10,6 +10,7 @@ from anel.node.health.relays import Relays
 from anel.node.health.verdict import State
 from anel.ring.ring_view import Location
 from anel.runtime.admin.health import health_measures
+from anel.runtime.admin.sites import survivals
 from anel.simulation.ring import SimulatedRing, view_of
 from anel.simulation.world import MS, World
 from tests.kit.ring import WholeRing
@@ -44,10 +45,14 @@ def test_a_planted_bug_is_caught(owner, name, bug, complaint, monkeypatch):
 class Town:
     """An idle ring with one node in each of the given datacenters."""
 
-    def __init__(self, *datacenters, seed=1):
+    def __init__(self, *datacenters, seed=1, machines=()):
         self.world = World(seed)
         view = view_of(
-            self.world, len(datacenters), 1, locations=list(map(Location, datacenters))
+            self.world,
+            len(datacenters),
+            1,
+            locations=list(map(Location, datacenters)),
+            machines=machines,
         )
         self.ring = SimulatedRing(self.world, len(datacenters), view=view)
         self.ring.start_all()
@@ -165,6 +170,31 @@ def test_what_a_paused_helper_holds_never_follows_newer_messages():
     town.node(0).door_calls.tell("test", b"new", [town.ids[1]])
     town.world.run(6_000)
     assert heard == [b"new"]
+
+
+@pytest.mark.parametrize(
+    ("sites", "cuts", "vital"),
+    [
+        ("aaa", [(0, 1)], ["machine 2"]),
+        ("aaaa", [(0, 1)], []),
+        ("aaaa", [(0, 1), (0, 2)], ["machine 3"]),
+        ("abcc", [(0, 1)], ["datacenter c"]),
+    ],
+)
+def test_a_ring_is_not_said_to_survive_the_loss_of_a_links_last_helpers(sites, cuts, vital):
+    town = Town(*sites, machines="0123")
+    for ends in cuts:
+        town.bridge(*ends)
+    town.world.run(5_000)
+    node = town.node(0)
+    verdict = node.health.verdict()
+    exposed = [
+        line.removeprefix("not the loss of ").partition(",")[0]
+        for line in survivals(node, verdict.absent, verdict.cuts)
+        if line.startswith("not ")
+    ]
+    assert exposed == vital
+    assert verdict.effect.startswith("one more failure") == ("machine" in str(vital))
 
 
 def test_every_node_names_the_cut_and_its_helper_and_keeps_its_clients():

@@ -26,6 +26,13 @@ class Margin(NamedTuple):
     at_stake: float
 
 
+class Cut(NamedTuple):
+    """Two live nodes that do not reach each other directly, and those that could relay their link."""
+
+    ends: tuple[NodeId, NodeId]
+    helpers: Sequence[NodeId] = ()
+
+
 class Availability:
     """The keys of one replication, as a coordinator in one datacenter needs their replicas.
 
@@ -59,13 +66,15 @@ class Availability:
                 at_stake[node] += 0 if works(sides, [*absent, node]) else count
         return Margin(lost / _TOKENS, max(at_stake.values(), default=0) / _TOKENS)
 
-    def vital(self, domain_of: Mapping[NodeId, str], absent: Collection[NodeId]) -> list[str]:
+    def vital(
+        self, domain_of: Mapping[NodeId, str], absent: Collection[NodeId], cuts: Sequence[Cut]
+    ) -> list[str]:
         """List the failure domains, such as racks, without which some keys have no majority."""
         found: dict[str, None] = {}
         for sides in self._tokens:
             for side, replication in zip(sides, self._replications, strict=False):
                 found |= dict.fromkeys(
-                    vital_domains(side, replication.total, domain_of, absent)
+                    vital_domains(side, replication.total, domain_of, absent, cuts)
                 )
         return list(found)
 
@@ -95,12 +104,23 @@ def vital_domains(
     total: int,
     domain_of: Mapping[NodeId, str],
     absent: Collection[NodeId],
+    cuts: Sequence[Cut],
 ) -> list[str]:
     """List the failure domains without which these nodes are no majority of `total`."""
-    counts = Counter(
-        domain_of[node] for node in nodes if node in domain_of and node not in absent
-    )
-    return [domain for domain, count in counts.items() if 2 * (counts.total() - count) <= total]
+    present = [node for node in nodes if node in domain_of and node not in absent]
+    cuts = [cut for cut in cuts if all(end in present for end in cut.ends)]
+
+    def count_without(domain: str) -> int:
+        """Count the nodes that are left and still reach each other."""
+        left = [node for node in present if domain_of[node] != domain]
+        apart = [cut.ends for cut in cuts if all(domain_of[it] == domain for it in cut.helpers)]
+        while apart := [ends for ends in apart if all(end in left for end in ends)]:
+            left.remove(Counter(end for ends in apart for end in ends).most_common(1)[0][0])
+        return len(left)
+
+    needed = [*present, *(helper for cut in cuts for helper in cut.helpers)]
+    domains = dict.fromkeys(domain_of[node] for node in needed)
+    return [domain for domain in domains if 2 * count_without(domain) <= total]
 
 
 def _nodes_of(sides: Sequence[Sequence[NodeId]]) -> Iterator[NodeId]:

@@ -16,7 +16,7 @@ from anel.data.schema.schema import Keyspace
 from anel.env import NodeId
 from anel.internode.handshake import ClockConflict, Hello
 from anel.metadata.built_in_placement import may_hold_rows
-from anel.node.health.availability import Availability, Margin
+from anel.node.health.availability import Availability, Cut, Margin
 from anel.node.health.causes import CAUSES, Evidence, Finding, keys_text, lost_ring
 from anel.node.health.detour import Detour
 from anel.node.health.forecast import Forecast
@@ -62,6 +62,10 @@ class Verdict(NamedTuple):
     def absent(self) -> tuple[NodeId, ...]:
         """The nodes that count in no quorum, or in none of serial tables."""
         return _absent(self.findings, is_serial=True)
+
+    @property
+    def cuts(self) -> list[Cut]:
+        return [finding.cut for finding in self.findings if finding.cut]
 
     def absent_in(self, keyspace: Keyspace) -> tuple[NodeId, ...]:
         """Return the nodes that count in no quorum of some table of a keyspace."""
