@@ -1,8 +1,9 @@
 """Checks that this node is still a member of its ring, since a removed node is not notified.
 
 After a restart the node pulls the ring view from all members, with backoff and whenever a link
-comes up, until one replies. It serves meanwhile, because the others may be down too. Later it
-polls one member after another. `anel.ring.ring` examines each view that comes back.
+comes up, until one replies; only a member whose reply is still awaited is not asked again. It serves
+meanwhile, because the others may be down too. Later it polls one member after another, which also
+makes up for lost replies. `anel.ring.ring` examines each view that comes back.
 """
 
 from functools import partial
@@ -10,7 +11,7 @@ from functools import partial
 from anel.env import Env, Timer
 from anel.ring.ring import Ring
 
-FIRST_PAUSE_MS = 20  # Doubled each time. A reply is lost if its link is not up yet.
+FIRST_PAUSE_MS = 20  # Doubled each time. A pull ends at once if its link is not up yet.
 PAUSE_MS_MAX = 2_000
 
 

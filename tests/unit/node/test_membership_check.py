@@ -2,21 +2,35 @@
 
 from functools import partial
 
+from anel.internode.messages import REPLY, MessageType
 from anel.node.node import BEAT_MS
 from tests.kit.ring import WAIT_MS, WholeRing
 
 
-def test_a_node_that_was_removed_while_it_was_away_hears_of_it_as_it_starts() -> None:
-    # With this seed no first reply is lost, which would leave the news to the beats.
+def without_fourth_node() -> WholeRing:
+    # With this seed the world itself loses no first reply.
     town = WholeRing(4, rows=1, seed=1)
     removed = town.node(3).settings.node
     town.ring.crash(3)
     assert town.world.run(WAIT_MS, lambda: not town.node(0).membership.is_alive(removed))
     town.ask(partial(town.node(0).change_requests.remove, removed))
     town.becomes(0, 1, 2)
+    return town
+
+
+def test_a_node_that_was_removed_while_it_was_away_hears_of_it_as_it_starts() -> None:
+    town = without_fourth_node()
     town.ring.start(3)
     ring = town.node(3).ring
     assert town.world.run(BEAT_MS / 2, lambda: ring.has_left), "it waited for its beats"
+
+
+def test_a_removed_node_whose_pulls_get_no_reply_still_hears_of_it() -> None:
+    town = without_fourth_node()
+    town.loses = lambda _, __, message: message[0] == MessageType.RING_PULL | REPLY
+    town.ring.start(3)
+    ring = town.node(3).ring
+    assert town.world.run(3 * BEAT_MS, lambda: ring.has_left)
 
 
 def test_a_node_whose_peers_are_all_down_serves_and_hears_of_them_later() -> None:
