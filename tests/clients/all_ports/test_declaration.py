@@ -20,7 +20,7 @@ from cassandra.policies import DCAwareRoundRobinPolicy
 from confluent_kafka.admin import AdminClient, ConfigResource
 from msgspec.structs import replace
 
-from anel.config import check
+from anel.config import Aws, check
 from anel.runtime.declared import creator
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.compose_clients import fetch
@@ -435,6 +435,20 @@ def test_a_node_stops_if_the_ring_refuses_a_new_declaration(tmp_path):
         assert "role app: Resource <keyspace shop> doesn't exist" in str(failure)
         restart(node, "")
         assert not roles(node)
+
+
+def test_a_table_that_exists_stops_no_node_although_its_creation_would_be_refused(tmp_path):
+    encrypted = """
+    [dynamodb_table.cards]
+    AttributeDefinitions = [{AttributeName = "id", AttributeType = "N"}]
+    KeySchema = [{AttributeName = "id", KeyType = "HASH"}]
+    SSESpecification.Enabled = true
+    """
+    with DeclaredRing(1, encrypted + ROLES, tmp_path) as ring:
+        node = ring.nodes[0]
+        node.server.config = replace(node.server.config, aws=Aws())
+        restart(node, f'buckets = ["photos"]{encrypted}{ROLES}')
+        assert buckets(node) == ["photos"]
 
 
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):

@@ -173,8 +173,13 @@ async def _subscribe(
 
 
 async def _create_table(caller: Caller, request: Json, door: AwsDoor) -> bool:
-    ask = partial(_ask, door, caller, _DYNAMODB)
-    return await ask("CreateTable", request, "ResourceInUseException") is not None
+    ask, named = partial(_ask, door, caller, _DYNAMODB), {"TableName": request["TableName"]}
+    try:
+        return await ask("CreateTable", request, "ResourceInUseException") is not None
+    except InvalidRequest:  # The parameters are judged first, even if the table exists.
+        if await ask("DescribeTable", named, "ResourceNotFoundException") is None:
+            raise
+        return False
 
 
 async def _compare_limit(change: LimitChange, door: AwsDoor) -> list[Difference]:
