@@ -3,7 +3,6 @@
 import json
 import time
 from contextlib import ExitStack, closing
-from functools import partial
 from itertools import count
 from unittest.mock import Mock
 
@@ -19,15 +18,9 @@ from anel.backup.restoring.link import Link
 from anel.cli.backup.backup_commands import backup as backup_command
 from anel.cli.backup.backup_commands import restore as restore_command
 from anel.cli.backup.restore_link import RestoreLink
-from anel.doors.aws.documents import CHECKPOINTS, Collection, Document
-from anel.doors.kit.objects.records import Rule
-from anel.doors.kit.ring import Ring, spawn
 from anel.errors import CommandFailed, RequestFailed
-from anel.runtime.host.door_backend import DoorBackend
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit import aws
-from tests.kit.kafka import checked
-from tests.kit.kafka_groups import Member
 from tests.kit.queues import Queue
 from tests.process.kit.cql_client import patient_cluster
 from tests.process.kit.waiting import wait_until
@@ -262,65 +255,6 @@ def test_old_messages_and_records_of_a_recent_backup_are_named(shop, monkeypatch
             shop.bring("--queue", "jobs", "--as", "resumed")
     shop.bring("--queue", "jobs", "--as", "resumed")
     assert shop.code == 3
-
-
-def test_what_a_busy_topic_expires_counts_only_if_a_reader_or_the_operator_wants_it(
-    shop, monkeypatch
-):
-    def code(*selection):
-        shop.send()
-        with monkeypatch.context() as patch:
-            patch.setattr(RestoreLink, "wall_ms", lambda _: 1000 * (between_s + 7 * 86_400))
-            words = selection or ("--keyspace", "anel_kafka")
-            assert "will expire at once" in shop.bring(*words, "--check", "--strict", "--json")
-        return shop.code
-
-    def store_checkpoint(position):
-        def put(node, done):
-            documents = Collection(Ring(DoorBackend(node, node.env, None)), CHECKPOINTS)
-            spawn(partial(documents.put, Document(name, 1 + position, content)), done)
-
-        name = f"kafka/{shop.kafka.describe('events')['topic_id'].hex()}/0"
-        content = json.dumps({"owner": "", "position": position}).encode()
-        shop.ring.ask(0, put)
-
-    shop.kafka.append(shop.kafka.create("events"), b"old", b"old too")
-    between_s = int(time.time()) + 1
-    wait_until(lambda: time.time() > between_s + 1)
-    assert code() == 3  # Nothing stays, and no reader is known.
-    shop.kafka.append("events", b"new")
-    assert (code(), code("--topic", "events", "--as", "copy")) == (0, 3)
-    for store in (
-        lambda at: checked(Member(shop.kafka, "g").commit("events", at)),
-        store_checkpoint,
-    ):
-        for position, expected in ((1, 3), (2, 0)):
-            store(position)
-            assert code() == expected
-
-
-def test_what_a_busy_buckets_own_rule_deletes_counts_only_if_the_operator_wants_it(
-    shop, monkeypatch
-):
-    def code(days, *selection):
-        monkeypatch.setattr(RestoreLink, "wall_ms", lambda _: now_ms + days * day_ms)
-        words = *selection, "--check", "--strict", "--json"
-        assert "deletes restored objects at once" in shop.bring(*words)
-        return shop.code
-
-    def expiry_ms(_, stored):
-        return now_ms + (1 if stored.key == "report" else 3) * day_ms
-
-    now_ms, day_ms = time.time_ns() // 1_000_000, 86_400_000
-    rules = [{"ID": "all", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 3}}]
-    shop.s3.put_bucket_lifecycle_configuration(
-        Bucket="files", LifecycleConfiguration={"Rules": rules}
-    )
-    shop.send()
-    monkeypatch.setattr(Rule, "expiry_ms", expiry_ms)
-    assert code(2, "--keyspace", "anel_s3") == 0
-    assert code(2, "--bucket", "files", "--as", "copy") == 3
-    assert code(4, "--keyspace", "anel_s3") == 3
 
 
 def test_single_objects_and_keys_come_back_alone(shop):

@@ -38,17 +38,6 @@ class Document(NamedTuple):
     content: bytes
 
 
-class Checkpoint(msgspec.Struct, frozen=True):
-    """The owner of a function's shard, and the position up to which it has been processed.
-
-    `owner` is a node's id, or empty after a clean stop. This is stored as JSON in `CHECKPOINTS`,
-    so never rename a field.
-    """
-
-    owner: str
-    position: int
-
-
 class _Request(NamedTuple):
     """A program's payload: reads a document, or stores `new` if its version is higher."""
 

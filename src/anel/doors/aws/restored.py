@@ -6,13 +6,10 @@ See `anel.doors.kit.backups.objects`.
 from collections.abc import Iterator
 from functools import partial
 
-import msgspec
-
 from anel.data.schema.schema import AWS
 from anel.doors.aws.documents import (
     CHECKPOINTS,
     STARTED,
-    Checkpoint,
     Document,
     document_in,
     document_row,
@@ -105,12 +102,10 @@ def _find_checkpoints(reader: Reader) -> Iterator[Position]:
         ]
 
     for key, document in documents:
-        if document.name.startswith("kafka/"):
-            log, _, index = document.name.rpartition("/")
-            offset = msgspec.json.decode(document.content, type=Checkpoint).position
-            yield Position(log, partial(at, key, document, log), [(int(index), offset)])
-        elif not document.name.startswith(STARTED):
-            yield Position(document.name, partial(at, key, document, document.name))
+        is_topic = document.name.startswith("kafka/")
+        log = document.name.rpartition("/")[0] if is_topic else document.name
+        if not log.startswith(STARTED):
+            yield Position(log, partial(at, key, document, log))
 
 
 def _judge_checkpoint(root: Row, present: bytes, now_ms: int) -> Verdict:

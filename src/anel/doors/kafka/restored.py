@@ -10,7 +10,7 @@ Source: docs/design/backups.md#restoring-objects.
 from collections.abc import Iterable, Iterator
 from functools import partial
 from hashlib import blake2b
-from itertools import chain
+from itertools import chain, islice
 
 import msgspec
 from msgspec.structs import replace
@@ -137,52 +137,29 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         name = wanted.name if wanted else topic.name  # Its logs are under the backup's id.
         old = object_in(reader.row(_TOPICS, CATALOG_KEY, topic_row(name)), Topic, reader.now_ms)
         assert old is not None
-        heads = ((index, _head(reader, old.log_key(index))) for index in range(old.partitions))
-        logs = {index: head for index, head in heads if head and head.start < head.end}
-        starts = {
-            index: _start_after_expiry(reader, old, index, head) for index, head in logs.items()
-        }
-        moved = {index: start for index, start in starts.items() if start > logs[index].start}
-        if not moved:
-            continue
-        # A busy topic expires records all the time. They are missed only if somebody wants them.
-        if offsets := reader.offsets(_log_name(old.id)):
-            is_missed = any(index in moved and at < moved[index] for index, at in offsets)
-        else:
-            is_missed = all(starts[index] == head.end for index, head in logs.items())
-        yield from reader.outlived(
-            f"the oldest records of topic {topic.name}",
-            found.root,
-            topic.policy.retention_ms,
-            is_routine=wanted is None and not is_missed,
-        )
+        what = f"the oldest records of topic {topic.name}"
+        times_ms = _oldest_times(reader, old)
+        yield from reader.outlived(what, found.root, topic.policy.retention_ms, times_ms)
 
 
-def _start_after_expiry(reader: Reader, topic: Topic, index: int, head: log_rows.Head) -> int:
-    """Return the offset at which a partition starts once its retention has been applied.
+def _oldest_times(reader: Reader, topic: Topic) -> Iterator[int]:
+    """Yield when the retention of each partition's first part or batch began.
 
-    The head's own note of its oldest time is stale from a compaction or a truncation until the
-    next trim.
+    The head's own note of that is stale from a compaction or a truncation until the next trim.
     """
-    start = head.start
-    for last_offset, since_ms in _retention_starts(reader, topic.log_key(index), head):
-        if not 0 <= topic.policy.retention_ms <= reader.now_ms - since_ms:
-            return start
-        start = last_offset + 1
-    return head.end if start > head.start else start
+    for key in map(topic.log_key, range(topic.partitions)):
+        if head := _head(reader, key):
+            yield from islice(_retention_starts(reader, key, head), 1)
 
 
-def _retention_starts(
-    reader: Reader, key: bytes, head: log_rows.Head
-) -> Iterator[tuple[int, int]]:
-    """Yield the last offset of each part or batch, and when its retention began."""
+def _retention_starts(reader: Reader, key: bytes, head: log_rows.Head) -> Iterator[int]:
     part_row, batch_row = log_rows.part_row, log_rows.batch_row
     for _, raw in reader.rows(_LOGS, key, part_row(head.start)[:-1], part_row(head.end)):
         if part := object_in(raw, Part, reader.now_ms):
-            yield part.last_offset, max(part.appended_ms, part.greatest_ms)
+            yield max(part.appended_ms, part.greatest_ms)
     for _, raw in reader.rows(_LOGS, key, batch_row(head.start)[:-1], batch_row(head.end)):
         batch = log_rows.stored_batch(raw)
-        yield batch.header.last_offset, max(batch.appended_ms, batch.header.max_timestamp)
+        yield max(batch.appended_ms, batch.header.max_timestamp)
 
 
 def _has_records(reader: Reader, topic: Topic) -> bool:
@@ -359,8 +336,7 @@ def _find_offsets(reader: Reader) -> Iterator[Position]:
                 by_log.setdefault(shard or _log_name(offset.topic_id), []).append(offset)
         group = _empty_group(reader, key, rows)._replace(is_placeholder=True)
         for log, offsets in by_log.items():
-            pairs = [(each.at.partition, each.offset) for each in offsets]
-            yield Position(log, partial(at, group, offsets, log), pairs)
+            yield Position(log, partial(at, group, offsets, log))
 
 
 def _judge_offset(root: Row, present: bytes, now_ms: int) -> Verdict:

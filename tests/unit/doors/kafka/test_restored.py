@@ -27,8 +27,6 @@ def warns(log, now_ms):
     }
 
     def table(_, name):
-        if name not in partitions:
-            return None
         return SimpleNamespace(
             keyspace=KAFKA, name=name, row_expiry=None, has_elements=False, dropped={}
         )
@@ -38,7 +36,7 @@ def warns(log, now_ms):
         own = ((partition_prefix(key) + suffix, raw) for suffix, raw in sorted(rows.items()))
         return (each for each in own if start < each[0] < end)
 
-    backup = SimpleNamespace(tables=list, records=records, schema=SimpleNamespace(table=table))
+    backup = SimpleNamespace(records=records, schema=SimpleNamespace(table=table))
     return any(restored.TOPIC.expiries(Reader(backup, log.now_ms, now_ms), None))
 
 

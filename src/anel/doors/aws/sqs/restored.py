@@ -99,11 +99,10 @@ def _expiries(reader: Reader, wanted: Wanted | None) -> Iterator[Caveat]:
         settings = object_in(queue.root.raw, Settings, reader.now_ms)
         if head and settings and any(head.counts) and not _is_of_topic(queue.root):
             retention_ms = 1000 * int(settings.attributes["MessageRetentionPeriod"])
-            if any(
-                each + retention_ms <= reader.now_ms for each in _sent_times(reader, key, head)
-            ):
-                what = f"the oldest messages of queue {queue.name}"
-                yield from reader.outlived(what, queue.root, retention_ms)
+            what = f"the oldest messages of queue {queue.name}"
+            yield from reader.outlived(
+                what, queue.root, retention_ms, _sent_times(reader, key, head)
+            )
 
 
 def _sent_times(reader: Reader, key: bytes, head: Head) -> Iterator[int]:
