@@ -3,6 +3,7 @@
 import json
 from contextlib import closing
 from itertools import product
+from unittest import mock
 from urllib.parse import parse_qs
 
 import pytest
@@ -15,7 +16,9 @@ from anel.doors.resp.console import actions, listing
 from anel.doors.resp.console.queries import connected, execute
 from anel.errors import OutcomeUnknown
 from anel.registry import DOORS, load
+from anel.security.logins import Logins
 from anel.security.permissions import resource_named
+from anel.security.roles import ANYONE
 from anel.testing import cluster
 from tests.clients.all_ports.test_data_views import (
     NASTY,
@@ -131,6 +134,13 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
                 assert act(root, view, "create", VALUES[view])[0] == 200
             for keyspace in ("anel_aws", "anel_s3"):
                 query(root, "cql", f"GRANT SELECT ON KEYSPACE {keyspace} TO ana")
+        with (
+            mock.patch.object(Logins, "without_login", return_value=ANYONE),  # It has no keys.
+            closing(aws.connect(node.url("aws"), "s3")) as s3,
+        ):
+            set_versioning(s3, "things")
+            for body in (b"old", b"current"):
+                s3.put_object(Bucket="things", Key="k", Body=body)
         foreign = [{"Origin": "http://other.example"}, {"Sec-Fetch-Site": "cross-site"}]
         for view, action in DECLARED:
             values = VALUES[view] | (
@@ -140,8 +150,7 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
             assert (status, "allow_writes" in message) == (403, True)
             with writes_allowed(node):
                 assert act(HttpClient(node), view, action, values)[0] == 401
-                if action != "prune":  # Without old versions it only lists, as a reader may.
-                    assert act(reader, view, action, values)[0] == 403, (view, action)
+                assert act(reader, view, action, values)[0] == 403, (view, action)
                 assert act(root, view, action, values, {"Content-Type": "text/plain"})[0] == 415
                 for headers in foreign:
                     assert act(root, view, action, values, headers)[0] == 403
@@ -158,6 +167,9 @@ def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_
         ]
         with writes_allowed(node):
             assert act(reader, "s3", "delete", {"bucket": "things", "folder": "d/"})[0] == 403
+            for permission, status in (("MODIFY", 403), ("DROP", 200)):
+                grant(root, "ana", [permission], "s3-bucket:things")
+                assert act(reader, "s3", "prune", VALUES["s3"])[0] == status
 
 
 def grant(root, role, permissions, resource):
