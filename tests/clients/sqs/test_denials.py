@@ -56,6 +56,9 @@ def clients(ring):
         '{"Statement": {"Effect": "Deny"}}',
         '{"Statement": [{"Effect": "Allow"}, {"\\u0045ffect": "\\u0044eny"}]}',
         '[{"Effect": "Deny"}]',
+        '{"Statement": [{"effect": "Deny"}]}',
+        '{"Statement": [{"Effect": "Deny "}]}',
+        '{"Statements": [{"Effect": "Deny"}]}',
     ],
 )
 def test_a_denial_is_recognised_in_every_spelling(policy):
@@ -64,6 +67,7 @@ def test_a_denial_is_recognised_in_every_spelling(policy):
 
 def test_only_an_audit_holds_no_message_back():
     assert not any(map(masks_or_blocks, ("", '{"Statement": []}', AUDITING)))
+    assert masks_or_blocks(MASKING.replace("Statement", "statement"))
     assert all(map(masks_or_blocks, (MASKING, AUDITING.replace("Audit", "Deny"), "{")))
 
 
