@@ -279,6 +279,23 @@ def test_nor_is_it_by_a_command_that_was_queued():
         assert value_after_a_close(behind, after_ms) == "later"
 
 
+@pytest.mark.parametrize("is_close_seen", [False, True])
+@pytest.mark.parametrize("database", [0, 1])
+def test_nor_is_it_by_a_flush_that_was_still_listing_the_keys(database, is_close_seen):
+    ring = one_group()
+    ring.ask(ring.connect(0, 2), "SET other 1")  # So the flush cannot truncate the table.
+    ring.delays = lambda _, __, message: b"anel.keys" in message
+    client, wait_ms = ring.connect(2, database), 700 if is_close_seen else GIVES_UP_MS
+    flush = ring.begin(client, "FLUSHDB", settle_ms=wait_ms)
+    if is_close_seen:
+        leave(flush)
+    writer = ring.connect(2 if is_close_seen else 0, database)
+    assert ring.ask(writer, "SET k later") == "OK"
+    deliver_all(ring)
+    assert ring.ask(writer, "GET k") == "later"
+    assert "nothing was done" in str(flush.reply())
+
+
 def test_a_node_that_holds_no_write_back_is_caught(monkeypatch):
     monkeypatch.setattr(AbandonedWrites, "holds", lambda *_: False)
     assert value_after_a_close(["SET k late"], 700) == "late"
