@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp.pubsub import delivery, expiries
+from anel.doors.resp.pubsub import delivery, expiries, sequencer
 from anel.doors.resp.pubsub.relay import Relay
 from anel.doors.resp.pubsub.results import ResultSender
 from anel.doors.resp.pubsub.sequencer import Sequencer
@@ -250,6 +250,29 @@ def test_a_message_whose_answer_is_lost_is_heard_once_and_counted():
     ring.heal()
     assert pending.reply() == "3"
     assert ring.heard() == [["news 1"]] * 3
+
+
+@pytest.mark.parametrize("lost_ms", [100, 8_000])
+@pytest.mark.parametrize(
+    ("command", "heard"), [("PUBLISH news 1", "news 1"), ("SET k v", "set k")]
+)
+def test_a_retry_is_not_heard_again_after_more_news_than_nodes_remember(
+    monkeypatch, command, heard, lost_ms
+):
+    monkeypatch.setattr(sequencer, "_IDS_REMEMBERED", 2)
+    ring, later = Audience(), [f"news later{number}" for number in range(3)]
+    ring.loses = lambda source, to, message: (
+        (source, to) == (0, 1)
+        and (b"relay" in message or message[0] == MessageType.GROUP_RESPONSE)
+    )
+    pending = ring.begin(1, command)
+    for each in later:
+        ring.ask(0, f"PUBLISH {each}")
+    ring.world.run(lost_ms)
+    ring.heal()
+    assert pending.reply() in ("3", "OK")
+    ring.world.run(100)
+    assert ring.heard() == [[heard, *later]] * 3
 
 
 def test_a_node_without_a_leader_still_publishes():

@@ -208,7 +208,7 @@ class NextEntry:
                 host.respond(peer, request, Reply.UNKNOWN, b"")
                 return
             write_back = WriteBack.of(program.quorum_read, stamp, records, rows.lacking)
-        host.complete(peer, request, Reply.LOGGED, result, write_back)
+        host.complete(peer, request, Reply.LOGGED, result, write_back, is_repeated=True)
 
     def _wait_if_held(self, waiter: Waiter) -> bool:
         if not (self._long or self._convoys.by_scope or self._convoys.narrowed):

@@ -46,7 +46,8 @@ class News(msgspec.Struct, array_like=True, gc=False, tag=1):
             since a message often tells its subscribers to read a key again.
         term: Its leader's `Leader.own_term`; 0 if it has no place in a leader's order.
         number: Its place in that order, which rises from one leader to the next.
-        logged: The stamp of its log entry, if a leader has inherited that; otherwise 0.
+        dated: 0 unless it may have been sent before. Then the stamp of its id, or that of its log
+            entry if a leader has inherited that.
     """
 
     id: NewsId
@@ -54,7 +55,7 @@ class News(msgspec.Struct, array_like=True, gc=False, tag=1):
     keys: list[bytes] = []
     term: int = 0
     number: int = 0
-    logged: int = 0
+    dated: int = 0
 
 
 class Audience(Protocol):

@@ -159,7 +159,7 @@ class Relay:
 
     def _fail_attempt(self, pending: _Pending) -> None:
         self._failures += pending.node == self._leader.guess(self._failures)
-        pending.node = None
+        pending.node, pending.news.dated = None, pending.news.id[0]
 
     def _set_timer(self) -> None:
         if self._pending and not self._has_timer:

@@ -60,7 +60,7 @@ class ResultSender:
         prefix: bytes,
         result: bytes,
         respond: Callable[[bytes | None], None],
-        logged: int = 0,
+        dated: int = 0,
     ) -> None:
         audience = self._sequencer.audience
         has_events = _has_subscribers(audience) and self._relay.is_leader
@@ -70,7 +70,7 @@ class ResultSender:
         database = database_of(prefix[PREFIX_HEAD_SIZE:]).number
         wants = _wanted_by(audience) if has_events else None
         rest, news = _split(id_, database, result, wants, self._keep_alive)
-        news.logged = logged
+        news.dated = dated
 
         def on_sent(counts: Counts | None) -> None:
             respond(None if counts is None else rest)

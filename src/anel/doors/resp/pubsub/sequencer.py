@@ -35,7 +35,9 @@ Sent: TypeAlias = Callable[[Counts | None], None]
 _Held: TypeAlias = deque[tuple[News, Sent, bool]]
 
 _CALLS = "messages"
-_IDS_REMEMBERED = 32_768  # Ten seconds of a saturated ring's programs, longer than any retry.
+_IDS_REMEMBERED = (
+    32_768  # Ten seconds of a saturated ring's programs, longer than most retries.
+)
 _HISTORY_NS = 10_000_000_000  # Longer than an election.
 _HISTORY_BYTES_MAX = 4 * MIB  # What Linux lets one connection have in flight.
 _QUESTIONS_MAX = 6  # Their timeouts outlast the leadership of a quiet group without a majority.
@@ -149,7 +151,7 @@ class Sequencer:
 
     def spread(self, news: News, done: Callable[[Counts], None]) -> None:
         """Send news to all nodes from this one, in no order with that of others."""
-        news = News(news.id, news.items, news.keys)
+        news = News(news.id, news.items, news.keys, dated=news.dated)
         own = self._receive(news)
 
         def on_replies(replies: dict[NodeId, bytes]) -> None:
@@ -293,11 +295,13 @@ class Sequencer:
             return self._count(news.items)
         self._news_ids[news.id] = None
         while len(self._news_ids) > _IDS_REMEMBERED:
-            self._news_ids.popitem(last=False)
+            (stamp, _), _ = self._news_ids.popitem(last=False)
+            self._stale_before = max(self._stale_before, stamp + 1)
         if news.number:
             self._keep(news)
-        # A restart forgets the ids, and a log's last entry is inherited however old it is.
-        if self.audience is None or 0 < news.logged < self._stale_before:
+        # Its id may have been forgotten, also by a restart: a retry can come after a long stall,
+        # and a log's last entry is inherited however old it is.
+        if self.audience is None or 0 < news.dated < self._stale_before:
             return self._count(news.items)
         return self.audience.deliver(news)
 
