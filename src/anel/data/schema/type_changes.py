@@ -52,7 +52,7 @@ def with_fields(
     known = fields_of(state)
     holders = [
         f"{keyspace.name}.{table.name}"
-        for table in keyspace.tables
+        for table in (*keyspace.tables, *(view.table for view in keyspace.views))
         if any(
             reaches(keyspace, column.type, name)
             for column in table.columns

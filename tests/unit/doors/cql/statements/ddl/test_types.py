@@ -141,3 +141,16 @@ def test_if_exists_makes_nothing_of_nothing(bench: Bench, text: str) -> None:
     before = bench.schema.digest
     assert bench.run(text) == VOID
     assert bench.schema.digest == before
+
+
+def test_a_type_in_the_partition_key_of_a_view_takes_no_field(bench: Bench) -> None:
+    """Its values would get other tokens, and the view would lose their rows."""
+    bench.make(
+        ADDRESS,
+        "CREATE TABLE shop.homes (id int, at frozen<address>, PRIMARY KEY (id, at))",
+        "ALTER TYPE shop.address ADD city text",
+        """CREATE MATERIALIZED VIEW shop.by_address AS SELECT * FROM shop.homes
+           WHERE id IS NOT NULL AND at IS NOT NULL PRIMARY KEY (at, id)""",
+    )
+    with pytest.raises(InvalidRequest, match=r"the following tables: shop\.by_address"):
+        bench.make("ALTER TYPE shop.address ADD country text")
