@@ -8,13 +8,16 @@ from anel.coordinator import index_page, replica
 from anel.data.consistency import ConsistencyLevel
 from anel.derived import index_search
 from anel.doors.cql.statements.select import select_run
+from anel.raft import log
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows, number
 from tests.kit.shop import Shop
 
 READ_ROWS_MAX = 10  # Of one request of a scan.
 LINES = {0: 3, 1: 7, 2: 25, 3: 4, 4: 12}  # Of each cart.
+KEYSPACE = (
+    "CREATE KEYSPACE g WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}"
+)
 SETUP = (
-    "CREATE KEYSPACE g WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
     """CREATE TABLE g.carts (id int, line int, store int, version int, total int static,
        PRIMARY KEY (id, line))""",
     "CREATE INDEX ON g.carts (store)",
@@ -37,10 +40,10 @@ READS = {
 class Carts(Shop):
     """Batches keep raising the version of all lines of each cart, and its static total."""
 
-    def __init__(self, *, has_range_deletions=False):
+    def __init__(self, *, has_range_deletions=False, copies=1):
         super().__init__()
         self.clients = CqlClients(self.ring, ConsistencyLevel.QUORUM)
-        for statement in SETUP:
+        for statement in (KEYSPACE % copies, *SETUP):
             self.ask(statement)
         for cart in LINES:
             if has_range_deletions:
@@ -113,6 +116,12 @@ def test_a_page_shows_each_batch_wholly_or_not_at_all(read, has_range_deletions)
 
 
 @pytest.mark.sim
+@pytest.mark.parametrize("read", ["index", "index in a slice", "range index"])
+def test_an_index_shows_each_batch_whole_while_its_replicas_differ(read):
+    assert not Carts(has_range_deletions=True, copies=3).count_torn(*READS[read])
+
+
+@pytest.mark.sim
 def test_a_scan_that_continues_inside_a_partition_is_caught(monkeypatch):
     monkeypatch.setattr(select_run, "partition_cut_by", lambda _: b"")
     assert Carts().count_torn(*READS["scan"])
@@ -121,7 +130,56 @@ def test_a_scan_that_continues_inside_a_partition_is_caught(monkeypatch):
 @pytest.mark.sim
 def test_an_index_that_reads_its_rows_again_one_by_one_is_caught(monkeypatch):
     monkeypatch.setattr(index_page, "groupby", lambda rows, key: [(0, [each]) for each in rows])
-    assert Carts(has_range_deletions=True).count_torn(*READS["index"])
+    monkeypatch.setattr(index_page, "_is_as_listed", lambda *_: True)
+    assert Carts(copies=3).count_torn(*READS["index"])
+
+
+def stores_found_beside_moves(carts, where):
+    """Read beside batches that keep moving store 7 from one line of a cart to another."""
+
+    def move(line=0):
+        stores = [7 * (each == line) for each in range(3)]
+        changes = "".join(
+            f"UPDATE g.carts SET store = {store} WHERE id = 0 AND line = {each}; "
+            for each, store in enumerate(stores)
+        )
+        batch = f"BEGIN UNLOGGED BATCH {changes}APPLY BATCH"
+        carts.clients.run(carts.ring.machines[0], batch, lambda _: move((line + 1) % 3))
+
+    move()
+    carts.world.run(100)
+    text = f"SELECT store FROM g.carts WHERE {where}"
+    return [carts.numbers_in(text, through) for through in (0, 1, 2) * 8]
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("where", ["store = 7", "store = 7 AND id = 0"])
+@pytest.mark.parametrize(("copies", "lookups_max"), [(1, 4), (3, 4), (3, 1)])
+def test_an_index_finds_the_row_that_a_batch_makes_match(
+    where, copies, lookups_max, monkeypatch
+):
+    monkeypatch.setattr(index_page, "_LOOKUPS_MAX", lookups_max)
+    carts = Carts(has_range_deletions=True, copies=copies)
+    assert stores_found_beside_moves(carts, where) == [[7]] * 24
+
+
+@pytest.mark.sim
+def test_an_index_waits_for_the_last_slice_of_a_long_entry(monkeypatch):
+    monkeypatch.setattr(log, "PROGRAM_SLICE_STEPS", 1)
+    monkeypatch.setattr(log, "_SHORT_BYTES", 0)
+    monkeypatch.setattr(log, "PROGRAM_ROWS_MAX", 1)
+    carts = Carts(copies=3)
+    carts.ask("DROP TABLE g.carts")
+    carts.ask(f"{SETUP[0]} WITH serial = true")
+    carts.ask(SETUP[1])
+    carts.ask(batch_of(2, 0))
+    carts.begin(batch_of(2, 1))
+    replicas = [machine.node.replica for machine in carts.ring.machines]
+    assert carts.world.run(1_000, lambda: any(each.half_applied for each in replicas))
+    carts.world.run(5)  # Some of the slices.
+    through = next(at for at, each in enumerate(replicas) if each.half_applied)
+    text = "SELECT version FROM g.carts WHERE store = 1 AND id = 2"
+    assert set(carts.numbers_in(text, through, level=ConsistencyLevel.ONE)) == {1}
 
 
 @pytest.mark.parametrize("page_size", [1, 9, 5_000])

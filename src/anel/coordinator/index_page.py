@@ -7,6 +7,8 @@
       -> a partition whose rows all R returned identically is final
       -> the rows of any other are read again, since a replica that omitted one may have a newer one.
          One request reads them all, so that they are of one moment
+      -> if that shows a write which no list had, the same write may have made other rows match. The
+         partition is then looked up anew, and in the end read without the index
 
 An index on a static column finds partitions, whose rows are then read normally.
 
@@ -19,7 +21,7 @@ Source: CORRECTNESS 10 and 11; CASSANDRA-8272 and CASSANDRA-19018.
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import groupby
-from typing import cast
+from typing import TypeAlias, cast
 
 from anel.coordinator.fanout import Fanout
 from anel.coordinator.merged_page import MergedPage, PageReply, bound_of
@@ -28,29 +30,37 @@ from anel.coordinator.permits import Permit
 from anel.coordinator.services import Failure, Services
 from anel.data.consistency import ConsistencyLevel
 from anel.data.mutation import (
-    FIRST_ROW_KIND,
     PREFIX_HEAD_SIZE,
+    ROW,
     STATIC,
     TABLE_SIZE,
     TOKEN_BIAS,
     prefix_of_key,
-    suffix_in,
 )
 from anel.data.schema.schema import Keyspace, Table
 from anel.data.token import TOKEN_MAX
 from anel.derived.index_search import Lookup
 from anel.errors import AnelError
 from anel.internode.messages import Status, pack_read_index
+from anel.limits import PARTITION_RECORDS_MAX
 from anel.storage.store import Record
 from anel.storage.summary import after
 
 _AT_ONCE = 16  # Pages that are read in parallel.
+_LOOKUPS_MAX = 4  # Of a partition that keeps changing. To read it instead may take 10,000 rows.
+
+_Held: TypeAlias = Sequence[dict[bytes, bytes]]
+"""The rows that each replica has listed, by key."""
 
 
 class IndexPage(PageOperation):
-    """Reads one page through an index, from R replicas of one token range."""
+    """Reads one page through an index, from R replicas of one token range.
 
-    __slots__ = ("_lookup",)
+    Args:
+        lookups: How often its rows have been looked up, this time included.
+    """
+
+    __slots__ = ("_lookup", "_lookups")
 
     def __init__(
         self,
@@ -62,13 +72,14 @@ class IndexPage(PageOperation):
         done: PageDone,
         *,
         lookup: Lookup,
+        lookups: int = 1,
     ) -> None:
         if lookup.finds_partitions:  # Include the partition in which the page begins.
             done = partial(self._end_found, extent, done)
             extent = extent._replace(start=prefix_of_key(extent.start), records_max=_AT_ONCE)
         super().__init__(services, keyspace, table, level, extent, done)
         assert not extent.backward
-        self._lookup = lookup
+        self._lookup, self._lookups = lookup, lookups
 
     def _may_skip_gaps(self) -> bool:
         return False
@@ -97,16 +108,13 @@ class IndexPage(PageOperation):
         ):
             self._done(MergedPage(records, resume))
             return
-        held = [dict(reply.records) for reply in self._replies]
-        rows = {
-            key: held[0].get(key, b"")
-            for key in sorted({key: None for records in held for key in records})
-            if bound is None or key <= bound
-        }
+        held = [{key: value for key, value in each.records if value} for each in self._replies]
+        keys = sorted({key: None for records in held for key in records})
+        reach = self._end_key if bound is None else bound + b"\0"
         pages: list[MergedPage] = []
         unsure: dict[int, Extent] = {}  # By their places in `pages`.
-        for _, group in groupby(rows.items(), key=lambda record: prefix_of_key(record[0])):
-            found = [record for record in group if suffix_in(record[0])[0] >= FIRST_ROW_KIND]
+        for _, group in groupby((key for key in keys if key < reach), key=prefix_of_key):
+            found = [(key, held[0].get(key, b"")) for key in group]
             if not all(_is_agreed(record, held) for record in found):
                 unsure[len(pages)] = _extent_of([key for key, _ in found])
             pages.append(MergedPage(found, None))
@@ -119,8 +127,43 @@ class IndexPage(PageOperation):
                 pages[place] = page
             self._done(_joined(pages, resume))
 
-        # An ordinary read applies covering tombstones and repairs the replicas.
-        _read_all(self._services, self._read_extent, list(unsure.values()), end)
+        settle = partial(self._settle, held, reach)
+        _read_all(self._services, settle, list(unsure.values()), end)
+
+    def _settle(self, held: _Held, reach: bytes, listed: Extent, done: PageDone) -> None:
+        """Read the listed rows of one partition by an ordinary read, which repairs the replicas."""
+        prefix = prefix_of_key(listed.start)
+        start, end = max(self._start_key, prefix + ROW), min(reach, after(prefix + ROW))
+
+        def take(page: MergedPage | Failure) -> None:
+            if (
+                isinstance(page, AnelError)
+                or self._lookup.finds_partitions
+                or start >= end
+                or _is_as_listed(page, listed, held)
+            ):
+                done(page)
+            elif self._lookups < _LOOKUPS_MAX:
+                self._look_up_again(self._extent._replace(start=start, end=end), done)
+            else:
+                ranges = [(prefix + STATIC, b""), (start, end)]
+                whole = Extent(prefix + STATIC, end, False, PARTITION_RECORDS_MAX, ranges)
+                self._read_extent(whole, done)
+
+        self._read_extent(listed, take)
+
+    def _look_up_again(self, extent: Extent, done: PageDone) -> None:
+        services = self._services
+        IndexPage(
+            services,
+            services.present(self._keyspace),
+            self._table,
+            self._level,
+            extent,
+            Permit(services.permits, done),
+            lookup=self._lookup,
+            lookups=self._lookups + 1,
+        ).start()
 
     def _read_extent(self, extent: Extent, done: PageDone) -> None:
         services = self._services
@@ -211,9 +254,16 @@ class IndexScan:
         self._done(_joined(pages, self._at if self._at < self._extent.end else None))
 
 
-def _is_agreed(record: Record, held: Sequence[dict[bytes, bytes]]) -> bool:
+def _is_agreed(record: Record, held: _Held) -> bool:
     key, value = record
-    return bool(value) and all(records.get(key) == value for records in held)
+    return all(records.get(key) == value for records in held)
+
+
+def _is_as_listed(page: MergedPage, listed: Extent, held: _Held) -> bool:
+    """Return whether each row that was read again is just as some replica has listed it."""
+    rows = dict(page.rows)
+    keys = (key for key, _ in listed.ranges if page.resume is None or key < page.resume)
+    return all(any(records.get(key) == rows.get(key, b"") for records in held) for key in keys)
 
 
 def _extent_of(keys: Sequence[bytes]) -> Extent:

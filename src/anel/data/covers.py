@@ -11,9 +11,11 @@ Source: CORRECTNESS 1 and 4.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
+from functools import lru_cache
 from heapq import heappop, heappush
 from typing import TypeAlias
 
+from anel.data import row
 from anel.data.mutation import (
     DELETION_SIZE,
     RANGE_DELETION,
@@ -41,6 +43,20 @@ def newest_over(tombstones: Iterable[Tombstone], suffixes: Iterable[bytes]) -> l
         suffixes: The suffixes of its static row and rows, in any order.
     """
     return list(dict.fromkeys(filter(None, map(Covers(tombstones).newest_over, suffixes))))
+
+
+def overlaid(value: bytes, covered: int | None) -> bytes:
+    """Return a row with the timestamp of the tombstone over it, if any, as its row deletion."""
+    if covered is None:
+        return value
+    deletion = _deletion_at(covered)
+    # Skip the expensive merge if all is deleted.
+    return deletion if row.stamp_of(value) <= covered else row.merge(value, deletion)
+
+
+@lru_cache(maxsize=256)  # Neighbouring rows mostly lie under the same tombstone.
+def _deletion_at(timestamp: int) -> bytes:
+    return row.encode([row.row_deletion(timestamp, timestamp)])
 
 
 class Covers:

@@ -7,7 +7,8 @@ If there are too many, the rows are scanned and filtered instead.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, prefix_of_key
+from anel.data.covers import overlaid
+from anel.data.mutation import FIRST_ROW_KIND, STATIC, TABLE_SIZE, covered_to, prefix_of_key
 from anel.derived.index_entries import ENTRY_HEAD_SIZE, IndexEntries
 from anel.storage.store import Page, Record, Store
 from anel.storage.summary import after
@@ -54,8 +55,8 @@ class IndexSearch(NamedTuple):
 def find(store: Store, entries: IndexEntries, search: IndexSearch) -> Page:
     """Read the rows that an index lists, in order, each partition's static row first.
 
-    A row's value is left empty if it must be read with its partition's tombstones. The page
-    ends with the row that fills it.
+    Partition and range tombstones are applied to the rows. The page ends with the row that fills
+    it, or with an empty value under the last key that a scan has passed.
     """
     keys = _keys(store, search) if search.lookup.end else _keys_of_value(store, search)
     if keys is None:
@@ -76,10 +77,10 @@ def find(store: Store, entries: IndexEntries, search: IndexSearch) -> Page:
             if entries.may_have_statics and key[len(prefix)] > FIRST_ROW_KIND:
                 static = store.get(prefix + STATIC)
             if static:
-                records.append((prefix + STATIC, b"" if is_overlaid else static))
+                records.append(_shown(store, prefix + STATIC, static, is_overlaid))
                 size += len(static)
-        value = b"" if is_overlaid else store.get(key) or b""
-        records.append((key, value))
+        value = store.get(key) or b""
+        records.append(_shown(store, key, value, is_overlaid))
         size += len(key) + len(value)
     return Page(records, more=False)
 
@@ -145,8 +146,17 @@ def _wanted(
             is_overlaid = has_tombstones and _has_tombstones(store, prefix)
             static = store.get(prefix + STATIC)
             if static:
-                yield prefix + STATIC, b"" if is_overlaid else static
-            yield key, b"" if is_overlaid else value
+                yield _shown(store, prefix + STATIC, static, is_overlaid)
+            yield _shown(store, key, value, is_overlaid)
+
+
+def _shown(store: Store, key: bytes, value: bytes, has_tombstones: bool) -> Record:
+    """Apply the tombstones of a row's partition, if that has any."""
+    if not (has_tombstones and value):
+        return key, value
+    prefix = prefix_of_key(key)
+    suffix = key[len(prefix) :]
+    return key, overlaid(value, covered_to(suffix, store.tombstones.over(prefix, (suffix,))))
 
 
 def _value_end(size: bytes) -> int:
