@@ -14,6 +14,7 @@ from itertools import chain
 from typing import Any, Generic, Protocol, TypeVar
 
 from anel.env import Callback, Env
+from anel.mandates import Mandate, acting
 
 T = TypeVar("T")
 
@@ -84,6 +85,7 @@ class Flow:
         self._begin = begin
         self._steps: Coroutine[Signal[Any], None, None] | None = None
         self._when_done = when_done
+        self._mandate: Mandate | None = None
         self.done = self._is_stepping = False
         # A waiting flow refers to itself. Otherwise the collector, on closing an inner coroutine
         # of an abandoned flow, would free the flow meanwhile, and so raise a ValueError in it.
@@ -102,6 +104,7 @@ class Flow:
         if self._steps is None:
             self._steps = self._begin()
         self._is_stepping, self._waiting = True, None
+        outer, acting.mandate = acting.mandate, self._mandate
         try:
             signal = self._steps.send(None)
         except StopIteration:
@@ -111,6 +114,7 @@ class Flow:
             return
         finally:
             self._is_stepping = False
+            self._mandate, acting.mandate = acting.mandate, outer
         if self._is_closed():
             self._steps.close()
         else:
@@ -237,8 +241,10 @@ async def gather(
     ends: list[Signal[tuple[T] | Exception]] = [Signal() for _ in flows]
     firsts = range(len(flows))[:at_most]
     waiting = iter(range(len(firsts), len(flows)))
+    mandate = acting.mandate
 
     async def work(first: int) -> None:
+        acting.mandate = mandate
         for index in chain([first], waiting):
             if index != first:
                 await next_turn(env)

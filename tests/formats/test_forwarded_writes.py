@@ -23,6 +23,13 @@ def test_a_request_keeps_its_bytes(deadline, sent):
     assert unpack_request(bytes.fromhex(sent)) == request
 
 
+def test_a_request_that_is_sent_again_keeps_its_bytes():
+    request = REQUEST._replace(deadline=9, checked_at=7)
+    sent = f"78 {ID} 03 01 d3 00000001 0001 70 00000001 73 {9:016x} {7:016x} 78"
+    assert pack_request(request) == bytes.fromhex(sent)
+    assert unpack_request(bytes.fromhex(sent)) == request
+
+
 def test_an_extension_keeps_its_bytes():
     deadlines, request = Deadlines(), REQUEST._replace(deadline=5)
     deadlines.on_extend(bytes(16), bytes.fromhex(f"6b {ID} 0000000000000009"))

@@ -6,9 +6,11 @@ import pytest
 
 from anel.internode.messages import MessageType
 from anel.limits import ABSENCE_MS
+from anel.mandates import under
 from anel.raft.groups import Groups
 from anel.security import changes
 from anel.security.role import Role
+from anel.security.roles import RoleMandate
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.workloads.conditional_clients import Result
 from tests.kit.groups import WAIT_MS, GroupRing
@@ -94,3 +96,20 @@ def test_a_node_that_leads_again_refuses_its_own_outdated_programs(ring, monkeyp
     assert ring.world.run(WAIT_MS, lambda: bool(ring.node(LATE).roles.get("ana")))
     ring.elect(LATE)
     assert (result_of(ring, request) is Result.ANSWER) == has_bug
+
+
+@pytest.mark.parametrize(
+    ("lost", "result", "value"),
+    [
+        (MessageType.GROUP_RESPONSE, Result.ANSWER, 2),
+        (MessageType.GROUP_REQUEST, Result.UNKNOWN, 1),
+    ],
+)
+def test_a_retry_under_a_withdrawn_mandate_only_fetches_its_result(ring, lost, result, value):
+    mandate, ring.loses = RoleMandate(), of_kind(lost)
+    request = under(mandate, ring.ask, LATE, Add(1))
+    ring.world.run(50)
+    mandate.is_withdrawn = True
+    ring.heal()
+    assert result_of(ring, request) is result
+    assert ring.get(0).answer == value

@@ -9,8 +9,11 @@ import pytest
 
 from anel.node.returning.absence import Absence
 from anel.node.returning.outdated_programs import OutdatedPrograms
-from anel.runtime.admin.role_connections import RoleConnections
+from anel.raft.client import RaftClient
+from anel.raft.groups import Groups
 from anel.runtime.net.listener import Connection
+from anel.security.roles import Principal
+from tests.simulation.mandate_storm import CONDITIONAL, WRITES, MandateStorm
 from tests.simulation.return_storm import Away, ReturnStorm
 from tests.simulation.rights_storm import READS, SELECTS, WITHDRAWALS, Plan, RightsStorm
 from tests.simulation.seeds import seeds
@@ -64,7 +67,8 @@ def _leaks():
 
 def test_no_door_leaks_where_every_door_would(monkeypatch):
     assert _leaks() == []
-    monkeypatch.setattr(RoleConnections, "_note_unanswered", lambda _: None)
+    monkeypatch.setattr(Principal, "withdraw_mandate", lambda _: None)
+    monkeypatch.setattr(RaftClient, "guard_writes", lambda *_: None)
     monkeypatch.setattr(Connection, "pause_if_away", lambda _: None)
     assert _leaks() == [*READS, *SELECTS]
 
@@ -78,3 +82,32 @@ def test_replies_that_outlast_their_login_unnoticed_are_caught(monkeypatch):
     monkeypatch.setattr(Connection, "before_logout", lambda _: None)
     monkeypatch.setattr(Connection, "pause_if_away", lambda _: None)
     assert {"GET and RESET", "GetItem", "a bucket"} <= set(_leaks())
+
+
+@pytest.mark.parametrize("seed", seeds(4))
+def test_a_write_under_way_uses_nothing_from_after_the_loss_of_its_rights(seed):
+    assert MandateStorm(seed).run() == []
+
+
+def _after_a_short_pause():
+    storm = MandateStorm(1, Plan(WITHDRAWALS[1]), pause_ms=1_050)
+    storm.run()
+    return storm
+
+
+def test_only_the_writes_of_the_role_that_lost_a_right_are_stopped(monkeypatch):
+    storm = _after_a_short_pause()
+    assert (storm.leaks, storm.audited) == ([], [*WRITES, CONDITIONAL])
+    monkeypatch.setattr(Principal, "withdraw_mandate", lambda _: None)
+    monkeypatch.setattr(RaftClient, "guard_writes", lambda *_: None)
+    assert _after_a_short_pause().leaks == [*WRITES, CONDITIONAL]
+
+
+def test_a_node_that_sends_writes_before_it_has_caught_up_is_caught(monkeypatch):
+    monkeypatch.setattr(RaftClient, "guard_writes", lambda *_: None)
+    assert _after_a_short_pause().leaks
+
+
+def test_leaders_that_take_writes_from_before_a_change_of_roles_are_caught(monkeypatch):
+    monkeypatch.setattr(Groups, "return_if_unchecked", lambda *_: False)
+    assert _after_a_short_pause().leaks

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 from anel.config.settings import Resp
+from anel.data.consistency import ConsistencyLevel
 from anel.doors.kafka.apis.partitions import READ_AGAIN
 from anel.doors.kafka.errors import Code
 from anel.limits import ABSENCE_HOLD_MS_MAX
@@ -624,3 +625,47 @@ def test_in_a_storm_no_dropped_role_is_served_beyond_the_lease(seed):
 def test_a_lease_that_does_not_end_is_caught(monkeypatch, owner, name, bug):
     monkeypatch.setattr(owner, name, bug)
     assert any("the dropped role was served" in storm(seed) for seed in range(12))
+
+
+@pytest.mark.parametrize("role", ["clerk", "auditor"])
+def test_changes_under_way_at_a_paused_node_are_made_only_for_a_role_that_lost_nothing(role):
+    with leased_ring(role_lease_s=60) as ring:
+        for name in ("clerk", "auditor"):
+            ring.add_role(name, is_superuser=True)
+        ring.add_role("friend")
+        ring.insist(2, READ, level=ConsistencyLevel.QUORUM)
+        assert ring.cql(2, READ, role).is_done
+        session, server = ring._sessions[2, role], ring.servers[2]
+        ring.cut([2])
+        session.ask("DROP TABLE shop.t")
+        session.ask("ALTER ROLE friend WITH SUPERUSER = true")
+        ring.run(20)
+        server.pause()
+        ring.insist(0, "ALTER ROLE clerk WITH SUPERUSER = false")
+        ring.network.heal()
+        ring.run(1_050)
+        server.resume()
+        ring.run(8_000)
+        node = ring.servers[0].node
+        made = [node.schema.table("shop", "t") is None, node.roles.get("friend").is_superuser]
+        assert made == [role == "auditor"] * 2
+
+
+def test_a_node_that_catches_up_evicts_nothing_by_its_old_limit():
+    with leased_ring(role_lease_s=60) as ring:
+        client = redis(ring, 0)
+        for number in range(40):
+            assert client.ask(f"SET key{number} {'x' * 5_000}") == b"+OK\r\n"
+        table = ring.servers[0].node.schema.table("redis", "data")
+        (leader,) = (it for it in ring.servers if list(it.node.leadership.led_leaves(table.id)))
+        client = redis(ring, ring.servers.index(leader) - 1)
+        absence = leader.running.absence
+        absence.hold(client)
+        assert (
+            client.ask("CONFIG SET maxmemory 100000 maxmemory-policy allkeys-lru") == b"+OK\r\n"
+        )
+        ring.run(3_000)
+        assert client.ask("DBSIZE") == b":40\r\n"
+        absence.release(client)
+        ring.run(3_000)
+        assert client.ask("DBSIZE") != b":40\r\n"

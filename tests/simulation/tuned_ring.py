@@ -37,7 +37,7 @@ class Wire(asyncio.Protocol):
         ring.finish(ring.network.connect("client", ring.address(node, door), lambda: self))
 
     def connection_made(self, transport):
-        self.write = transport.write
+        self.write, self.close = transport.write, transport.close
 
     def data_received(self, data):
         self.heard += data

@@ -53,6 +53,7 @@ from anel.internode.messages import REPLY, MessageType, body_of, pack_control, r
 from anel.internode.poll import Poll, Replies
 from anel.internode.requests import Requests
 from anel.limits import DROPPED_TABLES_REMEMBERED, RESTORE_SPARE_BYTES, SCHEMA_BYTES_MAX
+from anel.mandates import acting, check_mandate
 from anel.metadata import log_size
 from anel.metadata.built_in_placement import BUILT_IN, first_placement, with_first_placements
 from anel.metadata.log import Decided, Make
@@ -272,11 +273,12 @@ class SchemaBook(SchemaChanges):
             done(NotReady("the node has no ring yet"))
             return
 
-        began_ns, has_entry = self._env.now_ns(), False
+        began_ns, has_entry, mandate = self._env.now_ns(), False, acting.mandate
 
         def make(stamp: Stamp) -> tuple[str, bytes] | None:
             nonlocal has_entry
             has_entry = False
+            check_mandate(mandate)
             changed = change(self.schema, stamp)
             if changed == self.schema:
                 return None

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from anel.errors import Overloaded
 from anel.limits import CLOCK_DRIFT_MS_MAX
+from anel.mandates import Mandate
 
 # A client may give up after 10 s and write through another node, even if its close is lost. No
 # deadline is renewed beyond this, which leaves a second for travel and for brief pauses of the node.
@@ -25,7 +26,7 @@ OVERDUE = Overloaded(
 )
 
 
-class Caller(Protocol):
+class Caller(Mandate, Protocol):
     """The client of a program, or all clients of a batch."""
 
     @property

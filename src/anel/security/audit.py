@@ -11,6 +11,7 @@ from typing import NamedTuple
 from anel.env import Env
 from anel.errors import AnelError, ChangeUnknown
 from anel.limits import FAILED_LOGINS_LOGGED_MAX, FAILED_LOGINS_LOGGED_PER_HOST_MAX
+from anel.mandates import Mandate
 from anel.printable import printable
 from anel.security.role import Credential
 
@@ -40,6 +41,7 @@ class Actor(NamedTuple):
     name: str
     origin: Origin
     credential: Credential | None = None
+    mandate: Mandate | None = None
 
     def __str__(self) -> str:
         return f"{self.name!r} {self.origin}"

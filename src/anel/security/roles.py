@@ -13,6 +13,7 @@ from typing import TypeAlias
 
 from anel.env import Callback
 from anel.errors import InvalidRequest, NotAuthorised, NotReady, RequestFailed, RequestRefused
+from anel.mandates import check_mandate
 from anel.security.audit import THE_NODE, Actor, Origin, log_change
 from anel.security.permissions import Kind, Permission, covering, pattern_of, sufficient
 from anel.security.role import Credential, Role
@@ -27,6 +28,15 @@ It is called again if a concurrent change wins.
 Done: TypeAlias = Callable[[RequestRefused | RequestFailed | None], None]
 
 
+class RoleMandate:
+    """Implements `anel.mandates.Mandate` for the requests that a role has begun so far."""
+
+    __slots__ = ("is_withdrawn",)
+
+    def __init__(self) -> None:
+        self.is_withdrawn = False
+
+
 class Roles:
     """Roles in local memory; `anel.metadata.roles` replicates them to all nodes.
 
@@ -36,6 +46,9 @@ class Roles:
         is_lapse_provisional: Whether the node has only just woken, so that its peers may yet end
             the lapse. Clients then wait: their input is held back, and they lose no subscription.
         version: Grows with each change, also of `lapse`.
+        is_away: Returns whether the node may have missed changes. If a role loses a right by one
+            that arrives meanwhile, its mandate is withdrawn.
+        has_withdrawn: Whether that has ever happened, so that mandates must be asked.
         when_changing: Called before each such change.
         listeners: Called after each such change.
         when_recreated: Called with the name of each role that `replace_all` takes for a new one.
@@ -47,6 +60,9 @@ class Roles:
         self.lapse = ""
         self.is_lapse_provisional = False
         self.version = 0
+        self.is_away: Callable[[], bool] = bool
+        self.has_withdrawn = False
+        self._rights_before: list[tuple[Principal, set[tuple[str, str]]]] = []
         self.when_changing: list[Callback] = []
         self.listeners: list[Callable[[], None]] = []
         self.when_recreated: list[Callable[[str], None]] = []
@@ -54,6 +70,10 @@ class Roles:
     def __iter__(self) -> Iterator[Role]:
         """Iterate over all roles in order of name."""
         return iter([role for _, role in sorted(self._by_name.items())])
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._by_name
 
     def get(self, name: str) -> Role | None:
         return self._by_name.get(name)
@@ -105,6 +125,7 @@ class Roles:
 
         def differences() -> Changes:
             nonlocal logged
+            check_mandate(by.mandate)
             changes = {name: role for name, role in make().items() if role != self.get(name)}
             for name, role in changes.items():
                 if role is None and self._by_name[name].declared:
@@ -157,6 +178,11 @@ class Roles:
         self._apply(changes)
 
     def _begin_change(self) -> None:
+        if self.is_away():
+            logins = (
+                each for of_role in self._principals.values() for each in of_role.values()
+            )
+            self._rights_before = [(each, each.rights()) for each in logins]
         for callback in self.when_changing:
             callback()
 
@@ -169,6 +195,11 @@ class Roles:
                 self._by_name[name] = role
                 self._forget_removed_credentials(role)
         self.version += 1
+        while self._rights_before:
+            login, rights = self._rights_before.pop()
+            if not rights <= login.rights():
+                login.withdraw_mandate()
+                self.has_withdrawn = True
         for listener in list(self.listeners):
             listener()
 
@@ -227,6 +258,7 @@ class Principal:
     __slots__ = (
         "_held",
         "_is_superuser",
+        "_mandate",
         "_of_role",
         "_prefix_lengths",
         "_roles",
@@ -246,6 +278,9 @@ class Principal:
         self.credential = credential
         self._of_role = of_role
         self._roles = roles
+        # A session outlives its password, and `Roles` then forgets its principal.
+        has_own = of_role is None or (credential is not None and credential.kind == "key")
+        self._mandate = RoleMandate() if has_own else None
         self._version = -1
         self._is_superuser = False
         self._held: dict[str, set[str]] = {}  # By resource, from all its roles.
@@ -280,6 +315,18 @@ class Principal:
         """See `Roles.lapse`; always empty for a guest or the owner, whose rights no role gives."""
         return self._roles.lapse
 
+    @property
+    def mandate(self) -> RoleMandate | None:
+        """The mandate for a request that is admitted now; None for a guest or the owner."""
+        if self._mandate is None and self._of_role is not None:
+            return self._of_role.mandate
+        return self._mandate
+
+    def withdraw_mandate(self) -> None:
+        """Stop the writes of the requests that were admitted so far."""
+        if self._mandate is not None:
+            self._mandate.is_withdrawn, self._mandate = True, RoleMandate()
+
     def check_lease(self) -> None:
         """Raise `NotReady` if this node does not trust its roles; call it before serving data."""
         if self._roles.lapse:
@@ -299,7 +346,7 @@ class Principal:
 
     def actor(self, origin: Origin) -> Actor:
         """Return the principal as the author of a change of roles."""
-        return Actor(self.name, origin, self.credential)
+        return Actor(self.name, origin, self.credential, self.mandate)
 
     def may(self, permission: Permission, resource: str) -> bool:
         """Return whether the principal has a permission on a resource.
@@ -368,6 +415,7 @@ class Anyone(Principal):
 
     def __init__(self, name: str = "anonymous") -> None:
         super().__init__(name, Roles())
+        self._mandate = None
 
     def may(self, permission: Permission, resource: str) -> bool:
         return True

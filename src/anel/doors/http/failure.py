@@ -10,6 +10,7 @@ from anel.doors.kit.http import Request, Respond, Response
 from anel.doors.kit.ring import spawn
 from anel.errors import AnelError
 from anel.flow import Scheduler
+from anel.mandates import inheriting
 
 # An error gets the status of its nearest listed base class, so every error has one.
 _STATUSES: dict[type[AnelError], int] = {
@@ -53,7 +54,7 @@ def respond_with(
     def done(outcome: Response | AnelError) -> None:
         respond(refusal(outcome) if isinstance(outcome, AnelError) else outcome)
 
-    spawn(work, done, scheduler)
+    spawn(inheriting(work), done, scheduler)
 
 
 def answering(

@@ -21,7 +21,7 @@ import msgspec
 from anel.coordinator.fault import fault
 from anel.coordinator.tracing import Trace, Tracer
 from anel.env import Callback
-from anel.errors import AnelError, Overloaded, RequestRefused, Timeout
+from anel.errors import AnelError, Overloaded, RequestRefused, Timeout, Withdrawn
 from anel.limits import KEY_BATCH_BYTES_MAX, KEY_BATCH_REQUESTS_MAX
 
 K = TypeVar("K", bound=Hashable)
@@ -58,7 +58,7 @@ class Request(msgspec.Struct, Generic[P]):
 class KeyBatcher(Generic[K, P]):
     """Runs at most one batch at a time for each key, and queues the other requests.
 
-    If a batch is refused (`RequestRefused`: nothing was done), its requests are retried one by
+    If a batch is refused (`RequestRefused`, `Withdrawn`), its requests are retried one by
     one, so that a bad request fails alone. If it times out or meets overload, the queue behind
     it is shed except for the newest batch; otherwise each batch would wait for a timeout of its
     own.
@@ -205,7 +205,7 @@ class _KeyQueue(Generic[K, P]):
         if not batch:
             return
         self._stuck.clear()
-        if len(batch) > 1 and (isinstance(result, RequestRefused) or not result):
+        if len(batch) > 1 and (isinstance(result, (RequestRefused, Withdrawn)) or not result):
             self.waiting.extendleft(reversed(batch))
             self._singly = len(batch)
         elif isinstance(result, AnelError):
@@ -216,7 +216,7 @@ class _KeyQueue(Generic[K, P]):
             for request, reply in zip(batch[: len(result)], result, strict=True):
                 _complete(request, reply)
             self._reply_bytes = sum(map(len, result)) // len(result)
-        if isinstance(result, (Timeout, Overloaded)):
+        if isinstance(result, (Timeout, Overloaded)) and not isinstance(result, Withdrawn):
             self._shed()
         self._schedule_next()
 

@@ -19,6 +19,7 @@ import msgspec
 
 from anel.env import NodeId, address_text, short
 from anel.errors import LoginFailed
+from anel.mandates import Mandate
 from anel.node.node import Node
 from anel.node.returning.absence import Absence
 from anel.runtime.net.listener import Connection, Listener
@@ -43,9 +44,8 @@ class RoleConnections:
         self._node = node
         self._listeners = listeners
         self._absence = absence
-        # Both are filled only while the roles change.
-        self._unanswered: dict[Principal, list[Connection]] = {}
-        self._rights_before: dict[Principal, set[tuple[str, str]]] = {}
+        # Filled only while the roles change.
+        self._unanswered: dict[tuple[str, Mandate | None], list[Connection]] = {}
         node.roles.when_changing.append(self._note_unanswered)
         # First, since other listeners may end the absence, or flush a connection.
         node.roles.listeners.insert(0, self._drop_unanswered)
@@ -96,17 +96,16 @@ class RoleConnections:
             return
         for listener in self._listeners.values():
             for login, connection in listener.unanswered():
-                self._unanswered.setdefault(login, []).append(connection)
-        self._rights_before = {login: login.rights() for login in self._unanswered}
+                self._unanswered.setdefault((login.name, login.mandate), []).append(connection)
 
     def _drop_unanswered(self) -> None:
         """Drop without an error, since a write among the requests may have taken effect."""
         unanswered, self._unanswered = self._unanswered, {}
-        for login, connections in unanswered.items():
-            if not self._rights_before.pop(login) <= login.rights():
+        for (name, mandate), connections in unanswered.items():
+            if mandate is not None and mandate.is_withdrawn:
                 _log.info(
                     "%s lost rights while this node was away; closing its busy connections: %d",
-                    login.name,
+                    name,
                     len(connections),
                 )
                 for connection in connections:

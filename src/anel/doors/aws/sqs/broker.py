@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from typing import TypeAlias
 
 from msgspec.structs import replace
 
@@ -25,10 +26,13 @@ from anel.env import Callback
 from anel.errors import AnelError, OutcomeUnknown
 from anel.flow import Signal
 from anel.limits import KEY_BATCH_BYTES_MAX, SQS_SLICE_MESSAGES
+from anel.mandates import Mandate, SharedMandate, acting, under
 
 TOPICS = "topics"
 _MESSAGE_WEIGHT = KEY_BATCH_BYTES_MAX // SQS_SLICE_MESSAGES  # Bounds the messages in a batch.
 _SLICES_MAX = 16  # Of dead letters and gaps that one attempt to receive works through.
+
+_Queued: TypeAlias = tuple[Command, Mandate | None]
 
 
 class Broker:
@@ -37,7 +41,7 @@ class Broker:
     def __init__(self, ring: Ring) -> None:
         self.ring = ring
         backend = ring.backend
-        self._batcher = KeyBatcher[str, Command](backend.post)
+        self._batcher = KeyBatcher[str, _Queued](backend.post)
         self.watches = Watches(backend, PeerCalls(CALLS, backend.door_calls), FILLED)
 
     def check_ready(self) -> None:
@@ -61,7 +65,8 @@ class Broker:
 
     async def run(self, name: str, command: Command) -> Reply:
         def submit(done: Callable[[bytes | AnelError], None]) -> None:
-            self._batcher.submit(name, Request(command, _weight(command), done), self._execute)
+            request = Request((command, acting.mandate), _weight(command), done)
+            self._batcher.submit(name, request, self._execute)
 
         try:
             reply = commands.decode_reply(await call(submit))
@@ -126,11 +131,12 @@ class Broker:
         self.watches.announce(name.encode())  # A long poll carries on.
         return reply
 
-    def _execute(self, name: str, batch: Sequence[Command], done: BatchDone) -> None:
+    def _execute(self, name: str, batch: Sequence[_Queued], done: BatchDone) -> None:
         def ended(answer: bytes | AnelError) -> None:
             done(answer if isinstance(answer, AnelError) else commands.decode_replies(answer))
 
-        self.ring.submit(*queue_program(self.ring, name, batch), ended)
+        table, program = queue_program(self.ring, name, [command for command, _ in batch])
+        under(SharedMandate(each for _, each in batch), self.ring.submit, table, program, ended)
 
 
 def _weight(command: Command) -> int:

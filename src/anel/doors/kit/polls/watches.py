@@ -32,6 +32,7 @@ from anel.doors.kit.polls.turns import NO_TICKET, STUCK_NS, Turns
 from anel.env import Callback, NodeId, Timer
 from anel.errors import AnelError
 from anel.flow import Flow, Signal
+from anel.mandates import inheriting
 
 T = TypeVar("T")
 
@@ -396,6 +397,7 @@ class Watches:
         `group` is as in `LongPoll`.
         """
         ended: Signal[T | Exception | None] = Signal()
+        attempt = inheriting(attempt)
 
         async def run(done: Callable[[T | Exception | None], None]) -> None:
             outcome: T | Exception | None

@@ -95,7 +95,8 @@ def _execute(
         else:  # The batcher tries them one by one.
             done(InvalidRequest("the replies of these pipelines are too large together"))
 
-    run_together(pipelines[0][0], programs, is_done, ended, is_shared=len(pipelines) > 1)
+    first, *others = (client for client, _ in pipelines)
+    run_together(first, programs, is_done, ended, others=others)
 
 
 def is_done(answer: bytes) -> bool:

@@ -95,6 +95,10 @@ class Evictor:
 
     async def _run(self) -> None:
         while self._limited.excess_bytes and (spans := self._led_spans()):
+            caught_up: Signal[None] = Signal()
+            if self._backend.door_calls.postpones(partial(caught_up.fire, None)):
+                await caught_up  # The limit may have been raised while the node was away.
+                continue
             if self._policy is not self._limited.limit.policy:
                 self._policy, self._victims = self._limited.limit.policy, []
             if not self._victims:

@@ -6,7 +6,6 @@ once every live node has the change on disk, so the next statement finds it on a
 
 import re
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import TypeAlias
 
 from anel.data.replication import Replication
@@ -21,6 +20,7 @@ from anel.errors import (
     Unconfirmed,
     UnknownTable,
 )
+from anel.mandates import acting
 from anel.security.permissions import OWN_KEYSPACES
 
 _WORD = re.compile(r"\w++", re.ASCII)
@@ -48,7 +48,11 @@ class SchemaPlan:
             else:
                 call.done(outcome)
 
-        ring.spawn(partial(self.run, call), answer)
+        async def run() -> Result:
+            acting.mandate = call.mandate
+            return await self.run(call)
+
+        ring.spawn(run, answer)
 
 
 def full_name(table: TableName, keyspace: str | None) -> tuple[str, str]:
