@@ -449,6 +449,25 @@ def test_a_table_that_exists_stops_no_node_although_its_creation_would_be_refuse
         node.server.config = replace(node.server.config, aws=Aws())
         restart(node, f'buckets = ["photos"]{encrypted}{ROLES}')
         assert buckets(node) == ["photos"]
+        assert not differences(node)
+
+
+@pytest.mark.parametrize(
+    "protection", ["SSESpecification.Enabled = true", 'ResourcePolicy = "{}"']
+)
+def test_a_table_is_not_as_declared_without_a_protection_that_was_added(tmp_path, protection):
+    plain = f"""{ROLES}
+    [dynamodb_table.cards]
+    AttributeDefinitions = [{{AttributeName = "id", AttributeType = "N"}}]
+    KeySchema = [{{AttributeName = "id", KeyType = "HASH"}}]
+    """
+    with DeclaredRing(1, plain, tmp_path) as ring:
+        node = ring.nodes[0]
+        node.server.config = replace(node.server.config, aws=Aws())
+        restart(node, plain + protection)
+        (line,) = differences(node)
+        assert line.startswith("DynamoDB table cards")
+        assert re.split(r"\W", protection)[0] in line
 
 
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):

@@ -249,6 +249,10 @@ async def _compare_table(
     ask, named = partial(_ask, door, caller, _DYNAMODB), {"TableName": request["TableName"]}
     if (found := await ask("DescribeTable", named, "ResourceNotFoundException")) is None:
         return None
+    try:
+        tables.check_built(request)
+    except AwsError as error:
+        raise InvalidRequest(error.message) from error
     update = f"use `aws dynamodb update-table --table-name {request['TableName']} --endpoint-url URL`"
     anew = "you would have to delete the table with its items"
     texts = changed_values(_outline(found["Table"]), _outline(request))
@@ -259,7 +263,7 @@ async def _compare_table(
 
 
 def _outline(table: Json) -> dict[str, object]:
-    """Return the keys, indexes and stream in a table's description, or in its CreateTable."""
+    """Return the keys, indexes, stream and protections in a description, or in a CreateTable."""
     types = {it["AttributeName"]: it["AttributeType"] for it in table["AttributeDefinitions"]}
 
     def keys(of: Json) -> str:
@@ -280,6 +284,8 @@ def _outline(table: Json) -> dict[str, object]:
         )
     if (is_protected := table.get("DeletionProtectionEnabled")) is not None:
         outline["DeletionProtectionEnabled"] = is_protected
+    if "SSEDescription" in table or table.get("SSESpecification", {}).get("Enabled"):
+        outline["SSESpecification"] = "enabled"
     return outline
 
 
