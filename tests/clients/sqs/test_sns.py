@@ -451,6 +451,11 @@ def test_the_keys_under_one_path_must_match_one_element_of_an_array():
     assert not holds(policy, {"lines": [{"kind": "book"}, {"count": 2}]})
 
 
+def test_only_a_whole_key_is_the_operator_or():
+    assert holds({"a.$or": ["x"]}, {"a.$or": "x"})
+    assert not holds({"a.$or": ["x"]}, {"a.$or": "y"})
+
+
 def test_a_dot_in_a_filter_on_attributes_is_part_of_the_name():
     policy = filters.parse('{"a.b": [1]}', is_for_body=False)
     assert filters.matches(policy, {"a.b": 1})
