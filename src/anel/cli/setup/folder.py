@@ -23,6 +23,7 @@ from anel.cli.failures import CommandFailed
 from anel.cli.setup.haproxy import haproxy_config
 from anel.cli.setup.plan import KEYS_FILE, Machine, Plan
 from anel.config import read_settings
+from anel.errors import ConfigurationError
 from anel.runtime.net.certificates import NODE_NAME
 from anel.supervisors.toml_text import toml_text
 from anel.system.paths import exists
@@ -61,6 +62,13 @@ class SetupFolder:
             if machine.name.lower() in _RESERVED or not machine.is_valid:
                 raise CommandFailed(f"{file} cannot be read: invalid machine {machine.host!r}")
         return plan
+
+    def check_plan(self, plan: Plan) -> None:
+        """Check the plan that was read here, and name its file if a setting is refused."""
+        try:
+            plan.check()
+        except ConfigurationError as error:
+            raise ConfigurationError(f"{self.path / _PLAN_FILE}: {error.text}") from error
 
     def create(self, plan: Plan, backup_files: dict[str, bytes]) -> None:
         """Write the secrets of a new ring, and the files of its machines."""

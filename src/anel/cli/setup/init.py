@@ -88,6 +88,7 @@ def set_up(
 def add(folder: SetupFolder, words: Sequence[str], *, processes: str | None) -> Outcome:
     """Write the files of further machines; those of the others stay as they are."""
     former = folder.read_plan()
+    folder.check_plan(former)
     new = [parse_machine(word) for word in words]
     plan = replace(
         former, machines=former.machines + new, settings=former.settings | _processes(processes)

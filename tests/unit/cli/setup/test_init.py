@@ -196,6 +196,15 @@ def test_a_machine_is_added_with_the_rings_settings_and_nothing_is_overwritten(r
         assert (ring / "db4" / shared).read_bytes() == before[ring / "db1" / shared]
 
 
+def test_a_refused_setting_of_the_plan_is_named_with_its_file(ring):
+    init("--name", "shop", *THREE)
+    with (ring / "plan.toml").open("a") as plan:
+        plan.write("\n[settings.resp]\natomic_pipelines = true\n")
+    with pytest.raises(AnelError, match=r"plan\.toml: resp\.atomic_pipelines was removed"):
+        init("--add", "db4=10.0.0.4")
+    assert not (ring / "db4").exists()
+
+
 def test_a_forgotten_machine_leaves_no_file_and_its_name_is_free_again(ring):
     init(*THREE)
     before = contents(ring)
