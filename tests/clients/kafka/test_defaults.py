@@ -1,5 +1,8 @@
 """A topic follows a node's raised defaults, and no node's settings lower them."""
 
+import math
+from itertools import product
+
 import pytest
 from msgspec.structs import replace
 
@@ -159,6 +162,20 @@ def test_limits_return_once_every_broker_that_lacked_them_has_them_again():
         assert limits(1) == ["900000", "2000"]
         with Wire(ring.nodes[1].address("kafka")) as wire:
             wait_until(lambda: wire.bounds(name) == (5, 8))
+
+
+@pytest.mark.parametrize("stored", [None, 10, 20])
+def test_no_order_of_starts_gives_a_topic_less_than_a_broker_has(stored):
+    name, nodes = "retention.bytes", (NodeId(b"a"), NodeId(b"b"))
+    defaults = {name: str(stored)} if stored else {}
+    for starts in product(product(nodes, (-1, 10, 20)), repeat=4):
+        topic = Topic("orders", bytes(16), 1, defaults=defaults).with_settings({})
+        present, highest = {}, stored or math.inf
+        for node, limit in starts:
+            topic = topic.raised_to({name: limit}, node)
+            present[node], highest = limit, max(highest, limit)
+            is_unlimited = highest == math.inf or -1 in present.values()
+            assert topic.policy.retention_bytes == (-1 if is_unlimited else highest), starts
 
 
 def test_a_limit_that_very_many_brokers_have_lacked_stays_lifted():
