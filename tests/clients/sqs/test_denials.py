@@ -71,6 +71,11 @@ def test_only_an_audit_holds_no_message_back():
     assert all(map(masks_or_blocks, (MASKING, AUDITING.replace("Audit", "Deny"), "{")))
 
 
+def test_an_audit_may_define_its_own_identifiers():
+    own = {"CustomDataIdentifier": [{"Name": "Badge", "Regex": "B[0-9]+"}]}
+    assert not masks_or_blocks(json.dumps(json.loads(AUDITING) | {"Configuration": own}))
+
+
 def test_only_policies_that_hold_nothing_back_are_accepted(clients):
     sqs, sns, _ = clients
     url = sqs.create_queue(QueueName="q", Attributes={"Policy": ALLOWING})["QueueUrl"]
