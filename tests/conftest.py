@@ -1,6 +1,7 @@
 """What all tests share: programs that may be absent, slow tests, Hypothesis's profile, options."""
 
 import gc
+import logging
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -66,6 +67,15 @@ def _examples_that_no_other_test_changes() -> Iterator[None]:
         if settings().derandomize:
             patch.setattr(providers, "_get_local_constants", providers.Constants)
         yield
+
+
+@pytest.fixture(autouse=True)
+def _logging_that_no_other_test_disables() -> Iterator[None]:
+    """Commands such as `anel sim` turn logging off for the rest of their process."""
+    level = logging.root.manager.disable
+    yield
+    if logging.root.manager.disable != level:
+        logging.disable(level)
 
 
 @pytest.hookimpl(tryfirst=True)  # Before `-m` chooses by the marks.
