@@ -10,6 +10,9 @@ PASSWORDS_MAX = 16  # Per role. Redis allows several, for rotation without downt
 KEY_PREFIX = "AWS4/"  # Precedes the id of an access key in `Role.secrets`.
 NO_PASSWORD = "nopass"  # Starts the Redis rules of a role that takes any password on that port.
 ROLE_ITEM = "role"  # In `Role.declared`: a declaration has created or adopted the role.
+_DROPPED_ITEM = (
+    "dropped"  # There too: that role was dropped, so one of its name may be another.
+)
 
 
 class Credential(NamedTuple):
@@ -94,10 +97,21 @@ class Role(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def declared_names(roles: Iterable[Role]) -> set[str]:
-    """Return the names of those among a ring's roles that a declaration has ever named."""
+    """Return the names of those among a ring's roles that are known to be declared ones."""
     return {
-        name for role in roles for name, items in role.declared.items() if ROLE_ITEM in items
+        name
+        for role in roles
+        for name, items in role.declared.items()
+        if ROLE_ITEM in items and _DROPPED_ITEM not in items
     }
+
+
+def with_drop_noted(record: Role, name: str) -> Role:
+    """Return a record by which no later role of this name is taken for the declared one."""
+    if name not in declared_names([record]):
+        return record
+    declared = record.declared | {name: (*record.declared[name], _DROPPED_ITEM)}
+    return msgspec.structs.replace(record, declared=declared)
 
 
 def without_declared_names(record: Role, names: Container[str]) -> Role:

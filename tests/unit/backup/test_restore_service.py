@@ -24,6 +24,7 @@ from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.errors import AnelError, InvalidRequest, UnknownTable
+from anel.security import changes
 from anel.security.audit import THE_NODE
 from anel.security.role import Role
 from tests.kit.ring import WholeRing
@@ -219,3 +220,18 @@ def test_a_namesake_gets_no_id_after_the_restore_of_a_backup_that_had_none(ring:
     for id_ in ("", "a"):
         ring.ask(PutRoles(msgspec.msgpack.encode([replace(declared, id=id_), record])))
     assert ring.node.roles.get("till") == by_hand
+
+
+def test_a_role_that_is_made_by_hand_after_a_declared_one_was_dropped_gets_no_id(
+    ring: Ring,
+) -> None:
+    by_hand = Role("cart").granted("data", "CREATE")
+    record = Role("given", declared={"cart": ("role",)})
+    backup = msgspec.msgpack.encode([replace(by_hand, id="a"), record])
+    roles, ended = ring.node.roles, []
+    ring.ask(PutRoles(backup))
+    roles.change("drop", lambda: changes.drop(roles, "cart"), ended.append)
+    assert ring.world.run(5_000, lambda: ended == [None])
+    ring.ask(PutRoles(msgspec.msgpack.encode([by_hand])))
+    assert ring.ask(PutRoles(backup)).lesser_roles == ["role cart"]
+    assert roles.get("cart") == by_hand
