@@ -8,9 +8,10 @@ from random import Random
 from unittest.mock import Mock
 
 import pytest
-from cassandra import DriverException, OperationTimedOut
+from cassandra import DriverException, OperationTimedOut, WriteTimeout, WriteType
 from cassandra.cluster import NoHostAvailable
 from cassandra.connection import DefaultEndPoint, DefaultEndPointFactory
+from cassandra.protocol import OverloadedErrorMessage
 
 from anel import testing
 from anel.cli.copy import cql_compare, cql_server, cql_table, cql_writer
@@ -328,6 +329,33 @@ def test_a_held_write_to_a_serial_table_ends_the_run_with_advice(source, target,
     with pytest.raises(CommandFailed, match="may still be applied, so first let"):
         copy(source, target)
     assert "Copied 1 row" in copy(source, target)
+
+
+@pytest.mark.parametrize("has_timed_out", [False, True])
+def test_a_write_to_a_serial_table_is_repeated_once_its_node_has_given_it_up(
+    source, target, monkeypatch, has_timed_out
+):
+    table = "CREATE TABLE t (k int PRIMARY KEY, a int) WITH serial = true"
+    fill(source, f"{table}\nINSERT INTO t (k, a) VALUES (1, 1)")
+    busy = OverloadedErrorMessage(0x1001, "nothing was done", None)
+    errors = [WriteTimeout("unknown", WriteType.CAS) if has_timed_out else busy, busy]
+    nodes, futures = [], []
+
+    def fail_twice(writer, rows, node=None):
+        nodes.append(node)
+        futures.append(future := send_rows(writer, rows))
+        if not errors:
+            return future
+        future.result()
+        return Mock(
+            result=Mock(side_effect=errors.pop(0)), coordinator_host=future.coordinator_host
+        )
+
+    send_rows = cql_writer.Writer._send
+    monkeypatch.setattr(cql_writer.Writer, "_send", fail_twice)
+    monkeypatch.setattr(cql_server, "RETRY_PAUSES_S", (0.01,) * 5)
+    assert "Copied 1 row" in copy(source, target)
+    assert nodes[1:3] == [futures[0].coordinator_host if has_timed_out else None] * 2
 
 
 @pytest.mark.parametrize("hiding", ["source", "target"])

@@ -27,6 +27,11 @@ T = TypeVar("T")
 RETRY_PAUSES_S = (0.5, 1, 2, 4, 8)  # Together they outlast an election, or a pause of the JVM.
 _REFUSALS = (cassandra.RequestValidationException, protocol.RequestValidationException)
 _FAILURES = (cassandra.Unauthorized, cassandra.CoordinationFailure, protocol.ServerError)
+_NOTHING_DONE = (
+    cassandra.Unavailable,
+    protocol.OverloadedErrorMessage,
+    protocol.IsBootstrappingErrorMessage,
+)
 _OUTAGES = (
     cassandra.DriverException,
     protocol.ErrorMessage,
@@ -48,16 +53,26 @@ class Unanswered(Exception):  # noqa: N818
     """The server is overloaded, slow or down. A write may have been applied."""
 
 
+class Busy(Unanswered):
+    """A node has answered that it cannot serve the request now. Anel has then done nothing."""
+
+
+class TimedOut(Unanswered):
+    """A node has answered that it has given a write up."""
+
+
 def quoted(name: str) -> str:
     return '"{}"'.format(name.replace('"', '""'))
 
 
-def with_retries(request: Callable[[], T]) -> T:
-    """Make a request that may be repeated without harm."""
+def with_retries(
+    request: Callable[[], T], after: tuple[type[Unanswered], ...] = (Unanswered,)
+) -> T:
+    """Make a request that may be repeated without harm after these errors."""
     for pause_s in RETRY_PAUSES_S:
         try:
             return request()
-        except Unanswered:
+        except after:
             time.sleep(pause_s)
     return request()
 
@@ -237,7 +252,7 @@ class Server:
         except _REFUSALS as error:
             raise Refused(f"the {self.endpoint.side} refuses it: {_reason(error)}") from error
         except _OUTAGES as error:
-            raise Unanswered(f"{self.endpoint} has failed: {_reason(error)}") from error
+            raise _kind_of(error)(f"{self.endpoint} has failed: {_reason(error)}") from error
 
     def ask(self, text: str, *values: str) -> list[Any]:
         """Return the decoded rows of a query about the server or its schema."""
@@ -272,9 +287,9 @@ class Server:
         statement.values = values
         return statement
 
-    def send(self, statement: Any, paging_state: bytes | None = None) -> Any:
+    def send(self, statement: Any, paging_state: bytes | None = None, node: Any = None) -> Any:
         """Begin a request, and return the future that `result` takes."""
-        return self._raw.execute_async(statement, paging_state=paging_state)
+        return self._raw.execute_async(statement, paging_state=paging_state, host=node)
 
     def result(self, future: Any) -> Any:
         with self._translating_errors():
@@ -308,6 +323,12 @@ def _tls_context(endpoint: Endpoint) -> ssl.SSLContext:
             f"the certificates for {endpoint} cannot be read: {error}"
         ) from error
     return context
+
+
+def _kind_of(outage: BaseException) -> type[Unanswered]:
+    if isinstance(outage, _NOTHING_DONE):
+        return Busy
+    return TimedOut if isinstance(outage, cassandra.WriteTimeout) else Unanswered
 
 
 def _reason(error: BaseException) -> str:

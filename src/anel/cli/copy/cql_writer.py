@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 from cassandra.query import UNSET_VALUE, BatchStatement, BatchType
 
-from anel.cli.copy.cql_server import Refused, Unanswered, quoted, with_retries
+from anel.cli.copy.cql_server import Busy, Refused, TimedOut, Unanswered, quoted, with_retries
 from anel.cli.copy.cql_table import I32, I64, Cell, Column, Row, Table, size_of
 from anel.cli.copy.report import Report
 from anel.data.types.composite import UserTypeType
@@ -143,8 +143,9 @@ class Writer:
         self._regular = _Statements(
             target, target.partition + target.clustering, target.regular
         )
-        # A serial table takes no write times, so a late first attempt would win against clients.
-        self._may_repeat = is_idempotent(target) and not target.is_serial
+        # A serial table takes no write times, so an attempt that is held would win against clients.
+        passing = (Busy, TimedOut) if target.is_serial else (Unanswered,)
+        self._repeats_after = passing if is_idempotent(target) else ()
         self._in_flight: deque[_Request] = deque()
         self._rows: list[Row] = []
         self._size_bytes = self._partitions = 0
@@ -189,7 +190,7 @@ class Writer:
         except Refused as error:
             self._write_singly(rows, error)
 
-    def _send(self, rows: list[Row]) -> Any:
+    def _send(self, rows: list[Row], node: Any = None) -> Any:
         """Return the request's future, or None if there is nothing to write."""
         source, target = self._source, self._target
         statements = []
@@ -201,26 +202,36 @@ class Writer:
             raise Refused(f"its cells have more than {_STATEMENTS_MAX:,} different times")
         bound = [target.server.bind(text, values) for text, values in statements]
         if len(bound) <= 1:
-            return target.server.send(bound[0]) if bound else None
+            return target.server.send(bound[0], None, node) if bound else None
         # A server applies each partition of an unlogged batch atomically.
         kind = BatchType.LOGGED if target.is_serial else BatchType.UNLOGGED
         batch = BatchStatement(BatchType.COUNTER if target.has_counters else kind)
         for statement in bound:
             batch.add(statement)
-        return target.server.send(batch)
+        return target.server.send(batch, None, node)
 
     def _await(self, request: _Request) -> None:
+        node = None
+
         def complete(future: Any) -> None:
-            if future is not None:
-                self._target.server.result(future)
+            nonlocal node
+            try:
+                if future is not None:
+                    self._target.server.result(future)
+            except TimedOut:
+                if (
+                    self._target.is_serial
+                ):  # Only that node's later writes are sure to follow it.
+                    node = future.coordinator_host
+                raise
 
         try:
             try:
                 complete(request.future)
-            except Unanswered:
-                if not self._may_repeat:
-                    raise
-                with_retries(lambda: complete(self._send(request.rows)))
+            except self._repeats_after:
+                with_retries(
+                    lambda: complete(self._send(request.rows, node)), self._repeats_after
+                )
         except Refused as error:
             self._write_singly(request.rows, error)
         else:
