@@ -14,5 +14,5 @@ def test_both_forms_of_a_topic_have_its_retention():
     assert old.policy == new.policy == new.with_settings({}).policy
     assert (old.own_settings, new.own_settings) == (FOR_EVER, {})
     assert msgspec.msgpack.encode(new.with_settings({})) == msgspec.msgpack.encode(
-        [*FORMAT_7, "", {}]
+        [*FORMAT_7, ""]
     )

@@ -1,8 +1,5 @@
 """A topic follows a node's raised defaults, and no node's settings lower them."""
 
-import math
-from itertools import product
-
 import pytest
 from msgspec.structs import replace
 
@@ -19,8 +16,6 @@ from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code, KafkaError
 from anel.doors.kafka.topics import catalog, evaluator
 from anel.doors.kafka.topics.catalog import _limits_of
-from anel.doors.kafka.topics.topic import Topic
-from anel.env import NodeId
 from anel.errors import Overloaded
 from anel.limits import MIB
 from anel.runtime.host import topic_defaults
@@ -56,20 +51,6 @@ def setting(wire, name, key="retention.ms", kind=TOPIC):
 def alter(wire, api, name, *configs):
     resource = {"type": TOPIC, "name": name, "configs": configs}
     checked(wire.ask(api, resources=[resource])["resources"][0])
-
-
-def restart_with(ring, number, **defaults):
-    """Restart a node, and wait until it has given the topics its defaults."""
-    node = ring.nodes[number]
-    node.stop()
-    node.server.config = replace(node.server.config, kafka=Kafka(**defaults))
-    ring.restore()
-
-    def has_raised():
-        job = node.server.node.jobs.named("raise the defaults of Kafka's topics")
-        return job is not None and job._unfinished == set()
-
-    wait_until(has_raised)
 
 
 def test_new_topics_inherit_the_defaults_that_the_broker_shows(wire, other_wire, set_defaults):
@@ -122,12 +103,22 @@ def test_an_older_topic_that_gives_up_its_retention_gets_the_longer_default(
 
 
 def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics(caplog):
+    def restart(**defaults):
+        node.stop()
+        node.server.config = replace(node.server.config, kafka=Kafka(**defaults))
+        ring.restore()
+
+    def has_raised():
+        job = node.server.node.jobs.named("raise the defaults of Kafka's topics")
+        return job is not None and job.runs and not job.waiting_for
+
     with LocalRing(1, store="memory") as ring:
         node = ring.nodes[0]
-        restart_with(ring, 0, retention_ms=60_000, retention_bytes=1_000)
+        restart(retention_ms=60_000, retention_bytes=1_000)
         with Wire(node.address("kafka")) as wire:
             follower, own = wire.create(), wire.create(retention_ms=30_000)
-        restart_with(ring, 0, retention_bytes=2_000, message_max_bytes=500_000)
+        restart(retention_bytes=2_000, message_max_bytes=500_000)
+        wait_until(has_raised)
         lines = " ".join([*caplog.messages, *node.log_lines()])
         assert f"{follower} to this node's: retention.bytes from 1000 to 2000, " in lines
         with Wire(node.address("kafka")) as wire:
@@ -138,53 +129,6 @@ def test_a_node_that_starts_with_higher_defaults_raises_those_of_idle_topics(cap
             for _ in range(8):
                 wire.append(own, bytes(600))
             wait_until(lambda: wire.bounds(own) == (5, 8))
-
-
-def test_limits_return_once_every_broker_that_lacked_them_has_them_again():
-    def limits(number):
-        with Wire(ring.nodes[number].address("kafka")) as wire:
-            return [setting(wire, name, key)[0] for key in ("retention.ms", "retention.bytes")]
-
-    usual = {"retention_ms": 600_000, "retention_bytes": 2_000}
-    with LocalRing(2, store="memory") as ring:
-        restart_with(ring, 0, **usual)
-        restart_with(ring, 1, **usual)
-        with Wire(ring.nodes[0].address("kafka")) as wire:
-            name = wire.create()
-        restart_with(ring, 0)
-        with Wire(ring.nodes[0].address("kafka")) as wire:
-            for _ in range(8):
-                wire.append(name, bytes(600))
-        restart_with(ring, 1)
-        restart_with(ring, 0, retention_ms=900_000, retention_bytes=1)
-        assert limits(0) == ["604800000", "-1"]
-        restart_with(ring, 1, **usual)
-        assert limits(1) == ["900000", "2000"]
-        with Wire(ring.nodes[1].address("kafka")) as wire:
-            wait_until(lambda: wire.bounds(name) == (5, 8))
-
-
-@pytest.mark.parametrize("stored", [None, 10, 20])
-def test_no_order_of_starts_gives_a_topic_less_than_a_broker_has(stored):
-    name, nodes = "retention.bytes", (NodeId(b"a"), NodeId(b"b"))
-    defaults = {name: str(stored)} if stored else {}
-    for starts in product(product(nodes, (-1, 10, 20)), repeat=4):
-        topic = Topic("orders", bytes(16), 1, defaults=defaults).with_settings({})
-        present, highest = {}, stored or math.inf
-        for node, limit in starts:
-            topic = topic.raised_to({name: limit}, node)
-            present[node], highest = limit, max(highest, limit)
-            is_unlimited = highest == math.inf or -1 in present.values()
-            assert topic.policy.retention_bytes == (-1 if is_unlimited else highest), starts
-
-
-def test_a_limit_that_very_many_brokers_have_lacked_stays_lifted():
-    limited, lacking = {"retention.bytes": 5}, {"retention.bytes": -1}
-    topic = Topic("orders", bytes(16), 1, defaults={"retention.bytes": "5"}).with_settings({})
-    nodes = [NodeId(bytes([number])) for number in range(100)]
-    for node in nodes:
-        topic = topic.raised_to(lacking, node)
-    assert topic.raised_to(limited, nodes[0]) == topic == Topic("orders", bytes(16), 1)
 
 
 @pytest.mark.parametrize("failing", ["read_topics", "_tell_logs"])

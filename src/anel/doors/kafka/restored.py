@@ -90,7 +90,6 @@ def _find_topics(reader: Reader, wanted: Wanted | None) -> Iterator[Large]:
 
 
 def _topic(reader: Reader, old: Topic, named: Topic) -> Large:
-    named = named.lifted_for_good()  # A limit that returned would remove the restored records.
     root = Row(_TOPICS, CATALOG_KEY, topic_row(named.name), object_row(named))
     indexes = range(old.partitions)
 
