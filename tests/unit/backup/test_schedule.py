@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from anel.backup.node import job
-from anel.backup.node.schedule import Schedule
+from anel.backup.node.schedule import META, Schedule
 from anel.config import Backup, check
 from anel.doors.kit.backups.backup_orders import GoodBackup, HeldCount, backup_text
 from anel.doors.kit.backups.held import HeldFor
@@ -27,7 +27,8 @@ class Job:
         site.tries.append(index)
 
     def outcome(self):
-        if self._site.now_s(self._index) < self._begun_s + TAKES_S:
+        is_endless = self._index in self._site.endless
+        if is_endless or self._site.now_s(self._index) < self._begun_s + TAKES_S:
             return None
         if self._index in self._site.failing:
             return "no access key"
@@ -41,7 +42,7 @@ class Site:
 
     def __init__(self):
         self.ring = WholeRing(3).ring
-        self.tries, self.failing, self.schedules = [], set(), {}
+        self.tries, self.failing, self.endless, self.schedules = [], set(), set(), {}
         for index in range(3):
             self.attach(index)
 
@@ -80,6 +81,20 @@ def test_a_node_whose_disk_hangs_lets_another_take_the_backup():
     site.ring.hang_disk(first)
     site.run(60)
     assert site.tries[-1] != first
+
+
+def test_a_backup_that_hangs_with_its_nodes_disk_does_not_hold_up_the_schedule():
+    site = Site()
+    site.endless = {0, 1, 2}
+    site.run(10)
+    (first,) = site.tries
+    site.endless = {first}
+    site.ring.hang_disk(first)
+    site.ring.machines[first].node.store.put_meta(META, b"")
+    site.run(10)
+    assert site.tries == [first], "the disk may only be busy"
+    site.run(10)
+    assert {each.report().name for each in site.schedules.values()} == {"2"}
 
 
 def test_a_failure_is_reported_by_all_until_another_node_succeeds():

@@ -2,9 +2,9 @@
 
 Every node gossips the latest backup that it knows of, and the result of its own last attempt.
 When a backup is due and none is running, the live node with the lowest id starts `anel backup`
-in a child process. A node whose attempt failed, or whose disk hangs, lets the others go first. There
-is no consensus: nodes that disagree about who is alive may take two backups, which share their
-chunks.
+in a child process. A node whose attempt failed, or whose disk hangs, lets the others go first, and
+a backup that runs on a hung disk is not waited for. There is no consensus: nodes that disagree about
+who is alive may take two backups, which share their chunks.
 
 Source: docs/design/backups.md#targets.
 """
@@ -33,6 +33,7 @@ _STATE = "backup"  # This name is gossiped and the next is stored on disk: never
 META = b"last-backup"
 _TICK_MS = 500
 _FIRST_TICK_MS = 3_000  # By then gossip has delivered the other nodes' states.
+_HUNG_TICKS = 20  # A disk that is stalled for less may only be busy.
 _AHEAD_S_MAX = 60  # A time further ahead comes from a wrong clock, and must not delay backups.
 # Of a target or an error in JSON. Both, and 230 bytes of other fields, fit one gossiped value.
 _TEXT_BYTES_MAX = 390
@@ -81,6 +82,7 @@ class Schedule(Job):
         self._start_attempt = start_attempt
         self._backup: Attempt | None = None
         self._end_backup: Callable[[], int] = int
+        self._hung_ticks = 0  # For how long backups have been running only on stalled disks.
         self._own = _State(has_schedule=bool(settings.target))
         node.membership.when_changed.append(self._on_gossip)
         node.when_ready(lambda: node.jobs.start(self))
@@ -162,13 +164,16 @@ class Schedule(Job):
             return False
         states = {node: each for node, each in self._live_states().items() if each.has_schedule}
         retry_s = min(interval_s, BACKUP_RETRY_S)
-        if any(
-            each.is_running or self._age_s(each.failed_s) < retry_s for each in states.values()
-        ):
+        own, stalled = self._node.settings.node, self._node.membership.stalled
+        runners = {node for node, each in states.items() if each.is_running}
+        is_hung = runners and runners.issubset(stalled) and own not in stalled
+        self._hung_ticks = self._hung_ticks + 1 if is_hung else 0
+        if runners and self._hung_ticks <= _HUNG_TICKS:
             return False
-        stalled = self._node.membership.stalled
+        if any(self._age_s(each.failed_s) < retry_s for each in states.values()):
+            return False
         first = min(states, key=lambda node: (node in stalled, states[node].failed_s, node))
-        return first == self._node.settings.node
+        return first == own
 
     def _live_states(self) -> dict[NodeId, _State]:
         peers = self._node.membership.live_peers()
