@@ -6,6 +6,7 @@
                  decided     apply it and report success
                  behind      read and apply the missing entries, then build the entry again
                  no reply    retry until LOG_PROPOSE_MS, and at least once; then the outcome is unknown
+                 suspended   past that time, append nothing, since the client may have gone on
                  no entry    a change of schema or roles is needless or invalid in the local state:
                              read the log, and judge it again if there were missing entries
     apply      pass entry n to the applier of its kind, only after n - 1; then store the position
@@ -76,6 +77,7 @@ _log = logging.getLogger("anel.log")
 _SERIAL = ConsistencyLevel.SERIAL
 PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
+_STANDSTILL_NS = 3_000 * NS_PER_MS  # Without a call of `note_running`; far above a busy node's.
 # A stored snapshot may lack these states, which then count as empty.
 _EMPTY_IF_ABSENT: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
 # A client is told of these changes once. Nodes ask for the others again until they see them done.
@@ -111,6 +113,7 @@ class _Proposal:
     make: Make
     done: Decided
     deadline_ns: int
+    proposed_uptime_ns: int
     reads_before: int  # The number of reads of the log that had begun when it was proposed.
     spare_bytes: int
     known: int = -1  # The index of the last entry when this one was built.
@@ -161,6 +164,7 @@ class RingLog:
         self._current: _Proposal | None = None
         self._is_starting = False
         self._jumps = 0
+        self._running_uptime_ns = self._resumed_uptime_ns = env.uptime_ns()
         self._reads_begun = 0
         self._last_complete_read = 0  # The number of the last read that reached the log's end.
         self._when_read: list[Callable[[bool], None]] = []
@@ -239,9 +243,29 @@ class RingLog:
         self.proposed += 1
         deadline_ns = self._env.now_ns() + LOG_PROPOSE_MS * NS_PER_MS
         self._queue.append(
-            _Proposal(kind, make, done, deadline_ns, self._reads_begun, spare_bytes)
+            _Proposal(
+                kind,
+                make,
+                done,
+                deadline_ns,
+                self._env.uptime_ns(),
+                self._reads_begun,
+                spare_bytes,
+            )
         )
         self._next()
+
+    def note_running(self) -> None:
+        """Call this each second, so that the log notices when its node has stood still."""
+        uptime_ns = self._env.uptime_ns()
+        if uptime_ns - self._running_uptime_ns > _STANDSTILL_NS:
+            self._resumed_uptime_ns = uptime_ns
+        self._running_uptime_ns = uptime_ns
+
+    def _has_slept_past_deadline(self, proposal: _Proposal) -> bool:
+        self.note_running()  # After a suspension, replies may be served before timers.
+        waited_ns = self._resumed_uptime_ns - proposal.proposed_uptime_ns
+        return waited_ns > LOG_PROPOSE_MS * NS_PER_MS
 
     def _next(self) -> None:
         # One read may end the whole queue at once, which must not overflow the stack.
@@ -276,6 +300,14 @@ class RingLog:
                 self._end(proposal, proposal.refusal)
             else:
                 self.catch_up(partial(self._judge_again, proposal))
+            return
+        if self._has_slept_past_deadline(proposal):
+            # A drop would hit the table that its client has since created through another node.
+            if proposal.may_have_happened:
+                self._give_up(proposal, position.configuration)
+            else:
+                reason = "this node stood still for too long; nothing was done, try again"
+                self._end(proposal, NotReady(reason))
             return
         snapshot = encode_snapshot(self.snapshot()) if proposal.brings_snapshot else b""
         self._run(

@@ -182,6 +182,34 @@ def test_a_change_outlasts_a_paused_proposer_however_long_the_timeouts_are(
     assert isinstance(outcome, Unconfirmed | None)
 
 
+@pytest.mark.parametrize("is_queued", [False, True])
+@pytest.mark.parametrize("paused", [0, 1])  # The proposer, and a node that forwards to it.
+def test_a_drop_that_outlasts_a_long_pause_spares_a_later_table_of_that_name(
+    town: SchemaRing, paused: int, is_queued: bool
+) -> None:
+    assert town.change(2, table("cart")) is None
+    if is_queued:
+        town.start_change(paused, table("other"))
+    else:
+        town.cut_off(paused)
+    outcomes = town.start_change(paused, drop("cart"))
+    town.ring.machines[paused].env.stall(20_000 * NS_PER_MS)
+    town.world.run(10_000)
+    town.heal()
+    for ask in (drop("cart"), table("cart")):
+        assert isinstance(town.change(2, ask), Unconfirmed | None)
+    assert town.world.run(30_000, lambda: bool(outcomes) and town.is_one())
+    assert town.node(2).schema.table("shop", "cart") is not None
+    assert isinstance(outcomes[0], NotReady | ChangeUnknown)
+
+
+def test_a_queued_change_outlasts_a_pause_that_ends_in_its_time(town: SchemaRing) -> None:
+    outcomes = [town.start_change(1, table(name)) for name in ("cart", "other")]
+    town.ring.machines[1].env.stall(5_000 * NS_PER_MS)
+    assert town.world.run(20_000, lambda: all(outcomes))
+    assert all(isinstance(outcome, Unconfirmed | None) for (outcome,) in outcomes)
+
+
 def test_a_change_that_nobody_confirms_is_unknown(
     town: SchemaRing, monkeypatch: pytest.MonkeyPatch
 ) -> None:
