@@ -112,6 +112,16 @@ def test_a_row_of_which_each_replica_has_one_half_is_found() -> None:
     assert ring.find("b = 2 AND a = 1 ALLOW FILTERING", "k") == [(1,)]
 
 
+@pytest.mark.parametrize(("lacks_row", "lacks_static"), [(1, 2), (2, 1)])
+def test_a_row_has_the_static_value_of_a_replica_that_lacks_the_row(
+    lacks_row: int, lacks_static: int
+) -> None:
+    ring = Replicas("k int, c int, s int static, v int, PRIMARY KEY (k, c)", "v")
+    ring.run("UPDATE g.x SET s = 5 WHERE k = 1", missing=lacks_static)
+    ring.run("UPDATE g.x SET v = 7 WHERE k = 1 AND c = 2", missing=lacks_row)
+    assert ring.find("v = 7 AND s = 5 ALLOW FILTERING") == [(1, 2, 5, 7)]
+
+
 def test_a_row_that_came_back_has_its_entry_again() -> None:
     """CASSANDRA-16868."""
     ring = Replicas("k int, c int, v int, PRIMARY KEY (k, c)", "c")

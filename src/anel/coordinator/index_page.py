@@ -6,7 +6,7 @@
       -> keep the keys up to the point that all replies cover, as for any page
       -> a partition whose rows all R returned identically is final
       -> the rows of any other are read again, since a replica that omitted one may have a newer one.
-         One request reads them all, so that they are of one moment
+         One request reads them all and the static row, so that they are of one moment
       -> if that shows a write which no list had, the same write may have made other rows match. The
          partition is then looked up anew, and in the end read without the index
 
@@ -113,10 +113,13 @@ class IndexPage(PageOperation):
         reach = self._end_key if bound is None else bound + b"\0"
         pages: list[MergedPage] = []
         unsure: dict[int, Extent] = {}  # By their places in `pages`.
+        has_statics = any(column.kind == "static" for column in self._table.columns)
         for _, group in groupby((key for key in keys if key < reach), key=prefix_of_key):
             found = [(key, held[0].get(key, b"")) for key in group]
             if not all(_is_agreed(record, held) for record in found):
-                unsure[len(pages)] = _extent_of([key for key, _ in found])
+                # A replica that lists no row of a partition does not send its static row either.
+                static = [prefix_of_key(found[0][0]) + STATIC] * has_statics
+                unsure[len(pages)] = _extent_of(sorted({*static, *dict(found)}))
             pages.append(MergedPage(found, None))
 
         def end(read_again: list[MergedPage] | Failure) -> None:
@@ -262,8 +265,12 @@ def _is_agreed(record: Record, held: _Held) -> bool:
 def _is_as_listed(page: MergedPage, listed: Extent, held: _Held) -> bool:
     """Return whether each row that was read again is just as some replica has listed it."""
     rows = dict(page.rows)
-    keys = (key for key, _ in listed.ranges if page.resume is None or key < page.resume)
-    return all(any(records.get(key) == rows.get(key, b"") for records in held) for key in keys)
+    return all(
+        any(records.get(key) == rows.get(key, b"") for records in held)
+        for key, _ in listed.ranges
+        if (page.resume is None or key < page.resume)
+        and any(key in each for each in (rows, *held))  # There may be no static row.
+    )
 
 
 def _extent_of(keys: Sequence[bytes]) -> Extent:
