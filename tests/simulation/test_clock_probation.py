@@ -120,6 +120,47 @@ def test_nodes_that_end_their_probations_separately_are_caught(monkeypatch):
         assert lost
 
 
+@pytest.mark.parametrize("first_s", [3, HOUR_S, -HOUR_S])
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_brief_step_at_the_end_of_a_probation_deletes_nothing(count, first_s):
+    with one_machine(count) as ring:
+        wire, lost = Wire(ring, 0, "resp"), count_links_lost(ring)
+        ring.run(1_500)
+        assert wire.ask("RPUSH cart 0") + wire.ask("EXPIRE cart 86400") == b":1\r\n" * 2
+        step(ring, first_s)
+        wire.send("RPUSH cart 1")
+        ring.run(min(abs(first_s) * 1_000, PROBATION_MS_MAX) - 500)
+        step(ring, YEAR_S)
+        ring.run(PROBATION_MS_MAX - 500)
+        step(ring, 0)
+        ring.until(lambda: wire.heard)
+        assert (wire.heard, lost) == (b":2\r\n", [])
+
+
+def test_a_second_step_that_lasts_is_believed_by_all_at_once():
+    with one_machine(3) as ring:
+        wire, lost = Wire(ring, 2, "resp"), count_links_lost(ring)
+        ring.run(1_500)
+        step(ring, 3)
+        ring.run(1_000)
+        step(ring, 8 * HOUR_S)
+        assert wire.ask("SET session 1 EX 3600") == OK
+        ring.run(1_000)
+        assert (wire.ask("EXISTS session"), lost) == (b":1\r\n", [])
+
+
+def test_a_clock_that_keeps_stepping_stops_no_ring():
+    with one_machine(1) as ring:
+        wire = Wire(ring, 0, "resp")
+        ring.run(1_500)
+        step(ring, HOUR_S)
+        wire.send("SET k 1")
+        for second in range(2 * PROBATION_MS_MAX // 1_000 + 2):
+            ring.run(1_000)
+            step(ring, HOUR_S + 60 * (second % 2))
+        assert wire.heard == OK
+
+
 def test_a_message_outlasts_a_step_that_is_undone_after_it_was_believed():
     with one_machine(1) as ring:
         sqs(ring, "CreateQueue", QueueName="orders")
