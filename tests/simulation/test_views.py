@@ -145,6 +145,23 @@ def test_a_write_is_refused_if_its_key_in_a_view_is_too_long_as_a_whole() -> Non
     assert shop.numbers_in("SELECT n FROM g.y") == [30_000]
 
 
+@pytest.mark.parametrize(
+    ("key", "room"),
+    [("v, k, c", 65_535), ("(v, k), c", 65_535 - 2 - 6), ("k, v, c", 65_535 - 3)],
+)
+def test_an_append_is_refused_if_it_makes_a_key_in_a_view_too_long(key: str, room: int) -> None:
+    shop = shop_with(
+        "CREATE TABLE g.x (k text, c text, v text, w text, n int, PRIMARY KEY (k, c))",
+        f"CREATE MATERIALIZED VIEW g.y AS SELECT * FROM g.x {NOT_NULL} PRIMARY KEY ({key})",
+        f"INSERT INTO g.x (k, c, v, w, n) VALUES ('kk', 'ccc', '{'v' * (room - 1)}', 'w', 1)",
+    )
+    append = "UPDATE g.x SET {} += '{}' WHERE k = 'kk' AND c = 'ccc' IF EXISTS"
+    assert shop.applied(append.format("w", "w" * 70_000))
+    assert shop.applied(append.format("v", "v"))
+    assert "in a materialized view" in refusal(shop, append.format("v", "v")).text
+    assert shop.numbers_in("SELECT n FROM g.y") == [1]
+
+
 def test_a_view_refuses_reads_while_an_older_row_is_too_long_for_it() -> None:
     shop = shop_with(LONG_TABLE, long_insert(1), long_insert(40_000), LONG_VIEW)
     shop.world.run(5_000)

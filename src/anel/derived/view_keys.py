@@ -20,6 +20,9 @@ from anel.data.schema.table_shape import TableShape
 from anel.data.token import TOKEN_MIN
 from anel.derived.cell_reader import CellReader
 from anel.errors import InvalidRequest, NotSupported
+from anel.limits import CLUSTERING_BYTES_MAX, PARTITION_KEY_BYTES_MAX
+
+_PART_FRAME_SIZE = 3  # Around each value of a partition key that has several.
 
 
 class ViewKeys:
@@ -49,18 +52,32 @@ class ViewKeys:
         cell = self._cells.read(raw, now_ms) if self._extra else None
         if cell is None and (self._extra or not self._cells.exists(raw, now_ms)):
             return None
-        values = self._table.partition_values(prefix[PREFIX_HEAD_SIZE:])
-        values += self._table.clustering_values(key, len(prefix) + 1)
-        if self._table.spelled:
-            self._respell(
-                values, {name: it.value for name, it in spelling.cells_in(raw).items()}
-            )
+        hidden = spelling.cells_in(raw) if self._table.spelled else {}
+        values = self._key_values(key, {name: it.value for name, it in hidden.items()})
         return values if cell is None else [*values, cell[0]]
 
-    def _respell(self, values: list[bytes], cells: Mapping[bytes, bytes]) -> None:
+    def _key_values(self, key: bytes, cells: Mapping[bytes, bytes]) -> list[bytes]:
+        """Return the values of the table's key columns, as the hidden cells spell them."""
+        prefix = prefix_of_key(key)
+        values = self._table.partition_values(prefix[PREFIX_HEAD_SIZE:])
+        values += self._table.clustering_values(key, len(prefix) + 1)
         for column in self._table.spelled:
             at = len(self._table.partition) + column.position
             values[at] = cells.get(column.cell, values[at])
+        return values
+
+    def room(self, key: bytes, cells: Mapping[bytes, bytes], name: bytes) -> int | None:
+        """Return how many bytes a row's cell may have, or None if it is not in the view's key."""
+        if name != self._extra.encode():
+            return None
+        values = self._key_values(key, cells)
+        is_partition = len(values) in self._partition
+        places = self._partition if is_partition else self._clustering
+        taken = sum(len(values[at]) for at in places if at < len(values))
+        if not is_partition:
+            return CLUSTERING_BYTES_MAX - taken
+        framing = _PART_FRAME_SIZE * len(places) if len(places) > 1 else 0
+        return PARTITION_KEY_BYTES_MAX - taken - framing
 
     def check(self, key: bytes, cells: Mapping[bytes, bytes]) -> None:
         """Refuse a write of some cells, given by name, that would make a view key too long.
@@ -71,10 +88,7 @@ class ViewKeys:
         extra = cells.get(self._extra.encode())
         if self._extra and extra is None:
             return
-        prefix = prefix_of_key(key)
-        values = self._table.partition_values(prefix[PREFIX_HEAD_SIZE:])
-        values += self._table.clustering_values(key, len(prefix) + 1)
-        self._respell(values, cells)
+        values = self._key_values(key, cells)
         try:
             self.view_key(values if extra is None else [*values, extra])
         except NotSupported as error:

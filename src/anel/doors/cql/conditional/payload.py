@@ -108,11 +108,16 @@ class Count(RowStep, frozen=True, tag=9):
 
 
 class AddTo(RowStep, frozen=True, tag=10):
-    """Add to a number column, or append to a text column; do nothing if it is null."""
+    """Add to a number column, or append to a text column; do nothing if it is null.
+
+    Attributes:
+        size_max: The bytes that the result may have, if the column is in the key of a view.
+    """
 
     name: bytes
     type_name: str
     value: bytes
+    size_max: int | None = None
 
 
 class Prune(Clear, frozen=True, tag=11):

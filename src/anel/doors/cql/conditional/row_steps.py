@@ -240,8 +240,14 @@ class PartitionWriter:
             total = addition(parse_type(step.type_name))(before, step.value)
         except RequestRefused as refused:
             raise Refused(refused.text) from None
-        if total is not None:
-            self._sums[step.name] = total
+        if total is None:
+            return
+        if step.size_max is not None and len(total) > step.size_max:
+            raise Refused(
+                f"{step.name.decode()} would have {len(total)} bytes, but its key in a "
+                f"materialized view has room for {step.size_max}"
+            )
+        self._sums[step.name] = total
 
     # ------------------------------------------------------------------ counters
 

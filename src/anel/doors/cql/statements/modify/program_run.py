@@ -12,8 +12,11 @@ Source: Cassandra's `CQL3CasRequest`.
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from anel.data.row import Entry, Kind
 from anel.data.schema.table_shape import ShapeColumn, TableShape
+from anel.derived.view_keys import ViewKeys
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import UNDECLARED_OPTION, Catalog
 from anel.doors.cql.change_topics import note_unrecorded_removal, refuse_range_deletion
@@ -205,6 +208,11 @@ class ProgramWriting(Writing):
             self._steps += [Spell(*each) for each in self.spellings(shape, suffix)]
         if shape.table.indexes or shape.table.views:
             check_indexed(self.run.catalog, shape, prefix, suffix, _entries(self._steps))
+        if shape.table.views:
+            self._steps = [
+                self._bounded(step, shape, prefix + suffix) if isinstance(step, AddTo) else step
+                for step in self._steps
+            ]
         if any(isinstance(step, _READING) for step in self._steps):
             draft.suffixes[suffix] = None
         write = Write(suffix, tuple(self._steps), self.ttl_s)
@@ -212,6 +220,15 @@ class ProgramWriting(Writing):
         self._programs.size += size
         check_size(size, self._programs.size)
         draft.writes.append(write)
+
+    def _bounded(self, step: AddTo, shape: TableShape, key: bytes) -> AddTo:
+        """Bound a sum by the keys of the table's views, since only the leader knows its size."""
+        cells = {each.name: each.value for each in self._steps if isinstance(each, Spell)}
+        views = (
+            self.run.catalog.shape(shape.keyspace, it.table.name) for it in shape.table.views
+        )
+        rooms = (ViewKeys(shape, view).room(key, cells, step.name) for view in views)
+        return replace(step, size_max=min((it for it in rooms if it is not None), default=None))
 
     def delete(self, shape: TableShape, prefix: bytes, suffix: bytes) -> None:
         """Add a partition or range tombstone to the run's draft."""
