@@ -64,8 +64,6 @@ _PLAIN_NODE, _PACKED_NODE = 1, 2
 _SPECIAL_SCORES = {253: nan, 254: inf, 255: -inf}
 _SCORE = Struct("<d")
 _FREQUENCY_MAX = 255
-# Checksumming these bytes takes about as long as handling one element.
-_CHECKED_BYTES_PER_STEP = 256
 
 _BUSY = error("BUSYKEY Target key name already exists.")
 _BAD_TTL = error("ERR Invalid TTL value, must be >= 0")
@@ -90,7 +88,7 @@ def dump(view: KeyView, words: list[bytes]) -> bytes:
             return _too_large("DUMP", RESP_ANSWER_BYTES_MAX)
     version = _VERSIONS.get(payload[0], _VERSION)
     signed = bytes(payload) + version.to_bytes(2, "little")
-    return bulk(signed + crc64(signed))
+    return bulk(signed + crc64(signed, view.step))
 
 
 def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
@@ -128,11 +126,11 @@ def _packed(view: KeyView, key: bytes, head: Head) -> Iterator[bytes]:
             yield from pack_stream(stream, revision)
 
 
-def value_of(payload: bytes) -> bytes | None:
+def value_of(payload: bytes, step: Callable[[int], None] = lambda _: None) -> bytes | None:
     """Return a payload without its footer, or None if its version or checksum is wrong."""
     value, version, checksum = payload[:-10], payload[-10:-8], payload[-8:]
     is_known = len(version) == 2 and int.from_bytes(version, "little") in _KNOWN_VERSIONS
-    return value if is_known and crc64(value + version) == checksum else None
+    return value if crc64(payload[:-8], step) == checksum and is_known else None
 
 
 def restore(view: KeyView, words: list[bytes]) -> bytes:
@@ -145,8 +143,7 @@ def restore(view: KeyView, words: list[bytes]) -> bytes:
     expire_at_ms = ttl_ms if b"ABSTTL" in options else ttl_ms + view.now_ms
     if expire_at_ms > INTEGER_MAX:
         return invalid_expiry("restore")
-    view.step(len(payload) // _CHECKED_BYTES_PER_STEP)
-    value = value_of(payload)
+    value = value_of(payload, view.step)
     if value is None:
         return BAD_FOOTER
     reader = Reader(value)

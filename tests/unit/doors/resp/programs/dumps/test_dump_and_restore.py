@@ -8,7 +8,8 @@ from random import Random
 
 import pytest
 
-from anel.doors.resp.programs.dumps import dump_and_restore
+from anel.doors.resp.layout import string_row, suffix_of
+from anel.doors.resp.programs.dumps import checksum, dump_and_restore
 from anel.doors.resp.programs.dumps.checksum import crc64
 from anel.doors.resp.programs.dumps.encodings import pack_length, pack_listpack, pack_string
 from anel.doors.resp.programs.key_view import KeyView
@@ -96,6 +97,14 @@ def test_the_checksum_is_that_of_the_bitwise_definition() -> None:
             crc = crc >> 1 ^ (0x95AC9329AC4BC9B5 if crc & 1 else 0)
 
 
+@pytest.mark.parametrize("size", [MIB // 2 + 1, MIB - 1, MIB, MIB + 1])
+def test_a_checksum_by_blocks_equals_that_of_one_integer(monkeypatch, size: int) -> None:
+    data = Random(size).randbytes(size)
+    by_blocks = crc64(data)
+    monkeypatch.setattr(checksum, "_BLOCK_BYTES", MIB)
+    assert by_blocks == crc64(data)
+
+
 @pytest.mark.parametrize("name", ENCODINGS)
 def test_an_encoding_is_read(client: FakeConnection, name: str) -> None:
     value, plain = ENCODINGS[name]
@@ -159,6 +168,17 @@ def test_a_long_payload_is_read_in_slices_even_if_it_is_then_refused() -> None:
     one_is_missing = signed(b"\1" + pack_length(count + 1) + b"\1a" * count)
     assert restore_on(Rows({}, lambda: pauses.append(1)), one_is_missing) == BAD_FORMAT
     assert len(pauses) >= 19
+
+
+def test_a_large_string_is_checksummed_in_slices() -> None:
+    pauses = []
+    rows = Rows({suffix_of(b"k"): string_row(bytes(2 * MIB), 0)}, lambda: pauses.append(1))
+    view = KeyView(rows, Moment(1, 1, 0), protocol=2, is_read=True)
+    payload = dump_and_restore.dump(view, [b"DUMP", b"k"]).split(b"\r\n", 1)[1][:-2]
+    assert len(pauses) >= 7
+    pauses.clear()
+    assert restore_on(rows, payload) == OK
+    assert len(pauses) >= 7
 
 
 def test_a_first_attempt_gives_up_before_it_checks_a_large_payload() -> None:
