@@ -150,6 +150,19 @@ def test_after_a_failure_no_other_tag_is_written(slow: FakeConnection) -> None:
     assert slow.take().startswith(b"-ERR X3: ")
 
 
+def test_a_split_mset_writes_no_further_single_copy_once_its_client_has_given_up(
+    slow: FakeConnection,
+) -> None:
+    slow.node.transactions.has_one_group, single_copy = False, programs(slow).single_copy
+    single_copy.is_here = True
+    pairs = [word for number in range(3 * FANOUT_MAX) for word in (b"%d" % number, b"late")]
+    slow.send([b"MSET", *pairs])
+    slow.session._client.has_given_up = True
+    slow.node.settle()
+    assert single_copy.done == FANOUT_MAX
+    assert slow.take().startswith(b"-UNKNOWN X12: some keys were written")
+
+
 def test_a_split_mset_is_not_acknowledged_while_its_only_copy_is_not_on_disk() -> None:
     client = FakeConnection()
     client.node.transactions.has_one_group = False
