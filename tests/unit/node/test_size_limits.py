@@ -9,6 +9,7 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived import limited as limited_module
 from anel.doors.kit.ring import limited_of
 from anel.doors.resp.databases import DATABASES
+from anel.doors.resp.state import eviction
 from anel.doors.resp.state.eviction import Evictor
 from anel.doors.resp.state.sizes import DatabaseBytes
 from anel.limits import DISK_HEADROOM_BYTES, SIZE_REPORT_MS
@@ -208,6 +209,21 @@ def test_writes_are_refused_if_no_eviction_makes_room(monkeypatch):
     errors = Cache(policy="allkeys-lru").write(60)
     assert errors
     assert [each for each in errors if "retry after a pause" not in each] == []
+
+
+def test_a_lowered_limit_loads_only_a_bounded_share_of_its_victims_at_once(monkeypatch):
+    monkeypatch.setattr(eviction, "_BATCH_BYTES", 2 * len(VALUE))
+    cache, evict, batches = Cache(policy="allkeys-lru"), Evictor._evict, []
+
+    async def count_victims(evictor, victims):
+        batches.append(len(victims))
+        return await evict(evictor, victims)
+
+    monkeypatch.setattr(Evictor, "_evict", count_victims)
+    assert cache.write(40) == []
+    assert cache.do(f"CONFIG SET maxmemory {LIMIT // 5}") == "OK"
+    assert cache.world.run(5_000, lambda: cache.limited().used_bytes <= LIMIT // 5)
+    assert max(batches) == 2
 
 
 def test_a_large_collection_is_evicted_whole():

@@ -34,6 +34,7 @@ from anel.doors.resp.protocol.reply import ONE
 from anel.doors.resp.state.sizes import DatabaseBytes
 from anel.errors import AnelError
 from anel.flow import Signal
+from anel.limits import MIB
 from anel.programs.due_job import DueJob
 from anel.storage.store import Record
 from anel.storage.summary import leaf_bounds
@@ -43,6 +44,7 @@ _SAMPLE_KEYS_MIN = 40  # Enough once so many pages were read, where few rows can
 _SAMPLE_PAGES = 128
 _PAGES_PER_TURN = 4  # About a millisecond.
 _EVICTED_ONE_IN = 5  # As Redis, which takes the oldest of five.
+_BATCH_BYTES = 16 * MIB  # Of the victims of one round, whose strings the leader loads together.
 _DOOR = "resp"
 
 log = logging.getLogger("anel.resp")
@@ -163,8 +165,8 @@ class Evictor:
         return _Candidate(used_ms, key, stamp, count.size_of_key(store_key, raw, head))
 
     def _choose(self) -> list[_Candidate]:
-        """Take as many victims as are needed, but none that was used after the sample."""
-        chosen, excess_bytes = [], self._limited.excess_bytes
+        """Take the victims of one round, but none that was used after the sample."""
+        chosen, excess_bytes = [], min(self._limited.excess_bytes, _BATCH_BYTES)
         while self._victims and excess_bytes > 0:
             victim = self._victims.pop()
             if self._recent_use.used_ms(self._database.name(victim.key)) <= victim.used_ms:
