@@ -5,8 +5,10 @@ from functools import partial
 import pytest
 
 from anel.internode.messages import MessageType
-from anel.limits import ABSENCE_MS
+from anel.limits import ABSENCE_MS, NS_PER_MS
 from anel.mandates import under
+from anel.node.returning.absence import Absence
+from anel.raft import member
 from anel.raft.groups import Groups
 from anel.security import changes
 from anel.security.role import Role
@@ -113,3 +115,33 @@ def test_a_retry_under_a_withdrawn_mandate_only_fetches_its_result(ring, lost, r
     ring.heal()
     assert result_of(ring, request) is result
     assert ring.get(0).answer == value
+
+
+def keep_changing_roles(ring):
+    for index in range(3):
+        Absence(ring.node(index))
+    roles = ring.node(0).roles
+
+    def change():
+        role = Role(f"role{roles.version}")
+        roles.change("a change", partial(changes.create, roles, role), changed)
+
+    def changed(_outcome):
+        ring.world.schedule(20 * NS_PER_MS, change)
+
+    change()
+
+
+def test_a_far_node_writes_while_roles_change_faster_than_its_attempts_travel(ring):
+    ring.world.place({ring.ids[LATE]: 1}, ((0, 60), (60, 0)))
+    keep_changing_roles(ring)
+    assert result_of(ring, ring.ask(LATE, Add(1))) is Result.ANSWER
+    assert ring.get(0).answer == 2
+
+
+def test_no_attempt_that_has_travelled_for_long_passes_a_change_of_roles(ring, monkeypatch):
+    monkeypatch.setattr(member, "_STRICT_ATTEMPTS", 0)
+    ring.world.place({ring.ids[LATE]: 1}, ((0, 1), (600, 0)))
+    keep_changing_roles(ring)
+    assert result_of(ring, ring.ask(LATE, Add(1))) is not Result.ANSWER
+    assert ring.get(0).answer == 1
