@@ -470,6 +470,42 @@ def test_a_table_is_not_as_declared_without_a_protection_that_was_added(tmp_path
         assert re.split(r"\W", protection)[0] in line
 
 
+def test_a_table_is_not_as_declared_with_other_kinds_of_keys_or_with_encryption(tmp_path):
+    def table(name, *, key="HASH RANGE", index="HASH RANGE", encrypted="true"):
+        def elements(kinds):
+            pairs = zip("ab", kinds.split(), strict=True)
+            return ", ".join(f'{{AttributeName = "{a}", KeyType = "{k}"}}' for a, k in pairs)
+
+        return f"""
+        [dynamodb_table.{name}]
+        AttributeDefinitions = [
+            {{AttributeName = "a", AttributeType = "S"}},
+            {{AttributeName = "b", AttributeType = "S"}},
+        ]
+        KeySchema = [{elements(key)}]
+        SSESpecification.Enabled = {encrypted}
+        [[dynamodb_table.{name}.GlobalSecondaryIndexes]]
+        IndexName = "both"
+        KeySchema = [{elements(index)}]
+        Projection.ProjectionType = "ALL"
+        """
+
+    edits = {
+        "same": {},
+        "invalid": {"key": "RANGE HASH"},
+        "regrouped": {"index": "HASH HASH"},
+        "clear": {"encrypted": "false"},
+    }
+    with DeclaredRing(1, ROLES + "".join(map(table, edits)), tmp_path) as ring:
+        node = ring.nodes[0]
+        restart(node, ROLES + "".join(table(name, **edit) for name, edit in edits.items()))
+        lines = {line.split()[2]: line for line in differences(node)}
+        assert lines.keys() == {"invalid", "regrouped", "clear"}
+        assert "The first KeySchemaElement is not a HASH key" in lines["invalid"]
+        assert "GlobalSecondaryIndex both" in lines["regrouped"]
+        assert "SSESpecification is enabled, not unset" in lines["clear"]
+
+
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):
     (tmp_path / "password").write_text("from a file\n")
     (tmp_path / "more.json").write_text('{"role": {"ana": {"password_file": "password"}}}')

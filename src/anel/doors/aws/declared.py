@@ -250,7 +250,7 @@ async def _compare_table(
     if (found := await ask("DescribeTable", named, "ResourceNotFoundException")) is None:
         return None
     try:
-        tables.check_built(request)
+        tables.definition(request)  # A start does not report this if the table exists.
     except AwsError as error:
         raise InvalidRequest(error.message) from error
     update = f"use `aws dynamodb update-table --table-name {request['TableName']} --endpoint-url URL`"
@@ -267,8 +267,11 @@ def _outline(table: Json) -> dict[str, object]:
     types = {it["AttributeName"]: it["AttributeType"] for it in table["AttributeDefinitions"]}
 
     def keys(of: Json) -> str:
-        names = (each["AttributeName"] for each in of["KeySchema"])
-        return " + ".join(f"{name!r} ({types.get(name)})" for name in names)
+        parts: dict[str, list[str]] = {}  # An index may have several of each kind.
+        for each in of["KeySchema"]:
+            name = each["AttributeName"]
+            parts.setdefault(each["KeyType"], []).append(f"{name!r} ({types.get(name)})")
+        return " + ".join(map(", ".join, parts.values()))
 
     outline: dict[str, object] = {"KeySchema": keys(table)}
     for kind in ("LocalSecondaryIndex", "GlobalSecondaryIndex"):
@@ -284,8 +287,9 @@ def _outline(table: Json) -> dict[str, object]:
         )
     if (is_protected := table.get("DeletionProtectionEnabled")) is not None:
         outline["DeletionProtectionEnabled"] = is_protected
-    if "SSEDescription" in table or table.get("SSESpecification", {}).get("Enabled"):
-        outline["SSESpecification"] = "enabled"
+    is_encrypted = "SSEDescription" in table or table.get("SSESpecification", {}).get("Enabled")
+    if is_encrypted is not None:
+        outline["SSESpecification"] = "enabled" if is_encrypted else ""
     return outline
 
 
