@@ -506,6 +506,18 @@ def test_a_table_is_not_as_declared_with_other_kinds_of_keys_or_with_encryption(
         assert "SSESpecification is enabled, not unset" in lines["clear"]
 
 
+def test_a_public_bucket_is_not_as_declared_while_its_policy_is_blocked(tmp_path):
+    with DeclaredRing(1, f"bucket.media.public = true{ROLES}", tmp_path) as ring:
+        node = ring.nodes[0]
+        with aws(node, "s3") as s3:
+            block = partial(s3.put_public_access_block, Bucket="media")
+            block(PublicAccessBlockConfiguration={"RestrictPublicBuckets": True})
+            (line,) = differences(node)
+            assert "RestrictPublicBuckets=false" in line
+            block(PublicAccessBlockConfiguration={"RestrictPublicBuckets": False})
+            assert not differences(node)
+
+
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):
     (tmp_path / "password").write_text("from a file\n")
     (tmp_path / "more.json").write_text('{"role": {"ana": {"password_file": "password"}}}')

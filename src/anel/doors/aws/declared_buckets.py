@@ -118,10 +118,17 @@ class WantedBucket:
         if self._declared.public is not None and (
             opens_objects or (ACL in bucket.documents and public.listings)
         ):
-            block = "--public-access-block-configuration IgnorePublicAcls=true"
-            command = f"aws s3api put-public-access-block --bucket {self._name} {block} --endpoint-url URL"
-            found.append(Difference("it honours public ACLs", f"run `{command}`"))
+            found.append(self._needs_block("it honours public ACLs", "IgnorePublicAcls=true"))
+        is_blocked = bucket.public and access.policy_grants(bucket).keys and not public.keys
+        if self._declared.public and is_blocked:
+            block = "IgnorePublicAcls=true,RestrictPublicBuckets=false"
+            found.append(self._needs_block("its public policy is blocked", block))
         return found
+
+    def _needs_block(self, text: str, settings: str) -> Difference:
+        block = f"--public-access-block-configuration {settings}"
+        command = f"aws s3api put-public-access-block --bucket {self._name} {block} --endpoint-url URL"
+        return Difference(text, f"run `{command}`")
 
     def _differences(self, bucket: Bucket) -> Iterator[tuple[str, str]]:
         """Yield the kind of each document whose effect differs, and what the bucket has instead."""
