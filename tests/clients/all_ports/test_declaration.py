@@ -518,6 +518,20 @@ def test_a_public_bucket_is_not_as_declared_while_its_policy_is_blocked(tmp_path
             assert not differences(node)
 
 
+def test_a_filter_on_a_number_is_not_one_on_a_boolean(tmp_path):
+    def declared(value):
+        return f"""queues = ["jobs"]
+        sns_topic.news.subscription.jobs.FilterPolicyScope = "MessageBody"
+        sns_topic.news.subscription.jobs.FilterPolicy.paid = [{value}]{ROLES}"""
+
+    with DeclaredRing(1, declared("1"), tmp_path) as ring:
+        node = ring.nodes[0]
+        restart(node, declared("true"))
+        (line,) = differences(node)
+        assert "FilterPolicy" in line
+        assert not differences(node, "subscription of jobs to news")
+
+
 def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_table(tmp_path):
     (tmp_path / "password").write_text("from a file\n")
     (tmp_path / "more.json").write_text('{"role": {"ana": {"password_file": "password"}}}')

@@ -238,7 +238,9 @@ def _attribute_differences(
 def _meaning(text: str) -> object:
     """Return an attribute's value, whatever its spelling. A feature that is off is not stored."""
     try:
-        return msgspec.json.decode(text.lower() if text.isalpha() else text) or ""
+        value = msgspec.json.decode(text.lower() if text.isalpha() else text)
+        # As JSON, since Python takes true for 1.
+        return msgspec.json.encode(value, order="sorted") if value else ""
     except (msgspec.DecodeError, RecursionError):
         return text
 
