@@ -456,6 +456,15 @@ def test_only_a_whole_key_is_the_operator_or():
     assert not holds({"a.$or": ["x"]}, {"a.$or": "y"})
 
 
+def test_each_spelling_of_a_path_has_an_or_of_its_own():
+    def either(*keys):
+        return {"$or": [{key: [1]} for key in keys]}
+
+    policy = {"a.b": either("p", "q"), "a": {"b": either("x", "y")}}
+    assert holds(policy, {"a": {"b": {"p": 1, "y": 1}}})
+    assert not holds(policy, {"a": {"b": {"p": 1}}})
+
+
 def test_a_dot_in_a_filter_on_attributes_is_part_of_the_name():
     policy = filters.parse('{"a.b": [1]}', is_for_body=False)
     assert filters.matches(policy, {"a.b": 1})
