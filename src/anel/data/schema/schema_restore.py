@@ -6,7 +6,7 @@ before. An index whose name is taken by then gets a number appended. A table tha
 gets the size limits that it has never had.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -14,16 +14,18 @@ import msgspec
 from anel.data.dynamodb_rows import key_attributes_of
 from anel.data.replication import Replication
 from anel.data.schema.index_changes import free_name
-from anel.data.schema.keyspace import CLAIM_OPTION, LIMIT_OPTIONS, Keyspace, Table
+from anel.data.schema.keyspace import CLAIM_OPTION, LIMIT_OPTIONS, Table
 from anel.data.schema.schema import OWNERS, Schema
 from anel.data.schema.schema_state import (
     Column,
+    Fields,
     IndexState,
     KeyspaceState,
     Stamp,
     TableState,
     TypeState,
 )
+from anel.data.schema.type_changes import reaches
 from anel.data.schema.views import VIEW
 from anel.errors import InvalidRequest
 
@@ -149,6 +151,11 @@ def _fitting(state: KeyspaceState, fit: Callable[[Replication], Replication]) ->
 
 
 def refuse_conflict(present: Schema, backup: Schema) -> None:
+    if difference := next(_type_conflicts(present, backup), ""):
+        raise InvalidRequest(
+            f"{difference}; restore that table into a new keyspace with --table and --as, or "
+            "drop the type and all that uses it"
+        )
     if difference := conflict(present, backup):
         raise InvalidRequest(
             f"{difference}; drop the table, so that the restore recreates it, or leave its "
@@ -162,12 +169,11 @@ def conflict(present: Schema, backup: Schema) -> str:
         if (there := present.keyspace(keyspace.name)) is None:
             continue
         views = {view.table.name for table in there.tables for view in table.views}
-        of_types = _type_difference(there, keyspace)
         for table in keyspace.tables:
             if table.name in views:
                 return f"{table.keyspace}.{table.name}: the ring has a view of that name"
             known = there.table(table.name)
-            if known is not None and (difference := _difference(known, table) or of_types):
+            if known is not None and (difference := _difference(known, table)):
                 return f"{table.keyspace}.{table.name}: {difference}"
     return ""
 
@@ -201,9 +207,34 @@ def _dropped_at(table: Table, column: Column) -> int:
     return 0 if dropped is None else dropped.dropped_at
 
 
-def _type_difference(there: Keyspace, keyspace: Keyspace) -> str:
-    for type_ in keyspace.types:
-        known = there.type(type_.name)
-        if known is not None and known.fields[: len(type_.fields)] != type_.fields:
-            return f"type {type_.name} has different fields"
-    return ""
+def _type_conflicts(present: Schema, backup: Schema) -> Iterator[str]:
+    """Name the ring's types that would misread a backup's table, also one that the ring lacks."""
+    for keyspace in backup.keyspaces():
+        there = present.keyspace(keyspace.name)
+        for type_ in keyspace.types:
+            known = None if there is None else there.type(type_.name)
+            if known is None or known.fields == type_.fields:
+                continue
+            ours, theirs = (
+                it.states[keyspace.name].types[type_.name] for it in (present, backup)
+            )
+            kept = known.fields[: len(type_.fields)]
+            fits = kept == type_.fields
+            if ours.creation == theirs.creation:  # Other names then come from a RENAME.
+                fits = [of for _, of in kept] == [of for _, of in type_.fields]
+            # A partition key that lacks a field has another token than an equal one with it.
+            has_grown = len(known.fields) > len(type_.fields)
+            for table in keyspace.tables:
+                if any(
+                    (not fits or (has_grown and column.kind == "partition"))
+                    and reaches(keyspace, column.type, type_.name)
+                    for column in table.columns
+                ):
+                    yield (
+                        f"{table.keyspace}.{table.name}: type {type_.name} has the fields "
+                        f"({_listed(known.fields)}), but had ({_listed(type_.fields)})"
+                    )
+
+
+def _listed(fields: Fields) -> str:
+    return ", ".join(f"{name} {type_}" for name, type_ in fields)

@@ -1,9 +1,11 @@
 """A backup's schema beside a ring's: what is made, and what cannot meet."""
 
+import pytest
+
 from anel.data.replication import Replication, simple
 from anel.data.schema.keyspace import UserType
 from anel.data.schema.schema import Schema, Stamp
-from anel.data.schema.schema_restore import conflict, with_missing
+from anel.data.schema.schema_restore import conflict, refuse_conflict, with_missing
 from anel.data.schema.schema_state import (
     Column,
     IndexDefinition,
@@ -12,6 +14,7 @@ from anel.data.schema.schema_state import (
 )
 from anel.doors.aws.dynamodb.keys import KeyAttribute, KeySchema
 from anel.doors.aws.dynamodb.table import TableSettings
+from anel.errors import InvalidRequest
 
 STAMP = Stamp(5, bytes(16))
 KEY = Column("k", "text", "partition")
@@ -97,6 +100,41 @@ def test_tables_that_cannot_take_each_others_rows_are_told() -> None:
     assert conflict(again, again) == ""
     longer = (KEY, Column("c", "int", "clustering"), *COLUMNS[1:])
     assert "keys differ" in conflict(shop(longer), shop())
+
+
+PLACE = Column("at", "frozen<list<frozen<place>>>")
+
+
+@pytest.mark.parametrize("has_table", [False, True])
+@pytest.mark.parametrize("field", [("street", "int"), ("town", "text")])
+def test_rows_do_not_go_under_another_type_of_the_same_name(field, has_table) -> None:
+    ring = shop().drop_table("shop", "t").drop_type("shop", "place")
+    ring = ring.create_type(UserType("shop", "place", (field,)), Stamp(6, bytes(16)))
+    if has_table:
+        ring = ring.create_table("shop", "t", TableDefinition((*COLUMNS, PLACE)), STAMP)
+    with pytest.raises(InvalidRequest, match=r"shop\.t: type place has the fields .* --as"):
+        refuse_conflict(ring, shop((*COLUMNS, PLACE)))
+    refuse_conflict(ring, shop())  # This table does not use it.
+
+
+def test_a_type_may_have_gained_a_field_unless_a_partition_key_contains_it() -> None:
+    def grown(schema: Schema) -> Schema:
+        return schema.add_fields("shop", "place", [("town", "text")], Stamp(6, bytes(16)))
+
+    empty = shop().drop_table("shop", "t")
+    refuse_conflict(grown(empty), shop((KEY, PLACE)))
+    with pytest.raises(InvalidRequest, match="type place has the fields"):
+        refuse_conflict(empty, grown(shop((KEY, PLACE))))
+    by_place = shop((Column("at", PLACE.type, "partition"),))
+    refuse_conflict(empty, by_place)
+    with pytest.raises(InvalidRequest, match="type place has the fields"):
+        refuse_conflict(grown(empty), by_place)
+
+
+def test_a_renamed_field_keeps_no_table_from_coming_back() -> None:
+    backup = shop((KEY, PLACE))
+    ring = backup.drop_table("shop", "t")
+    refuse_conflict(ring.rename_fields("shop", "place", [("street", "road")], STAMP), backup)
 
 
 def dynamodb(attribute, **settings):
