@@ -2,6 +2,8 @@
 
 import logging
 from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any
 
 import pytest
 
@@ -201,6 +203,24 @@ def test_a_drop_that_outlasts_a_long_pause_spares_a_later_table_of_that_name(
     assert town.world.run(30_000, lambda: bool(outcomes) and town.is_one())
     assert town.node(2).schema.table("shop", "cart") is not None
     assert isinstance(outcomes[0], NotReady | ChangeUnknown)
+
+
+def test_a_second_step_that_outlasts_a_long_pause_does_not_deny_the_first(
+    town: SchemaRing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    schema = town.node(1).schema
+    change = schema.change
+
+    def queue_and_pause(what: str, *arguments: Any) -> None:
+        monkeypatch.undo()
+        town.start_change(1, table("other"))
+        change(what, *arguments)
+        town.ring.machines[1].env.stall(9_000 * NS_PER_MS)
+
+    monkeypatch.setattr(schema, "change", queue_and_pause)
+    alter = partial(schema.alter_keyspace, "shop", 2, durable_writes=False)
+    outcome = town.outcome(lambda done: alter(done=done), 60_000)
+    assert "the replication of shop was changed, but" in str(outcome)
 
 
 def test_a_queued_change_outlasts_a_pause_that_ends_in_its_time(town: SchemaRing) -> None:
