@@ -23,7 +23,7 @@ from anel.doors.kit.ring import Ring, spawn
 from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
-from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, LOG_QUEUE_MAX
+from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, LOG_QUEUE_MAX, NS_PER_MS, STANDSTILL_MS
 from anel.node.returning.absence import Absence
 from anel.raft.groups import Groups
 from anel.security import changes
@@ -363,6 +363,15 @@ def test_a_broker_that_stood_still_forgets_the_topics_that_it_had_read(town):
     town.node(LATE).env.stall(ABSENCE_MS * 1_000_000 + 1)
     town.world.run(ABSENCE_MS + 100)
     assert not catalog.cached(["orders"])
+
+
+def test_only_a_long_standstill_leaves_input_that_its_clients_may_have_given_up(town):
+    absence = Absence(town.node(LATE))
+    for pause_ms, has_backlog in ((STANDSTILL_MS // 2, False), (STANDSTILL_MS + 1, True)):
+        town.node(LATE).env.stall(pause_ms * NS_PER_MS)
+        town.world.run(pause_ms + ABSENCE_HOLD_MS_MAX + 100)
+        assert absence.has_backlog == has_backlog
+    assert town.world.run(2_000, lambda: not absence.has_backlog)
 
 
 def test_due_rows_wait_until_their_node_has_read_the_log(town):

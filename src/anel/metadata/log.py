@@ -63,6 +63,7 @@ from anel.limits import (
     LOG_QUEUE_MAX,
     LOG_READ_MAX,
     NS_PER_MS,
+    STANDSTILL_MS,
 )
 from anel.metadata import log_program, log_size
 from anel.metadata.log_program import LogOutcome
@@ -77,7 +78,6 @@ _log = logging.getLogger("anel.log")
 _SERIAL = ConsistencyLevel.SERIAL
 PAUSE_MS = 20  # The backoff before retrying a proposal; it doubles each time.
 PAUSE_DOUBLINGS_MAX = 4
-_STANDSTILL_NS = 3_000 * NS_PER_MS  # Without a call of `note_running`; far above a busy node's.
 # A stored snapshot may lack these states, which then count as empty.
 _EMPTY_IF_ABSENT: dict[int, bytes] = {EntryKind.ROLES: b"", EntryKind.GROUPS: b""}
 # A client is told of these changes once. Nodes ask for the others again until they see them done.
@@ -258,7 +258,7 @@ class RingLog:
     def note_running(self) -> None:
         """Call this each second, so that the log notices when its node has stood still."""
         uptime_ns = self._env.uptime_ns()
-        if uptime_ns - self._running_uptime_ns > _STANDSTILL_NS:
+        if uptime_ns - self._running_uptime_ns > STANDSTILL_MS * NS_PER_MS:
             self._resumed_uptime_ns = uptime_ns
         self._running_uptime_ns = uptime_ns
 
