@@ -23,7 +23,7 @@ from anel.security.permissions import (
     role_path,
     shown,
 )
-from anel.security.role import NAME_BYTES_MAX, Role, with_drop_noted
+from anel.security.role import NAME_BYTES_MAX, Role, with_namesakes
 from anel.security.roles import Changes, Done, Roles
 
 
@@ -47,7 +47,7 @@ def drop(roles: Roles, name: str) -> Changes:
     changed = {role.name: _without(role, role_path(name)) for role in roles}
     for role in list(changed.values()):
         members = tuple(each for each in role.member_of if each != name)
-        changed[role.name] = with_drop_noted(replace(role, member_of=members), name)
+        changed[role.name] = with_namesakes(replace(role, member_of=members), [name])
     return {**_different(roles, changed), name: None}
 
 

@@ -1,6 +1,6 @@
 """The stored record of a role: its passwords, memberships and permissions."""
 
-from collections.abc import Container, Iterable
+from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -10,9 +10,7 @@ PASSWORDS_MAX = 16  # Per role. Redis allows several, for rotation without downt
 KEY_PREFIX = "AWS4/"  # Precedes the id of an access key in `Role.secrets`.
 NO_PASSWORD = "nopass"  # Starts the Redis rules of a role that takes any password on that port.
 ROLE_ITEM = "role"  # In `Role.declared`: a declaration has created or adopted the role.
-_DROPPED_ITEM = (
-    "dropped"  # There too: that role was dropped, so one of its name may be another.
-)
+_NAMESAKE_ITEM = "namesake"  # There too: the role of that name may be another.
 
 
 class Credential(NamedTuple):
@@ -102,22 +100,19 @@ def declared_names(roles: Iterable[Role]) -> set[str]:
         name
         for role in roles
         for name, items in role.declared.items()
-        if ROLE_ITEM in items and _DROPPED_ITEM not in items
+        if ROLE_ITEM in items and _NAMESAKE_ITEM not in items
     }
 
 
-def with_drop_noted(record: Role, name: str) -> Role:
-    """Return a record by which no later role of this name is taken for the declared one."""
-    if name not in declared_names([record]):
-        return record
-    declared = record.declared | {name: (*record.declared[name], _DROPPED_ITEM)}
-    return msgspec.structs.replace(record, declared=declared)
+def with_namesakes(record: Role, names: Iterable[str]) -> Role:
+    """Return a record by which no role of these names is ever taken for the declared one.
 
-
-def without_declared_names(record: Role, names: Container[str]) -> Role:
-    """Return a record by which these roles are not declared; their applied items stay listed."""
+    A record vouches only for a role that has come with it, so this is for the roles that were there
+    first, and for dropped ones.
+    """
+    doubted = declared_names([record]).intersection(names)
     declared = {
-        name: tuple(item for item in items if item != ROLE_ITEM or name not in names)
+        name: (*items, _NAMESAKE_ITEM) if name in doubted else items
         for name, items in record.declared.items()
     }
     return msgspec.structs.replace(record, declared=declared)

@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from anel.config import Aws, check
 from anel.runtime.declared import creator
+from anel.security.role import declared_names
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.compose_clients import fetch
 from tests.clients.kit.redis_client import redis_client
@@ -334,6 +335,14 @@ def test_what_was_revoked_stays_so_and_what_is_added_is_given(tmp_path, caplog):
             assert text in caplog.text
         assert differences(node, "role app")
         assert roles(node) == expected
+
+
+def test_a_role_that_was_made_by_hand_is_not_taken_for_a_backups_once_it_is_declared(tmp_path):
+    with DeclaredRing(1, ROLES, tmp_path) as ring:
+        (node,) = ring.nodes
+        role(node, "do", "add", "name", "early")
+        restart(node, ROLES + "[role.early]\n[role.late]")
+        assert declared_names(node.server.node.roles) == {"default", "readers", "app", "late"}
 
 
 def test_rights_that_leave_the_declaration_are_named_until_they_are_revoked(tmp_path):

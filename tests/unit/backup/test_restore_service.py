@@ -209,7 +209,9 @@ def test_a_second_restore_gives_no_id_to_a_namesake_that_was_not_declared(ring: 
         assert ring.ask(PutRoles(backup)).lesser_roles == ["role shop"]
     roles = {role.name: role for role in ring.node.roles}
     assert roles["shop"] == by_hand
-    assert roles["applied"].declared == {"shop": ("password",), "absent": ("role",)}
+    assert roles["applied"].declared == record.declared | {
+        "shop": ("role", "password", "namesake")
+    }
 
 
 def test_a_namesake_gets_no_id_after_the_restore_of_a_backup_that_had_none(ring: Ring) -> None:
