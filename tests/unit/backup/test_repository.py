@@ -22,6 +22,7 @@ from anel.backup.targets.repository import Repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.stored import Listed, UnreadableError
 from anel.backup.targets.target import FolderTarget, open_target
+from anel.backup.unfinished import Omitted, Unfinished
 from anel.cli.backup.target_commands import list_backups, verify
 from anel.cli.failures import CommandFailed
 from anel.doors.kit.backups.held import HeldFor
@@ -180,6 +181,17 @@ def test_a_prune_that_has_stalled_deletes_no_more_chunks(root, monkeypatch):
     with pytest.raises(CommandFailed, match="stalled"):
         prune(Repository(target), Keep(1))
     assert chunks_in(root) == [b"a", b"b"]
+
+
+def test_verify_calls_no_backup_whole_that_omits_a_table(root, capsys):
+    restore = Unfinished("id", "everything", "1", [Omitted("table", "shop.orders")])
+    add(target := Watched(root), "1", b"a")
+    add(target, "2", b"a", unfinished=[restore])
+    assert verify(Repository(target), None, as_json=False) == 0
+    assert capsys.readouterr().out.splitlines() == [
+        "1: whole",
+        "2: the restore of everything was unfinished, so the backup omits table shop.orders",
+    ]
 
 
 @pytest.mark.parametrize("fault", ["damaged", "missing"])
