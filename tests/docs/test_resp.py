@@ -37,6 +37,7 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"{limits.RESP_SCAN_DELETED_MAX:,} deleted keys",
         f"| watched keys | {limits.RESP_PROGRAM_KEYS_MAX:,}",
         f"more than {limits.RESP_PROGRAM_KEYS_MAX:,} keys or {limits.ROW_BYTES_MAX // limits.MIB} MiB",
+        f"or count them | {limits.RESP_NAMED_BYTES_MAX // limits.MIB} MiB together",
         f"or count them | {limits.GROUP_READ_BYTES_MAX // limits.MIB} MiB together",
         f"transaction or script writes | {limits.GROUP_CHANGE_BYTES_MAX // limits.MIB} MiB",
         f"commands of one transaction; their keys; their words | {limits.RESP_TRANSACTION_COMMANDS_MAX:,}",

@@ -15,7 +15,7 @@ Each step is an ordinary program on one partition (`steps`), so locks and record
 moved and repaired as rows. `coordinator` drives the steps from the client's node, and recovers the
 transactions of nodes that died. `locks` has the lock's format, and the queue in which programs wait
 for it at the leader. `turns` queues one node's transactions locally, so that they do not compete at
-the leader.
+the leader. `shares` divides a transaction by partition, and bounds what its steps load.
 
 The steps for one Raft group travel together, and a transaction within one group needs none of them
 (`bundles`).

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from anel.limits import BUNDLE_ANSWER_BYTES_MAX
+from anel.limits import BUNDLE_ANSWER_BYTES_MAX, GROUP_READ_BYTES_MAX
 from anel.programs.growth import judged
 from anel.programs.partitions import REFUSED, Partitions
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program, Veto
@@ -62,7 +62,7 @@ def evaluate(
     assert isinstance(rows, Partitions)
     by_part: list[list[bytes]] = []
     records: list[Record] = []
-    size, is_vetoed = 0, False
+    size, loaded_bytes, is_vetoed = 0, 0, False
     for prefix, suffixes, calls in _decode_parts(payload):
         # A step deals with the partition's lock itself.
         own = rows.partition(
@@ -76,7 +76,8 @@ def evaluate(
             size += len(outcome.answer)
             is_vetoed = is_vetoed or isinstance(outcome, Veto)
         rows.step(own.steps_taken)
-        if size > BUNDLE_ANSWER_BYTES_MAX:
+        loaded_bytes += sum(map(len, own.values()))
+        if size > BUNDLE_ANSWER_BYTES_MAX or loaded_bytes > GROUP_READ_BYTES_MAX:
             return Outcome(REFUSED)
     written = () if is_vetoed else tuple(records)  # They were judged above.
     return Outcome(_encode(Answers(by_part, is_vetoed)), written, needs_room=False)

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from anel.data import row
 from anel.data.mutation import STATIC, restamp_record, stamp_of_record
 from anel.derived.due_index import due_cell
+from anel.limits import RESP_NAMED_BYTES_MAX
 from anel.programs.growth import judged
 from anel.programs.program import Evaluator, Language, Moment, Outcome, Program, Veto
 from anel.programs.rows import Rows
@@ -82,12 +83,16 @@ class Result(msgspec.Struct, frozen=True, array_like=True):
         stamp: The new lock's stamp; for READ, the version of the rows read.
         younger: Set instead if a younger attempt holds the lock, which the caller should wound.
         is_lost: Set instead if USE finds that the attempt was wounded.
+        size_bytes: What Redis's programs have loaded, or have answered if that is more.
+        is_withheld: That size exceeds the step's `bytes_max`, so the step has done nothing else.
     """
 
     answers: list[bytes] = []
     stamp: int = 0
     younger: Attempt | None = None
     is_lost: bool = False
+    size_bytes: int = 0
+    is_withheld: bool = False
 
 
 class _Step(msgspec.Struct, frozen=True, array_like=True):
@@ -98,6 +103,7 @@ class Read(_Step, frozen=True, tag=0):
     """Run programs that write nothing, and report the version of what they read."""
 
     calls: list[Call]
+    bytes_max: int = RESP_NAMED_BYTES_MAX
 
 
 class TakeLock(_Step, frozen=True, tag=1):
@@ -111,6 +117,7 @@ class TakeLock(_Step, frozen=True, tag=1):
     calls: list[Call]
     wounded: Attempt | None = None
     lease_ms: int = LEASE_MS
+    bytes_max: int = RESP_NAMED_BYTES_MAX
 
 
 class Use(_Step, frozen=True, tag=7):
@@ -118,6 +125,7 @@ class Use(_Step, frozen=True, tag=7):
 
     attempt: Attempt
     calls: list[Call]
+    bytes_max: int = RESP_NAMED_BYTES_MAX
 
 
 class Finish(_Step, frozen=True, tag=2):
@@ -215,7 +223,7 @@ def evaluate(
         case Read():
             require_unlocked(rows)
             answers, _ = _run(evaluators, step.calls, rows, moment)
-            return Outcome(_encode(Result(answers, version_of(rows))))
+            return _answer(step, rows, answers, version_of(rows))
         case TakeLock():
             return _lock(evaluators, step, rows, moment)
         case Use():
@@ -223,7 +231,7 @@ def evaluate(
             if held is None or held.attempt != step.attempt:
                 return Veto(_encode(Result(is_lost=True)))
             answers, _ = _run(evaluators, step.calls, rows, moment)
-            return Outcome(_encode(Result(answers, held.stamp)))
+            return _answer(step, rows, answers, held.stamp)
         case Finish():
             return _finish(step, rows, moment)
         case _:
@@ -249,6 +257,23 @@ def _run(
     return [outcome.answer for outcome in outcomes], records
 
 
+def _answer(
+    step: Read | TakeLock | Use,
+    rows: Rows,
+    answers: list[bytes],
+    stamp: int,
+    records: tuple[Record, ...] = (),
+) -> Outcome:
+    """Return a step's outcome, or only its size if that is more than its coordinator allows."""
+    size_bytes = 0
+    if any(language == Language.RESP for language, _ in step.calls):
+        size_bytes = max(sum(map(len, rows.values())), sum(map(len, answers)))
+    if size_bytes > step.bytes_max:
+        return Veto(_encode(Result(size_bytes=size_bytes, is_withheld=True)))
+    result = Result(answers, stamp, size_bytes=size_bytes)
+    return Outcome(_encode(result), records, needs_room=False)
+
+
 def _lock(
     evaluators: Mapping[Language, Evaluator], step: TakeLock, rows: Rows, moment: Moment
 ) -> Outcome:
@@ -261,7 +286,7 @@ def _lock(
     # The lease counts from the attempt's start. Counted from now, each attempt that a dead node
     # left in the queue would hold the partition for another second.
     record = locked(Lock(attempt, moment.timestamp, intent), attempt.began_ms + step.lease_ms)
-    return Outcome(_encode(Result(answers, moment.timestamp)), (record,), needs_room=False)
+    return _answer(step, rows, answers, moment.timestamp, (record,))
 
 
 def _finish(step: Finish, rows: Rows, moment: Moment) -> Outcome:
