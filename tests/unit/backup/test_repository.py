@@ -183,15 +183,31 @@ def test_a_prune_that_has_stalled_deletes_no_more_chunks(root, monkeypatch):
     assert chunks_in(root) == [b"a", b"b"]
 
 
-def test_verify_calls_no_backup_whole_that_omits_a_table(root, capsys):
-    restore = Unfinished("id", "everything", "1", [Omitted("table", "shop.orders")])
+@pytest.mark.parametrize(
+    ("flaw", "words", "code"),
+    [
+        (
+            {"unfinished": [Unfinished("id", "all", "1", [Omitted("table", "shop.orders")])]},
+            "the restore of all was unfinished, so the backup omits table shop.orders",
+            3,
+        ),
+        (
+            {"has_unverified": True},
+            "the backup is not verified, because a node could not check some files, and its log "
+            "says why; `anel restore BACKUP --check` reads it",
+            3,
+        ),
+        ({"losses": ["a disk died"]}, "the backup may lack data, because a disk died", 0),
+    ],
+    ids=["an omitted table", "unverified files", "the ring's earlier loss"],
+)
+def test_verify_calls_no_flawed_backup_whole_and_exits_as_its_taking_did(
+    root, capsys, flaw, words, code
+):
     add(target := Watched(root), "1", b"a")
-    add(target, "2", b"a", unfinished=[restore])
-    assert verify(Repository(target), None, as_json=False) == 0
-    assert capsys.readouterr().out.splitlines() == [
-        "1: whole",
-        "2: the restore of everything was unfinished, so the backup omits table shop.orders",
-    ]
+    add(target, "2", b"a", **flaw)
+    assert verify(Repository(target), None, as_json=False) == code
+    assert capsys.readouterr().out.splitlines() == ["1: whole", f"2: {words}"]
 
 
 @pytest.mark.parametrize("fault", ["damaged", "missing"])
