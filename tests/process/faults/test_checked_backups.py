@@ -15,6 +15,7 @@ from anel.backup.taking import verifying
 from anel.backup.taking.remote_ring import RemoteRing
 from anel.backup.taking.sending import send_backup
 from anel.backup.targets.donors import Donors
+from anel.backup.targets.histories import in_order
 from anel.backup.targets.repository import Repository
 from anel.backup.targets.retention import Keep
 from anel.backup.targets.target import FolderTarget
@@ -148,6 +149,27 @@ def test_the_check_of_a_target_is_paced_by_time(tmp_path):
         address = "{}:{}".format(*ring.nodes[0].address("http"))
         remote = RemoteRing(post, ask(address, "GET", "/status", seconds=60))
         assert (chunks_read(30), chunks_read(0)) == (6, 0)
+
+
+def test_a_backup_that_others_overtake_before_its_instant_is_the_newest(tmp_path):
+    def post(order, seconds):
+        return ask(address, "POST", "/backup", body=order, seconds=seconds)
+
+    def name_of_next(kind):
+        remote = kind(post, ask(address, "GET", "/status", seconds=60))
+        return send_backup(remote, repository, check_days=0, with_small=False).entry.name
+
+    class Suspended(RemoteRing):
+        def take(self):
+            while len(names) < 2:
+                names.append(name_of_next(RemoteRing))
+            return super().take()
+
+    names, repository = [], Repository(FolderTarget(tmp_path))
+    with cluster(1, replication=1) as ring:
+        address = "{}:{}".format(*ring.nodes[0].address("http"))
+        names.append(name_of_next(Suspended))
+    assert [each.name for each in in_order(repository.headings()[0])] == names
 
 
 def test_a_schedule_reports_damage_that_only_an_older_backup_has(tmp_path):

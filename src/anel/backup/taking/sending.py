@@ -14,7 +14,7 @@ from anel.backup.reading.lost_parts import lacking_large_parts, lacking_parts
 from anel.backup.taking.outcome import Taken
 from anel.backup.taking.remote_ring import RemoteRing
 from anel.backup.targets.entries import Entry, Heading
-from anel.backup.targets.histories import join_history, note_lost_parts
+from anel.backup.targets.histories import join_history, names_of, note_lost_parts
 from anel.backup.targets.progress import tell
 from anel.backup.targets.repository import Checked, FileChanged, Repository
 from anel.backup.unfinished import unfinished_of
@@ -46,7 +46,7 @@ class Sent(NamedTuple):
 def send_backup(
     ring: RemoteRing, repository: Repository, *, check_days: float, with_small: bool
 ) -> Sent:
-    """Take and send a backup, and try again if that has met a damaged file.
+    """Take and send a backup, and try again if that has met a damaged file or was overtaken.
 
     Args:
         check_days: In so many days, the backups read the whole target once; 0 for never.
@@ -55,14 +55,21 @@ def send_backup(
     attempt, damage = 0, ""
     while True:
         attempt += 1
-        earlier, instant = repository.headings(), None  # A wrong target pauses no node.
+        earlier, unreadable = repository.headings()  # A wrong target pauses no node.
+        instant = None
         try:
-            instant = ring.take()
+            instant, now = ring.take(), datetime.now(UTC)
+            # Its number must follow all that ended before its instant, and none with a later one.
+            is_overtaken = set(repository.names()).difference(names_of(earlier), unreadable)
+            if is_overtaken and attempt < _ATTEMPTS_MAX:
+                continue
             return _send(
                 ring,
                 instant,
+                now,
                 repository,
-                *earlier,
+                earlier,
+                unreadable,
                 check_days=check_days,
                 with_small=with_small,
             )
@@ -101,6 +108,7 @@ def taken_of(entry: Entry, unchecked: str = "") -> Taken:
 def _send(
     ring: RemoteRing,
     instant: Instant,
+    now: datetime,
     repository: Repository,
     earlier: list[Heading],
     unreadable: list[str],
@@ -108,7 +116,6 @@ def _send(
     check_days: float,
     with_small: bool,
 ) -> Sent:
-    now = datetime.now(UTC)
     files, has_unverified = ring.files(instant)
     entry = Entry(
         name=instant.id,
