@@ -1,13 +1,14 @@
 """The load generator's CQL: prepared INSERT and SELECT by key, as raw frames of version 4.
 
 Each connection prepares for itself, as drivers do on each node; a pipeline of P is P streams of
-one connection, whose answers may come in any order.
+one connection, whose answers may come in any order. As with drivers, each request has a timestamp.
 """
 
 import itertools
 import random
 import socket
 import struct
+import time
 from collections.abc import Iterator, Sequence
 
 from bench.load import RECEIVE_BYTES, REPLY_WAIT_S, Connection, Generator, Workload
@@ -24,7 +25,8 @@ GROUP_ROWS = 10
 SETS = "bench.sets"
 LEVELS = {"ONE": 1, "QUORUM": 4}
 STARTUP, QUERY, PREPARE, EXECUTE, RESULT = 0x01, 0x07, 0x09, 0x0A, 0x08
-VALUES, SKIP_METADATA = 0x01, 0x02
+VALUES, SKIP_METADATA, TIMESTAMP = 0x01, 0x02, 0x20
+TIMESTAMP_BYTES = 8
 STARTUP_OPTIONS = b"\0\1\0\x0bCQL_VERSION\0\0053.0.0"
 HEADER = struct.Struct(">BBhBi")
 KEY_BYTES = 14
@@ -119,10 +121,19 @@ def prepared_id(answer: bytes) -> bytes:
     return answer[4 : 6 + int.from_bytes(answer[4:6], "big")]
 
 
+def options(level: str, values_count: int) -> bytes:
+    """Encode what precedes the values of an EXECUTE; a `timestamp` must follow them."""
+    return struct.pack(">HBH", LEVELS[level], VALUES | SKIP_METADATA | TIMESTAMP, values_count)
+
+
+def timestamp() -> bytes:
+    return (time.time_ns() // 1_000).to_bytes(TIMESTAMP_BYTES)
+
+
 def requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
     """Make requests without end, or, for FILL, one for each key; all of stream 0."""
     count = 1 if workload.operation == "GET" else 2
-    head = prepared + struct.pack(">HBH", LEVELS[workload.level], VALUES | SKIP_METADATA, count)
+    head = prepared + options(workload.level, count)
     value = struct.pack(">i", workload.value_bytes) + workload.value
     before = after = b""
     if workload.operation == "CAS":
@@ -130,15 +141,15 @@ def requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
     elif count == 2:
         after = value
     head += before + struct.pack(">i", KEY_BYTES)
-    size = len(head) + KEY_BYTES + len(after)
+    size = len(head) + KEY_BYTES + len(after) + TIMESTAMP_BYTES
     head = HEADER.pack(4, 0, 0, EXECUTE, size) + head + b"key:"
     if workload.operation == "FILL":
         for key in range(workload.keys):
-            yield b"%s%010d%s" % (head, key, after)
+            yield b"%s%010d%s%s" % (head, key, after, timestamp())
         return
     draw, keys = random.Random(workload.seed).random, workload.keys
     while True:
-        yield b"%s%010d%s" % (head, draw() * keys, after)
+        yield b"%s%010d%s%s" % (head, draw() * keys, after, timestamp())
 
 
 def grouped_requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
@@ -146,29 +157,26 @@ def grouped_requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
     finds, keys = workload.operation == "FIND", workload.keys
     size = struct.pack(">i", KEY_BYTES) + b"key:"
     between = struct.pack(">i", workload.value_bytes) + workload.value + size
-    head = prepared + struct.pack(
-        ">HBH", LEVELS[workload.level], VALUES | SKIP_METADATA, 1 if finds else 3
-    )
-    head += size
+    head = prepared + options(workload.level, 1 if finds else 3) + size
     body = len(head) + 10 + (0 if finds else len(between) + 10)  # Numbers have 10 digits.
-    head = HEADER.pack(4, 0, 0, EXECUTE, body) + head
+    head = HEADER.pack(4, 0, 0, EXECUTE, body + TIMESTAMP_BYTES) + head
     if workload.operation == "FILL":
         for key in range(keys):
-            yield b"%s%010d%s%010d" % (head, key, between, key // GROUP_ROWS)
+            yield b"%s%010d%s%010d" % (head, key, between, key // GROUP_ROWS) + timestamp()
         return
     draw, groups = random.Random(workload.seed).random, keys // GROUP_ROWS
     while finds:
-        yield b"%s%010d" % (head, draw() * groups)
+        yield b"%s%010d" % (head, draw() * groups) + timestamp()
     while True:
-        yield b"%s%010d%s%010d" % (head, draw() * keys, between, draw() * groups)
+        yield b"%s%010d%s%010d" % (head, draw() * keys, between, draw() * groups) + timestamp()
 
 
 def set_requests(workload: Workload, prepared: bytes) -> Iterator[bytes]:
     """Make requests that add a number each to one set after another."""
-    head = prepared + struct.pack(">HBH", LEVELS[workload.level], VALUES | SKIP_METADATA, 2)
+    head = prepared + options(workload.level, 2)
     for number in range(workload.keys):
         values = struct.pack(">6i", 12, 1, 4, number, 4, number // workload.elements)
-        yield frame(EXECUTE, head + values)
+        yield frame(EXECUTE, head + values + timestamp())
 
 
 class CqlGenerator(Generator):

@@ -4,7 +4,6 @@ import asyncio
 import json
 import random
 import socket
-import struct
 import time
 from collections import Counter
 from dataclasses import dataclass
@@ -75,9 +74,10 @@ class Cql(Talk):
         return cql_load.prepared_id((await self._answer(reader))[1])
 
     def request(self, connection: int, stream: int, greeting: bytes) -> bytes:
-        head = struct.pack(">HBH", cql_load.LEVELS["QUORUM"], cql_load.VALUES, 2)
+        head = cql_load.options("QUORUM", 2)
         values = [len(each).to_bytes(4) + each for each in (_key(), b"v" * self.value_bytes)]
-        return cql_load.frame(cql_load.EXECUTE, b"".join((greeting, head, *values)), stream)
+        body = b"".join((greeting, head, *values, cql_load.timestamp()))
+        return cql_load.frame(cql_load.EXECUTE, body, stream)
 
     async def outcome(self, reader: asyncio.StreamReader) -> Outcome:
         opcode, body = await self._answer(reader)

@@ -13,14 +13,14 @@ def values(request: bytes) -> list[bytes]:
     """Read the values that an EXECUTE binds."""
     at = HEADER.size + len(PREPARED)
     level, flags, count = struct.unpack_from(">HBH", request, at)
-    assert (level, flags) == (1, 3)
+    assert (level, flags) == (1, 0x23)  # Values, no metadata, and a timestamp.
     at += 5
     found = []
     for _ in range(count):
         (size,) = struct.unpack_from(">i", request, at)
         found.append(request[at + 4 : at + 4 + size])
         at += 4 + size
-    assert at == len(request)
+    assert at + 8 == len(request)
     return found
 
 
