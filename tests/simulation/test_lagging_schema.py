@@ -20,10 +20,17 @@ from anel.doors.kafka.apis.topics import CREATE_TOPICS, DELETE_TOPICS
 from anel.doors.kafka.errors import Code
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import Ring, spawn
-from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable
+from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable, Overloaded
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
-from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, LOG_QUEUE_MAX, NS_PER_MS, STANDSTILL_MS
+from anel.limits import (
+    ABSENCE_HOLD_MS_MAX,
+    ABSENCE_MS,
+    ADMISSION_PATIENCE_MS,
+    LOG_QUEUE_MAX,
+    NS_PER_MS,
+    STANDSTILL_MS,
+)
 from anel.node.returning.absence import Absence
 from anel.raft.groups import Groups
 from anel.security import changes
@@ -37,6 +44,7 @@ from anel.simulation.workloads.client_flows import Try
 from anel.simulation.workloads.cql_clients import CqlClients
 from anel.simulation.workloads.kafka_wire import Wire, error_in
 from tests.kit.aws import definition
+from tests.kit.kafka import request_frame
 from tests.kit.redis_doors import Doors
 
 pytestmark = pytest.mark.sim
@@ -371,7 +379,69 @@ def test_only_a_long_standstill_leaves_input_that_its_clients_may_have_given_up(
         town.node(LATE).env.stall(pause_ms * NS_PER_MS)
         town.world.run(pause_ms + ABSENCE_HOLD_MS_MAX + 100)
         assert absence.has_backlog == has_backlog
-    assert town.world.run(2_000, lambda: not absence.has_backlog)
+    assert town.world.run(ADMISSION_PATIENCE_MS, lambda: not absence.has_backlog)
+
+
+def test_a_backlog_lasts_as_long_as_its_input_is_held_back(town):
+    absence = Absence(town.node(LATE))
+    absence.hold(town)
+    _stand_still(town)
+    town.world.run(3 * ADMISSION_PATIENCE_MS)
+    absence.release(town)
+    assert absence.has_backlog
+    assert town.world.run(ADMISSION_PATIENCE_MS + 500, lambda: not absence.has_backlog)
+
+
+def _stand_still(town):
+    """Pause the node LATE for long, and run until it has caught up."""
+    town.node(LATE).env.stall((STANDSTILL_MS + 1) * NS_PER_MS)
+    town.world.run(STANDSTILL_MS + ABSENCE_HOLD_MS_MAX)
+
+
+@pytest.mark.parametrize("is_guarded", [True, False])
+@pytest.mark.parametrize(
+    "late",
+    ["DROP TABLE app.t", "DROP KEYSPACE app", "TRUNCATE app.t", "ALTER TABLE app.t DROP a"],
+)
+def test_a_statement_that_waited_through_a_standstill_deletes_nothing(town, late, is_guarded):
+    def read():
+        found = town.cql(0, "SELECT * FROM app.t WHERE k = 1 AND a = 7 ALLOW FILTERING")
+        return 0 if isinstance(found, InvalidRequest) else found.rows_count
+
+    absence = Absence(town.node(LATE))
+    if not is_guarded:
+        town.node(LATE).door_calls.has_backlog = bool
+    for text in (KEYSPACE.format("app", 3), TABLE, "INSERT INTO app.t (k, a) VALUES (1, 7)"):
+        town.cql(0, text)
+    _stand_still(town)
+    assert isinstance(town.cql(LATE, late), Overloaded) == is_guarded
+    assert isinstance(town.cql(LATE, KEYSPACE.format("other", 3)), SchemaChange)
+    assert read() == int(is_guarded)
+    assert town.world.run(ADMISSION_PATIENCE_MS, lambda: not absence.has_backlog)
+    town.cql(LATE, late)
+    assert read() == 0
+
+
+@pytest.mark.parametrize("has_left", [True, False])
+def test_a_topic_outlives_a_deletion_whose_client_left_during_a_standstill(town, has_left):
+    topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
+    assert not error_in(town.kafka(LATE, CREATE_TOPICS, topics=[topic]))
+    Absence(town.node(LATE))
+    _stand_still(town)
+    connection = SimpleNamespace(
+        client="h:1",
+        write=len,
+        close=bool,
+        before_logout=bool,
+        pause_if_away=bool,
+        has_client_left=lambda: has_left,
+    )
+    request = {"topics": [{"name": "orders"}], "topic_names": ["orders"]}
+    frame = request_frame(DELETE_TOPICS, DELETE_TOPICS.usual_version, request)
+    town.wire._doors[town.node(LATE).env].session(connection).receive(frame)
+    town.world.run(5_000)
+    exists = error_in(town.kafka(0, CREATE_TOPICS, topics=[topic])) == Code.TOPIC_ALREADY_EXISTS
+    assert exists == has_left
 
 
 def test_due_rows_wait_until_their_node_has_read_the_log(town):

@@ -157,10 +157,14 @@ class KafkaSession(PacedSession):
             return True
         return self._ask(admission, _cost(size)) is Ruling.START
 
-    def _is_abandoned(self, produce: Message) -> bool:
-        """Return whether a producer has stopped waiting for the response to an overdue request."""
-        is_overdue = self._broker.admission.is_tight and self.sender.is_overdue
-        return is_overdue and produce["acks"] != 0 and self._connection.has_client_left()
+    def _is_abandoned(self, key: int, request: Message) -> bool:
+        """Return whether a client has stopped waiting for the response to an overdue request."""
+        if key == _PRODUCE:
+            is_tight = self._broker.admission.is_tight
+            is_overdue = is_tight and self.sender.is_overdue and request["acks"] != 0
+        else:  # It takes no turn, so it can have waited only in its socket.
+            is_overdue = self._broker.backend.door_calls.has_backlog()
+        return is_overdue and self._connection.has_client_left()
 
     def _next_slice(self) -> None:
         """Take a turn even after the client has hung up, as `_may_begin` explains."""
@@ -200,12 +204,12 @@ class KafkaSession(PacedSession):
                 if version >= handler.api.flexible:
                     at, _ = skip_tags(frame, at)
                 request = handler.api.request.decode(version, frame, at)
+            if self._is_abandoned(key, request):
+                self._broker.admission.dropped += 1
+                self._input.clear()
+                self._end()
+                return
             if key == _PRODUCE:
-                if self._is_abandoned(request):
-                    self._broker.admission.dropped += 1
-                    self._input.clear()
-                    self._end()
-                    return
                 slot.seat = self._broker.admission.enter(_cost(len(frame)))
             admit = partial(self._admit_produce, slot)
             slot.call = Call(self._broker, self._client, version, client_id, admit)

@@ -4,6 +4,7 @@ Statements are planned by the test: `FakePlan` answers what it is told to, at on
 """
 
 from collections.abc import Callable, Sequence
+from types import SimpleNamespace
 from typing import NamedTuple
 
 from anel.data.consistency import ConsistencyLevel
@@ -44,6 +45,7 @@ class FakeNode:
         self.shared: list[bytes] = []
         self.when_shared: list[Callback] = []
         self.logins = logins()
+        self.door_calls = SimpleNamespace(has_backlog=lambda: False)
         self.clock_ns = 0
         self.step_ns = 0  # How much time passes between two looks at the clock.
         self.when_node_changed: list[Callable[[NodeFacts, str], None]] = []

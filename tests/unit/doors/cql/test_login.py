@@ -3,7 +3,13 @@
 import pytest
 
 from anel.data.schema.schema import Column, TableDefinition
-from anel.doors.cql.failure import BAD_CREDENTIALS, INVALID, PROTOCOL_ERROR, UNAUTHORIZED
+from anel.doors.cql.failure import (
+    BAD_CREDENTIALS,
+    INVALID,
+    OVERLOADED,
+    PROTOCOL_ERROR,
+    UNAUTHORIZED,
+)
 from anel.doors.cql.prepared import without_password
 from anel.doors.cql.protocol import wire
 from anel.doors.cql.protocol.segment import SegmentDecoder
@@ -230,6 +236,16 @@ def test_only_superusers_have_to_do_with_superusers() -> None:
         assert refused is not None
         assert refused[0] == UNAUTHORIZED, text
     assert gate.run("DROP ROLE ana") == (INVALID, "Cannot DROP primary role for current login")
+
+
+def test_roles_are_listed_but_not_changed_just_after_a_standstill() -> None:
+    gate = Gate(role("root", "x", is_superuser=True), role("ana", "secret"))
+    gate.enter("root", "x")
+    gate.node.door_calls.has_backlog = lambda: True
+    for text in ("GRANT root TO ana", "GRANT SELECT ON ALL KEYSPACES TO ana", "CREATE ROLE r"):
+        code, message = gate.run(text)
+        assert (code, "nothing was done" in message) == (OVERLOADED, True)
+    assert gate.run("LIST ROLES") is None
 
 
 @pytest.mark.parametrize("gap", ["  ", " /* x */ ", "/**/", " -- x\n", "//\n"])

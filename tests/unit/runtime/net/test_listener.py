@@ -202,6 +202,27 @@ def test_input_of_a_client_that_left_during_a_standstill_is_overdue(
     assert admission.is_tight == (has_backlog and has_left)
 
 
+@pytest.mark.skipif(not IS_LINUX, reason="Only Linux reports a close behind unread bytes.")
+def test_a_port_without_turns_drops_the_input_of_a_client_that_left_during_a_standstill(
+    loop, door
+):
+    door.listener.absence = away = Away()
+    away.has_backlog = True
+    ours, theirs = socket.socketpair()
+
+    async def scenario():
+        theirs.sendall(b"one")
+        await loop.connect_accepted_socket(lambda: Connection(door.listener), ours)
+        await until(lambda: away.waiting)
+        theirs.shutdown(socket.SHUT_WR)
+        away.waiting.pop()()
+        await until(lambda: door.sessions[0].is_closed)
+
+    with theirs:
+        loop.run_until_complete(scenario())
+        assert (door.sessions[0].received, theirs.recv(100)) == (b"", b"sorry\n")
+
+
 async def withheld(door, login, *replies):
     """Connect a client, and write each reply in a turn of its own while the node is away."""
     reader, writer = await door.call()

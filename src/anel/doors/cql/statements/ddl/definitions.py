@@ -14,7 +14,7 @@ from anel.doors.cql.statements.ddl.keyspaces import (
     create_keyspace,
     drop_keyspace,
 )
-from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, full_name
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, check_not_late, full_name
 from anel.doors.cql.statements.ddl.table_alterations import alter_table
 from anel.doors.cql.statements.ddl.tables import create_table, drop_table
 from anel.doors.cql.statements.ddl.types import alter_type, create_type, drop_type
@@ -41,6 +41,13 @@ Definition: TypeAlias = (
     | syntax.AlterType
     | syntax.DropType
 )
+_Creation: TypeAlias = (
+    syntax.CreateKeyspace
+    | syntax.CreateTable
+    | syntax.CreateIndex
+    | syntax.CreateView
+    | syntax.CreateType
+)
 _S = TypeVar("_S")
 _Run: TypeAlias = Callable[[_S, Catalog, str, str, Call], Awaitable[Result]]
 """Runs a statement, given the keyspace and the name of the object that it is about."""
@@ -62,6 +69,8 @@ def plan_definition(
         return plan
 
     async def run(call: Call) -> Result:
+        if not isinstance(statement, _Creation):  # A late one destroys nothing.
+            check_not_late(catalog)
         node = ring.Ring(catalog.backend)
         if _builds_on_schema(statement):
             await node.catch_up()
@@ -144,6 +153,7 @@ async def _truncate(
         raise InvalidRequest(
             "Cannot TRUNCATE materialized view directly; must truncate base table instead"
         )
+    check_not_late(catalog)
     await ring.call(
         partial(catalog.backend.truncate, shape.table, is_abandoned=lambda: call.is_abandoned)
     )
