@@ -178,6 +178,10 @@ def _more_allowed(node: Node, path: str) -> int:
         return sum(len(table.indexes) + len(table.views) for table in tables)
     if path == "proposers._proposers[].lead.rows":  # The slots, head and snapshot of each log.
         return (LOG_SLOTS + 2) * len(node.proposers._proposers)
+    if (
+        path == "health.relays._tried[]"
+    ):  # A count for each helper of each peer that fell silent.
+        return len(node.ring.view.everyone) ** 2
     return GROUPS_MAX * path.startswith("groups.")
 
 
