@@ -178,6 +178,37 @@ def test_another_spelling_of_its_key_does_not_move_a_row_in_a_view() -> None:
     assert ring.find("c = 1.500", "c, v, w") == [(DECIMAL.from_text("1.500"), 1, 2)]
 
 
+@pytest.mark.parametrize(
+    ("type_", "value", "table_key"),
+    [
+        ("frozen<a>", "{x: 1}", "k"),
+        ("frozen<a>", "{x: 1}", "k, v"),
+        ("frozen<a>", "{x: null}", "k"),
+        ("frozen<map<a, tuple<list<a>, vector<a, 1>>>>", "{{x: 1}: ([{x: 2}], [{x: 3}])}", "k"),
+    ],
+)
+def test_values_from_before_and_after_a_new_field_share_a_partition(
+    type_: str, value: str, table_key: str
+) -> None:
+    view = """CREATE MATERIALIZED VIEW g.{} AS SELECT * FROM g.x
+              WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)"""
+    shop = shop_with(
+        "CREATE TYPE g.a (x int)",
+        f"CREATE TABLE g.x (k int, v {type_}, PRIMARY KEY ({table_key}))",
+        f"CREATE INDEX ON g.x ({'full(v)' if 'map' in type_ else 'v'})",
+        view.format("early"),
+        f"INSERT INTO g.x (k, v) VALUES (1, {value})",
+        "ALTER TYPE g.a ADD y int",
+        view.format("late"),
+        f"INSERT INTO g.x (k, v) VALUES (2, {value})",
+    )
+    rows = sorted(literals(shop.ask("SELECT k, v FROM g.x")))
+    assert len(rows) == 2
+    for source in ("early", "late", "x"):
+        found = literals(shop.ask(f"SELECT k, v FROM g.{source} WHERE v = {value}"))
+        assert sorted(found) == rows, source
+
+
 def test_views_and_indexes_keep_the_scale_of_decimal_keys() -> None:
     where = "WHERE k IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL"
     shop = shop_with(

@@ -28,8 +28,10 @@ from anel.data.schema.schema_state import (
     TableDefinition,
 )
 from anel.data.schema.table_shape import TableShape, shape_of
+from anel.data.schema.views import ViewDefinition
 from anel.data.types.scalars import INT, TEXT
 from anel.derived.due_index import DUE_INDEX_ID, by_due_cell, due_cell
+from anel.derived.index_builder import STATE
 from anel.derived.index_entries import VALUE_BYTES_MAX, IndexEntries, cut
 from anel.derived.index_search import IndexSearch, Lookup, find
 from anel.derived.indexes import Indexes
@@ -365,3 +367,22 @@ def test_a_table_whose_types_cannot_be_read_does_not_stop_the_node(store, caplog
     for _ in range(20):
         store.apply(next(mutations))
     assert check(store, book)
+
+
+@pytest.mark.parametrize(("type_", "is_kept"), [("frozen<pair>", False), ("text", True)])
+def test_a_view_of_format_8_is_built_again_if_its_keys_may_have_trailing_nulls(
+    type_: str, is_kept: bool
+) -> None:
+    book, store = Book(), MemoryStore(lambda: 0)
+    columns = (Column("p", "int", "partition"), Column("v", type_))
+    definition = ViewDefinition(("p",), ("v",), (("p", False),), None, ())
+    book.schema = (
+        book.schema.create_type(UserType("k", "pair", (("a", "int"),)), STAMP)
+        .create_table("k", "u", TableDefinition(columns), STAMP)
+        .create_view("k", "u", "by_v", definition, STAMP)
+    )
+    (view,) = book.keyspaces()[0].table("u").views
+    head = view.base_id + view.table.id[:8]
+    store.put_entries([(head + b"entry", b"\0\5")], [(STATE + head, b"")])
+    Indexes(bare_env(), store, book).load()
+    assert bool(store.entries(head, after(head), 1)) == is_kept

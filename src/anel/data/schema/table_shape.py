@@ -144,27 +144,41 @@ class TableShape:
 
 
 class ViewShape(TableShape):
-    """The shape of a view, whose partition key holds the clustering columns of `base` by value.
+    """The shape of a view, whose partition key holds some columns in a normal form.
 
-    A row's spelling may differ between replicas, and must not decide its place in the view. So
-    those columns are `spelled` too, with hidden cells after those of the view's clustering columns.
+    A row's spelling may differ between replicas, and must not decide its place in the view. So the
+    clustering columns of `base` are held by value. Nor must it matter how many fields a user type
+    had when a value was written, so values are trimmed, except for the partition key of `base`.
+    Both kinds of column are `spelled` too, with hidden cells after those of the view's clustering
+    columns.
     """
 
     def __init__(self, table: Table, columns: Sequence[ShapeColumn], base: Table) -> None:
         super().__init__(table, columns)
-        clustering_names = [it.name for it in base.columns if it.kind == "clustering"]
+        kinds = {it.name: it.kind for it in base.columns}
         self._by_value = tuple(
+            column
+            for column in self.partition
+            if kinds[column.name] == "clustering" and spelling.has_spelling(column.type)
+        )
+        self._trimmed = tuple(
+            column
+            for column in self.partition
+            if kinds[column.name] != "partition" and column.type.element_types
+        )
+        self.spelled += tuple(
             column._replace(cell=spelling.cell_name(len(self.clustering) + column.position))
             for column in self.partition
-            if column.name in clustering_names and spelling.has_spelling(column.type)
+            if column in (*self._by_value, *self._trimmed)
         )
-        self.spelled += self._by_value
 
     def partition_key(self, values: Sequence[bytes]) -> bytes:
         plain = list(values)
         for column in self._by_value:
             sort_key = column.type.sort_key(plain[column.position])
             plain[column.position] = column.type.from_sort_key(sort_key, 0)[0]
+        for column in self._trimmed:
+            plain[column.position] = column.type.trimmed(plain[column.position])
         return super().partition_key(plain)
 
 

@@ -3,12 +3,12 @@
 Error texts are Cassandra's wherever it has the same check.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from anel.data.schema.keyspace import Keyspace, Users, names_in, quoted
-from anel.data.schema.schema_state import Column, ColumnState, Stamp, TableState, TypeState
+from anel.data.schema.schema_state import Stamp, TypeState
 from anel.data.schema.schema_view import fields_of
 from anel.data.schema.table_changes import check_column_name
 from anel.errors import InvalidRequest
@@ -52,7 +52,7 @@ def with_fields(
     known = fields_of(state)
     holders = [
         f"{keyspace.name}.{table.name}"
-        for table in (*keyspace.tables, *(view.table for view in keyspace.views))
+        for table in keyspace.tables
         if any(
             reaches(keyspace, column.type, name)
             for column in table.columns
@@ -80,28 +80,6 @@ def with_fields(
     check_fields(name, known)
     added = tuple((stamp, field, type_) for field, type_ in fields)
     return msgspec.structs.replace(state, added=(*state.added, *added))
-
-
-def check_view_partition(
-    keyspace: Keyspace, types: Mapping[str, TypeState], table: TableState, column: Column
-) -> None:
-    """Refuse to partition a view by a column that may hold values from before a new field.
-
-    Such a value is stored without that field, and has another token than an equal one with it.
-
-    Raises:
-        InvalidRequest: It may.
-    """
-    creation = table.columns.get(column.name, ColumnState()).creation or table.creation
-    assert creation is not None
-    for name, state in types.items():
-        has_grown = any(stamp > creation[0] for stamp, _, _ in state.added)
-        if has_grown and reaches(keyspace, column.type, name):
-            raise InvalidRequest(
-                f"Cannot use column '{column.name}' in the partition key of a materialized view, "
-                f"as type {keyspace.name}.{name} has gained a field since the column was created: "
-                "make it a clustering column of the view, or index it"
-            )
 
 
 def with_renames(

@@ -126,6 +126,15 @@ class TupleType(CqlType):
             [None if one is None else element.canonical(one) for element, one in components]
         )
 
+    def trimmed(self, value: bytes) -> bytes:
+        components = [
+            None if one is None else element.trimmed(one)
+            for element, one in self._typed(self.unpack(value))
+        ]
+        while len(components) > 1 and components[-1] is None:  # A key may not be empty.
+            components.pop()
+        return self.pack(components)
+
     def sort_key(self, value: bytes) -> bytes:
         """Order component by component, nulls first."""
         parts = []
@@ -345,6 +354,9 @@ class VectorType(CqlType):
         if self._is_of_floats:
             return value
         return self.pack([self.element.canonical(one) for one in self.unpack(value)])
+
+    def trimmed(self, value: bytes) -> bytes:
+        return self.pack([self.element.trimmed(one) for one in self.unpack(value)])
 
     def sort_key(self, value: bytes) -> bytes:
         """Join the components' keys; their number is fixed, so no end mark is needed."""

@@ -89,6 +89,12 @@ class _Container(CqlType):
             raise IndexError(at)
         return size
 
+    def trimmed(self, value: bytes) -> bytes:
+        types = self.element_types
+        size = self.per_element
+        values = [types[at % size].trimmed(one) for at, one in enumerate(self._values(value))]
+        return value[:4] + pack_all(values)
+
     def sort_key(self, value: bytes) -> bytes:
         """Join the elements' sort keys, so that a prefix of a collection sorts before it."""
         types = self.element_types

@@ -82,6 +82,13 @@ class CqlType(ABC):
         """
         return value
 
+    def trimmed(self, value: bytes) -> bytes:
+        """Return a stored value without the trailing nulls of its tuples and user types.
+
+        The result is the same whether the value was written before or after a type gained fields.
+        """
+        return value
+
     @abstractmethod
     def sort_key(self, value: bytes) -> bytes:
         """Return bytes that sort as the value does, for clustering keys, map keys and sets.

@@ -141,36 +141,3 @@ def test_if_exists_makes_nothing_of_nothing(bench: Bench, text: str) -> None:
     before = bench.schema.digest
     assert bench.run(text) == VOID
     assert bench.schema.digest == before
-
-
-def test_a_type_in_the_partition_key_of_a_view_takes_no_field(bench: Bench) -> None:
-    """Its values would get other tokens, and the view would lose their rows."""
-    bench.make(
-        ADDRESS,
-        "CREATE TABLE shop.homes (id int, at frozen<address>, PRIMARY KEY (id, at))",
-        "ALTER TYPE shop.address ADD city text",
-        """CREATE MATERIALIZED VIEW shop.by_address AS SELECT * FROM shop.homes
-           WHERE id IS NOT NULL AND at IS NOT NULL PRIMARY KEY (at, id)""",
-    )
-    with pytest.raises(InvalidRequest, match=r"the following tables: shop\.by_address"):
-        bench.make("ALTER TYPE shop.address ADD country text")
-
-
-@pytest.mark.parametrize("type_", ["frozen<address>", "frozen<list<frozen<address>>>"])
-def test_no_view_is_partitioned_by_a_column_whose_values_may_lack_a_field(
-    bench: Bench, type_: str
-) -> None:
-    """They would have other tokens than equal values that were written later."""
-    table = "CREATE TABLE shop.{} (id int PRIMARY KEY, at {})"
-    view = """CREATE MATERIALIZED VIEW shop.by_{0} AS SELECT * FROM shop.{0}
-              WHERE id IS NOT NULL AND at IS NOT NULL PRIMARY KEY ({1})"""
-    bench.make(ADDRESS, table.format("old", type_), "ALTER TYPE shop.address ADD city text")
-    with pytest.raises(InvalidRequest, match=r"type shop\.address has gained a field"):
-        bench.make(view.format("old", "at, id"))
-    bench.make(view.format("old", "id, at"))
-    bench.make(table.format("later", type_), view.format("later", "at, id"))
-    bench.make(
-        "DROP MATERIALIZED VIEW shop.by_old",
-        "ALTER TABLE shop.old ADD near frozen<address>",
-        view.format("old", "near, id").replace("AND at", "AND near"),
-    )
