@@ -209,6 +209,19 @@ def test_values_from_before_and_after_a_new_field_share_a_partition(
         assert sorted(found) == rows, source
 
 
+@pytest.mark.parametrize("condition", ["", "IF EXISTS"])
+def test_a_list_element_from_before_a_new_field_is_removed_by_value(condition: str) -> None:
+    shop = shop_with(
+        "CREATE TYPE g.a (x int)",
+        "CREATE TABLE g.x (k int PRIMARY KEY, l list<frozen<a>>)",
+        "INSERT INTO g.x (k, l) VALUES (1, [{x: 1}, {x: 2}])",
+        "ALTER TYPE g.a ADD y int",
+        "UPDATE g.x SET l = l + [{x: 1}, {x: 1, y: 2}] WHERE k = 1",
+        f"UPDATE g.x SET l = l - [{{x: 1}}] WHERE k = 1 {condition}",
+    )
+    assert literals(shop.ask("SELECT l FROM g.x")) == [["[{x: 2, y: null}, {x: 1, y: 2}]"]]
+
+
 def test_views_and_indexes_keep_the_scale_of_decimal_keys() -> None:
     where = "WHERE k IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL"
     shop = shop_with(

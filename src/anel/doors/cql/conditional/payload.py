@@ -94,10 +94,17 @@ class PutAt(RowStep, frozen=True, tag=7):
 
 
 class RemoveValues(RowStep, frozen=True, tag=8):
-    """Delete the list elements that equal one of `values`."""
+    """Delete the list elements that equal one of `values` when they are trimmed.
+
+    Attributes:
+        type_name: The elements' type.
+        types: The user types that it uses.
+    """
 
     name: bytes
     values: tuple[bytes, ...]
+    type_name: str = "blob"
+    types: dict[str, Fields] = {}
 
 
 class Count(RowStep, frozen=True, tag=9):

@@ -13,6 +13,7 @@ Source: Cassandra's `PartitionUpdate.withUpdatedTimestamps`; CORRECTNESS 3 and 1
 from anel.data import row
 from anel.data.mutation import Deletion, encode_deletion
 from anel.data.row import PRUNING, Entry, Kind
+from anel.data.schema.keyspace import UserType
 from anel.data.types.parse import parse_type
 from anel.doors.cql.conditional.judging import Judge
 from anel.doors.cql.conditional.payload import (
@@ -163,9 +164,11 @@ class PartitionWriter:
                 self._prepend(name, values)
             case PutAt():
                 self._put_at(step)
-            case RemoveValues(name, values):
+            case RemoveValues(name, values, type_name, types):
+                known = {it: UserType("", it, fields) for it, fields in types.items()}
+                element = parse_type(type_name, known.get)
                 for entry in elements(self._cells or {}, name):
-                    if entry.value in values:
+                    if element.trimmed(entry.value) in values:
                         self._add(Kind.TOMBSTONE, name, entry.path)
 
     # ------------------------------------------------------------------ entries

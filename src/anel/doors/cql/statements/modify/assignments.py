@@ -153,7 +153,7 @@ class RemoveValues(ValueAssignment):
         type_ = self.column.type
         assert isinstance(type_, ListType)
         if isinstance(value, bytes):
-            writing.remove_values(self.column, frozenset(type_.unpack(value)))
+            writing.remove_values(self.column, frozenset(type_.unpack(type_.trimmed(value))))
 
 
 class SetEntry(ValueAssignment):

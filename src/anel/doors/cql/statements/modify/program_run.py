@@ -39,7 +39,7 @@ from anel.doors.cql.conditional.payload import (
     Write,
     encode_payload,
 )
-from anel.doors.cql.conditional.recording import recording_of
+from anel.doors.cql.conditional.recording import recording_of, user_types
 from anel.doors.cql.foreign.redis_data import check_write, is_redis_data
 from anel.doors.cql.statements.modify.changes import check_key, check_size
 from anel.doors.cql.statements.modify.writing import Run, Writing, check_indexed
@@ -179,8 +179,9 @@ class ProgramWriting(Writing):
         self._steps.append(PutAt(column.cell, index, value, missing))
 
     def remove_values(self, column: ShapeColumn, unwanted: frozenset[bytes]) -> None:
-        """Delete every element of a list that equals one of these."""
-        self._steps.append(RemoveValues(column.cell, tuple(sorted(unwanted))))
+        """Delete every element of a list that equals one of these trimmed values."""
+        (element,) = column.type.element_types
+        self._steps.append(RemoveValues(column.cell, tuple(sorted(unwanted)), element.name))
 
     def count(self, column: ShapeColumn, delta: int) -> None:
         """Add to a counter."""
@@ -214,12 +215,20 @@ class ProgramWriting(Writing):
                 for step in self._steps
             ]
         if any(isinstance(step, _READING) for step in self._steps):
+            self._steps = [
+                self._typed(step, shape) if isinstance(step, RemoveValues) else step
+                for step in self._steps
+            ]
             draft.suffixes[suffix] = None
         write = Write(suffix, tuple(self._steps), self.ttl_s)
         size = sum(len(value) for step in write.steps for value in _values(step))
         self._programs.size += size
         check_size(size, self._programs.size)
         draft.writes.append(write)
+
+    def _typed(self, step: RemoveValues, shape: TableShape) -> RemoveValues:
+        keyspace = self.run.catalog.backend.schema.keyspace(shape.keyspace)
+        return replace(step, types=user_types([shape.columns[step.name.decode()]], keyspace))
 
     def _bounded(self, step: AddTo, shape: TableShape, key: bytes) -> AddTo:
         """Bound a sum by the keys of the table's views, since only the leader knows its size."""

@@ -269,9 +269,10 @@ class Writing:
             self.cell(column.cell, value, path)
 
     def remove_values(self, column: ShapeColumn, unwanted: frozenset[bytes]) -> None:
-        """Delete every element of a list that equals one of these."""
+        """Delete every element of a list that equals one of these trimmed values."""
+        (element,) = column.type.element_types
         for entry in self._elements(column):
-            if entry.value in unwanted:
+            if element.trimmed(entry.value) in unwanted:
                 self.tombstone(column.cell, entry.path)
 
     def _elements(self, column: ShapeColumn) -> list[Entry]:
