@@ -9,9 +9,13 @@ import pytest
 from anel.doors.resp.databases import SINGLE
 from anel.doors.resp.layout import LEASES
 from anel.doors.resp.protocol.reply import OK, bulks
+from anel.doors.resp.server import flush
+from anel.flow import Signal
+from anel.internode.messages import MessageType
 from anel.runtime.host.door_backend import sweep_when_ready
 from anel.simulation.workloads.conditional_collections import strings_in
 from tests.kit import redis_doors
+from tests.kit.links import nothing, of_kind
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
 REQUEUED_MS = 16_000  # Two sweeps, and one that an election has failed.
@@ -155,6 +159,33 @@ def test_flushdb_ends_the_leases_of_its_database_only() -> None:
     ring.stop(1)
     ring.world.run(REQUEUED_MS)
     assert (ring.elements(0, 1), ring.elements(0, 2)) == ((), (b"a",))
+
+
+@pytest.mark.parametrize("step", ["the truncation", "the end of the leases"])
+def test_an_abandoned_flushdb_ends_no_later_lease(step: str, monkeypatch) -> None:
+    ring, tried = Doors(), Signal[None]()
+    ring.call(ring.connect(0), b"RPUSH other a")
+    if step == "the truncation":
+
+        async def fail_slowly(_) -> None:
+            await tried
+
+        monkeypatch.setattr(flush, "_truncate_if_alone", fail_slowly)
+    through = next(index for index in range(3) if ring.member(index).lead is None)
+    ring.delays = of_kind(MessageType.GROUP_REQUEST, source=through)
+    abandoned = ring.begin(through, "FLUSHDB", settle_ms=700).client
+    abandoned.has_left = True
+    abandoned.session.input_ended()
+    early, ring.delayed, ring.delays = ring.delayed, [], nothing
+    worker = ring.connect(through)
+    assert ring.ask(worker, "RPUSH q a", "BLPOP q 0") == ["q", "a"]
+    ring.delayed = early
+    ring.deliver()
+    tried.fire(None)
+    ring.world.run(200)
+    ring.stop(through)
+    ring.world.run(REQUEUED_MS)
+    assert ring.elements((through + 1) % 3) == (b"a",)
 
 
 def lost_in_a_storm(seed: int, *, leases: bool) -> list[bytes]:

@@ -20,17 +20,20 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
+from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.kit.backend import Backend
 from anel.doors.kit.peer_calls import tell_own_door
-from anel.doors.kit.ring import Ring, spawn
+from anel.doors.kit.ring import call, spawn
 from anel.doors.resp.databases import SPREAD, Database, program_on
 from anel.doors.resp.layout import LEASES
 from anel.doors.resp.plan import items_of
 from anel.doors.resp.programs.leased_pops import SWEEP_MS
 from anel.doors.resp.programs.payload import one_command
+from anel.doors.resp.protocol.failure import failure
 from anel.errors import NotReady, WriteTimeout
 from anel.flow import next_turn
+from anel.programs.callers import OVERDUE, Caller
 
 # Time for a client to store the element elsewhere, as Celery does over another connection.
 _HOLD_MS = 1_000
@@ -81,9 +84,13 @@ class Leases:
         self._fresh.pop((place, client), None)
         self._due.pop((place, client), None)
 
-    async def flush(self, database: Database) -> bytes:
-        """End all leases of a database."""
-        return await self._run(database, b"del", LEASES)
+    async def flush(self, database: Database, caller: Caller) -> bytes:
+        """End all leases of a database, but none that began after the caller had given up."""
+        assert database.tag is not None
+        if caller.is_overdue():
+            return failure(OVERDUE)
+        place = Place(database, database.tag)
+        return await _run(self._backend, place, b"del", LEASES, caller=caller)
 
     def _tick(self) -> None:
         due, self._due, self._fresh = self._due, self._fresh, {}
@@ -113,15 +120,11 @@ class Leases:
         assert database.tag is not None
         place, previous = Place(database, database.tag), set(seen)
         seen.clear()
-        seen.update(_strings_of(await self._run(database, b"hkeys", LEASES)))
+        seen.update(_strings_of(await _run(self._backend, place, b"hkeys", LEASES)))
         # The last one popped is pushed first, so that the elements keep their order.
         for lease in sorted(previous & seen, reverse=True):
             await _requeue(self._backend, place, b"anel.requeue", lease)
             await next_turn(self._backend)
-
-    async def _run(self, database: Database, *words: bytes) -> bytes:
-        assert database.tag is not None
-        return await _run(self._backend, Place(database, database.tag), *words)
 
 
 async def sweep_tag(backend: Backend, tag: bytes) -> None:
@@ -141,14 +144,17 @@ async def _requeue(backend: Backend, place: Place, *words: bytes) -> None:
         tell("requeued", place.database.number, event, key)
 
 
-async def _run(backend: Backend, place: Place, *words: bytes) -> bytes:
+async def _run(
+    backend: Backend, place: Place, *words: bytes, caller: Caller | None = None
+) -> bytes:
     table = backend.table_by_id(REDIS_TABLE_ID)
     if table is None or not backend.ready:
         raise NotReady("this node is starting or stopping")
     writes = words[0] != b"hkeys"
     payload = one_command(list(words), protocol=2, is_read=not writes)
     program = program_on(table.id, *place, [LEASES], payload, writes=writes)
-    return await Ring(backend).run(table, program)
+    levels = ConsistencyLevel.SERIAL, ConsistencyLevel.QUORUM
+    return await call(partial(backend.programs.run, table, program, *levels, caller=caller))
 
 
 def _strings_of(answer: bytes) -> list[bytes]:
