@@ -9,11 +9,13 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived import key_snapshot
 from anel.derived.key_snapshot import KeySnapshot
 from anel.doors.resp.layout import place
-from anel.doors.resp.programs import whole_database
+from anel.doors.resp.programs import all_keys, whole_database
 from anel.internode.messages import MessageType
+from anel.limits import CLOCK_DRIFT_MS_MAX
 from anel.notices import Notice
 from anel.programs.transactions.steps import Finish
 from anel.raft.leading.long_program import LongProgram
+from anel.storage.records import RecordStore
 from tests.kit.redis_doors import Doors
 from tests.kit.schedules import each_bug, each_schedule
 from tests.kit.slicing import slice_finely
@@ -256,6 +258,45 @@ def test_a_flush_of_too_many_bytes_goes_by_pages_at_once(database, bytes_max, mo
     assert ring.begin(client, "FLUSHDB").reply(within_ms=1_000) == "OK"
     assert ring.ask(client, "KEYS *") == []
     assert ring.doors[1].backend.notices.counts[Notice.REDIS_SPLIT_COMMAND] == 1
+
+
+def with_strings(patch, database, size_bytes):
+    """Return a ring on which a step of FLUSHDB may delete four large strings, and a client."""
+    patch.setattr(whole_database, "FLUSHED_LARGE_BYTES_MAX", 4_500)
+    patch.setattr(all_keys, "LARGE_STRING_BYTES", 500)
+    patch.setattr("anel.doors.resp.server.flush.RANGE_RECORDS_MAX", 4)
+    ring = one_group(database=database)
+    client = ring.connect(1, database)
+    ring.ask(client, *(f"SET {name} {'v' * size_bytes}" for name in NAMES))
+    return ring, client
+
+
+@pytest.mark.parametrize("database", [0, 1])
+def test_no_replica_loads_more_large_strings_than_a_step_of_a_flush_may_delete(
+    database, monkeypatch
+):
+    ring, client = with_strings(monkeypatch, database, 1_000)
+    write_rows, loaded = RecordStore.write_rows, []
+
+    def note(self, rows, changes):
+        loaded.append(sum(len(old) for old, _ in rows.values()))
+        write_rows(self, rows, changes)
+
+    monkeypatch.setattr(RecordStore, "write_rows", note)
+    assert "send it by itself" in str(ring.ask(client, "MULTI", "FLUSHDB", "EXEC"))
+    assert ring.ask(client, "DBSIZE") == str(JOBS)
+    assert (ring.ask(client, "FLUSHDB"), ring.ask(client, "KEYS *")) == ("OK", [])
+    assert 1_000 < max(loaded) <= 4_500
+    assert ring.doors[1].backend.notices.counts[Notice.REDIS_SPLIT_COMMAND] == 1
+
+
+@pytest.mark.parametrize("database", [0, 1])
+def test_small_or_expired_strings_do_not_split_a_flush(database, monkeypatch):
+    ring, client = with_strings(monkeypatch, database, 400)
+    ring.ask(client, *(f"SET large{it} {'v' * 1_000}" for it in range(4)))
+    ring.ask(client, f"SET brief {'v' * 1_000} PX 1")
+    ring.world.run(2 * CLOCK_DRIFT_MS_MAX)
+    assert ring.ask(client, "MULTI", "FLUSHDB", "DBSIZE", "EXEC") == ["OK", "0"]
 
 
 def test_a_flush_ends_the_wait_of_a_consumer_at_another_node():
