@@ -14,7 +14,7 @@ from typing import Protocol
 from anel.data.mutation import TABLE_SIZE
 from anel.env import NodeId
 from anel.errors import AnelError, InvalidRequest
-from anel.limits import GROUP_ENTRY_BYTES_MAX
+from anel.limits import ADMISSION_WINDOW_MIN, GROUP_ENTRY_BYTES_MAX
 from anel.programs.errors import pack_failure
 from anel.programs.program import CROSS_PARTITION
 from anel.raft.cross_partition import GroupEvaluation
@@ -73,6 +73,8 @@ class NextEntry:
         self._evaluation.unapplied = self._unapplied.keys()
         for waiter in self._waiters.take_for_entry():
             self._take(waiter)
+            if len(self._items) > ADMISSION_WINDOW_MIN:  # A slow machine would miss heartbeats.
+                self._host.expect_long_work()
             if self._is_closed or self._size_bytes > GROUP_ENTRY_BYTES_MAX:
                 break
         self._evaluation.unapplied = ()  # A script goes on reading, and is checked again later.
