@@ -24,10 +24,10 @@ from bench.report import QUEUES
 from bench.s3_load import S3_HEADERS
 from bench.servers import Server, page, ring
 
-THREE, MANY, ONE = "three", "five", "five, Redis in one group"
-_RINGS = {THREE: (3, "many"), MANY: (5, "many"), ONE: (5, "one")}
+THREE, FIVE, MANY = "three", "five", "five, Redis in many groups"
+_RINGS = {THREE: (3, "one"), FIVE: (5, "one"), MANY: (5, "many")}
 _CLIENTS = 15  # Each node of either ring has as many as the others.
-_JOBS = {THREE: 96, MANY: 16, ONE: 96}  # In one turn. With locks, a job may take a second.
+_JOBS = {THREE: 96, FIVE: 96, MANY: 16}  # In one turn. With locks, a job may take a second.
 _KEYS = 200
 _PIPELINE = 20
 _REPLY_WAIT_S = 60
@@ -45,7 +45,7 @@ def five_nodes(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, 
             yield from _of_queue(what, rings, libraries, options.rounds)
         for what, prepare in _LOADS.items():
             # Redis's groups do not concern the other protocols.
-            names = rings if prepare is _pipelines else (THREE, MANY)
+            names = rings if prepare is _pipelines else (THREE, FIVE)
             loads = {
                 name: replace(prepare(rings[name]), seconds=options.seconds) for name in names
             }
