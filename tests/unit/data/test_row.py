@@ -303,7 +303,7 @@ def seen_by_the_rules(
         )
 
     def lives(entry: Entry) -> bool:
-        has_expired = entry.expiry_ms != 0 and entry.expiry_ms <= now_ms
+        has_expired = entry.expiry_ms != 0 and entry.expiry_ms <= max(now_ms, row.SPENT_MS)
         return not has_expired and not is_covered(entry)
 
     markers = {Kind.LIVENESS, Kind.EXPIRING_LIVENESS}
