@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.limits import ADMISSION_WINDOW_MIN
 from anel.simulation.checkers.kafka import SOURCE
@@ -40,6 +41,7 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
             before_logout=bool,
             pause_if_away=bool,
             has_client_left=lambda: has_left,
+            is_behind=bool,
         )
         frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))
         door.session(connection).receive(2 * frame)
@@ -48,3 +50,36 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
 
     Story(story, monkeypatch).run()
     assert seen == [stored, int(not stored)]
+
+
+@pytest.mark.parametrize("was_paused", [True, False])
+def test_batches_without_acks_outlive_an_abandoned_request_before_them(monkeypatch, was_paused):
+    """The node finds its client gone either after a standstill, or while it stores a batch."""
+    seen = []
+
+    async def story(run):
+        async def next_offset():
+            *_, response = await run.wire.call(PRODUCE, produce(1), run.tries, [])
+            return response["topics"][0]["partitions"][0]["base_offset"]
+
+        first = await next_offset()
+        connection = SimpleNamespace(
+            client="h:1",
+            write=len,
+            close=bool,
+            before_logout=bool,
+            pause_if_away=bool,
+            has_client_left=lambda: True,
+            is_behind=lambda: was_paused,
+        )
+        session = run.wire._doors[run.ring.machines[0].env].session(connection)
+        frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(0))
+        refresh = request_frame(METADATA, METADATA.usual_version, {"topics": []})
+        session.receive(frame + refresh + 2 * frame)
+        if not was_paused:
+            session.closed()
+        await run.wire.sleep(2_000)
+        seen.append(await next_offset() - first - 1)
+
+    Story(story, monkeypatch).run()
+    assert seen == [3]

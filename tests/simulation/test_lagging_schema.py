@@ -20,17 +20,19 @@ from anel.doors.kafka.apis.topics import CREATE_TOPICS, DELETE_TOPICS
 from anel.doors.kafka.errors import Code
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import Ring, spawn
-from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable, Overloaded
+from anel.errors import AlreadyExists, InvalidRequest, LogUnavailable, NotReady, Overloaded
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import (
     ABSENCE_HOLD_MS_MAX,
     ABSENCE_MS,
     ADMISSION_PATIENCE_MS,
+    LOG_PROPOSE_MS,
     LOG_QUEUE_MAX,
     NS_PER_MS,
     STANDSTILL_MS,
 )
+from anel.metadata.log import RingLog
 from anel.node.returning.absence import Absence
 from anel.raft.groups import Groups
 from anel.security import changes
@@ -392,6 +394,14 @@ def test_a_backlog_lasts_as_long_as_its_input_is_held_back(town):
     assert town.world.run(ADMISSION_PATIENCE_MS + 500, lambda: not absence.has_backlog)
 
 
+def test_a_backlog_begins_before_the_node_has_looked_at_its_clock(town):
+    absence, seen = Absence(town.node(LATE)), []
+    env = town.node(LATE).env
+    env.set_timer(1, lambda: seen.append(absence.has_backlog))
+    _stand_still(town)
+    assert seen == [True]
+
+
 def _stand_still(town):
     """Pause the node LATE for long, and run until it has caught up."""
     town.node(LATE).env.stall((STANDSTILL_MS + 1) * NS_PER_MS)
@@ -422,6 +432,82 @@ def test_a_statement_that_waited_through_a_standstill_deletes_nothing(town, late
     assert read() == 0
 
 
+_TABLES = {
+    "plain": "(k int PRIMARY KEY, a int, l list<int>)",
+    "serial": "(k int PRIMARY KEY, a int) WITH serial = true",
+    "counts": "(k int PRIMARY KEY, a counter)",
+}
+_SET = "UPDATE app.{} SET a = 1 WHERE k = 1"
+# The table, the write that its client has repeated and then followed by another, and whether that
+# client sends timestamps.
+_LATE_WRITES = [
+    ("plain", _SET, False),
+    ("plain", "DELETE FROM app.{} WHERE k = 1", False),
+    ("plain", "UPDATE app.{} SET l = l + [1] WHERE k = 1", True),
+    ("serial", _SET, True),
+    ("counts", "UPDATE app.{} SET a = a + 1 WHERE k = 1", True),
+]
+
+
+def _write_late(town, table, write, *, has_timestamps):
+    """Return the outcome of a write that a standstill has delayed, and whether it changed a row."""
+
+    def run(through, text, timestamp):
+        machine = town.ring.machines[town.indexes[through]]
+        stamped = partial(town.sessions.run, timestamp=timestamp if has_timestamps else None)
+        return town.wait(partial(stamped, machine, text.format(table)))
+
+    town.cql(0, KEYSPACE.format("app", 3))
+    town.cql(0, f"CREATE TABLE app.{table} {_TABLES[table]}")
+    sent_at = town.node(0).clock.now()
+    assert run(0, write, sent_at) is VOID
+    if table != "counts":
+        assert run(0, "UPDATE app.{} SET a = 2 WHERE k = 1", sent_at + 1) is VOID
+    read = partial(town.cql, 0, f"SELECT * FROM app.{table} WHERE k = 1")
+    before = read().content
+    _stand_still(town)
+    return run(LATE, write, sent_at), read().content != before
+
+
+@pytest.mark.parametrize("is_guarded", [True, False])
+@pytest.mark.parametrize(("table", "write", "has_timestamps"), _LATE_WRITES)
+def test_a_write_that_waited_through_a_standstill_changes_nothing(
+    town, table, write, has_timestamps, is_guarded
+):
+    Absence(town.node(LATE))
+    if not is_guarded:
+        town.node(LATE).door_calls.has_backlog = bool
+    outcome, has_changed = _write_late(town, table, write, has_timestamps=has_timestamps)
+    assert (isinstance(outcome, Overloaded), has_changed) == (is_guarded, not is_guarded)
+
+
+@pytest.mark.parametrize(
+    "write", [_SET, "DELETE FROM app.{} WHERE k = 1", "UPDATE app.{} SET l = null WHERE k = 1"]
+)
+def test_a_late_write_that_its_timestamp_orders_is_served(town, write):
+    Absence(town.node(LATE))
+    assert _write_late(town, "plain", write, has_timestamps=True) == (VOID, False)
+
+
+@pytest.mark.parametrize("is_guarded", [True, False])
+def test_a_drop_does_not_go_on_after_a_standstill_between_its_steps(
+    town, monkeypatch, is_guarded
+):
+    """The statement finds no table, and reads the log to be sure. Its node pauses in that read."""
+    if not is_guarded:
+        monkeypatch.setattr(RingLog, "_has_slept_past_deadline", lambda *_: False)
+    town.cql(0, KEYSPACE.format("app", 3))
+    outcomes = []
+    machine = town.ring.machines[town.indexes[LATE]]
+    town.sessions.run(machine, "DROP TABLE IF EXISTS app.t", outcomes.append)
+    town.node(LATE).env.stall(3 * LOG_PROPOSE_MS * NS_PER_MS)
+    assert isinstance(town.cql(0, TABLE), SchemaChange)
+    assert town.world.run(60_000, lambda: bool(outcomes))
+    town.world.run(2_000)
+    assert isinstance(outcomes[0], NotReady) == is_guarded
+    assert bool(columns(town.node(0))) == is_guarded
+
+
 @pytest.mark.parametrize("has_left", [True, False])
 def test_a_topic_outlives_a_deletion_whose_client_left_during_a_standstill(town, has_left):
     topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
@@ -435,6 +521,7 @@ def test_a_topic_outlives_a_deletion_whose_client_left_during_a_standstill(town,
         before_logout=bool,
         pause_if_away=bool,
         has_client_left=lambda: has_left,
+        is_behind=bool,
     )
     request = {"topics": [{"name": "orders"}], "topic_names": ["orders"]}
     frame = request_frame(DELETE_TOPICS, DELETE_TOPICS.usual_version, request)

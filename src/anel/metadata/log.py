@@ -294,20 +294,23 @@ class RingLog:
             return
         if proposal.known != position.index:
             proposal.refusal = self._make(proposal, position)
-        if proposal.entry is None:
-            has_caught_up = self._last_complete_read > proposal.reads_before
-            if has_caught_up or proposal.kind not in _CLIENTS_KINDS:
-                self._end(proposal, proposal.refusal)
-            else:
-                self.catch_up(partial(self._judge_again, proposal))
+        if proposal.entry is None and proposal.kind not in _CLIENTS_KINDS:
+            self._end(proposal, proposal.refusal)
             return
         if self._has_slept_past_deadline(proposal):
             # A drop would hit the table that its client has since created through another node.
+            # A mere read of the log fails too, since the next step of its request may be a drop.
             if proposal.may_have_happened:
                 self._give_up(proposal, position.configuration)
             else:
                 reason = "this node stood still for too long; nothing was done, try again"
                 self._end(proposal, NotReady(reason))
+            return
+        if proposal.entry is None:
+            if self._last_complete_read > proposal.reads_before:
+                self._end(proposal, proposal.refusal)
+            else:
+                self.catch_up(partial(self._judge_again, proposal))
             return
         snapshot = encode_snapshot(self.snapshot()) if proposal.brings_snapshot else b""
         self._run(

@@ -35,6 +35,9 @@ class SchemaIndex:
     def table(self, keyspace: str, name: str) -> Table | None:
         return self._named.get((keyspace, name))
 
+    def creating_node(self, keyspace: str, table: str = "") -> bytes:
+        return self.schema.creating_node(keyspace, table)
+
     def table_by_id(self, table: bytes) -> Table | None:
         """Return the table with this id, or None if it was dropped or is not known here yet."""
         return self._tables.get(table)

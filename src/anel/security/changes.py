@@ -6,14 +6,13 @@ The functions read the current roles, and are called again if a concurrent chang
 Source: Apache Cassandra 5.0, for the rules and the error messages.
 """
 
-from collections.abc import Iterable
-from functools import partial
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from msgspec.structs import replace
 
 from anel.errors import InvalidRequest
-from anel.security.audit import THE_NODE, Actor
+from anel.security.audit import Actor
 from anel.security.permissions import (
     Permission,
     applicable,
@@ -84,15 +83,28 @@ def revoke(roles: Roles, name: str, permissions: Iterable[str], resource: str) -
 
 
 def assign_owner(
-    roles: Roles, resource: str, owner: str, done: Done, *, by: Actor = THE_NODE
+    roles: Roles,
+    resource: str,
+    owner: str,
+    done: Done,
+    *,
+    by: Actor,
+    is_superseded: Callable[[], bool],
 ) -> None:
     """Make the creator of a keyspace or table its owner; an empty `owner` clears all grants.
 
     Call it right after the change of the schema, with which this node has caught up.
+
+    Args:
+        is_superseded: Returns whether the name has been dropped or created again since that
+            change, as may happen while this node stands still. Its grants then stay as they are.
     """
-    if own(roles, resource, owner):
-        what = f"{shown(resource)} belongs to {owner or 'nobody'}"
-        roles.change(what, partial(own, roles, resource, owner), done, by=by)
+
+    def make() -> Changes:
+        return {} if is_superseded() else own(roles, resource, owner)
+
+    if make():
+        roles.change(f"{shown(resource)} belongs to {owner or 'nobody'}", make, done, by=by)
     else:
         done(None)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 import ssl
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,8 +16,9 @@ from anel.errors import CommandFailed, ConfigurationError
 from anel.runtime.net.certificates import Certificates, Guard, NodeGuard, _try, read_credentials
 from anel.runtime.net.listener import Connection
 from anel.runtime.net.tls_link import beneath_tls
+from anel.system import IS_LINUX
 from tests.process.kit.waiting import wait_until
-from tests.unit.runtime.net.test_listener import Door, Echo
+from tests.unit.runtime.net.test_listener import Away, Door, Echo
 from tests.unit.runtime.world import MakePeer, Peer, until
 
 LARGE = bytes(range(256)) * 4_000  # Many records.
@@ -88,6 +90,23 @@ def test_one_port_takes_tls_and_plain(
         assert door.listener.connections == 2
 
     loop.run_until_complete(story())
+
+
+@pytest.mark.skipif(not IS_LINUX, reason="Only Linux reports a close behind unread bytes.")
+def test_a_handshake_that_was_abandoned_during_a_standstill_is_dropped(loop, door, folder):
+    errors, hello = [], ssl.MemoryBIO()
+    loop.set_exception_handler(lambda _, context: errors.append(context))
+    door.listener.absence = away = Away()
+    away.has_backlog = True
+    with pytest.raises(ssl.SSLWantReadError):
+        folder.client().wrap_bio(ssl.MemoryBIO(), hello, server_hostname="x").do_handshake()
+
+    loop.run_until_complete(door.open(guard(loop, folder.settings())))
+    with socket.create_connection(door.address) as client:
+        client.sendall(hello.read())
+        client.shutdown(socket.SHUT_WR)
+        loop.run_until_complete(until(lambda: door.sessions and not door.listener.connections))
+    assert errors == []
 
 
 def test_large_requests_and_answers_pass(

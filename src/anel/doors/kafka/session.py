@@ -143,6 +143,9 @@ class KafkaSession(PacedSession):
                 return
             if len(self._input) < size or not self._is_admitted(size):
                 return
+            if self._is_hung_up and not self._is_produce_next():
+                del self._input[:size]
+                continue
             with memoryview(self._input) as view:
                 frame = bytes(view[:size])
             del self._input[:size]
@@ -163,7 +166,8 @@ class KafkaSession(PacedSession):
             is_tight = self._broker.admission.is_tight
             is_overdue = is_tight and self.sender.is_overdue and request["acks"] != 0
         else:  # It takes no turn, so it can have waited only in its socket.
-            is_overdue = self._broker.backend.door_calls.has_backlog()
+            has_backlog = self._broker.backend.door_calls.has_backlog()
+            is_overdue = has_backlog or self._connection.is_behind()
         return is_overdue and self._connection.has_client_left()
 
     def _next_slice(self) -> None:
@@ -180,7 +184,7 @@ class KafkaSession(PacedSession):
     def _may_begin(self) -> bool:
         is_produce = self._is_produce_next()
         # With acks=0 a client closes its connection as soon as it has sent its last batch.
-        is_served = not self.is_over or (self._is_hung_up and is_produce)
+        is_served = not self.is_over or self._is_hung_up
         if not is_served or self._is_held or self._is_posted or self._client.must_close:
             return False
         return not self._slots or (
@@ -206,8 +210,9 @@ class KafkaSession(PacedSession):
                 request = handler.api.request.decode(version, frame, at)
             if self._is_abandoned(key, request):
                 self._broker.admission.dropped += 1
-                self._input.clear()
-                self._end()
+                if key == _PRODUCE:  # Behind other requests there may be batches with acks=0.
+                    self._input.clear()
+                    self._end()
                 return
             if key == _PRODUCE:
                 slot.seat = self._broker.admission.enter(_cost(len(frame)))

@@ -38,6 +38,9 @@ class SchemaPort(Protocol):
     def table(self, keyspace: str, name: str) -> Table | None:
         """Return the current definition of a table, or None if it does not exist."""
 
+    def creating_node(self, keyspace: str, table: str = "") -> bytes:
+        """Return the node through which a table, or else a keyspace, was created; b"" for none."""
+
     def found_tables(self, keyspace: str, tables: Mapping[str, TableDefinition]) -> None:
         """Create a door's built-in keyspace and tables where they are missing.
 

@@ -35,6 +35,9 @@ class SchemaInMemory:
         present = self.known.get(keyspace)
         return None if present is None else present.table(name)
 
+    def creating_node(self, keyspace: str, table: str = "") -> bytes:
+        return self.schema.creating_node(keyspace, table)
+
     def create_keyspace(
         self,
         name: str,
@@ -77,7 +80,7 @@ class SchemaInMemory:
         self._clock += 1
         before = self.schema
         try:
-            self.schema = change(self.schema, Stamp(self._clock, b"me"))
+            self.schema = change(self.schema, Stamp(self._clock, facts(1).node))
         except RequestRefused as refusal:
             done(refusal)
             return

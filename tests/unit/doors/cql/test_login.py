@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.data.schema.schema import Column, TableDefinition
+from anel.data.schema.schema import Column, Stamp, TableDefinition
 from anel.doors.cql.failure import (
     BAD_CREDENTIALS,
     INVALID,
@@ -212,6 +212,29 @@ def test_who_makes_a_table_owns_it_and_a_dropped_one_is_forgotten() -> None:
     assert next(iter(roles)).permissions.keys() == {"data/shop", "data/shop/cart"}
 
 
+@pytest.mark.parametrize(
+    "late", ["CREATE TABLE shop.x (k int PRIMARY KEY)", "DROP TABLE shop.till"]
+)
+def test_a_late_request_leaves_the_grants_on_a_table_that_has_taken_its_name(late):
+    name = "x" if "CREATE" in late else "till"
+    ana = ANA.granted("data/shop", Permission.CREATE, Permission.DROP)
+    bob = role("bob", "x").granted(f"data/shop/{name}", Permission.SELECT)
+    gate = Gate(ana, bob)
+    gate.enter("ana", "secret")
+    book = gate.node.schema
+
+    def create_through_another_node():
+        schema = book.schema
+        if schema.table("shop", name):
+            schema = schema.drop_table("shop", name)
+        definition = TableDefinition((Column("k", "int", "partition"),))
+        book.schema = schema.create_table("shop", name, definition, Stamp(99, b"another"))
+
+    book.listeners.append(create_through_another_node)
+    assert gate.run(late) is None
+    assert list(gate.node.logins.roles) == [ana, bob]
+
+
 def test_where_nobody_has_to_log_in_roles_are_not_to_be_changed() -> None:
     connection = FakeConnection()
     connection.start()
@@ -236,6 +259,15 @@ def test_only_superusers_have_to_do_with_superusers() -> None:
         assert refused is not None
         assert refused[0] == UNAUTHORIZED, text
     assert gate.run("DROP ROLE ana") == (INVALID, "Cannot DROP primary role for current login")
+
+
+def test_a_drop_is_refused_as_long_as_its_connection_is_behind():
+    gate = Gate(role("root", "x", is_superuser=True))
+    gate.enter("root", "x")
+    gate.session.is_behind = lambda: True
+    assert gate.run("DROP TABLE shop.cart")[0] == OVERLOADED
+    gate.session.is_behind = bool
+    assert gate.run("DROP TABLE shop.cart") is None
 
 
 def test_roles_are_listed_but_not_changed_just_after_a_standstill() -> None:

@@ -3,11 +3,9 @@
 import asyncio
 import socket
 from collections.abc import Iterator
-from dataclasses import replace
 
 import pytest
 
-from anel.doors.kit.admission import Admission
 from anel.doors.kit.door import OpenDoor
 from anel.env import Address
 from anel.errors import AnelError
@@ -19,7 +17,6 @@ from anel.runtime.net.tls_link import Guard
 from anel.security.roles import ANYONE, NOBODY
 from anel.system import IS_LINUX
 from anel.system.sockets import has_peer_closed
-from tests.kit.manual_clock import ManualClock
 from tests.unit.runtime.world import PATIENCE_S, until
 
 
@@ -169,58 +166,6 @@ def test_held_input_and_its_end_are_passed_on_in_their_order(loop, door):
         assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two"
 
     loop.run_until_complete(scenario())
-
-
-@pytest.mark.skipif(not IS_LINUX, reason="Only Linux reports a close behind unread bytes.")
-@pytest.mark.parametrize("is_held", [False, True])  # Otherwise it is accepted after the wait.
-@pytest.mark.parametrize(
-    ("has_backlog", "has_left"), [(True, True), (True, False), (False, True)]
-)
-def test_input_of_a_client_that_left_during_a_standstill_is_overdue(
-    loop, door, is_held, has_backlog, has_left
-):
-    admission, away = Admission(ManualClock(), refuses=False), Away()
-    door.listener.door = replace(door.listener.door, admissions=(admission,))
-    door.listener.absence, away.has_backlog = away, has_backlog
-    away.present_until_ns = int(not is_held)
-    ours, theirs = socket.socketpair()
-
-    async def scenario():
-        theirs.sendall(b"one")
-        if has_left and not is_held:
-            theirs.shutdown(socket.SHUT_WR)
-        await loop.connect_accepted_socket(lambda: Connection(door.listener), ours)
-        if is_held:
-            await until(lambda: away.waiting)
-            if has_left:
-                theirs.shutdown(socket.SHUT_WR)
-            away.waiting.pop()()
-        await until(lambda: door.sessions[0].received)
-
-    with theirs:
-        loop.run_until_complete(scenario())
-    assert admission.is_tight == (has_backlog and has_left)
-
-
-@pytest.mark.skipif(not IS_LINUX, reason="Only Linux reports a close behind unread bytes.")
-def test_a_port_without_turns_drops_the_input_of_a_client_that_left_during_a_standstill(
-    loop, door
-):
-    door.listener.absence = away = Away()
-    away.has_backlog = True
-    ours, theirs = socket.socketpair()
-
-    async def scenario():
-        theirs.sendall(b"one")
-        await loop.connect_accepted_socket(lambda: Connection(door.listener), ours)
-        await until(lambda: away.waiting)
-        theirs.shutdown(socket.SHUT_WR)
-        away.waiting.pop()()
-        await until(lambda: door.sessions[0].is_closed)
-
-    with theirs:
-        loop.run_until_complete(scenario())
-        assert (door.sessions[0].received, theirs.recv(100)) == (b"", b"sorry\n")
 
 
 async def withheld(door, login, *replies):

@@ -14,11 +14,12 @@ from anel.doors.cql.statements.ddl.keyspaces import (
     create_keyspace,
     drop_keyspace,
 )
-from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, check_not_late, full_name
+from anel.doors.cql.statements.ddl.schema_plan import SchemaPlan, full_name
 from anel.doors.cql.statements.ddl.table_alterations import alter_table
 from anel.doors.cql.statements.ddl.tables import create_table, drop_table
 from anel.doors.cql.statements.ddl.types import alter_type, create_type, drop_type
 from anel.doors.cql.statements.ddl.views import change_view, plan_create_view
+from anel.doors.cql.statements.lateness import check_not_late
 from anel.doors.kit import ring
 from anel.errors import InvalidRequest
 from anel.security.permissions import OWN_KEYSPACES
@@ -70,7 +71,7 @@ def plan_definition(
 
     async def run(call: Call) -> Result:
         if not isinstance(statement, _Creation):  # A late one destroys nothing.
-            check_not_late(catalog)
+            check_not_late(catalog, call)
         node = ring.Ring(catalog.backend)
         if _builds_on_schema(statement):
             await node.catch_up()
@@ -153,7 +154,7 @@ async def _truncate(
         raise InvalidRequest(
             "Cannot TRUNCATE materialized view directly; must truncate base table instead"
         )
-    check_not_late(catalog)
+    check_not_late(catalog, call)
     await ring.call(
         partial(catalog.backend.truncate, shape.table, is_abandoned=lambda: call.is_abandoned)
     )

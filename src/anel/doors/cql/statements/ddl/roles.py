@@ -21,7 +21,8 @@ from anel.doors.cql.catalog import Catalog
 from anel.doors.cql.grammar import syntax
 from anel.doors.cql.protocol.wire import I32
 from anel.doors.cql.rights import check
-from anel.doors.cql.statements.ddl.schema_plan import check_not_late, full_name
+from anel.doors.cql.statements.ddl.schema_plan import full_name
+from anel.doors.cql.statements.lateness import check_not_late
 from anel.doors.kit.role_changes import CheckedChange, CheckedRevoke
 from anel.errors import (
     InvalidRequest,
@@ -103,7 +104,7 @@ class RolePlan:
             )
         statement, roles = self._statement, self._catalog.backend.logins.roles
         if not isinstance(statement, syntax.ListRoles | syntax.ListPermissions):
-            check_not_late(self._catalog)
+            check_not_late(self._catalog, call)
         match statement:
             case syntax.CreateRole():
                 self._create(statement, call, roles)

@@ -17,7 +17,6 @@ from anel.errors import (
     AlreadyExists,
     InvalidRequest,
     NotAuthorised,
-    Overloaded,
     Unconfirmed,
     UnknownTable,
 )
@@ -80,19 +79,6 @@ def check_changeable(keyspace: str) -> None:
     """Raise `NotAuthorised` for a system keyspace, which clients may not change."""
     if keyspace in OWN_KEYSPACES:
         raise NotAuthorised(f"{keyspace} keyspace is not user-modifiable.")
-
-
-def check_not_late(catalog: Catalog) -> None:
-    """Refuse a change that may have waited unread while this node stood still (CORRECTNESS 13).
-
-    A driver that gives up keeps its connection open, so the node cannot tell whether it has gone
-    on through another node. A late DROP would then hit a table that was created again.
-    """
-    if catalog.backend.door_calls.has_backlog():
-        raise Overloaded(
-            "this node has just stood still, and the statement may be older than later changes; "
-            "nothing was done, send it to another node or again in a few seconds"
-        )
 
 
 def check_keyspace(catalog: Catalog, keyspace: str) -> None:

@@ -22,6 +22,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.keyspace import Table
 from anel.data.schema.table_shape import TableShape
 from anel.doors.cql.call import VOID, Call
+from anel.doors.cql.statements.lateness import check_not_late
 from anel.doors.cql.statements.modify.writing import Run, Writing
 from anel.errors import InvalidRequest
 from anel.limits import (
@@ -181,8 +182,11 @@ class WriteExecution:
 
         Raises:
             InvalidRequest: They exceed the size of one write.
+            Overloaded: The request may be late, and its client's timestamps do not order it.
         """
         run = self.run
+        if self._depends_on_arrival():
+            check_not_late(run.catalog, run.call)
         mutations = []
         for made in run.changes.mutations(run.issued):
             if made is None:
@@ -190,6 +194,13 @@ class WriteExecution:
             else:
                 mutations.append(made)
         self._write(mutations)
+
+    def _depends_on_arrival(self) -> bool:
+        """Return whether this node's clock, or rows that it has read, decide what is written."""
+        run = self.run
+        if run.rows or run.has_list_elements:
+            return True
+        return any(part.writing.timestamp == run.issued for part in self.parts)
 
     def _write(self, mutations: Sequence[tuple[Table, bytes]]) -> None:
         run = self.run

@@ -121,6 +121,10 @@ class Run:
         return list_path(self._list_us, self.origin, at, is_front=is_front)
 
     @property
+    def has_list_elements(self) -> bool:
+        return self._sequence > 0 or self._list_us != self.issued
+
+    @property
     def origin(self) -> bytes:
         """Eight bytes that distinguish this node's list elements from other nodes'."""
         if not self._node:
