@@ -9,6 +9,8 @@ from arq import Retry, create_pool
 from arq.connections import RedisSettings
 
 ADDRESS = RedisSettings.from_dsn(os.environ["ANEL_URL"])
+# This release expects a loop, which Python 3.14 does not create. Later ones need an old redis-py.
+asyncio.set_event_loop(asyncio.new_event_loop())
 
 
 async def work(_: dict[str, Any], number: int) -> None:
