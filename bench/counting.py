@@ -20,10 +20,9 @@ from functools import cache, partial
 from itertools import count
 from pathlib import Path
 from types import CodeType, FrameType
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import anel
-from anel.config import RedisGroups
 from anel.env import Callback, NodeId
 from anel.flow import Flow
 from anel.limits import VNODES_PER_NODE
@@ -212,7 +211,7 @@ class _Ring(SimulatedRing):
 class Clients:
     """Clients that are spread over the nodes of a new ring with the default settings."""
 
-    redis_groups: RedisGroups = "one"
+    redis_groups: Literal["one", "many"] = "one"
 
     def __init__(
         self, nodes: int, view: RingView | None = None, clients: int = CLIENTS
