@@ -53,7 +53,10 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
 
 
 @pytest.mark.parametrize("was_paused", [True, False])
-def test_batches_without_acks_outlive_an_abandoned_request_before_them(monkeypatch, was_paused):
+@pytest.mark.parametrize(("acks", "stored"), [(0, 3), (-1, 1)])
+def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
+    monkeypatch, was_paused, acks, stored
+):
     """The node finds its client gone either after a standstill, or while it stores a batch."""
     seen = []
 
@@ -75,11 +78,12 @@ def test_batches_without_acks_outlive_an_abandoned_request_before_them(monkeypat
         session = run.wire._doors[run.ring.machines[0].env].session(connection)
         frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(0))
         refresh = request_frame(METADATA, METADATA.usual_version, {"topics": []})
-        session.receive(frame + refresh + 2 * frame)
+        later = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))
+        session.receive(frame + refresh + 2 * later)
         if not was_paused:
             session.closed()
         await run.wire.sleep(2_000)
         seen.append(await next_offset() - first - 1)
 
     Story(story, monkeypatch).run()
-    assert seen == [3]
+    assert seen == [stored]

@@ -37,7 +37,12 @@ class _ConsoleRequest(Request):
 
     def __init__(self, door: CqlDoor, query: Query, level: ConsistencyLevel) -> None:
         session = SimpleNamespace(
-            door=door, principal=query.principal, under_way=0, is_over=False, node_address=None
+            door=door,
+            principal=query.principal,
+            under_way=0,
+            is_over=False,
+            is_behind=bool,
+            node_address=None,
         )
         super().__init__(cast("Connection", session), _VERSION, 0, None)
         self.cost = 0

@@ -70,6 +70,7 @@ class KafkaSession(PacedSession):
         "_bytes_in_flight",
         "_client",
         "_connection",
+        "_has_skipped",
         "_input",
         "_is_hung_up",
         "_slots",
@@ -89,6 +90,7 @@ class KafkaSession(PacedSession):
         self._slots: deque[_Slot] = deque()
         self._bytes_in_flight = 0
         self._is_hung_up = False  # The client has closed the connection.
+        self._has_skipped = False  # Behind an abandoned request, only batches with acks=0 run.
 
     @property
     def paused(self) -> bool:
@@ -145,6 +147,7 @@ class KafkaSession(PacedSession):
                 return
             if self._is_hung_up and not self._is_produce_next():
                 del self._input[:size]
+                self._has_skipped = True
                 continue
             with memoryview(self._input) as view:
                 frame = bytes(view[:size])
@@ -162,12 +165,15 @@ class KafkaSession(PacedSession):
 
     def _is_abandoned(self, key: int, request: Message) -> bool:
         """Return whether a client has stopped waiting for the response to an overdue request."""
-        if key == _PRODUCE:
-            is_tight = self._broker.admission.is_tight
-            is_overdue = is_tight and self.sender.is_overdue and request["acks"] != 0
-        else:  # It takes no turn, so it can have waited only in its socket.
-            has_backlog = self._broker.backend.door_calls.has_backlog()
-            is_overdue = has_backlog or self._connection.is_behind()
+        if key == _PRODUCE and request["acks"] == 0:
+            return False
+        if self._has_skipped:
+            return True
+        is_overdue = (
+            self._broker.backend.door_calls.has_backlog() or self._connection.is_behind()
+        )
+        if key == _PRODUCE and self._broker.admission.is_tight:  # Only these take turns.
+            is_overdue = is_overdue or self.sender.is_overdue
         return is_overdue and self._connection.has_client_left()
 
     def _next_slice(self) -> None:
@@ -210,7 +216,8 @@ class KafkaSession(PacedSession):
                 request = handler.api.request.decode(version, frame, at)
             if self._is_abandoned(key, request):
                 self._broker.admission.dropped += 1
-                if key == _PRODUCE:  # Behind other requests there may be batches with acks=0.
+                self._has_skipped = True
+                if key == _PRODUCE:
                     self._input.clear()
                     self._end()
                 return

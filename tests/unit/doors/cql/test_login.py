@@ -261,13 +261,17 @@ def test_only_superusers_have_to_do_with_superusers() -> None:
     assert gate.run("DROP ROLE ana") == (INVALID, "Cannot DROP primary role for current login")
 
 
-def test_a_drop_is_refused_as_long_as_its_connection_is_behind():
+@pytest.mark.parametrize("has_backlog", [True, False])
+def test_a_refusal_closes_a_connection_that_stays_behind_for_longer_than_its_node(has_backlog):
     gate = Gate(role("root", "x", is_superuser=True))
     gate.enter("root", "x")
     gate.session.is_behind = lambda: True
-    assert gate.run("DROP TABLE shop.cart")[0] == OVERLOADED
-    gate.session.is_behind = bool
-    assert gate.run("DROP TABLE shop.cart") is None
+    gate.node.door_calls.has_backlog = lambda: has_backlog
+    gate.send(gate.envelope(wire.QUERY, gate.query("DROP TABLE shop.cart")))
+    assert gate.answers()[0].error[0] == OVERLOADED
+    gate.node.run_posted()
+    assert gate.session.is_over != has_backlog
+    assert gate.node.schema.table("shop", "cart") is not None
 
 
 def test_roles_are_listed_but_not_changed_just_after_a_standstill() -> None:

@@ -18,8 +18,12 @@ def may_be_late(catalog: Catalog, call: Call) -> bool:
 
 def check_not_late(catalog: Catalog, call: Call) -> None:
     """Raise `Overloaded`, at which drivers turn to another node, if a statement may be late."""
-    if may_be_late(catalog, call):
-        raise Overloaded(
-            "this node has just stood still, and the statement may be older than later changes; "
-            "nothing was done, send it to another node or again in a few seconds"
-        )
+    if not may_be_late(catalog, call):
+        return
+    refusal = Overloaded(
+        "this node has just stood still, and the statement may be older than later changes; "
+        "nothing was done, send it to another node or again in a few seconds"
+    )
+    if not catalog.backend.door_calls.has_backlog():
+        call.close_connection(refusal)  # A busy client's input may never run out.
+    raise refusal
