@@ -28,7 +28,7 @@ def generate(workload: Workload) -> Load:
     command = [sys.executable, "-m", "bench.measuring", json.dumps(asdict(workload))]
     answer = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if answer.returncode != 0:
-        raise RuntimeError(f"the load generator failed: {answer.stderr[-2000:]}")
+        raise RuntimeError(f"the load on {workload.addresses} failed: {answer.stderr[-2000:]}")
     load = Load(**json.loads(answer.stdout))
     if load.errors:
         raise RuntimeError(f"{load.errors} wrong replies, the first: {load.first_error}")
