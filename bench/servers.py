@@ -284,7 +284,7 @@ def _aws_peer(
 def kafka_broker(folder: Path) -> Iterator[Server | None]:
     """Run one Apache Kafka on loopback; yields None unless ANEL_KAFKA_JARS names its jars' folder.
 
-    Maven fetches them: `mvn dependency:copy-dependencies` for org.apache.kafka:kafka_2.13:4.1.0.
+    Maven fetches them: `mvn dependency:copy-dependencies` for org.apache.kafka:kafka_2.13:4.4.0.
     """
     jars = os.environ.get("ANEL_KAFKA_JARS")
     if jars is None:
