@@ -1,5 +1,8 @@
 """A hidden batch is restamped as a whole, and spreads no timestamp of the future (CORRECTNESS 9)."""
 
+import gc
+import weakref
+
 import pytest
 
 from anel.coordinator import lifts
@@ -139,3 +142,24 @@ def test_no_purge_passes_between_the_probes_and_the_writes(is_batch):
         deliver_one(cluster)
     cluster.run()
     assert node.requests.oldest > node.requests.last
+
+
+def test_a_stamped_write_is_freed_without_the_garbage_collector(cluster):
+    """Large mutations are few objects, so hundreds of MiB would wait for a collection."""
+
+    def done(failure):
+        outcomes.append(failure)
+
+    outcomes, is_alive, node = [], weakref.ref(done), cluster.nodes[0]
+    now = node.clock.now()
+    changes = [(TABLE, one_row(now, cluster.prefix(b"a"), SUFFIX, node.row(b"1", now)))]
+    gc.disable()
+    try:
+        node.coordinator.batch(
+            changes, ConsistencyLevel.QUORUM, done, server_stamped=True, logged=False
+        )
+        del done
+        cluster.run()
+        assert (outcomes, is_alive()) == ([None], None)
+    finally:
+        gc.enable()

@@ -147,22 +147,35 @@ def read_whole_row(
     """
     pieces = pieces_in(head[1])
     assert pieces is not None
-    keys, rows = pieces.keys(head[0]), list[bytes]()
+    keys = pieces.keys(head[0])
 
-    def read(start: bytes) -> None:
-        query = PageQuery(table, start, keys[-1] + b"\0", level, RANGE_RECORDS_MAX)
-        # A page may come at once, and many of them must not deepen the stack.
-        scheduler.post(guarded(partial(read_page, query, guarded(take, done)), done))
+    def join(rows: list[bytes] | AnelError) -> None:
+        if isinstance(rows, AnelError):
+            done(rows)
+        else:
+            value = pieces.joined(rows)
+            done(None if value is None else whole_row(head[1], value))
 
+    query = PageQuery(table, keys[0], keys[-1] + b"\0", level, RANGE_RECORDS_MAX)
+    _read_pieces(read_page, scheduler, query, [], join)
+
+
+def _read_pieces(
+    read_page: ReadPage,
+    scheduler: Scheduler,
+    query: PageQuery,
+    rows: list[bytes],
+    done: Callable[[list[bytes] | AnelError], None],
+) -> None:
     def take(page: Page | AnelError) -> None:
         if isinstance(page, AnelError):
             done(page)
             return
         rows.extend(raw for _, raw in page.rows)
-        if page.resume is not None:
-            read(page.resume)
+        if page.resume is None:
+            done(rows)
         else:
-            value = pieces.joined(rows)
-            done(None if value is None else whole_row(head[1], value))
+            _read_pieces(read_page, scheduler, query._replace(start=page.resume), rows, done)
 
-    read(keys[0])
+    # A page may come at once, and many of them must not deepen the stack.
+    scheduler.post(guarded(partial(read_page, query, guarded(take, done)), done))

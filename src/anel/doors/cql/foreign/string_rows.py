@@ -45,42 +45,44 @@ class StringRows:
         self._source.read_row(table, key, level, guarded(take, done))
 
     def read_page(self, query: PageQuery, done: Callable[[Page | AnelError], None]) -> None:
-        rows: list[Record] = []
-        joined_bytes = 0
-
         def on_page(page: Page | AnelError) -> None:
             if isinstance(page, AnelError):
                 done(page)
             else:
-                go_on((each for each in page.rows if not is_piece(each[0])), page.resume)
+                rest = (each for each in page.rows if not is_piece(each[0]))
+                self._join(query, rest, Page([], page.resume), 0, done)
 
-        def go_on(rest: Iterator[Record], resume: bytes | None) -> None:
-            for key, raw in rest:
-                if pieces_in(raw):
-                    if (
-                        joined_bytes >= RANGE_BYTES_MAX
-                    ):  # A page of heads can stand for gigabytes.
-                        done(Page(rows, rows[-1][0] if query.backward else key))
-                    else:
-                        take = guarded(partial(on_whole, rest, resume, key), done)
-                        self._read_whole(query.table, (key, raw), query.level, take)
-                    return
-                rows.append((key, raw))
-            done(Page(rows, resume))
+        self._source.read_page(query, guarded(on_page, done))
 
-        def on_whole(
-            rest: Iterator[Record], resume: bytes | None, key: bytes, raw: bytes | AnelError
-        ) -> None:
-            nonlocal joined_bytes
+    def _join(
+        self,
+        query: PageQuery,
+        rest: Iterator[Record],
+        page: Page,
+        joined_bytes: int,
+        done: Callable[[Page | AnelError], None],
+    ) -> None:
+        """Add the remaining rows to a page, each with its pieces."""
+        rows = page.rows
+
+        def on_whole(key: bytes, raw: bytes | AnelError) -> None:
             if isinstance(raw, AnelError):
                 done(raw)
                 return
             if raw:
                 rows.append((key, raw))
-            joined_bytes += len(raw)
-            go_on(rest, resume)
+            self._join(query, rest, page, joined_bytes + len(raw), done)
 
-        self._source.read_page(query, guarded(on_page, done))
+        for key, raw in rest:
+            if pieces_in(raw):
+                if joined_bytes >= RANGE_BYTES_MAX:  # A page of heads can stand for gigabytes.
+                    done(Page(rows, rows[-1][0] if query.backward else key))
+                else:
+                    take = guarded(partial(on_whole, key), done)
+                    self._read_whole(query.table, (key, raw), query.level, take)
+                return
+            rows.append((key, raw))
+        done(page)
 
     def _read_whole(
         self,
