@@ -52,8 +52,16 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
     assert seen == [stored, int(not stored)]
 
 
-@pytest.mark.parametrize("was_paused", [True, False])
-@pytest.mark.parametrize(("acks", "stored"), [(0, 3), (-1, 1)])
+@pytest.mark.parametrize(
+    ("was_paused", "acks", "stored"),
+    [
+        (True, (0, 0), 3),
+        (True, (-1, -1), 1),
+        (False, (0, 0), 3),
+        (False, (-1, -1), 1),
+        (False, (-1, 0), 2),
+    ],
+)
 def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
     monkeypatch, was_paused, acks, stored
 ):
@@ -78,8 +86,8 @@ def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
         session = run.wire._doors[run.ring.machines[0].env].session(connection)
         frame = request_frame(PRODUCE, PRODUCE.usual_version, produce(0))
         refresh = request_frame(METADATA, METADATA.usual_version, {"topics": []})
-        later = request_frame(PRODUCE, PRODUCE.usual_version, produce(acks))
-        session.receive(frame + refresh + 2 * later)
+        later = [request_frame(PRODUCE, PRODUCE.usual_version, produce(each)) for each in acks]
+        session.receive(frame + refresh + b"".join(later))
         if not was_paused:
             session.closed()
         await run.wire.sleep(2_000)

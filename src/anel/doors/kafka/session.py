@@ -217,7 +217,7 @@ class KafkaSession(PacedSession):
             if self._is_abandoned(key, request):
                 self._broker.admission.dropped += 1
                 self._has_skipped = True
-                if key == _PRODUCE:
+                if key == _PRODUCE and not self._is_hung_up:
                     self._input.clear()
                     self._end()
                 return

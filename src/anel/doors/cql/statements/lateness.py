@@ -24,6 +24,6 @@ def check_not_late(catalog: Catalog, call: Call) -> None:
         "this node has just stood still, and the statement may be older than later changes; "
         "nothing was done, send it to another node or again in a few seconds"
     )
-    if not catalog.backend.door_calls.has_backlog():
+    if call.is_behind and not catalog.backend.door_calls.has_backlog():
         call.close_connection(refusal)  # A busy client's input may never run out.
     raise refusal
