@@ -21,7 +21,7 @@ def _story(name: str) -> str:
 
 
 def _missed_entries(name: str) -> str:
-    return f"tests/scenarios/test_missed_entries.py::{name}"
+    return f"tests/simulation/scenarios/test_missed_entries.py::{name}"
 
 
 def _damage(case: str) -> str:

@@ -72,9 +72,9 @@ FULL = (
     Part("wheel", is_pytest=False),
     Part("newest", is_pytest=False),
     Part("process"),
-    # The troubles are one file, which one worker plays. With them, this part could take an hour.
-    Part("promises", variables=("LEFT_OUT=tests/promises/test_troubles.py",)),
-    Part("troubles"),
+    # The faults are one file, which one worker plays. With them, this part could take an hour.
+    Part("acceptance", variables=("LEFT_OUT=tests/acceptance/test_faults.py",)),
+    Part("faults"),
     Part("compare", is_pytest=False),
     Part("clients"),
     Part("howtos"),
@@ -90,7 +90,7 @@ SHORT = (
     Part("test", budget_min=5),
     Part("newest", is_pytest=False, budget_min=1),
     Part("process", budget_min=11),
-    Part("promises", budget_min=12),
+    Part("acceptance", budget_min=12),
     Part("clients", budget_min=8),
     Part("browser", budget_min=3),
     Part("check", is_pytest=False, is_background=True, budget_min=2),

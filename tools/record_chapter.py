@@ -4,7 +4,7 @@
 
 Titles and narration are written here. Every message, value, table and link comes from the run.
 The recording is checked in, because a simulation would stall a node that serves clients;
-`tests/scenarios/test_chapter.py` fails when it is out of date.
+`tests/simulation/scenarios/test_chapter.py` fails when it is out of date.
 """
 
 import re

@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        short: [test newest check, process, promises, clients browser, sim]
+        short: [test newest check, process, acceptance, clients browser, sim]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        full: [test-all wheel newest check, process, promises, troubles, clients, compare moves, howtos alerts, ledger shop-test browser, sim]
+        full: [test-all wheel newest check, process, acceptance, faults, clients, compare moves, howtos alerts, ledger shop-test browser, sim]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

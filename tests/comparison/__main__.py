@@ -12,9 +12,9 @@ import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 
+from tests.acceptance.old_release import sources
 from tests.comparison.play import DOORS, SOURCES, Outcome, play
 from tests.comparison.rings import SHAPES
-from tests.promises.old_release import sources
 
 # What CI plays. A model gets one seed with many small thresholds.
 _SEEDS = {

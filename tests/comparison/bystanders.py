@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from tests.acceptance.sample import Sample, samples
 from tests.comparison.run import Difference, Disturbed, Run
-from tests.promises.sample import Sample, samples
 
-# A cheap sample of `tests.promises` for each door.
+# A cheap sample of `tests.acceptance` for each door.
 _SAMPLES = {
     "redis": "redis-string-db0",
     "maps": "buckets",

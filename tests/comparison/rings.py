@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.acceptance.ring import Ring
 from tests.comparison import thresholds
 from tests.comparison.launcher import sitecustomize
-from tests.promises.ring import Ring
 
 # Nodes and copies. Seeds take them in turn, so any five in a row have them all, the usual one twice.
 SHAPES = ((1, 1), (3, 3), (3, 1), (5, 3), (3, 3))

@@ -14,9 +14,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from importlib import import_module
 
+from tests.acceptance.clients import Clients
+from tests.acceptance.ring import Ring
 from tests.comparison.rings import Kind
-from tests.promises.clients import Clients
-from tests.promises.ring import Ring
 
 IDLE_S = 2.5  # Groups go quiet after two seconds, and `periodic` syncs after one.
 

@@ -49,10 +49,14 @@ def test_users_get_the_version_of_rocksdict_that_is_tested():
     assert f"{tested}; python_version < '3.15'" in PROJECT["project"]["dependencies"]
 
 
+def makefiles() -> str:
+    return "".join((ROOT / name).read_text() for name in ("Makefile", "examples/Makefile"))
+
+
 def targets() -> dict[str, str]:
     """List the make targets with the words that `make help` prints beside them."""
     pattern = re.compile(r"^([a-z-]+):.*?## (.+)$", re.MULTILINE)
-    return dict(pattern.findall((ROOT / "Makefile").read_text()))
+    return dict(pattern.findall(makefiles()))
 
 
 def printed_by_make(*target: str) -> str:
@@ -73,9 +77,8 @@ def test_make_help_all_lists_every_target() -> None:
 
 
 def test_every_phony_target_says_what_it_does() -> None:
-    phony = re.search(r"^\.PHONY: (.+)$", (ROOT / "Makefile").read_text(), re.MULTILINE)
-    assert phony is not None
-    assert set(phony[1].split()) == targets().keys()
+    phony = re.findall(r"^\.PHONY: (.+)$", makefiles(), re.MULTILINE)
+    assert set(" ".join(phony).split()) == targets().keys()
 
 
 def test_the_pages_name_only_targets_that_exist() -> None:

@@ -42,13 +42,13 @@ from anel.raft.ranges import keyspaces
 from anel.ring import ring_view
 from anel.ring.ring import META
 from anel.storage.store_copy import StoreCopy
+from tests.acceptance.clients import Clients
+from tests.acceptance.old_release import RELEASE_0_13, sources
+from tests.acceptance.ring import Ring
 from tests.formats.make_ring import HERE, NOT_DATA
 from tests.formats.make_samples import pack
 from tests.process.kit.up_process import REAL, environment, is_running
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
-from tests.promises.clients import Clients
-from tests.promises.old_release import RELEASE_0_13, sources
-from tests.promises.ring import Ring
 
 KINDS = ("redis", "plain", "serial", "counter")
 KEYS_OF_A_KIND = 12

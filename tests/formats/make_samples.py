@@ -1,4 +1,4 @@
-"""Have released commits write the samples of `tests/promises`, and keep what they leave on disk.
+"""Have released commits write the samples of `tests/acceptance`, and keep what they leave on disk.
 
     python -m tests.formats.make_samples [NAME ...]
 
@@ -22,12 +22,12 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.acceptance.old_release import sources
+from tests.acceptance.ring import Ring
+from tests.acceptance.sample import Sample, samples
 from tests.formats.make_ring import HERE, NODES, NOT_DATA
 from tests.kit.targets import KEY
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import sources
-from tests.promises.ring import Ring
-from tests.promises.sample import Sample, samples
 
 _COLLECTIONS = ("list", "hash", "set", "sortedset", "geo", "stream")
 _NEED_GROUPS = tuple(f"redis-{kind}-" for kind in _COLLECTIONS)
@@ -81,7 +81,7 @@ class Release(NamedTuple):
 
 
 # Streams, queues and most of Kafka's data expire within days, and would be gone by the time of a
-# test. tests/promises/test_upgrade.py has releases 0.3 to 0.14 write them anew.
+# test. tests/acceptance/test_upgrade.py has releases 0.3 to 0.14 write them anew.
 _OF_DYNAMODB = tuple(
     f"dynamodb-{kind}"
     for kind in ("items", "indexes", "transactions", "ttl", "after-many-drops")

@@ -83,7 +83,7 @@ _BATCHES_AND_TIMESTAMPS = (
     Guarantee(
         "A batch's changes to one partition are atomic and isolated.",
         DML,
-        "tests/pairs/test_pairs.py::test_all_pairs_are_serial[cql.plain]",
+        "tests/simulation/pairs/test_pairs.py::test_all_pairs_are_serial[cql.plain]",
         Difference(
             "Repairs are an exception, as in Cassandra. A page that reads more than 50,000 rows "
             "or 24 MiB of it is refused while they keep changing.",

@@ -9,10 +9,10 @@ from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
+from tests.acceptance.old_release import RELEASE_0_14, sources
 from tests.injection.relays import relay
 from tests.injection.stage import until
 from tests.injection.things import ERRORS, body, name
-from tests.promises.old_release import RELEASE_0_14, sources
 
 
 def make_images(stage):

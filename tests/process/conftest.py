@@ -8,8 +8,8 @@ import pytest
 
 import anel.testing
 from anel.testing.local_ring import LocalRing
+from tests.acceptance.old_release import RELEASE_0_1, is_in_history
 from tests.process.kit.patience import patient_rings
-from tests.promises.old_release import RELEASE_0_1, is_in_history
 
 
 def may_have_own_network() -> bool:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from anel.data.consistency import ConsistencyLevel
 from tests.kit.kafka import batch, on_partition
 from tests.kit.streams.statements import Statements
-from tests.pairs.aws import http, json_call
+from tests.simulation.pairs.aws import http, json_call
 from tests.simulation.return_storm import PASSWORD
 from tests.simulation.rights_storm import (
     EARLIER,

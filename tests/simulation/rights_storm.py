@@ -19,8 +19,8 @@ from anel.runtime.host import running_node
 from anel.security.logins import Logins
 from tests.kit.kafka import batch, first_partition, on_partition, request_frame
 from tests.kit.streams.statements import Statements
-from tests.pairs.aws import http, json_call
-from tests.pairs.scenes.kafka import _APIS
+from tests.simulation.pairs.aws import http, json_call
+from tests.simulation.pairs.scenes.kafka import _APIS
 from tests.simulation.return_storm import PASSWORD
 from tests.simulation.tuned_ring import Wire, kafka, tuned_ring
 from tests.unit.doors.resp.fake_lua import Interpreters

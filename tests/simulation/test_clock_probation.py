@@ -14,7 +14,7 @@ from anel.runtime.host.clock_probation import PROBATION_MS_MAX, ClockProbation
 from anel.runtime.host.shared_clock import SharedClock
 from anel.runtime.server import NodeServer
 from tests.kit.kafka import _settings, batch, first_partition, on_partition
-from tests.pairs.aws import json_call
+from tests.simulation.pairs.aws import json_call
 from tests.simulation.seeds import seeds
 from tests.simulation.tuned_ring import BOOTSTRAPPING, Wire, kafka, tuned_ring
 

@@ -3,7 +3,7 @@
 import pytest
 
 from anel.coordinator.one_partition.linearizable import LinearizablePage
-from tests.pairs.bugs import ranges_are_read_apart, short_reads_are_continued
+from tests.simulation.pairs.bugs import ranges_are_read_apart, short_reads_are_continued
 from tests.simulation.seeds import seeds
 from tests.simulation.storms.partition_storm import partition_storm
 

@@ -18,8 +18,8 @@ from anel.node.returning import role_lease
 from anel.security.logins import Logins
 from anel.security.roles import Roles
 from tests.kit.kafka import batch, first_partition, on_partition, request_frame
-from tests.pairs.aws import json_call
-from tests.pairs.scenes.kafka import _APIS
+from tests.simulation.pairs.aws import json_call
+from tests.simulation.pairs.scenes.kafka import _APIS
 from tests.simulation.return_storm import PASSWORD
 from tests.simulation.rights_storm import delay_news_of_roles
 from tests.simulation.seeds import seeds

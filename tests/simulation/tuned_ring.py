@@ -23,7 +23,7 @@ from tests.kit.kafka import request_frame
 from tests.kit.streams.connection import Endpoint
 from tests.kit.streams.ring import StreamRing
 from tests.kit.streams.statements import Statements
-from tests.pairs.scenes.kafka import _APIS
+from tests.simulation.pairs.scenes.kafka import _APIS
 from tests.simulation.return_storm import CHEAP, PASSWORD, PATIENCE_MS
 
 BOOTSTRAPPING = 0x1002  # After this error of CQL, drivers try their next node.

@@ -4,12 +4,12 @@ import json
 
 import pytest
 
-from tests.hour import journal
-from tests.hour.journal import Event, Tail
-from tests.hour.judge import BOUNDS_S, Judge
-from tests.hour.logs import node_event, proxy_event
-from tests.hour.report import Report
-from tests.hour.timeline import NEW, OLD, RECONNECT_S, STOP, Timeline
+from tests.deployment.hour import journal
+from tests.deployment.hour.journal import Event, Tail
+from tests.deployment.hour.judge import BOUNDS_S, Judge
+from tests.deployment.hour.logs import node_event, proxy_event
+from tests.deployment.hour.report import Report
+from tests.deployment.hour.timeline import NEW, OLD, RECONNECT_S, STOP, Timeline
 
 STOPPED, STOP_S, END = 600, 10, 3600
 

@@ -15,12 +15,12 @@ import pytest
 from anel.backup.reading.backup_set import BackupSet
 from anel.data.mutation import stamp_of_record, suffix_in
 from anel.storage.summary import after
+from tests.acceptance.clients import PATIENCE_S
+from tests.acceptance.ring import Ring
 from tests.clients.kit.every_port_load import Cql, EveryPortLoad, Kafka
 from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
-from tests.promises.clients import PATIENCE_S
-from tests.promises.ring import Ring
 
 COPIES = 3
 SOON = {"ANEL_HEAL_AFTER_S": "2"}

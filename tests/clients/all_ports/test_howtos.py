@@ -45,9 +45,9 @@ pytestmark = [pytest.mark.redis_server, pytest.mark.redis_cli, pytest.mark.kcat]
 # Patterns for the page and for the beginning of an example, and why it does not run here.
 NOT_RUN = [
     ("install", "", "tools/try_wheel.py installs Anel"),
-    ("run-on-three-machines", "", "tests/hosts/test_init.py plays it"),
+    ("run-on-three-machines", "", "tests/deployment/hosts/test_init.py plays it"),
     ("renew-certificates", "", "tests/process/commands/test_bad_days.py plays it"),
-    ("run-in-several-sites", "", "tests/hosts/test_sites.py plays it"),
+    ("run-in-several-sites", "", "tests/deployment/hosts/test_sites.py plays it"),
     ("test-with-pytest", "", "tests/process/testing/test_cql_fixture.py runs it"),
     ("come-from-moto", "", "tests/process/testing/test_suite_flag.py runs such suites"),
     (
@@ -64,11 +64,11 @@ NOT_RUN = [
     (".*", "pip install ", "the tests install the pinned versions instead"),
     (".*", r"\s*(struck|problem|warning|Ring anel\S*|table) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
-    ("kubernetes", "", "it needs a cluster: tests/kubernetes"),
+    ("kubernetes", "", "it needs a cluster: tests/deployment/kubernetes"),
     (
         "compose",
         "",
-        "tests/containers and tests/process/commands/test_compose_recipes.py play it",
+        "tests/deployment/containers and tests/process/commands/test_compose_recipes.py play it",
     ),
     (
         "recover-from-damage",
@@ -107,13 +107,21 @@ NOT_RUN = [
     ("recover-lost-nodes", "anel up --faults$", "the sentence only names that kind of ring"),
     ("move-in-and-out", r"\[sync_reader", "it needs RedisShake, which conda-forge lacks"),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
-    ("share-files", "aria2c |anel files fetch ", "it needs BitTorrent clients: tests/swarm"),
+    (
+        "share-files",
+        "aria2c |anel files fetch ",
+        "it needs BitTorrent clients: tests/deployment/swarm",
+    ),
     ("survive-a-node", "make failover", "it runs tests/clients/failover"),
     ("survive-a-node", "import os", "it needs machines with TLS: tests/clients/failover"),
     ("survive-a-node", "anel init --add", "the sentence names the option without a value"),
     ("upgrade", "docker ", "it needs Docker"),
-    ("upgrade", "anel ring --accept-loss", "tests/promises/test_killed_rings.py plays it"),
-    ("use-all-cores", "processes = |anel leave db1", "it needs machines: tests/hosts"),
+    ("upgrade", "anel ring --accept-loss", "tests/acceptance/test_killed_rings.py plays it"),
+    (
+        "use-all-cores",
+        "processes = |anel leave db1",
+        "it needs machines: tests/deployment/hosts",
+    ),
     (
         "come-from-kafka",
         "clusters = |anel copy ",
@@ -587,7 +595,7 @@ def roll_back_a_bad_migration(reader: Reader, endpoint: str, target: dict[str, s
 
 @story
 def upgrade(reader: Reader) -> None:
-    """Here one release is both the old and the new one; tests/promises has real upgrades."""
+    """Here one release is both the old and the new one; tests/acceptance has real upgrades."""
     reader.up("anel up --nodes 1")
     reader.run("anel --version")
     reader.run("anel stop", {"NODE": "0"})

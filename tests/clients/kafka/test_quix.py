@@ -11,11 +11,11 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from tests.acceptance.ring import Ring
 from tests.clients.kit.installing import install_python
 from tests.kit.kafka import Wire
 from tests.process.kit.evidence import IS_LONG
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
 
 __test__ = IS_LONG
 HERE = Path(__file__).parent

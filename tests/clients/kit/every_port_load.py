@@ -11,9 +11,9 @@ from cassandra.policies import RoundRobinPolicy
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from anel.env import address_text
+from tests.acceptance.clients import PATIENCE_S
+from tests.acceptance.samples.aws import client as aws_client
 from tests.process.kit.waiting import wait_until
-from tests.promises.clients import PATIENCE_S
-from tests.promises.samples.aws import client as aws_client
 
 NAME = "ledger"
 _PAUSE_S = 0.1

@@ -15,6 +15,7 @@ import pytest
 import redis
 
 from anel.notices import Notice
+from tests.acceptance.old_release import sources
 from tests.clients.kit.redis_server import RedisServer
 from tests.clients.recipes.book import (
     caches,
@@ -31,7 +32,6 @@ from tests.kit.notices import logged_notices
 from tests.process.kit.evidence import tell
 from tests.process.kit.live_ring import PATIENT_NODES, addresses, is_at_rest, started
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
-from tests.promises.old_release import sources
 
 pytestmark = pytest.mark.redis_server
 

@@ -12,14 +12,14 @@ from threading import Event
 import pytest
 
 from anel.limits import DISK_HEADROOM_BYTES, KIB, MIB
+from tests.acceptance.life import events
+from tests.acceptance.life.life import Life, Memory
+from tests.acceptance.test_one_group import holders, redis_at
 from tests.clients.kit.installing import install_node
 from tests.clients.kit.task_queue import WITHIN_MS, TaskQueue, leader_of
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.up_process import ROOT
 from tests.process.kit.waiting import wait_until
-from tests.promises.life import events
-from tests.promises.life.life import Life, Memory
-from tests.promises.test_one_group import holders, redis_at
 
 pytestmark = pytest.mark.node
 

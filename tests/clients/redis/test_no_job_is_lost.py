@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.acceptance.ring import Ring
 from tests.clients.kit.installing import install_node, install_python
 from tests.clients.kit.task_queue import WITHIN_MS, TaskQueue, leader_of
 from tests.process.kit.evidence import IS_LONG, tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
 
 pytestmark = [
     pytest.mark.node,

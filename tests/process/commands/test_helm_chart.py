@@ -1,4 +1,4 @@
-"""The Helm chart lints, and renders what nodes accept. tests/kubernetes runs it on a cluster."""
+"""The Helm chart lints, and renders what nodes accept. tests/deployment/kubernetes runs it on a cluster."""
 
 import importlib
 import json

@@ -24,14 +24,14 @@ from anel.node.door_calls import DoorCalls
 from anel.storage.rocks import RocksStore
 from anel.testing import cluster
 from anel.testing.cql import cql_session
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.aws import client
+from tests.acceptance.samples.kafka import wire
 from tests.kit import aws
 from tests.kit.queues import Queue
 from tests.process.faults.test_damaged_parts import BUCKET, body, download, upload
 from tests.process.faults.test_mending import lose, target  # noqa: F401 - a fixture.
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
-from tests.promises.samples.aws import client
-from tests.promises.samples.kafka import wire
 
 KEYS = {f"key{number}": b"value" for number in range(50)}
 
@@ -230,7 +230,7 @@ def test_overlapping_backups_pin_the_one_before_a_loss_and_a_restore_pins_its_do
 
 
 def test_replace_counts_only_the_space_that_it_frees(tmp_path, monkeypatch):
-    """`tests/hosts/test_restore_room.py` shows on real disks that what is accepted also fits."""
+    """`tests/deployment/hosts/test_restore_room.py` shows on real disks that what is accepted also fits."""
     with (
         cluster(3) as ring,
         closing(aws.connect(ring.nodes[0].url("aws"), "s3")) as s3,

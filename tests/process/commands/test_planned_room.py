@@ -23,6 +23,9 @@ from anel.storage.folder import size_of
 from anel.storage.layout.file_names import DATABASE
 from anel.storage.space import reserve
 from anel.testing.local_ring import LocalRing
+from tests.acceptance.old_release import RELEASE_0_7, is_in_history, sources
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.aws import client
 from tests.clients.kit import cql_target
 from tests.clients.kit.redis_client import redis_client
 from tests.kit import aws
@@ -35,9 +38,6 @@ from tests.process.commands.test_living_restores import (
 )
 from tests.process.kit.evidence import tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_7, is_in_history, sources
-from tests.promises.ring import Ring
-from tests.promises.samples.aws import client
 
 LOG_BYTES = DISK_HEADROOM_BYTES // 2
 SLACK_BYTES = MIB  # For what an empty store takes, and for the rounding in messages.

@@ -12,8 +12,8 @@ from anel.cli.options import ring_at
 from anel.errors import AnelError
 from anel.limits import LOG_SLOTS, MIB, ROLES_BYTES_MAX, TABLES_MAX
 from anel.security.role import Role
+from tests.acceptance.ring import Ring
 from tests.kit.large_schemas import definitions, roles_of, schema_of
-from tests.promises.ring import Ring
 from tests.unit.backup.test_restore_service import record
 
 KEY, ROW = record(b"key", b"", 1)

@@ -4,9 +4,9 @@ import json
 from base64 import b64decode
 from contextlib import closing
 
+from tests.acceptance.ring import Ring
 from tests.kit import aws
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
 
 SETTINGS = '[functions.note]\nhandler = "app.note"\ntimeout_s = 60'
 APP = """

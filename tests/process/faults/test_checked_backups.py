@@ -28,12 +28,12 @@ from anel.errors import CommandFailed, DiskFailed
 from anel.limits import MIB
 from anel.storage.key_spaces import RECOVERING
 from anel.testing import cluster
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.kafka import wire
 from tests.kit.targets import add
 from tests.process.faults.test_damaged_parts import BUCKET, body, file_of, upload
 from tests.process.faults.test_mending import back_up, run
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
-from tests.promises.samples.kafka import wire
 from tests.unit.storage.rows import open_store
 
 

@@ -7,12 +7,12 @@ from random import Random
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.aws import client
+from tests.acceptance.samples.kafka import wire
 from tests.kit.kafka import checked, records_in
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
-from tests.promises.samples.aws import client
-from tests.promises.samples.kafka import wire
 
 BUCKET = {"Bucket": "photos"}
 

@@ -13,10 +13,10 @@ from random import Random
 import pytest
 from redis import RedisError
 
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.aws import client
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
-from tests.promises.samples.aws import client
 
 HURRIED = str(Path(__file__).parents[1] / "kit" / "hurried")
 VALUES = {f"key{number}": Random(number).randbytes(200) for number in range(600)}

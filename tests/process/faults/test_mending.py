@@ -16,6 +16,9 @@ from anel.cli.backup.sending import send
 from anel.cli.options import ring_at
 from anel.data import row
 from anel.doors.kit.backups.rows import partition_prefix
+from tests.acceptance.ring import Ring
+from tests.acceptance.samples.aws import client
+from tests.acceptance.samples.kafka import wire
 from tests.kit.kafka import checked, records_in
 from tests.kit.s3 import BUCKET as S3_BUCKET
 from tests.kit.s3 import VARIABLES, s3_server
@@ -31,9 +34,6 @@ from tests.process.faults.test_damaged_parts import (
 from tests.process.kit.evidence import tell
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
-from tests.promises.ring import Ring
-from tests.promises.samples.aws import client
-from tests.promises.samples.kafka import wire
 
 
 def run(*words, code=0):

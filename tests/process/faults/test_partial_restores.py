@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.acceptance.ring import Ring
 from tests.kit.targets import name_of
 from tests.process.faults.test_damaged_parts import (
     body,
@@ -13,7 +14,6 @@ from tests.process.faults.test_damaged_parts import (
     upload,
 )
 from tests.process.faults.test_mending import run
-from tests.promises.ring import Ring
 
 
 @pytest.mark.parametrize("way", [["--replace"], ["--bucket", "photos", "--as", "copy"]])

@@ -8,9 +8,9 @@ from typing import Any
 
 from anel.data.token import leaf_end
 from anel.limits import LEAVES
-from tests.hosts.machines import Machine
+from tests.acceptance.clients import NO_LOGIN, Clients
+from tests.deployment.hosts.machines import Machine
 from tests.process.kit.node_process import free_ports
-from tests.promises.clients import NO_LOGIN, Clients
 
 NODES = 3
 DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")

@@ -1,6 +1,6 @@
 """A node with a quota refuses to grow, and gets the space of deleted data back.
 
-`tests/hosts/test_full_disks.py` does more, on real small file systems.
+`tests/deployment/hosts/test_full_disks.py` does more, on real small file systems.
 """
 
 import os

@@ -7,7 +7,9 @@ from hashlib import sha256
 import pytest
 import redis
 
-from tests.hosts.machines import SOURCES, anel
+from tests.acceptance.old_release import RELEASE_0_5, RELEASE_0_13, RELEASE_0_14, sources
+from tests.acceptance.sample import SECRET, samples
+from tests.deployment.hosts.machines import SOURCES, anel
 from tests.process.kit import up_process
 from tests.process.kit.counting import client_of
 from tests.process.kit.listed_ring import (
@@ -21,8 +23,6 @@ from tests.process.kit.listed_ring import (
     three_machines,
 )
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_5, RELEASE_0_13, RELEASE_0_14, sources
-from tests.promises.sample import SECRET, samples
 
 ONE_OF_EACH = ("redis-functions", "cql-viewed", "dynamodb-items", "sqs-queues")
 ONE_OF_EACH += ("s3-objects", "kafka-topic", "files")

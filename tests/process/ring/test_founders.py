@@ -8,7 +8,9 @@ import shutil
 
 import pytest
 
-from tests.hosts.machines import SOURCES
+from tests.acceptance.old_release import RELEASE_0_13, is_in_history, sources
+from tests.acceptance.sample import SECRET, samples
+from tests.deployment.hosts.machines import SOURCES
 from tests.process.kit.listed_ring import (
     clients_of,
     is_at_rest,
@@ -19,8 +21,6 @@ from tests.process.kit.listed_ring import (
     three_machines,
 )
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_13, is_in_history, sources
-from tests.promises.sample import SECRET, samples
 
 ONE_OF_EACH = ("redis-functions", "cql-viewed", "cql-conditional", "dynamodb-items")
 ONE_OF_EACH += ("sqs-queues", "sns-topics", "s3-objects", "kafka-topic", "files")

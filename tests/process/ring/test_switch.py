@@ -14,11 +14,11 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.hosts.machines import SOURCES, Machine
+from tests.acceptance.old_release import RELEASE_0_1, sources
+from tests.deployment.hosts.machines import SOURCES, Machine
 from tests.process.kit.counting import Counting, client_of
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
-from tests.promises.old_release import RELEASE_0_1, sources
 
 NODES = 3
 PATIENT = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000"

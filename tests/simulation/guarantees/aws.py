@@ -14,7 +14,7 @@ import botocore.session
 from botocore.awsrequest import HeadersDict
 
 from anel.doors.aws.service import ACCOUNT
-from tests.pairs.aws import http
+from tests.simulation.pairs.aws import http
 
 
 class RefusedError(Exception):

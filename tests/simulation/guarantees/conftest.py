@@ -10,9 +10,9 @@ import pytest
 from anel.runtime.host import running_node
 from anel.simulation.world import uncollected
 from tests.kit.streams.connection import Endpoint
-from tests.pairs.gate import Gate, _Lua
 from tests.process.kit.evidence import by_length
 from tests.simulation.guarantees.ring import Ring
+from tests.simulation.pairs.gate import Gate, _Lua
 from tests.simulation.seeds import seeds
 
 _TEST_MS_MAX = 300_000

@@ -12,7 +12,7 @@ from tests.kit.kafka import (
     records_in,
     request_frame,
 )
-from tests.pairs.scenes.kafka import _APIS
+from tests.simulation.pairs.scenes.kafka import _APIS
 
 FETCH_BYTES = 1 << 20
 

@@ -4,8 +4,8 @@ import asyncio
 from contextlib import asynccontextmanager
 from random import Random
 
-from tests.liveness.run import Plan
-from tests.liveness.stage import Stage
+from tests.simulation.liveness.run import Plan
+from tests.simulation.liveness.stage import Stage
 
 _LOOK_S = 0.1
 

@@ -9,8 +9,8 @@ from bench.ageing.figures import PLAIN_ROWS, SERIAL_ROWS, Figure
 from bench.ageing.verdict import peaks_of, table
 from bench.ageing.year import SHORT, WHOLE, Year
 from bench.report import ROOT
+from tests.acceptance.old_release import RELEASE_0_6, is_in_history
 from tests.process.kit.evidence import IS_LONG
-from tests.promises.old_release import RELEASE_0_6, is_in_history
 
 # The options with which the short form must fail, and a figure that must grow then.
 FAILING = {

@@ -1,4 +1,4 @@
-"""The evaluator that restores Redis keys. Whole backups are restored in tests/promises."""
+"""The evaluator that restores Redis keys. Whole backups are restored in tests/acceptance."""
 
 import msgspec
 import pytest

@@ -75,16 +75,16 @@ def test_the_full_run_leaves_out_no_part_and_no_test() -> None:
     assert only_short == {"test"}  # test-all includes it.
 
 
-def test_the_file_that_the_full_runs_promises_leave_out_is_a_part_of_its_own() -> None:
+def test_the_file_that_the_full_runs_acceptance_tests_leave_out_is_a_part_of_its_own() -> None:
     def pytest_command(name):
         (part,) = (each for each in ci.FULL if each.name == name)
         command = [*part.command, "--dry-run"]
         printed = subprocess.check_output(command, cwd=ROOT, text=True)
         return printed.splitlines()[-1]
 
-    (left_out,) = re.findall(r"--ignore=(\S+)", pytest_command("promises"))
+    (left_out,) = re.findall(r"--ignore=(\S+)", pytest_command("acceptance"))
     assert (ROOT / left_out).is_file()
-    assert pytest_command("troubles").endswith(f" {left_out}")
+    assert pytest_command("faults").endswith(f" {left_out}")
 
 
 def test_a_part_is_charged_the_cpu_of_what_it_started() -> None:

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
+from tests.acceptance import old_release
 from tests.formats.make_samples import RELEASES
-from tests.promises import old_release
 from tests.selection import FULL, listed
 from tools.source import ROOT
 
@@ -42,9 +42,9 @@ def test_the_short_run_keeps_the_stories_every_data_format_and_the_upgrade():
     folders = [name for name in released if not name.endswith("-target")]
     kept = [
         *cases_in("tests/simulation/test_stories.py", "story"),
-        *cases_in("tests/promises/test_formats.py", "restores_whole", released),
-        *cases_in("tests/promises/test_formats.py", "opens_whole", folders),
-        *cases_in("tests/promises/test_upgrade.py", "survives_the_upgrade_from"),
+        *cases_in("tests/acceptance/test_formats.py", "restores_whole", released),
+        *cases_in("tests/acceptance/test_formats.py", "opens_whole", folders),
+        *cases_in("tests/acceptance/test_upgrade.py", "survives_the_upgrade_from"),
     ]
     assert list(listed(kept, FULL)) == []
     assert not any(

@@ -6,8 +6,8 @@ from contextlib import contextmanager
 from click.testing import CliRunner
 
 from anel.cli.commands import cli
-from tests.promises.clients import ROOT
-from tests.promises.ring import Ring
+from tests.acceptance.clients import ROOT
+from tests.acceptance.ring import Ring
 
 _STRICT = {"ANEL_AWS_ACCEPT_UNENFORCED_SETTINGS": "auto"}  # What `anel up` itself sets.
 

@@ -12,7 +12,7 @@ from anel.node import disk_space, passing
 from anel.node.health import disk_trend
 from anel.repair.garbage import Estimate, Garbage, GarbageScan
 from anel.runtime.admin.readiness import Readiness
-from tests.scenarios.test_passed_nodes import give_groups
+from tests.simulation.scenarios.test_passed_nodes import give_groups
 from tests.unit.node.test_disk_space import PLENTY, SHORT, batch_writer
 from tests.unit.runtime.admin.test_healing import AFTER_S, HealingRing
 

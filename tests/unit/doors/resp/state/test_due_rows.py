@@ -10,7 +10,7 @@ from anel.doors.resp.state import key_counts
 from anel.storage.summary import after
 from bench.counting import Lines
 from tests.kit.redis_doors import Doors
-from tests.scenarios.test_packed_hashes import Ring
+from tests.simulation.scenarios.test_packed_hashes import Ring
 
 
 def values(ring):
