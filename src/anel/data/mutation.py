@@ -111,6 +111,23 @@ def one_row(issued: int, prefix: bytes, suffix: bytes, value: bytes) -> bytes:
     )
 
 
+def one_value(
+    issued: int,
+    prefix: bytes,
+    suffix: bytes,
+    hollow_row: bytes,
+    pieces: Sequence[bytes | memoryview],
+) -> bytes:
+    """Build a mutation of a row whose last value, empty in `hollow_row`, consists of `pieces`.
+
+    The pieces are copied once, where `one_row` and the row's encoder would copy them twice.
+    """
+    size = sum(map(len, pieces))
+    head = _ISSUED.pack(issued + row.BIAS), prefix, b"\x00\x01", sized(suffix)
+    value = _U32.pack(len(hollow_row) + size), hollow_row[: -_U32.size], _U32.pack(size)
+    return b"".join((*head, *value, *pieces))
+
+
 class Mutation(NamedTuple):
     """A decoded mutation.
 

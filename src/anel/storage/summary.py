@@ -74,6 +74,13 @@ def record_hash(key: bytes, value: bytes) -> int:
     return _hash128(key + value, HASH_SEED + len(key))
 
 
+def large_row_hash(key: bytes, whole_row: memoryview) -> int:
+    """Return a row's `record_hash` without copying the row."""
+    hasher = mmh3.mmh3_x64_128(key, HASH_SEED + len(key))
+    hasher.update(whole_row)
+    return hasher.uintdigest()
+
+
 def hash_of(records: Iterable[tuple[bytes, bytes]]) -> int:
     """Return the XOR of the hashes of some records."""
     return reduce(xor, starmap(record_hash, records), 0)

@@ -47,12 +47,16 @@ def deletion(stamp):
 
 def write(store, number, value, acknowledge=lambda: None):
     """Write a row as a replica does."""
+    change = mutation.one_row(1, prefix(number), mutation.ROW, value)
 
     def apply():
-        store.apply(mutation.one_row(1, prefix(number), mutation.ROW, value))
+        store.apply(change, looks=False)
         store.when_durable(acknowledge)
 
-    store.parts.stage([(key_of(number), value)], apply)
+    if store.parts.wants(TABLE, len(change)):
+        store.parts.stage_mutation(change, apply)
+    else:
+        apply()
 
 
 def settle(store):

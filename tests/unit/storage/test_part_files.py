@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from anel.data import row
+from anel.data import mutation, row
 from anel.errors import CorruptData, Overloaded
 from anel.limits import LEAVES
 from anel.storage.memory import MemoryStore
@@ -25,7 +25,7 @@ from tests.unit.storage.parts import (
     settle,
     write,
 )
-from tests.unit.storage.rows import END, TABLE, delete_partition, key_of, put
+from tests.unit.storage.rows import END, TABLE, delete_partition, key_of, prefix, put
 
 
 @pytest.fixture
@@ -176,7 +176,23 @@ def test_the_last_inodes_are_left_to_rocksdb(reopen, tmp_path):
     assert (len(files_in(tmp_path)), store.get(key_of(2))) == (2, part(2))
 
 
-@pytest.mark.parametrize("call", ["os.fsync", "os.rename", f"{folder.__name__}.sync_folder"])
+@pytest.mark.parametrize("newer", [deletion(20), part(2, 20)], ids=["deletion", "part"])
+def test_a_row_that_is_written_while_a_parts_file_is_synced_wins(reopen, tmp_path, newer):
+    store = reopen(filer=(filer := Steps()))
+    write(store, 0, part(1))
+    store.apply(mutation.one_row(1, prefix(0), mutation.ROW, newer))
+    filer.finish()
+    assert (store.get(key_of(0)), files_in(tmp_path)) == (newer, [])
+
+
+def test_an_index_sees_the_value_of_a_new_part(reopen):
+    store, seen = reopen(), []
+    store.derive(TABLE, lambda key, old, new: seen.append(new) or ())
+    write(store, 0, part(1))
+    assert (seen, store.parts.count) == ([part(1)], 1)
+
+
+@pytest.mark.parametrize("call", ["os.fsync", "os.write", f"{folder.__name__}.sync_folder"])
 def test_a_file_that_cannot_be_written_loses_nothing_and_goes(reopen, tmp_path, call):
     store = with_parts(reopen(), 1)
     with pytest.MonkeyPatch.context() as patch:

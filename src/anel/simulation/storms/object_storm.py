@@ -373,7 +373,7 @@ def _store_at(machine: Machine) -> ObjectStore:
     assert machine.node is not None
     backend = backend_of(machine.node)
     # A node serves its own copy of a part even after its deletion, which would hide a wrong sweep.
-    backend.get_unverified = lambda _: None
+    backend.get_unverified = backend.get_part = lambda _: None
     store = ObjectStore(backend, machine.node.env.random.randbytes)
     store.parts.lease_ms = LEASE_MS
     return store

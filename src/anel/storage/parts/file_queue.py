@@ -26,7 +26,7 @@ _log = logging.getLogger("anel.storage")
 
 
 class _Write(NamedTuple):
-    files: dict[int, bytes]
+    files: dict[int, bytes | memoryview]
     size_bytes: int
     done: Callable[[bool], None]
     since_ns: int
@@ -54,7 +54,7 @@ class FileQueue:
     def is_idle(self) -> bool:
         return not (self._is_writing or self._is_removing or self._unused)
 
-    def write(self, files: dict[int, bytes], done: Callable[[bool], None]) -> None:
+    def write(self, files: dict[int, bytes | memoryview], done: Callable[[bool], None]) -> None:
         """Write files, and tell `done` whether they are durable. Calls end in their order.
 
         Raises:

@@ -8,11 +8,13 @@ The hash is the `record_hash` of the whole row. The *hollow* row is that row wit
 Together they suffice to compare, overwrite, delete and purge the row without reading its file.
 """
 
+import struct
 from collections.abc import Iterable
 from struct import Struct
 from typing import NamedTuple
 
 from anel.data import row
+from anel.data.mutation import PREFIX_HEAD_SIZE, ROW, read_prefix, read_record
 
 STUB = b"\xff"  # On disk since format 3. Any other record begins with 1.
 _HEAD = Struct(">cQII16s")
@@ -26,6 +28,15 @@ class PartFile(NamedTuple):
     number: int
     size_bytes: int
     crc: int
+
+
+class LonePart(NamedTuple):
+    """The only row of a mutation, which has one plain cell. The views point into the mutation."""
+
+    key: bytes
+    hollow_row: bytes
+    whole_row: memoryview
+    data: memoryview
 
 
 def is_stub(value: bytes) -> bool:
@@ -73,6 +84,32 @@ def split(value: bytes) -> tuple[bytes, bytes] | None:
     if data_at + _SIZE.unpack_from(value, size_at)[0] != len(value):
         return None
     return value[:size_at] + _SIZE.pack(0), value[data_at:]
+
+
+def lone_part(mutation: bytes) -> LonePart | None:
+    """Parse a mutation without copying its value; None unless it is one row with one plain cell."""
+    try:
+        prefix_end = 8 + PREFIX_HEAD_SIZE + read_prefix(mutation, 8)[2]
+        count, suffix_size, kind = read_record(mutation, prefix_end)
+        suffix_at = prefix_end + 4
+        suffix_end = suffix_at + suffix_size
+        row_at = suffix_end + _SIZE.size
+        row_end = row_at + _SIZE.unpack_from(mutation, suffix_end)[0]
+        shape_bytes = _SIZE.unpack_from(mutation, row_at + row.SHAPE_AT)[0]
+        size_at = row_at + row.HEADER_SIZE + shape_bytes
+        data_at = size_at + _SIZE.size
+        data_end = data_at + _SIZE.unpack_from(mutation, size_at)[0]
+    except struct.error:
+        return None
+    is_alone = count == 1 and kind == ROW[0] and row_end == data_end == len(mutation)
+    is_plain = mutation[row_at + 1] == row.SIMPLE and shape_bytes <= _SHAPE_BYTES_MAX
+    if not (is_alone and is_plain):
+        return None
+    key = mutation[8:prefix_end] + mutation[suffix_at:suffix_end]
+    view = memoryview(mutation)
+    return LonePart(
+        key, mutation[row_at:size_at] + _SIZE.pack(0), view[row_at:], view[data_at:]
+    )
 
 
 def cell_in(value: bytes) -> row.Entry | None:

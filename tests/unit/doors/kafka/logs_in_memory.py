@@ -69,6 +69,8 @@ class PlainRing:
     def get_unverified(self, key):
         return None
 
+    get_part = get_unverified
+
     async def read_row(self, table, key, level=None):
         return self.rows.get(key, b"")
 

@@ -77,7 +77,7 @@ def weight(size_bytes: int) -> int:
 
 
 def checksum(batch: bytes) -> int:
-    crc: int = google_crc32c.value(batch[_CRC_END:])
+    crc: int = google_crc32c.value(memoryview(batch)[_CRC_END:])
     return crc
 
 

@@ -278,7 +278,11 @@ class PartStore:
         if table is None:
             raise RequestFailed(f"the tables of {self.keyspace} are gone")
         key = prefix_of(table, part.digest) + ONLY_ROW
-        # If either of the cheap reads fails, the quorum read reports why.
+        # If the cheap reads fail, the quorum read reports why.
+        with suppress(AnelError):
+            filed = self.backend.get_part(key)
+            if filed is not None and filed[1].to_bytes(4, "big") == part.crc:
+                return filed[0]
         with suppress(AnelError):
             own = self._data_in(self.backend.get_unverified(key) or b"") if part.crc else None
             if own is not None and crc_of(own) == part.crc:

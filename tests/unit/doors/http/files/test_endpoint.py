@@ -225,6 +225,7 @@ def test_a_nodes_own_copy_is_served_only_if_its_checksum_is_right(is_damaged: bo
     get, read_row, ordinary = backend.get_unverified, backend.read_row, []
     backend.read_row = lambda *read: ordinary.append(read) or read_row(*read)
     if is_damaged:
+        backend.get_part = lambda _: (b"another part", 0)
         backend.get_unverified = lambda key: get(key)[:-1] + bytes((get(key)[-1] ^ 1,))
     assert library.ask("GET", "a")[2] == CONTENT
     assert len(ordinary) == (2 if is_damaged else 0)
