@@ -7,7 +7,7 @@ from random import Random
 from anel.data import mutation, row
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import ImmediateSyncer
-from tests.unit.storage.rows import TABLE, die, key_of, prefix
+from tests.unit.storage.rows import TABLE, die, prefix
 
 SIZE = 70_000
 
