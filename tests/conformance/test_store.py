@@ -183,7 +183,7 @@ class ForgetsTheOldHash(MemoryStore):
 
 
 class ForgetsToMarkLeaves(MemoryStore):
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
+    def write(self, records: Changes, states: Changes, *, may_wait: bool = True) -> None:
         super().write(records, [change for change in states if change[0][:1] != DIRTY_STATE])
 
 
@@ -228,8 +228,8 @@ class EndsPagesEarly(MemoryStore):
 
 
 class AppliesHalf(MemoryStore):
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
-        super().write(records[:1], states, is_patient=is_patient)
+    def write(self, records: Changes, states: Changes, *, may_wait: bool = True) -> None:
+        super().write(records[:1], states, may_wait=may_wait)
 
 
 class WritesStatesApart(MemoryStore):

@@ -216,7 +216,9 @@ _BLOCKING_POPS = (
     Guarantee(
         "A popped element reaches its client, although the server stalls.",
         BLPOP,
-        _simulated("patience", "a_pop_that_was_logged_reaches_its_client_after_a_long_stall"),
+        _simulated(
+            "deadline_renewal", "a_pop_that_was_logged_reaches_its_client_after_a_long_stall"
+        ),
         Difference(
             "The node waits for 30 s.",
             "retries.md#how-long-rediss-clients-wait",

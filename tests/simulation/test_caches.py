@@ -185,7 +185,7 @@ def test_a_renewal_keeps_a_client_that_is_turning_tracking_on():
 
 
 def test_a_write_that_commits_after_its_timeout_is_told_again(monkeypatch):
-    monkeypatch.setattr("anel.raft.client.PATIENCE_MS", 0)
+    monkeypatch.setattr("anel.raft.client.OUTCOME_TIMEOUT_MS", 0)
     ring = Doors()
     ring.ask(0, "SET a old")
     cache = cache_at(ring, 0, b"GET a")

@@ -45,10 +45,10 @@ def add_member(doors):
     doors.ask(1, f"ZADD z {doors.node(1).env.wall_us() // 1_000_000 + 1200} member")
 
 
-def test_a_script_that_joins_a_convoy_after_the_step_keeps_its_key(monkeypatch):
+def test_a_script_that_joins_a_script_batch_after_the_step_keeps_its_key(monkeypatch):
     doors = with_a_list()
     step_in_first_run(monkeypatch, doors, renew, [], 0, 0)
-    for through in range(2):  # Only after these calls do the next two share a convoy.
+    for through in range(2):  # Only after these calls do the next two share a script batch.
         doors.ask(through, "EVAL renew 1 k")
     step_in_first_run(monkeypatch, doors, renew, [0], -DAY_US, 100)
     scripts = [doors.pipe(through, "EVAL renew 1 k") for through in range(2)]

@@ -7,7 +7,7 @@ up by themselves. `ANEL_STORM_SEEDS=0-499` plays more.
 import pytest
 
 from anel.doors.resp.client import Client
-from anel.raft.patience import AbandonedWrites
+from anel.raft.deadline_renewal import AbandonedWrites
 from anel.raft.retries import Deadlines
 from tests.process.kit.evidence import by_length, tell
 from tests.simulation.deadline_storm import PROTOCOLS, deadline_storm
@@ -26,7 +26,9 @@ def test_no_write_acts_after_a_later_one(seed):
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_leaders_that_ignore_deadlines_are_caught(protocol, monkeypatch):
     monkeypatch.setattr(Deadlines, "is_late", lambda *_: False)
-    monkeypatch.setattr("anel.raft.client.PATIENCE_MS", 0)  # Or Redis would outlast the faults.
+    monkeypatch.setattr(
+        "anel.raft.client.OUTCOME_TIMEOUT_MS", 0
+    )  # Or Redis would outlast the faults.
     own_seeds = range(PROTOCOLS.index(protocol), 60, len(PROTOCOLS))
     complaints = (each for seed in own_seeds for each in deadline_storm(seed).run().complaints)
     assert "TIMED_OUT" in next(complaints, "")

@@ -92,12 +92,12 @@ def test_storms_keep_every_promise():
 
 
 def commits_although_the_script_before_it_did_not(patch):
-    """A convoy's first program is lost on its way to the entry, and nothing is validated."""
-    loses_the_first_of_a_convoy(patch)
+    """A script batch's first program is lost on its way to the entry, and nothing is validated."""
+    loses_the_first_of_a_script_batch(patch)
     patch.setattr(ReadSet, "read_again", lambda *_: [])
 
 
-def loses_the_first_of_a_convoy(patch):
+def loses_the_first_of_a_script_batch(patch):
     real = Waiters._on_prepared
 
     def on_prepared(self, prepared, waiting):
@@ -118,7 +118,7 @@ def keeps_the_writes_of_an_aborted_script(patch):
 
 
 def test_a_script_runs_again_if_the_one_before_it_does_not_commit(monkeypatch):
-    loses_the_first_of_a_convoy(monkeypatch)
+    loses_the_first_of_a_script_batch(monkeypatch)
     for seed in range(5):
         assert script_storm(seed).run().complaints == [], seed
 

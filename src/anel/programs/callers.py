@@ -1,6 +1,6 @@
 """The clients for whom a program runs, as far as its node must know them.
 
-A program that has a caller outlasts its timeout while that caller waits (`anel.raft.patience`).
+A program that has a caller outlasts its timeout while that caller waits (`anel.raft.deadline_renewal`).
 
 Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
@@ -14,7 +14,9 @@ from anel.request_context import RequestContext
 # A client may give up after 10 s and write through another node, even if its close is lost. No
 # deadline is renewed beyond this, which leaves a second for travel and for brief pauses of the node.
 RENEWABLE_MS = 10_000 - CLOCK_DRIFT_MS_MAX - 1_000
-PATIENCE_MS = 30_000  # For an outcome. Most clients that have a timeout have left by then.
+OUTCOME_TIMEOUT_MS = (
+    30_000  # For an outcome. Most clients that have a timeout have left by then.
+)
 
 ALWAYS_NEW = 1 << 62
 """The time at which a blocked client has asked: it wants an element whenever one comes."""

@@ -117,7 +117,7 @@ class Election:
         log, host = member.log, member.host
         if log.needs_snapshot or log.end < log.acknowledged:
             return
-        member.stir()
+        member.mark_active()
         self._campaigned_ns = host.env.now_ns()
         term = log.term + 1
         kind = MessageType.GROUP_VOTE
@@ -172,7 +172,7 @@ class Election:
             member.leader in host.unlinked or now_ns - member.heard_ns > self._timeout_ns // 2
         )
 
-        member.stir()
+        member.mark_active()
 
         def reply(is_granted: bool) -> None:
             kind = MessageType.GROUP_VOTE_REPLY

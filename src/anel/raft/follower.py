@@ -39,7 +39,7 @@ class Follower:
             return False
         member.observe_term(term)
         if member.is_quiet and not is_quiet:
-            member.stir()
+            member.mark_active()
         now_ns = member.host.env.now_ns()
         if member.leader != leader:
             member.leader = member.followed = leader

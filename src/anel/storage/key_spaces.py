@@ -49,11 +49,11 @@ class KeySpaces(ABC):
         """Write one record."""
 
     @abstractmethod
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
+    def write(self, records: Changes, states: Changes, *, may_wait: bool = True) -> None:
         """Write to both key spaces atomically.
 
         A write of only states waits for a RocksDB stall to end, because such writes are rare
-        and have no client to return an error to. `is_patient=False` makes it fail instead.
+        and have no client to return an error to. `may_wait=False` makes it fail instead.
         """
 
     @abstractmethod
@@ -185,7 +185,7 @@ class KeySpaces(ABC):
         """Write index entries and named states atomically; see `Store`."""
         states = as_states(entries)
         states += [(META + name, value) for name, value in changes]
-        self.write((), states, is_patient=False)
+        self.write((), states, may_wait=False)
 
     def drop_entries(self, prefix: bytes, changes: Changes) -> None:
         """Remove all index entries that begin with a prefix, and write named states."""

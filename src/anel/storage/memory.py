@@ -288,8 +288,8 @@ class MemoryStore(RecordStore):
         self.undo.append([(records, key, records.values.get(key))])
         records.put(key, value)
 
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
-        self._admit(holds_records=bool(records) or not is_patient)
+    def write(self, records: Changes, states: Changes, *, may_wait: bool = True) -> None:
+        self._admit(holds_records=bool(records) or not may_wait)
         for name, value in states:
             if value is not None and name.startswith(META):
                 assert declared(name[1:]), f"declare {name[1:]!r} in `named_states.py`"

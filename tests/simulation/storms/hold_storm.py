@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from anel.programs.convoys import Convoys
+from anel.programs.script_batches import ScriptBatches
 from anel.raft.leading.long_program import Evaluated, LongProgram
 from anel.simulation.checkers.bank import Result
 from anel.simulation.script import Script
@@ -66,21 +66,21 @@ class HoldStorm(ScriptStorm):
             return super().run()
 
     def _count_paths(self, patch: pytest.MonkeyPatch) -> None:
-        on_result, on_timer = LongProgram._on_result, Convoys.on_timer
+        on_result, on_timer = LongProgram._on_result, ScriptBatches.on_timer
 
         def count_long(long: LongProgram, result: Evaluated | Exception) -> None:
             self._reached["long programs"] += 1
             self._reached["passed"] += long._member.log.last_stamp > long.first_stamp
             on_result(long, result)
 
-        def count_narrowed(convoys: Convoys[Any], now_ns: int) -> list[Any]:
-            before = len(convoys.narrowed)
-            released = on_timer(convoys, now_ns)
-            self._reached["narrowed"] += len(convoys.narrowed) - before
+        def count_narrowed(script_batches: ScriptBatches[Any], now_ns: int) -> list[Any]:
+            before = len(script_batches.narrowed)
+            released = on_timer(script_batches, now_ns)
+            self._reached["narrowed"] += len(script_batches.narrowed) - before
             return released
 
         patch.setattr(LongProgram, "_on_result", count_long)
-        patch.setattr(Convoys, "on_timer", count_narrowed)
+        patch.setattr(ScriptBatches, "on_timer", count_narrowed)
 
     def counts(self) -> dict[str, int]:
         return super().counts() | self._reached

@@ -2,7 +2,7 @@
 
     python -m tools.soak scripts --seeds 1000
 
-The scripts share batches, convoys and log entries while leaders crash or are cut off. Some fail,
+The scripts share batches, script batches and log entries while leaders crash or are cut off. Some fail,
 some delete and recreate their key, and some change only its expiry. The history must be strictly
 serializable, and each connection's scripts must take effect in its order.
 

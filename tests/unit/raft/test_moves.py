@@ -35,7 +35,7 @@ class MovingTown(GroupRing):
 
     def __init__(self, patch: Patch, *, nodes: int = 5, copies: int = 3) -> None:
         patch.setattr(AntiEntropy, "start", lambda _: None)
-        patch.setattr("anel.raft.ranges.handover.PATIENCE_MS", 200)
+        patch.setattr("anel.raft.ranges.handover.TIMEOUT_MS", 200)
         super().__init__(nodes=nodes, copies=copies)
         self.leaf = int.from_bytes(self.prefix[TABLE_SIZE:][:2], "big") >> LEAF_SHIFT
         self.wished: Group | None = None

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from anel.internode.messages import MessageType
-from anel.programs.callers import PATIENCE_MS
+from anel.programs.callers import OUTCOME_TIMEOUT_MS
 from anel.raft import log, retries
 from tests.kit.links import of_kind
 from tests.kit.redis_doors import Doors
@@ -37,7 +37,7 @@ def test_a_retry_beside_large_values_and_replies_takes_effect_once(ring, monkeyp
     monkeypatch.setattr(retries, "_RETAINED_BYTES_MAX", len(LARGE))
     assert retried(ring, "INCR count", lost) == "1"
     assert ring.ask(0, "GET count") == "1"
-    ring.world.run(PATIENCE_MS + 5_000)
+    ring.world.run(OUTCOME_TIMEOUT_MS + 5_000)
     results = ring.member(0).log.results
     assert (sys.getsizeof(results._by_id), results._retained_bytes) == (sys.getsizeof({}), 0)
 

@@ -46,9 +46,9 @@ class Weighed(MemoryStore):
         self.written_bytes += len(key) + len(value)
         super()._put(key, value)
 
-    def write(self, records: Changes, states: Changes, *, is_patient: bool = True) -> None:
+    def write(self, records: Changes, states: Changes, *, may_wait: bool = True) -> None:
         self.written_bytes += sum(len(k) + len(v or b"") for k, v in [*records, *states])
-        super().write(records, states, is_patient=is_patient)
+        super().write(records, states, may_wait=may_wait)
 
 
 def written_by_adding(elements: int) -> float:

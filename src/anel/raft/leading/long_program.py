@@ -236,8 +236,8 @@ class LongProgram:
         """
         lead, log = self._member.lead, self._member.log
         assert lead is not None
-        convoy = lead.convoys.holder(prefix)
-        if convoy is not None and convoy.is_slow:
+        script_batch = lead.script_batches.holder(prefix)
+        if script_batch is not None and script_batch.is_slow:
             raise HeldError(prefix, is_locked=False)
         if not self._is_shared or self.holds(prefix):
             return

@@ -14,6 +14,7 @@ from anel.programs.program import (
     RESTAMPING,
 )
 from anel.raft.heartbeat import Heartbeats
+from anel.raft.leading.deferrals import Deferrals
 from anel.raft.leading.expiry_waits import ExpiryWaits
 from anel.raft.leading.in_flight import (
     ITEM_BYTES_MAX,
@@ -23,7 +24,6 @@ from anel.raft.leading.in_flight import (
     too_large,
 )
 from anel.raft.leading.long_program import LongProgram
-from anel.raft.leading.setbacks import Setbacks
 from anel.raft.leading.slow_programs import SlowPrograms
 from anel.raft.leading.waiters import Waiters
 from anel.raft.member import Member
@@ -47,7 +47,7 @@ class LeaderParts(Protocol):
     reads: ReadIndex
     slow: SlowPrograms
     waiters: Waiters
-    setbacks: Setbacks
+    deferrals: Deferrals
 
     def next_stamp(self) -> int: ...
 
@@ -104,12 +104,12 @@ class LongRunner:
             self._end(long)
             if isinstance(evaluated, InvalidRequest):
                 self._failure = request.id, InvalidRequest(*evaluated.args)
-            setback = self._leader.setbacks.resolve(
+            deferral = self._leader.deferrals.resolve(
                 (peer, request), evaluated, long.evaluation, long.stamp, is_long=True
             )
-            if isinstance(setback, AnelError):
+            if isinstance(deferral, AnelError):
                 self._slow.forget([request.id])
-                self._host.fail(peer, request, setback)
+                self._host.fail(peer, request, deferral)
             return
         self._slow.forget([request.id])
         result = evaluated.items[-1][1]

@@ -19,6 +19,7 @@ from anel.programs.errors import pack_failure
 from anel.programs.program import CROSS_PARTITION
 from anel.raft.cross_partition import GroupEvaluation
 from anel.raft.evaluation import FEW_ROWS, AppliedRows
+from anel.raft.leading.deferrals import Deferral
 from anel.raft.leading.in_flight import (
     ITEM_BYTES_MAX,
     NEVER_MS,
@@ -27,7 +28,6 @@ from anel.raft.leading.in_flight import (
     too_large,
 )
 from anel.raft.leading.long_runner import LeaderParts, LongRunner
-from anel.raft.leading.setbacks import Setback
 from anel.raft.leading.waiters import Waiter
 from anel.raft.messages import (
     ENTRY,
@@ -55,7 +55,7 @@ class NextEntry:
         self._member = leader.member
         self._host = leader.member.host
         self._waiters = leader.waiters
-        self._convoys = leader.waiters.convoys
+        self._script_batches = leader.waiters.script_batches
         self._results = leader.member.log.results
         self._long = leader.long.current
         self._evaluation = evaluation
@@ -213,7 +213,7 @@ class NextEntry:
         host.complete(peer, request, Reply.LOGGED, result, write_back, is_repeated=True)
 
     def _wait_if_held(self, waiter: Waiter) -> bool:
-        if not (self._long or self._convoys.by_scope or self._convoys.narrowed):
+        if not (self._long or self._script_batches.by_scope or self._script_batches.narrowed):
             return False
         request, prefix = waiter[1], waiter[1].program.prefix
         # A script that has run is not held up by one that began later on the whole table.
@@ -267,12 +267,12 @@ class NextEntry:
         self._responses.append(response)
 
     def _on_exception(self, waiter: Waiter, error: Exception) -> None:
-        setback = self._leader.setbacks.resolve(waiter, error, self._evaluation, self._stamp)
-        if isinstance(setback, AnelError):
-            self._fail(waiter, setback)
-        elif setback is Setback.TOO_LONG:
+        deferral = self._leader.deferrals.resolve(waiter, error, self._evaluation, self._stamp)
+        if isinstance(deferral, AnelError):
+            self._fail(waiter, deferral)
+        elif deferral is Deferral.TOO_LONG:
             self._run_long(waiter)
-        elif setback is Setback.BLOCKS_QUEUE:
+        elif deferral is Deferral.BLOCKS_QUEUE:
             self._is_closed = True
 
     def _run_long(self, waiter: Waiter) -> None:

@@ -178,7 +178,7 @@ class Succession:
             or (
                 node in followers
                 and followers[node].last_ack_ns > since_ns
-                and not host.lapses.is_held_off(node, now_ns)
+                and not host.lead_losses.is_held_off(node, now_ns)
             )
         ]
         members = [node for node in members if host.is_in_leader_datacenter(node)] or members

@@ -28,8 +28,8 @@ from anel.raft.member import Member
 from anel.raft.ranges.ownership import Drop, Group, Open, RangeStep, Seal, Span
 from anel.raft.snapshot import STAGED_MS, LastPage, SnapshotSender, handover_end
 
-PATIENCE_MS = 30_000  # How long to wait for silent members of the target group.
-SHORT_PATIENCE_MS = 1_000  # The same, if sealing without them does not reduce the live copies.
+TIMEOUT_MS = 30_000  # How long to wait for silent members of the target group.
+SHORT_TIMEOUT_MS = 1_000  # The same, if sealing without them does not reduce the live copies.
 READY_MS = 500  # How long the target's "ready" stays valid.
 
 
@@ -155,9 +155,9 @@ class Handover:
         assert self._move is not None
         to = self._move[0]
         having = len(to.members) - len(lacking)
-        patience_ms = SHORT_PATIENCE_MS if having >= self._count_alive() else PATIENCE_MS
+        timeout_ms = SHORT_TIMEOUT_MS if having >= self._count_alive() else TIMEOUT_MS
         has_waited = all(
-            now_ns - sender.heard_ns > patience_ms * NS_PER_MS for sender in lacking
+            now_ns - sender.heard_ns > timeout_ms * NS_PER_MS for sender in lacking
         )
         return has_waited and having >= to.majority
 

@@ -19,7 +19,7 @@ from typing import Unpack
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import StorageError
-from anel.raft.leading.lapses import Lapses
+from anel.raft.leading.lead_losses import Lapses
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.conditional_judging import simplified

@@ -36,7 +36,7 @@ _EXAMINE_PERIOD_NS = 2 * NS_PER_S
 _DOUBT_NS = 3_600 * NS_PER_S
 _PAUSE_S_MIN, _PAUSE_S_MAX = 0.1, 5.0
 # A store that has run for most of this time starts over at the shortest pause.
-_CALM_NS = 15 * NS_PER_S
+_QUIET_NS = 15 * NS_PER_S
 
 _log = logging.getLogger("anel.storage")
 
@@ -97,7 +97,7 @@ class Triage:
     def next_pause_s(self) -> float:
         """Return how long to wait before the store is opened again: longer, if it keeps failing."""
         now_ns = self._now_ns()
-        is_repeated = now_ns - self._paused_ns < _CALM_NS
+        is_repeated = now_ns - self._paused_ns < _QUIET_NS
         self._pause_s = min(max(2 * self._pause_s * is_repeated, _PAUSE_S_MIN), _PAUSE_S_MAX)
         self._paused_ns = now_ns
         return self._pause_s

@@ -196,10 +196,10 @@ class Compactor(JobRecord):
         if self.thread is None or self._steps or self._store.found_corrupt:
             return
         steps: list[Callable[[], None]] = []
-        if (fitting := self._guard.fitting_compactions()) is not self._guard.compactions:
-            steps.append(partial(self._set_compactions, fitting))
+        if (affordable := self._guard.affordable_compactions()) is not self._guard.compactions:
+            steps.append(partial(self._set_compactions, affordable))
             # Tables from before may each overlap too much for a small compaction.
-            self._must_compact |= fitting is Compactions.SMALL
+            self._must_compact |= affordable is Compactions.SMALL
         if self._options.should_repeat():
             steps.append(self._options.repeat)
         if self._guard.compactions is not Compactions.PAUSED and (
@@ -267,7 +267,7 @@ class Compactor(JobRecord):
         Args:
             is_forced: Also rewrite the files of the last level that nothing is merged into.
         """
-        if self._guard.fitting_compactions() is Compactions.PAUSED:
+        if self._guard.affordable_compactions() is Compactions.PAUSED:
             if self._guard.can_flush():
                 family.flush()  # This frees the commit log.
             return

@@ -16,7 +16,7 @@ from anel.storage.binding.classes import Rdict
 from anel.storage.rocks_options import BUFFER_BYTES, SHORT_DISK_BYTES, Compactions
 
 _LOG_BYTES = 5 * MIB  # A new commit log allocates nearly so much at once.
-_FLOOR_BYTES = _LOG_BYTES + MIB  # Writes always leave this beside their flush.
+_RESERVE_BYTES = _LOG_BYTES + MIB  # Writes always leave this beside their flush.
 _COMPACTION_BYTES = 20 * MIB  # A small one: a table, and two of the usual size below it.
 MOVING_BYTES = 2 * BUFFER_BYTES  # Writes that can wait leave this too, to move large values.
 _UNMEASURED_BYTES_MAX = MIB  # Written between two measurements of the free space.
@@ -77,14 +77,14 @@ class SpaceGuard:
         """Return whether a flush fits, with the new commit log that it begins."""
         return self._free_bytes() >= self._unflushed_bytes() + _LOG_BYTES
 
-    def fitting_compactions(self) -> Compactions:
+    def affordable_compactions(self) -> Compactions:
         """Return how the database should compact. Any thread may call this."""
         is_usual = self.compactions is Compactions.USUAL
         if (free_bytes := self._free_bytes()) > SHORT_DISK_BYTES * (1 if is_usual else 2):
             return Compactions.USUAL
         if not is_usual and self._number("num-running-compactions"):
             return self.compactions  # Its output is not gone for good.
-        needed = self._unflushed_bytes() + self._compaction_bytes() + _FLOOR_BYTES
+        needed = self._unflushed_bytes() + self._compaction_bytes() + _RESERVE_BYTES
         return Compactions.SMALL if free_bytes >= needed else Compactions.PAUSED
 
     def _spare_bytes(self, size_bytes: int, kept_bytes: int = 0) -> int:
@@ -96,7 +96,7 @@ class SpaceGuard:
         is_paused = self.compactions is Compactions.PAUSED
         # A small store starts on a small reserve, and needs no new commit log before a flush.
         has_no_flush = is_paused and unflushed + size_bytes < BUFFER_BYTES // 4
-        spare -= unflushed + (0 if has_no_flush else _FLOOR_BYTES)
+        spare -= unflushed + (0 if has_no_flush else _RESERVE_BYTES)
         is_running = self._number("num-running-compactions") > 0
         is_last_chance = not (is_running or self.is_compacting) and (
             self.written_bytes + size_bytes <= _DELETIONS_BYTES

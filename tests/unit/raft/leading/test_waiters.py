@@ -35,7 +35,7 @@ def a_long_program(ring):
     ring.push("first", "a", *ELEMENTS)
 
 
-def a_convoy(ring):
+def a_script_batch(ring):
     ring.ask(1, ["EVAL", DAWDLE, 2, "{a}x", "{a}y", "s,", 0])  # This stores its text.
     ring.answers.clear()
     ring.begin(1, ["EVAL", DAWDLE, 2, "{a}x", "{a}y", "s,", 200], settle_ms=0)
@@ -61,7 +61,7 @@ def a_timer(ring):
 ORDERS = {
     an_entry: ["first", "second", "third", "later"],
     a_long_program: ["first", "second", "third", "later"],
-    a_convoy: ["node 1", "later", "second", "third"],
+    a_script_batch: ["node 1", "later", "second", "third"],
     a_lock: ["second", "third", "later"],
     a_fence: ["second", "third", "later"],
     a_timer: ["later", "second", "third"],
@@ -98,7 +98,7 @@ def test_a_lost_leadership_sends_waiting_writes_back_to_their_node(obstacle, mon
     assert waiting == [("second", Reply.NOT_LEADER), ("third", Reply.NOT_LEADER)]
 
 
-@pytest.mark.parametrize("obstacle", [a_convoy, a_lock, a_fence, a_timer])
+@pytest.mark.parametrize("obstacle", [a_script_batch, a_lock, a_fence, a_timer])
 def test_waiting_writes_are_routed_again_when_the_groups_ranges_change(obstacle, monkeypatch):
     ring, _ = two_writes_behind(obstacle, monkeypatch)
     monkeypatch.setattr(ring.groups(0), "owner_of", lambda _: None)

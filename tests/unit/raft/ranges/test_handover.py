@@ -17,7 +17,7 @@ from anel.raft.groups import Groups
 from anel.raft.leader import Leader
 from anel.raft.member import Member
 from anel.raft.messages import ENTRY, SNAPSHOT, GroupInfo, pack_step
-from anel.raft.ranges.handover import PATIENCE_MS, OpenRequest
+from anel.raft.ranges.handover import TIMEOUT_MS, OpenRequest
 from anel.raft.ranges.ownership import Drop, Group, Open, RangeOwnership, Seal, Span, group_of
 from anel.raft.snapshot import STAGED, SnapshotSender
 from anel.simulation.checkers.sequential import Add
@@ -529,7 +529,7 @@ def test_nothing_is_sealed_for_a_leader_whose_disk_takes_no_rows() -> None:
     town.world.run(300)
     store.is_slow = True
     town.drops = lambda *_: False
-    town.world.run(PATIENCE_MS + 5_000)
+    town.world.run(TIMEOUT_MS + 5_000)
     assert are_all_served()
     store.is_slow = False
     assert town.world.run(20_000, town.is_in_place)

@@ -18,9 +18,9 @@ program, in a process that can be killed, and the program commits only what that
                          get other replies or if it has called TIME
 
 The leader rehearses the programs of all nodes one after another, as a *convoy* that shares an entry
-(`anel.programs.convoys`). If a script's keys span Raft groups, the client's node does the leader's
-part, under locks (`execution.across_tags`). Scripts on one key see a rising TIME (`clock`), and their
-messages keep the order of their commits (`pubsub.results`).
+(`anel.programs.script_batches`). If a script's keys span Raft groups, the client's node does the
+leader's part, under locks (`execution.across_tags`). Scripts on one key see a rising TIME
+(`clock`), and their messages keep the order of their commits (`pubsub.results`).
 
 Source: CORRECTNESS 16, 18 and 19; docs/design/redis-scripts.md#how-a-script-runs,
 docs/design/redis-scripts.md#messages-of-scripts-and-transactions and

@@ -24,7 +24,7 @@ from anel.raft.leading.waiters import Waiter, Waiters
 from anel.raft.member import Member
 
 
-class Setback(Enum):
+class Deferral(Enum):
     """What has become of a write that has neither run nor failed."""
 
     POSTPONED = auto()  # It waits, and later writes may overtake it.
@@ -32,7 +32,7 @@ class Setback(Enum):
     TOO_LONG = auto()  # The caller must run it as a long program.
 
 
-class Setbacks:
+class Deferrals:
     """Handles the exceptions of one leader's evaluations."""
 
     def __init__(
@@ -58,7 +58,7 @@ class Setbacks:
         stamp: int,
         *,
         is_long: bool = False,
-    ) -> Setback | AnelError:
+    ) -> Deferral | AnelError:
         """Postpone a request, or return the error with which the caller must fail it.
 
         Args:
@@ -73,9 +73,9 @@ class Setbacks:
         if not is_long and (
             isinstance(error, TooLongError) or self._expiries.should_hold(request, error)
         ):
-            return Setback.TOO_LONG
+            return Deferral.TOO_LONG
         if isinstance(error, UnsureError):
-            return self._expiries.wait(waiter, error) or Setback.POSTPONED
+            return self._expiries.wait(waiter, error) or Deferral.POSTPONED
         if isinstance(error, HeldError):
             return self._wait_for_partition(waiter, error, evaluation)
         if isinstance(error, LockedError):
@@ -92,25 +92,25 @@ class Setbacks:
             raise CorruptData("a program has failed on a damaged store") from error
         else:
             return fault(error)
-        return Setback.POSTPONED
+        return Deferral.POSTPONED
 
     def _wait_for_partition(
         self, waiter: Waiter, held: HeldError, evaluation: GroupEvaluation
-    ) -> Setback:
+    ) -> Deferral:
         """Postpone a cross-partition program that could not open one of its partitions."""
         if held.prefix in evaluation.unapplied:
             self._waiters.wait_for_log(waiter)
-            return Setback.BLOCKS_QUEUE
+            return Deferral.BLOCKS_QUEUE
         if held.is_locked:
             self._waiters.wait_for_lock(waiter, held.prefix, LockedError())
         elif not self._waiters.wait_if_held(waiter, (held.prefix,)):
             self._waiters.requeue(waiter)  # The holder has ended since.
-        return Setback.POSTPONED
+        return Deferral.POSTPONED
 
     def _run_script(
         self, waiter: Waiter, unready: UnreadyError, evaluation: GroupEvaluation, stamp: int
     ) -> None:
-        """Begin a convoy with a request's script, or wait for whatever holds its scope."""
+        """Begin a script batch with a request's script, or wait for whatever holds its scope."""
         request, program = waiter[1], waiter[1].program
         if unready.follows_expiry:
             self._slow.reset_attempts(request.id)
@@ -118,4 +118,4 @@ class Setbacks:
             draft = GroupDraft(
                 self._member, evaluation, stamp, program, self._slow, self._heartbeats
             )
-            self._waiters.begin_convoy(waiter, unready, draft)
+            self._waiters.begin_script_batch(waiter, unready, draft)

@@ -9,10 +9,10 @@
 
 A draft is only a forecast. The leader evaluates each program again when it builds the entry, and
 that evaluation checks what the script read (`UnreadyError`). So if program 1 does not commit after
-all, program 2 runs again. Other writes to the partition wait for the convoy, and those to other
+all, program 2 runs again. Other writes to the partition wait for the batch, and those to other
 partitions do not.
 
-Scripts on several partitions name theirs as they run, so their convoy begins on the whole table. If
+Scripts on several partitions name theirs as they run, so their batch begins on the whole table. If
 it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
 
 Source: CORRECTNESS 16 and 23; docs/design/redis-scripts.md#how-a-script-runs,
@@ -34,10 +34,10 @@ from anel.programs.program import UnreadyError
 
 
 class Draft[T](Protocol):
-    """The rows as they will be if the convoy's programs commit."""
+    """The rows as they will be if the batch's programs commit."""
 
     def may_join(self, request: T, /) -> bool:
-        """Return whether a waiting program has the convoy's language and scope, and is no retry."""
+        """Return whether a waiting program has the batch's language and scope, and is no retry."""
 
     def checked(self, request: T, payload: bytes, /) -> bytes:
         """Return a prepared payload, or the original one if its script may have seen a wrong time."""
@@ -49,7 +49,7 @@ class Draft[T](Protocol):
         """Evaluate a waiting program; return its slow work if it has any and may join."""
 
     def uses(self, prefix: bytes, /) -> bool:
-        """Return whether one of the convoy's programs has opened a partition."""
+        """Return whether one of the batch's programs has opened a partition."""
 
     def narrow(self, running: T, /) -> bool:
         """Return whether writes to other partitions may pass this slow program.
@@ -58,15 +58,15 @@ class Draft[T](Protocol):
         """
 
     def end(self) -> None:
-        """Remember what a narrowed convoy has used, for the next attempt of its slow program."""
+        """Remember what a narrowed batch has used, for the next attempt of its slow program."""
 
 
 type Release[T] = Callable[[list[tuple[T, bytes | AnelError]], list[T]], None]
-"""Takes a convoy's requests with their prepared payloads or errors, and those that still wait."""
+"""Takes a batch's requests with their prepared payloads or errors, and those that still wait."""
 
 
 @dataclass(slots=True, eq=False)
-class _Convoy[T]:
+class _Batch[T]:
     scope: bytes
     draft: Draft[T]
     closes_ns: int
@@ -82,99 +82,99 @@ class _Convoy[T]:
         yield from self.waiting
 
 
-class Convoys[T]:
-    """A leader's convoys, at most one for each `Program.scope`.
+class ScriptBatches[T]:
+    """A leader's batches, at most one for each `Program.scope`.
 
     Attributes:
-        by_scope: The convoys that hold their whole scope. Other classes only look at its keys.
-        narrowed: The slow convoys that have given up their table.
+        by_scope: The batches that hold their whole scope. Other classes only look at its keys.
+        narrowed: The slow batches that have given up their table.
     """
 
     def __init__(self, env: Env, release: Release[T]) -> None:
         self._env = env
         self._release = release
-        self.by_scope: dict[bytes, _Convoy[T]] = {}
-        self.narrowed: list[_Convoy[T]] = []
+        self.by_scope: dict[bytes, _Batch[T]] = {}
+        self.narrowed: list[_Batch[T]] = []
 
-    def __iter__(self) -> Iterator[_Convoy[T]]:
+    def __iter__(self) -> Iterator[_Batch[T]]:
         yield from self.by_scope.values()
         yield from self.narrowed
 
     @property
     def has_slow(self) -> bool:
-        """Whether `on_timer` has found one of the convoys to be slow."""
-        return any(convoy.is_slow for convoy in self)
+        """Whether `on_timer` has found one of the batches to be slow."""
+        return any(batch.is_slow for batch in self)
 
     @property
     def requests(self) -> list[T]:
-        """All requests that are part of a convoy or wait for one."""
-        return [request for convoy in self for request in convoy]
+        """All requests that are part of a batch or wait for one."""
+        return [request for batch in self for request in batch]
 
     def hold(self, scope: bytes, request: T) -> bool:
-        """Make a request wait if a convoy holds `scope`, and return whether one does."""
-        convoy = self.holder(scope)
-        if convoy is not None:
-            convoy.waiting.append(request)
-        return convoy is not None
+        """Make a request wait if a batch holds `scope`, and return whether one does."""
+        batch = self.holder(scope)
+        if batch is not None:
+            batch.waiting.append(request)
+        return batch is not None
 
-    def holder(self, scope: bytes, besides: object = None) -> _Convoy[T] | None:
-        """Return a convoy that holds a partition or table, unless its draft is `besides`."""
-        for convoy in self.narrowed:
-            if convoy.draft is not besides and convoy.draft.uses(scope):
-                return convoy
+    def holder(self, scope: bytes, besides: object = None) -> _Batch[T] | None:
+        """Return a batch that holds a partition or table, unless its draft is `besides`."""
+        for batch in self.narrowed:
+            if batch.draft is not besides and batch.draft.uses(scope):
+                return batch
         return self.by_scope.get(scope)
 
     def on_timer(self, now_ns: int) -> list[T]:
-        """Narrow the convoys that have become slow, and return the requests that waited for them."""
+        """Narrow the batches that have become slow, and return the requests that waited for them."""
         released: list[T] = []
-        for convoy in list(self.by_scope.values()):
-            if now_ns >= convoy.closes_ns and not convoy.is_slow:
-                convoy.is_slow = True
-                if len(convoy.scope) == TABLE_SIZE and convoy.draft.narrow(convoy.running):
-                    self.narrowed.append(self.by_scope.pop(convoy.scope))
-                    released += convoy.waiting
-                    convoy.waiting, convoy.passed = [], 0
+        for batch in list(self.by_scope.values()):
+            if now_ns >= batch.closes_ns and not batch.is_slow:
+                batch.is_slow = True
+                if len(batch.scope) == TABLE_SIZE and batch.draft.narrow(batch.running):
+                    self.narrowed.append(self.by_scope.pop(batch.scope))
+                    released += batch.waiting
+                    batch.waiting, batch.passed = [], 0
         return released
 
     def begin(self, scope: bytes, request: T, unready: UnreadyError, draft: Draft[T]) -> None:
-        """Start a convoy with a request's slow work, in a later callback."""
+        """Start a batch with a request's slow work, in a later callback."""
         closes_ns = self._env.now_ns() + PROGRAM_SHARING_MS * NS_PER_MS
-        self.by_scope[scope] = convoy = _Convoy(scope, draft, closes_ns, request)
-        self._prepare(convoy, unready)
+        self.by_scope[scope] = batch = _Batch(scope, draft, closes_ns, request)
+        self._prepare(batch, unready)
 
-    def _prepare(self, convoy: _Convoy[T], unready: UnreadyError) -> None:
-        prepared = partial(self._on_prepared, convoy)
+    def _prepare(self, batch: _Batch[T], unready: UnreadyError) -> None:
+        prepared = partial(self._on_prepared, batch)
         self._env.post(guarded(partial(unready.begin, prepared), prepared))
 
-    def _on_prepared(self, convoy: _Convoy[T], payload: bytes | AnelError) -> None:
-        is_narrowed = convoy in self.narrowed
-        if not is_narrowed and self.by_scope.get(convoy.scope) is not convoy:
+    def _on_prepared(self, batch: _Batch[T], payload: bytes | AnelError) -> None:
+        is_narrowed = batch in self.narrowed
+        if not is_narrowed and self.by_scope.get(batch.scope) is not batch:
             return
         if isinstance(payload, bytes):
-            payload = convoy.draft.checked(convoy.running, payload)
-        convoy.prepared.append((convoy.running, payload))
+            payload = batch.draft.checked(batch.running, payload)
+        batch.prepared.append((batch.running, payload))
         if (
-            any(map(convoy.draft.may_join, islice(convoy.waiting, convoy.passed, None)))
-            and self._env.now_ns() < convoy.closes_ns
+            any(map(batch.draft.may_join, islice(batch.waiting, batch.passed, None)))
+            and self._env.now_ns() < batch.closes_ns
             and isinstance(payload, bytes)
-            and convoy.draft.add(convoy.running, payload)
+            and batch.draft.add(batch.running, payload)
         ):
-            while convoy.passed < len(convoy.waiting):
-                unready = convoy.draft.slow_work_of(convoy.waiting[convoy.passed])
+            while batch.passed < len(batch.waiting):
+                unready = batch.draft.slow_work_of(batch.waiting[batch.passed])
                 if unready is not None:
-                    convoy.running = convoy.waiting.pop(convoy.passed)
-                    self._prepare(convoy, unready)
+                    batch.running = batch.waiting.pop(batch.passed)
+                    self._prepare(batch, unready)
                     return
-                convoy.passed += 1
+                batch.passed += 1
         if is_narrowed:
-            self.narrowed.remove(convoy)
-            convoy.draft.end()
+            self.narrowed.remove(batch)
+            batch.draft.end()
         else:
-            del self.by_scope[convoy.scope]
-        self._release(convoy.prepared, convoy.waiting)
+            del self.by_scope[batch.scope]
+        self._release(batch.prepared, batch.waiting)
 
     def drain(self) -> list[T]:
-        """Abandon all convoys, and return their requests as they were submitted."""
+        """Abandon all batches, and return their requests as they were submitted."""
         requests = self.requests
         self.by_scope.clear()
         self.narrowed.clear()

@@ -1,9 +1,9 @@
-"""A convoy prepares the waiting programs in turn, and releases them together."""
+"""A batch prepares the waiting programs in turn, and releases them together."""
 
 from anel.errors import Overloaded
 from anel.limits import PROGRAM_SHARING_MS
-from anel.programs.convoys import Convoys
 from anel.programs.program import UnreadyError
+from anel.programs.script_batches import ScriptBatches
 
 SCOPE = b"partition"
 
@@ -14,9 +14,9 @@ class Leader:
     def __init__(self, first, *waiting):
         self.time_ms = 0
         self.running, self.drafted, self.released = {}, [], []
-        self.convoys = Convoys(self, lambda *requests: self.released.append(requests))
-        self.convoys.begin(SCOPE, first, self.slow_work_of(first), self)
-        assert all(self.convoys.hold(SCOPE, request) for request in waiting)
+        self.batches = ScriptBatches(self, lambda *requests: self.released.append(requests))
+        self.batches.begin(SCOPE, first, self.slow_work_of(first), self)
+        assert all(self.batches.hold(SCOPE, request) for request in waiting)
 
     def now_ns(self):
         return self.time_ms * 1_000_000
@@ -49,7 +49,7 @@ def test_scripts_run_one_at_a_time_and_other_writes_wait_for_all():
     assert (list(leader.running), leader.drafted, leader.released) == (["s2"], ["s1"], [])
     leader.finish("s2")
     assert leader.released == [([("s1", b"ran"), ("s2", b"ran")], ["write"])]
-    assert not leader.convoys.hold(SCOPE, "later")
+    assert not leader.batches.hold(SCOPE, "later")
 
 
 def test_no_draft_is_made_if_no_program_can_join():
@@ -59,10 +59,10 @@ def test_no_draft_is_made_if_no_program_can_join():
 
 
 def test_other_partitions_do_not_wait():
-    assert not Leader("s1").convoys.hold(b"another", "write")
+    assert not Leader("s1").batches.hold(b"another", "write")
 
 
-def test_a_slow_script_closes_its_convoy():
+def test_a_slow_script_closes_its_script_batch():
     leader = Leader("s1", "s2")
     leader.time_ms = PROGRAM_SHARING_MS
     leader.finish("s1")
@@ -75,9 +75,9 @@ def test_nothing_is_built_on_a_program_that_failed():
     assert (leader.drafted, leader.released) == ([], [([("s1", error)], ["s2"])])
 
 
-def test_an_abandoned_convoy_returns_every_request_and_ignores_its_script():
+def test_an_abandoned_script_batch_returns_every_request_and_ignores_its_script():
     leader = Leader("s1", "s2", "s3")
     leader.finish("s1")
-    assert leader.convoys.drain() == ["s1", "s2", "s3"]
+    assert leader.batches.drain() == ["s1", "s2", "s3"]
     leader.finish("s2")
     assert leader.released == []

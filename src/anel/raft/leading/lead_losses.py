@@ -5,25 +5,25 @@ from typing import NamedTuple
 from anel.env import NodeId
 from anel.limits import NS_PER_S
 
-# A node loses all its groups at about the same time, which is one lapse.
+# A node loses all its groups at about the same time, which is one loss.
 _SAME_NS = 2 * NS_PER_S
 _FREE = 1  # A restart is no reason to wait.
-_WAIT_NS = 10 * NS_PER_S  # After the next lapse; doubled with each further one,
+_WAIT_NS = 10 * NS_PER_S  # After the next loss; doubled with each further one,
 _DOUBLINGS_MAX = 5  # up to about five minutes.
 _FORGIVEN_NS = 60 * NS_PER_S  # A node that has led for this long after its wait starts anew.
 
 
 class _Record(NamedTuple):
-    lapses: int
+    losses: int
     at_ns: int
 
     @property
     def until_ns(self) -> int:
-        doublings = min(self.lapses - _FREE - 1, _DOUBLINGS_MAX)
+        doublings = min(self.losses - _FREE - 1, _DOUBLINGS_MAX)
         return self.at_ns + (_WAIT_NS << doublings if doublings >= 0 else 0)
 
 
-class Lapses:
+class LeadLosses:
     """How often this node has lately taken the lead over from each of the others."""
 
     def __init__(self) -> None:
@@ -39,7 +39,7 @@ class Lapses:
         if last is None:
             self._records[node] = _Record(1, now_ns)
         elif now_ns - last.at_ns > _SAME_NS:
-            self._records[node] = _Record(last.lapses + 1, now_ns)
+            self._records[node] = _Record(last.losses + 1, now_ns)
 
     def is_held_off(self, node: NodeId, now_ns: int) -> bool:
         return node in self._records and now_ns < self._records[node].until_ns

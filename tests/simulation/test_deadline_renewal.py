@@ -7,8 +7,8 @@ import pytest
 from anel.internode.messages import MessageType
 from anel.limits import GROUP_RUNNING_MAX
 from anel.pauses import PauseDetector
-from anel.programs.callers import PATIENCE_MS
-from anel.raft.patience import AbandonedWrites
+from anel.programs.callers import OUTCOME_TIMEOUT_MS
+from anel.raft.deadline_renewal import AbandonedWrites
 from anel.simulation.workloads.redis_logs import PROLONG
 from anel.simulation.world import MS
 from tests.kit.links import nothing, of_kind
@@ -65,7 +65,7 @@ def test_a_command_outlasts_a_stall_of_the_majority(name, through):
 def test_a_pop_that_was_logged_reaches_its_client_after_a_long_stall(name, duration_ms):
     ring, (commands, reply) = one_group(), COMMANDS[name]
     stall(ring, (1, 2), duration_ms)
-    assert ring.pipe(0, *commands).reply(PATIENCE_MS) == reply
+    assert ring.pipe(0, *commands).reply(OUTCOME_TIMEOUT_MS) == reply
 
 
 @pytest.mark.parametrize("duration_ms", [14_000, 27_000])
@@ -112,18 +112,18 @@ def test_a_connection_that_always_has_commands_waiting_outlasts_a_stall():
 
 def test_the_wait_for_an_outcome_ends():
     ring = one_group()
-    stall(ring, (1, 2), 2 * PATIENCE_MS)
-    assert "UNKNOWN" in str(ring.pipe(0, "LPOP jobs").reply(PATIENCE_MS + 1_000))
+    stall(ring, (1, 2), 2 * OUTCOME_TIMEOUT_MS)
+    assert "UNKNOWN" in str(ring.pipe(0, "LPOP jobs").reply(OUTCOME_TIMEOUT_MS + 1_000))
 
 
 @pytest.mark.parametrize("command", ["LPOP jobs", SCRIPT, "GET k"])
 def test_a_dead_majority_is_reported_at_once_even_behind_a_command_that_waits(command):
     ring = one_group()
-    stall(ring, (1, 2), PATIENCE_MS)
+    stall(ring, (1, 2), OUTCOME_TIMEOUT_MS)
     first = ring.pipe(0, command)
     ring.world.run(1_000)
     second = ring.pipe(0, command)
-    assert ring.world.run(PATIENCE_MS, lambda: len(ring.node(0).membership.dead) == 2)
+    assert ring.world.run(OUTCOME_TIMEOUT_MS, lambda: len(ring.node(0).membership.dead) == 2)
     assert "NOREPLICAS" in str(second.reply(600))
     assert "NOREPLICAS" in str(ring.pipe(0, command).reply(100))
     assert ring.world.run(600, lambda: first.is_answered) == (command == "GET k")
@@ -131,8 +131,8 @@ def test_a_dead_majority_is_reported_at_once_even_behind_a_command_that_waits(co
 
 def test_a_follower_sends_nothing_to_the_leader_of_a_dead_majority():
     ring = one_group()
-    stall(ring, (0, 1), PATIENCE_MS)
-    assert ring.world.run(PATIENCE_MS, lambda: len(ring.node(2).membership.dead) == 2)
+    stall(ring, (0, 1), OUTCOME_TIMEOUT_MS)
+    assert ring.world.run(OUTCOME_TIMEOUT_MS, lambda: len(ring.node(2).membership.dead) == 2)
     assert "NOREPLICAS" in str(ring.pipe(2, "LPOP jobs").reply(100))
 
 
@@ -171,7 +171,7 @@ def value_after_a_lost_close(*commands, unread_ms=0):
     ring.world.run(GIVES_UP_MS)
     assert ring.ask(0, "SET k later") == "OK"
     deliver_all(ring)
-    ring.world.run(PATIENCE_MS)
+    ring.world.run(OUTCOME_TIMEOUT_MS)
     return ring.ask(0, "GET k")
 
 

@@ -6,7 +6,7 @@ with a `Caller` therefore outlasts its timeout, in two phases::
     renewed    Its deadline moves on in short steps, so a leader may still log it. This ends when a
                client has left, or RENEWABLE_MS after the oldest one may have sent its request.
     final      Its deadline has passed for good. If an attempt may have been logged, it is sent
-               again to fetch the result, for up to PATIENCE_MS.
+               again to fetch the result, for up to OUTCOME_TIMEOUT_MS.
 
 Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
