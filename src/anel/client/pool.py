@@ -4,6 +4,10 @@ Replies carry no id, so two processes that share a socket would take each other'
 
 The pool has no lock, which a fork could leave held for ever and which would not suit greenlets.
 A connection goes to the one caller whose `list.remove` succeeds.
+
+The pool checks the process and the loop at every call. A hook after each fork would miss servers
+that fork from C, and would do nothing for event loops. `AsyncClient` uses plain sockets, because an
+idle asyncio stream stays registered with its loop's selector, which a forked child shares.
 """
 
 import os

@@ -4,6 +4,9 @@ Two writes that both took the very next timestamp would tie, and their collectio
 So each node of a ring of N has every Nth timestamp, as with Paxos's ballots, and remembers which
 it has used. A write thus gains about N microseconds, and the clocks catch up with its row.
 
+A large random step would also separate them, but a busy row would then run ahead of the clocks for
+good.
+
 Source: CORRECTNESS 9; docs/design/write-and-read.md#choosing-a-timestamp.
 """
 

@@ -4,6 +4,10 @@ Doors reach the data only through the public methods of the coordinator and of t
 Each of these begins with `Permits.admit`, so every door and every engine is counted alike. The
 permit takes the place of the request's callback, so the answer itself gives the permit back, and
 the code that serves the request knows nothing of it.
+
+If each operation counted itself, one missed decrement would slowly close its node. A weak reference
+could return the permit of a request that is never answered, but would hide that bug from the
+storms.
 """
 
 from collections.abc import Callable

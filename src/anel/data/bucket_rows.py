@@ -18,6 +18,9 @@ is the time until which nodes accept it.
 Replacing a value deletes its cells, under its own dot and at a higher timestamp. The deletion
 thus wins in any order of arrival, and covers nothing that its writer has not seen.
 
+A tombstone counts as issued no earlier than its value, and after the time until which nodes accept
+the value's id. So no purge removes it while the value, or a repetition of it, may still arrive.
+
 Source: Dynamo (DeCandia et al., SOSP 2007), section 4.4;
 docs/design/write-and-read.md#multi-value-maps.
 """

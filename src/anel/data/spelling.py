@@ -14,6 +14,9 @@ Every write that does not only delete has the hidden cells, so the latest one de
 to the row as a whole: they never expire, keep no row alive, and are purged with the
 row's last entry.
 
+A twin of each cell would expire with that cell, but would double the entries and need its own
+tombstones.
+
 Source: docs/design/cql.md#decimals-in-keys.
 """
 

@@ -8,6 +8,11 @@ the write succeeds, and not even a crash lets the index answer without the row. 
 such rows, and the index recovers once they are deleted or can be indexed. After a restart the
 builder finds them again, by scanning from the position.
 
+Marking an index as failed for good would need a new stored form, and a whole rebuild even if the
+row was only ahead of the schema. A row that a partition or range tombstone covers keeps its index
+failed until the purge. The status names only the row's token and the exception's type, since every
+role may read it.
+
 Source: CORRECTNESS 5 and 23; docs/design/processes.md#failures-that-all-replicas-share.
 """
 

@@ -8,6 +8,10 @@ that the row would have if the view were a table::
 
 The escaping keeps the order, and makes any bound on view keys a bound on the index's positions.
 
+A view's partition key omits the trailing nulls of user types and tuples, because a value that was
+written before its type gained a field lacks that field. Padding instead would move every row at
+each ALTER TYPE.
+
 Source: docs/design/cql.md#materialized-views.
 """
 

@@ -19,6 +19,9 @@ Nothing is written before the new log, so a crash leaves either the old log or t
 in the old configuration. Schema changes that only they knew are merged in. Ring changes that only
 they knew are lost.
 
+Old voters that return together keep deciding entries of the old log until they reach another node.
+There are enough epochs for some two thousand restarts.
+
 Source: docs/design/schema.md#the-rings-log.
 """
 

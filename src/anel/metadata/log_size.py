@@ -4,6 +4,9 @@ The snapshot has the schema, the roles and the ring's view. If it does not fit w
 due, the log takes no further entry, not even one that would make it smaller. So growth is refused
 earlier, in three steps, and the rest of the row is left to ring changes.
 
+A new password or key may use half of the reserve: it may replace a leaked one, but many must not
+block withdrawals. A restore is never refused, so it can still outgrow the row.
+
 Source: docs/design/health.md#foreseeable-outages.
 """
 

@@ -3,6 +3,10 @@
 An entry holds the complete new value of each role that it changes, or None for a dropped role. It
 is rebuilt whenever another entry came first, so the second of two conflicting changes is refused.
 
+A snapshot does not show whether a role was dropped and created again. So a node that installs one
+ends the sessions of each changed role that has none of its former credentials. Otherwise a dropped
+role's sessions could get the rights of its successor.
+
 Source: docs/design/security.md#where-roles-are-stored and
 docs/design/security.md#permissions-on-names.
 """

@@ -1,4 +1,10 @@
-"""Whether a node is cut off from most of its ring, so that its clients are better off elsewhere."""
+"""Whether a node is cut off from most of its ring, so that its clients are better off elsewhere.
+
+CQL's drivers then get `UP` for all peers, and Redis's cluster clients are sent to another node,
+even if that is really dead. When a ring splits into equal halves, neither counts as cut off. Plain
+`/readyz` ignores this, since it also tells systemd that a node has started, and must not wait for
+nodes that are started later.
+"""
 
 from anel.node.parts import NodeParts
 

@@ -4,6 +4,9 @@ Ranges move between groups during a ring change and after its rollback, and a me
 rows for hours. So while any member is dead or passed, every node gossips a report with its vitals,
 and the judge of healing and passing goes by the reports (`anel.node.judge`).
 
+With a poll before each decision, all nodes would poll all for as long as one is dead, since every
+node's status must give the same reasons.
+
 Source: CORRECTNESS 32 and 33; docs/design/health.md#passing-a-dead-node.
 """
 

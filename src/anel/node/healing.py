@@ -14,6 +14,11 @@ passing goes too, restarts during an outage, so a node that was cut off blames n
 No change starts that could do harm (`anel.node.judge`), and none goes on that does
 (`anel.node.healing_watch`).
 
+When a change ends, the view raises the incarnation of each node that is out. Otherwise a node that
+returns after its fellow members have gone out too would hold a group that claims ranges and can
+never learn better. A returning node does not wait for the end of its handover, since its return may
+be what lets another dead node go out.
+
 Source: CORRECTNESS 32; docs/design/health.md#healing.
 """
 

@@ -10,6 +10,9 @@
 What others have added to the change, such as a join, goes on. A rollback gives nothing up, since
 every write during a change has reached enough of the old replicas too.
 
+A receiver looks at its own disk, since gossip may be slower than the copy. A blocked healing may
+still end, because the dead node may have given its rows already, so only its driver rolls it back.
+
 Source: CORRECTNESS 32; docs/design/health.md#healing.
 """
 

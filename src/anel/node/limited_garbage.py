@@ -7,6 +7,8 @@ changes, but only as far as the store has really grown.
 A writer is stopped once its garbage exceeds the room that the disk has left. So it uses at most about
 half of that room, and the writers with the most garbage are stopped first.
 
+A stopped database's writes are refused at once, because a purge takes longer than they may wait.
+
 Source: CORRECTNESS 34; docs/design/space.md#size-limits.
 """
 

@@ -16,6 +16,9 @@ A crash before the mark has ended starts all this again. If the witnesses are no
                                 enough, once no live replica is still copying
     and there is no witness     it stays passed until an operator accepts the loss of its rows
 
+A refill may wait for an operator, for room or for another dead node, while no key is served. So one
+that has stalled does not count as copying.
+
 Source: CORRECTNESS 33; docs/design/repair.md#purge and
 docs/design/health.md#passing-a-dead-node.
 """

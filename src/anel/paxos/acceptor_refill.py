@@ -26,6 +26,10 @@ lost promises. Rows are copied after states, so they contain every commit that t
 Ballots can exceed F only in partitions whose rows have future timestamps from clients. Such a
 ballot is copied with FAR_US added. If there is no other replica, what was lost stays lost.
 
+Waiting out the clock drift would not do, since an old quorum may be completed after the node has
+answered for something else. Nor can it return as a new acceptor, since others may hold its old
+answers.
+
 Source: CORRECTNESS 6 and 17; Michael et al., "Recovering Shared Objects Without Stable Storage"
 (2017), on why a majority is not enough to replace a lost promise.
 """

@@ -3,6 +3,8 @@
 Between two parts, a replica may hold only some rows of a batch. A read that asks one replica then goes
 to another. A mark expires by itself, since the repair's other side may die at any time.
 
+The marks are in memory, so a repair that is cut off leaves its part visible until the next one.
+
 Source: CORRECTNESS 11; docs/design/write-and-read.md#isolation-within-a-partition.
 """
 

@@ -12,6 +12,9 @@ and the chain is laid out as if they were not there.
 
 Tokens are ends of leaves (CORRECTNESS 7). Nothing is drawn at random.
 
+Unequal capacities, and three machines with unequal numbers of nodes, take up to four times the
+tokens. A change between two such counts can move half of all copies.
+
 Source: docs/design/ring-changes.md#chains-and-vnodes.
 """
 

@@ -3,6 +3,10 @@
 A node that could link with none of its ring would only take the folder out of service, because
 the ring's release could not open it again. So it stops, having written only to its log.
 
+It goes on if another member already runs its own release, since two members that return late must
+not hold each other up. An old node that does not answer goes unnoticed, and its links are refused
+later.
+
 Source: docs/design/processes.md#releases-and-upgrades.
 """
 

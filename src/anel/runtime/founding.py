@@ -8,6 +8,9 @@ one that began with Paxos rounds and has switched. The two have different ring i
 link. The node takes the id with rounds if a running member has it, and otherwise guesses groups. A
 member of the other ring corrects the guess for as long as the node would give way to any other survivor.
 
+The key `agreement` in a settings file names the kind of the first view outright. It is accepted for
+that reason alone, and the reference leaves it out.
+
 Source: docs/design/ring-changes.md#the-first-view and docs/design/ring-changes.md#first-disks.
 """
 

@@ -4,6 +4,9 @@ The write that creates such a thing stores the role's id in it. A door compares 
 it looks at a request, and within the write that changes the thing, since another role may have
 taken the name in between.
 
+A later role of the same name has another id. A copy that a restore makes has no creator, or the
+role whose damage the operator is mending could delete it.
+
 Source: docs/design/security.md#creators.
 """
 

@@ -3,6 +3,10 @@
 The supervisor takes the role of systemd for its processes: they report to it as sd_notify(3)
 describes, and one that stops reporting is killed. It reports to systemd on behalf of all.
 
+A process listens on the shared ports only while it serves, but one that hangs keeps its share of
+new connections until it is killed. The supervisor first binds each port exclusively, so that two
+rings cannot share it by mistake. Only process 0 may found a ring.
+
 Source: docs/design/processes.md#several-processes-on-a-machine.
 """
 

@@ -3,6 +3,11 @@
 Such timestamps lie in the future. In a ring that does not share this *lead*, the restored rows would
 win against every write until the clocks had caught up.
 
+Nor could such a ring purge if it adopted the lead. The original table keeps its timestamps, and so
+do tables that were created or restored at a later one. Unlike the ring's present lead, these facts
+do not change, so a repeated restore undoes no write. Ids would not do, because a new ring can have
+the same ones.
+
 Source: docs/design/write-and-read.md#clock-steps.
 """
 

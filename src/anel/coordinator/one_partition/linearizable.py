@@ -10,6 +10,9 @@ replica has applied the log, and what its newest timestamp is::
 Only committed rows ever leave a log, so after the barrier a quorum has applied the entry that was
 seen in part.
 
+On a plain table the last of a few reads is accepted in any case, since ordinary writes could starve
+it.
+
 Source: CORRECTNESS 11; docs/design/write-and-read.md#isolation-within-a-partition.
 """
 

@@ -3,6 +3,10 @@
 The write that causes an event stores it as a due row, which stays until its target has stored the
 message. The sweeper of the row's leader calls `deliver`; the door may be closed on that node.
 
+The row is postponed before its message is sent. That write ends only once the change is on disk,
+which matters where a group is one node: there the sweeper can see a row that a power loss would
+still take away.
+
 Source: Amazon S3 User Guide, "Event message structure"; docs/design/aws.md#bucket-events.
 """
 

@@ -5,6 +5,10 @@ pages of several MiB would take gigabytes. So a page needs a turn to grow beyond
 `CQL_PAGE_BYTES_LARGE`, and keeps it until its client has read it. A later page that gets no turn
 ends early. A first page is refused instead, and may outgrow `CQL_PAGE_BYTES_MAX`.
 
+A turn stands for a whole page, since pages that took bytes as they grew could all stall half done.
+The wait for it counts from the request's arrival, because the waits of one connection would
+otherwise add up to more than the driver's timeout.
+
 Source: docs/design/write-and-read.md#large-pages.
 """
 

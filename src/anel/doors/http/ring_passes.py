@@ -3,6 +3,9 @@
 The cookie is ISSUER.PASS. Any other node asks the issuer about the pass's id, and trusts the answer
 for a second. The owner's passes are valid only at their issuer.
 
+A flood of made-up cookies can make a node refuse passes that it has not yet seen, but not those
+that it knows.
+
 Source: docs/design/security.md#console-logins.
 """
 

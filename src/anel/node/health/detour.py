@@ -5,6 +5,9 @@ only while all processes of some other machine answer that they are less so. The
 machine therefore always keeps its clients. Neither failed requests nor load count, so a node
 returns without clients, and what troubles all nodes alike moves nobody.
 
+Kafka's clients go on meeting errors at such a broker. Leaving it out of Metadata is no cure:
+librdkafka then forgets it, so that a transactional producer hangs.
+
 Source: docs/design/health.md#beside-a-half-sick-node.
 """
 

@@ -12,6 +12,10 @@ first to pass. But a ping over an open link needs fewer turns of each node than 
 after it, so their link stays where it is. A helper relays only to peers that it reaches directly,
 so no route has a loop.
 
+Both hops use TLS if the dialling node has it, with no fallback. A link on a new route has a higher
+number, and the peer then closes the older connections, so what a paused helper still holds never
+follows newer messages.
+
 Source: Alfatafta et al., "Toward a Generic Fault Tolerance Technique for Partial Network
 Partitioning" (OSDI 2020); docs/design/health.md#relayed-links.
 """

@@ -13,6 +13,8 @@ log that the peer had. The last one is stored, so a restart does not begin the l
 The doors learn of a lapse through `Roles.lapse`, as of any change of roles. A node that was
 suspended could ask nobody, so its lapse is provisional for ABSENCE_HOLD_MS_MAX.
 
+Nodes ask for the lease, because the failure detector presumes everybody alive after a restart.
+
 Source: CORRECTNESS 13; docs/design/late-requests.md#the-lease-on-roles.
 """
 

@@ -3,6 +3,10 @@
 A transaction whose partitions share a group runs as one bundle, in one log entry, and needs no lock
 and no record. Other transactions bundle their LOCK and FINISH steps, one bundle for each group.
 
+A bundle of LOCK steps never waits: if one would wait or wound, none is done, and they are sent one
+by one. The last group could decide without taking locks, but that saves no round, and after a lost
+reply its answers would be unknown.
+
 Source: CORRECTNESS 19; docs/design/transactions.md#transactions-within-one-group.
 """
 

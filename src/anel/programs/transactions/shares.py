@@ -1,5 +1,8 @@
 """Divides a transaction's programs by partition, and their steps into waves.
 
+A step that needs more than its share of a request's bytes takes no lock, and reports only its size.
+So the coordinator never receives values only to refuse them.
+
 Source: docs/design/transactions.md#transactions-with-locks.
 """
 

@@ -10,6 +10,9 @@ to a heartbeat has the version that its sender has on disk. Four rules follow:
     a leader lists the last outboxes of a table only if it shares the version and `is_settled`
     a group opens ranges only once the version of their last leader `is_shared` in it
 
+A backup from a clock that was far ahead can hold later stamps than the ring's. Until the ring's
+clock has passed them, a leader that was cut off may still miss a stream.
+
 Source: CORRECTNESS 36; docs/design/aws.md#streams.
 """
 

@@ -1,6 +1,10 @@
 """The account of deleted space: what still takes a node's disk, at which stage, and why.
 
 No figure here counts as free space, or decides anything. See docs/design/space.md.
+
+The figures are inexact. The purge's comes from a sample. A sweep's counts every part as a full MiB,
+and is unknown after a restart. Small values that only RocksDB's own compactions remove have no
+figure, and neither have the commit log, the Raft logs, and files that local backups or twins keep.
 """
 
 from collections.abc import Iterator

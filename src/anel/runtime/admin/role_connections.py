@@ -7,6 +7,10 @@ A node that was away may have run a role's requests after the ring took away its
 learns of such a loss, it drops the connections that still wait for replies to that role, and with
 them the replies that the listener has withheld.
 
+To check only the rights that a request has used, every door would have to record them. An HTTP
+connection belongs to a role only while a request runs, because proxies share their connections
+among users.
+
 Source: CORRECTNESS 13; docs/design/security.md#withdrawing-access.
 """
 

@@ -5,6 +5,11 @@ pause, it counts the bytes in each socket: those are late, and all that follow a
 is as old as its last byte. Linux tells when a socket's last byte came, so that byte is passed on by
 itself, and the last request is judged by its true age.
 
+Other systems do not tell, so for three seconds after a pause they take for late what a new
+connection has sent before it is accepted. Behind a full socket, more old input may wait at the
+client, so all is late until the socket has once been empty. With TLS the count says nothing about
+requests, so the whole next read is late.
+
 Source: CORRECTNESS 13; docs/design/late-requests.md#the-age-of-a-request.
 """
 

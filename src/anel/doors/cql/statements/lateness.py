@@ -4,6 +4,10 @@ A driver that gives up keeps its connection open, so the node cannot tell whethe
 through another node. A late DROP would hit a table that was created again, and a late write would
 undo later ones, unless a timestamp of its client or a condition decides.
 
+The error is `Unavailable`, because the drivers for Java and Node.js repeat a write after no other.
+Comparing a table's creation with the pause would refuse fewer drops, but cannot protect the rows
+that a late TRUNCATE deletes.
+
 Source: CORRECTNESS 13; docs/design/late-requests.md#what-each-door-does.
 """
 

@@ -3,6 +3,10 @@
 A node measures only when it is asked. Any node draws the console's charts, but only one exports
 the metrics, so that Prometheus stores each series once.
 
+While nodes disagree about who is alive, two may export them. Tracking the oldest message in a
+queue's head would cost a read for each deletion, so the node searches from where it found the last
+one.
+
 Source: docs/design/health.md#the-backlog.
 """
 

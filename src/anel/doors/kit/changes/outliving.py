@@ -3,6 +3,9 @@
 One partition beside the shards has a row for each, which expires by itself. That row is written
 before the table is dropped. A restore can bring the table back, so a table's own stream takes
 precedence.
+
+In the schema, a test suite's thousands of deleted tables would burden every node. Only grants on
+the keyspace open such a stream, because a copy of the table's grants could not be revoked.
 """
 
 from collections.abc import Iterator

@@ -1,5 +1,9 @@
 """Keeps the sweeper away from the versions that a long upload, copy or download works on.
 
+That is safe as long as each renewal ends within the lease before it: if a sweep saw none of the
+renewals after its mark, the read that began them came after that mark's scan. Asking all nodes for
+their downloads would cost no writes, but would fail with one node away.
+
 Source: CORRECTNESS 29; docs/design/s3.md#garbage-collection.
 """
 
