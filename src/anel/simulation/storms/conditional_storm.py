@@ -19,7 +19,7 @@ from typing import Unpack
 from anel.doors.resp.layout import lasting_head_of, prefix_of_tag, suffix_of
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import StorageError
-from anel.raft.leading.lead_losses import Lapses
+from anel.raft.leading.lead_losses import LeadLosses
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers import linearizability
 from anel.simulation.checkers.conditional_judging import simplified
@@ -161,7 +161,7 @@ class ScriptedConditional(Scripted):
         """Make a stalled leader eligible again at once, as if its stalls were minutes apart."""
         for machine in self.ring.living():
             if machine.node is not None:
-                machine.node.groups.lapses = Lapses()
+                machine.node.groups.lead_losses = LeadLosses()
                 machine.node.requests.round_trips.by_peer.clear()
 
     def _home(self, partition: Partition, living: list[Machine]) -> Machine:
