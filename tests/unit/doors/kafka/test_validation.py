@@ -73,6 +73,34 @@ def test_malformed_headers_are_blamed_on_their_record(headers):
     assert [fault.batch_index for fault in refused.faults] == [1]
 
 
+@pytest.mark.parametrize("size", [0, 63, 64, 8_191, 8_192])
+def test_lengths_and_deltas_of_one_two_and_three_bytes_are_read(size):
+    headers = records.pack_headers([(bytes(size), bytes(size))])
+    some = [Record(0, 0, None, None), Record(1, size, bytes(size), bytes(size), headers)]
+    assert check(packed(some=some)) == size
+    assert check(packed(some=[Record(n, n, None, None) for n in range(size + 1)])) == size
+
+
+@pytest.mark.parametrize("field", ["key", "value"])
+@pytest.mark.parametrize(
+    ("length", "is_null"),
+    [
+        (b"\1", True),
+        (b"\x81\0", True),
+        (b"\3", False),
+        (b"\x81\1", False),
+        (b"\x81\x80\1", False),
+    ],
+)
+def test_the_only_negative_length_is_that_of_a_null(field, length, is_null):
+    body = b"\0\0\0" + (length + b"\0" if field == "key" else b"\0" + length) + b"\0"
+    batch = with_body(packed(some=SOME[:1]), bytes([2 * len(body)]) + body)
+    if is_null:
+        assert check(batch) == 5_000
+    else:
+        assert refusal(batch).code == Code.INVALID_RECORD
+
+
 def test_lz4_blocks_that_java_cannot_read_are_refused():
     whole = packed(some=[Record(0, 0, None, bytes(200_000))])
     linked = lz4.frame.compress(whole[batches.HEADER_SIZE :], block_linked=True)

@@ -1,6 +1,8 @@
 """Reads every record of a batch before it is stored, since one that is malformed stops consumers.
 
-The loop copies nothing and decodes short varints in line, for it runs on each produced record.
+The loop runs on each produced record, so it copies nothing, and reads varints of one or two bytes
+without a call. The compiled reader of aiokafka cannot replace it: that takes any negative length
+for a null, as not all consumers do, and refuses header names that a broker takes.
 """
 
 from collections.abc import Awaitable, Callable
@@ -20,6 +22,15 @@ from anel.limits import (
 _INT_BYTES_MAX = 5  # Of a varint, other than a timestamp's.
 _LZ4_FLAGS_AT, _LZ4_INDEPENDENT_BLOCKS = 4, 0x20
 ANY_TIME = range(-1 << 63, 1 << 63)
+
+# A length is a zigzag varint: twice the size, 1 for null, and otherwise odd if it is negative.
+_NULL = 1
+_BEYOND = 1 << 40  # Stands for a negative size, so that the next read fails.
+# How far a length and its bytes reach, by the length's first byte, and what its second byte adds.
+_SPANS = [
+    1 + (_BEYOND if byte & 1 and byte != _NULL else byte % 0x80 // 2) for byte in range(256)
+]
+_LONG_SPANS = [1 + 0x40 * byte for byte in range(0x80)]
 
 
 class Fault(NamedTuple):
@@ -74,49 +85,47 @@ class Validator:
         index = headers = time_ms = 0
         pause_at = KAFKA_SLICE_RECORDS - 1
         last_delta, is_in_time = -1, True
+        spans, long_spans = _SPANS, _LONG_SPANS
         try:
-            # This loop is a fifth of what an append of small records costs. So the three varints
-            # that often have two bytes are read without a call, which saves a third of it.
             for index in range(header.record_count):
                 if index == pause_at:
                     pause_at += KAFKA_SLICE_RECORDS
                     await self._pause()
-                # Lengths stay in zigzag form: twice their value, 1 for null, or else odd.
-                if (size := data[at]) < 0x80:
+                # The record's length, and its attributes.
+                if (low := data[at]) < 0x80:
+                    end, at = at + spans[low], at + 2
+                elif (high := data[at + 1]) < 0x80:
+                    end, at = at + (spans[low] + long_spans[high]), at + 3
+                else:
+                    end, at = _skip_bytes(data, at), _read_int(data, at)[1] + 1
+                # Its timestamp, which stays in zigzag form unless it differs from the last.
+                if (delta := data[at]) < 0x80:
                     at += 1
                 elif (high := data[at + 1]) < 0x80:
-                    size, at = size + (high - 1 << 7), at + 2
+                    delta, at = delta + 0x80 * (high - 1), at + 2
                 else:
-                    size, at = _read_int(data, at)
-                end = at + (size >> 1)
-                odd = size & 1
-                if (delta := data[at + 1]) < 0x80:
-                    at += 2
-                else:
-                    delta, at = read_varint(data, at + 1)
+                    delta, at = read_varint(data, at)
+                # Its offset.
                 if (place := data[at]) < 0x80:
                     at += 1
                 elif (high := data[at + 1]) < 0x80:
-                    place, at = place + (high - 1 << 7), at + 2
+                    place, at = place + 0x80 * (high - 1), at + 2
                 else:
                     place, at = _read_int(data, at)
-                key, at = (key, at + 1) if (key := data[at]) < 0x80 else _read_int(data, at)
-                if key != 1:
-                    odd |= key
-                    at += key >> 1
-                if (size := data[at]) < 0x80:
-                    at += 1
-                elif (high := data[at + 1]) < 0x80:
-                    size, at = size + (high - 1 << 7), at + 2
+                # Its key and its value.
+                if (key := data[at]) < 0x80:
+                    at += spans[key]
                 else:
-                    size, at = _read_int(data, at)
-                if size != 1:
-                    odd |= size & 1
-                    at += size >> 1
+                    key, at = _read_int(data, at)[0], _skip_bytes(data, at)
+                if (low := data[at]) < 0x80:
+                    at += spans[low]
+                elif (high := data[at + 1]) < 0x80 and high:
+                    at += spans[low] + long_spans[high]
+                else:
+                    at = _skip_bytes(data, at)
                 if data[at]:
-                    size, at = _read_int(data, at)
-                    odd |= size
-                    headers += (count := size >> 1)
+                    count, at = _read_count(data, at)
+                    headers += count
                     if headers + header.record_count > KAFKA_CHECKED_ITEMS_MAX:
                         raise _too_many()
                     while count >= (room := pause_at - index):  # Each counts as a record.
@@ -126,17 +135,15 @@ class Validator:
                     at, pause_at = _skip_headers(data, at, count), pause_at - count
                 else:
                     at += 1
-                if odd & 1 or at != end or place != 2 * index:
+                if at != end or place != index + index:
                     raise _malformed(index)
                 if delta != last_delta:
-                    last_delta, time_ms = (
-                        delta,
-                        header.base_timestamp + (delta >> 1 ^ -(delta & 1)),
-                    )
+                    last_delta = delta
+                    time_ms = header.base_timestamp + (delta >> 1 ^ -(delta & 1))
                     greatest_ms = max(greatest_ms, time_ms)
                     is_in_time = least_ms <= time_ms < end_ms or time_ms == -1
-                if not is_in_time or (needs_keys and key == 1):
-                    faults.append(_fault(index, time_ms, times, needs_keys and key == 1))
+                if not is_in_time or (needs_keys and key == _NULL):
+                    faults.append(_fault(index, time_ms, times, needs_keys and key == _NULL))
                     if len(faults) == KAFKA_FAULTS_NAMED_MAX:
                         break
         except IndexError, MalformedError:
@@ -178,14 +185,27 @@ def _read_int(data: bytes, at: int) -> tuple[int, int]:
     return value, end
 
 
+def _read_count(data: bytes, at: int) -> tuple[int, int]:
+    count, at = _read_int(data, at)
+    if count & 1:
+        raise MalformedError("a count is negative")
+    return count >> 1, at
+
+
+def _skip_bytes(data: bytes, at: int) -> int:
+    """Return where a length, which may be that of a null, and its bytes end."""
+    size, at = _read_int(data, at)
+    return at + (_BEYOND if size & 1 and size != _NULL else size >> 1)
+
+
 def _skip_headers(data: bytes, at: int, count: int) -> int:
     for _ in range(count):
-        name, at = (data[at], at + 1) if data[at] < 0x80 else _read_int(data, at)
-        at += name >> 1
-        value, at = (data[at], at + 1) if data[at] < 0x80 else _read_int(data, at)
-        at += value >> 1
-        if name & 1 or (value & 1 and value != 1):
-            raise MalformedError("a length is negative")
+        if (name := data[at]) & 1:
+            raise MalformedError("a header has no name")
+        at = at + _SPANS[name] if name < 0x80 else _skip_bytes(data, at)
+        at = at + _SPANS[value] if (value := data[at]) < 0x80 else _skip_bytes(data, at)
+    if at > len(data):
+        raise MalformedError("a header ends beyond the batch")
     return at
 
 
