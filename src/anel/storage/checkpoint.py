@@ -13,7 +13,7 @@ are measured after later ones, so the copy has no gap between logs. Only `pin` r
 node's event loop. It reads the names of all files, and opens only the new ones. RocksDB's own
 `Checkpoint` is not used, because it holds the GIL while it flushes.
 
-A copy has no `synced` file (`anel.storage.ledger`). If it is put in place of a node's store, it
+A copy has no `synced` file (`anel.storage.sync_marker`). If it is put in place of a node's store, it
 counts as damaged and the node is refilled. This is intended: an old store lacks later Paxos
 promises and deletions, and must never be served in its ring. Only a twin, which is another ring,
 starts on copies (`anel.storage.opening.create_from_copy`).
@@ -31,7 +31,7 @@ from anel.errors import DiskFailed
 from anel.limits import MIB
 from anel.storage.folder import size_of
 from anel.storage.layout.file_names import ROCKSDICT_CONFIG
-from anel.storage.ledger import manifest_in_use, manifest_path
+from anel.storage.sync_marker import manifest_in_use, manifest_path
 from anel.system.files import PRIVATE_FOLDER, open_descriptor, read_at, sync_file, sync_folder
 from anel.system.paths import exists, matching
 

@@ -10,7 +10,7 @@ Source: CORRECTNESS 5.
 from collections.abc import Callable
 
 from anel.errors import DiskFailed
-from anel.storage.ledger import Ledger
+from anel.storage.sync_marker import SyncMarker
 
 
 class LogBuffer:
@@ -20,8 +20,8 @@ class LogBuffer:
         fatal: Called if writing fails, which leaves applied rows that are in no log.
     """
 
-    def __init__(self, ledger: Ledger, fatal: Callable[[BaseException], None]) -> None:
-        self._ledger = ledger
+    def __init__(self, marker: SyncMarker, fatal: Callable[[BaseException], None]) -> None:
+        self._marker = marker
         self._fatal = fatal
         self._written = 0  # RocksDB's number of the last change that the kernel has.
         self._is_closed = False
@@ -30,14 +30,14 @@ class LogBuffer:
     def is_empty(self) -> bool:
         """Whether all applied writes have been handed to the kernel."""
         return not self._is_closed and (
-            self._ledger.database.latest_sequence_number() == self._written
+            self._marker.database.latest_sequence_number() == self._written
         )
 
     def write_out(self) -> bool:
         """Write the buffer to the kernel. After False, the node must send nothing more."""
         if self._is_closed:
             return False
-        database = self._ledger.database
+        database = self._marker.database
         sequence = database.latest_sequence_number()
         if sequence != self._written:
             try:

@@ -27,8 +27,8 @@ import pytest
 from anel.data import row
 from anel.errors import CorruptData
 from anel.storage import opening, rocks, rocks_options
-from anel.storage.ledger import Mark, read_mark
 from anel.storage.rocks import RocksStore
+from anel.storage.sync_marker import Mark, read_mark
 from anel.storage.syncer import ImmediateSyncer
 from tests.process.kit import crash_writer
 from tests.process.kit.crash_writer import TABLE
@@ -58,7 +58,7 @@ class Promises(NamedTuple):
 
     Attributes:
         synced: Bytes of each commit log that a sync covered for certain.
-        marked: Bytes within which all lies that the store's ledger calls synced.
+        marked: Bytes within which all lies that the store's sync marker calls synced.
     """
 
     written: set[int]
@@ -135,9 +135,9 @@ def remove_a_file(store: Path, _: dict[str, int], random: Random) -> None:
 
 def after_power_loss(harm: Harm) -> Harm:
     def both(store: Path, synced: dict[str, int], random: Random) -> None:
-        ledger = (store / "live/synced").read_bytes()
+        marker = (store / "live/synced").read_bytes()
         lose_power(store, synced, random)
-        (store / "live/synced").write_bytes(ledger)  # Two of its parts never fail at once.
+        (store / "live/synced").write_bytes(marker)  # Two of its parts never fail at once.
         harm(store, synced, random)
 
     return both
@@ -254,7 +254,7 @@ def test_a_full_disk_is_told_and_loses_nothing_acknowledged(home: Path) -> None:
     assert not check(home, do_nothing, Random(1), promised)
 
 
-def test_without_the_ledger_a_cut_commit_log_would_pass(
+def test_without_the_marker_a_cut_commit_log_would_pass(
     home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     promised = kill_one(home, "honest", Random(1))

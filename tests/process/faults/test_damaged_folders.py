@@ -79,7 +79,7 @@ def remove_current(database: Path) -> str:
     return _remove(database / "CURRENT")
 
 
-def remove_ledger(database: Path) -> str:
+def remove_marker(database: Path) -> str:
     return _remove(database.parent / "synced")
 
 
@@ -101,7 +101,7 @@ if IS_LONG:
         (AT_ONCE, remove_log),
         (AT_ONCE, remove_manifest),
         (IN_ORDER, remove_current),
-        (IN_ORDER, remove_ledger),
+        (IN_ORDER, remove_marker),
     ]
 
 

@@ -5,7 +5,7 @@ order: each is there, is zero, or has what lay there before. That is done to
 
     each commit log    past its synced size
     the manifest       a change was being written: one like its last, not whole
-    the ledger         its newest slot, unless the file has only one
+    the sync marker    its newest slot, unless the file has only one
 """
 
 import re
@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 
-from anel.storage.ledger import manifest_in_use, manifest_path
+from anel.storage.sync_marker import manifest_in_use, manifest_path
 
 SECTOR = 512
 HEADER, BLOCK = 7, 32 * 1024  # Of RocksDB's log format.
@@ -36,7 +36,7 @@ def lose_power(store: Path, synced: dict[str, int], random: Random) -> None:
     if random.random() < 0.5:
         _tear_change(manifest, random)
     if random.random() < 0.3:
-        _tear_ledger(store / "live/synced")
+        _tear_marker(store / "live/synced")
 
 
 def _is_closed_and_synced(log: Path, manifest: Path) -> bool:
@@ -97,7 +97,7 @@ def _records(data: bytes) -> Iterator[int]:
             at += BLOCK - at % BLOCK
 
 
-def _tear_ledger(path: Path) -> None:
+def _tear_marker(path: Path) -> None:
     data = bytearray(path.read_bytes())
     if len(data) > SECTOR:
         newest = max((0, SECTOR), key=lambda at: data[at + 8 : at + 16])

@@ -9,10 +9,10 @@ import pytest
 from anel.errors import CorruptData, DiskFailed
 from anel.storage import checkpoint
 from anel.storage.checkpoint import copy_database, sizes
-from anel.storage.ledger import manifest_in_use
 from anel.storage.rocks import RocksStore
 from anel.storage.store_copy import StoreCopy
 from anel.storage.summary import after
+from anel.storage.sync_marker import manifest_in_use
 from tests.unit.storage.rows import TABLE, open_store, put
 
 

@@ -27,7 +27,7 @@ OTHER_TABLE = b"A" * 16
 
 
 class Killed:
-    """A killed store whose ledger covers the first rows, and the writes in its commit log."""
+    """A killed store whose sync marker covers the first rows, and the writes in its commit log."""
 
     def __init__(self, home: Path) -> None:
         self.path = home / "killed"
@@ -120,7 +120,7 @@ TEARS = (
 
 @pytest.mark.parametrize("tear", TEARS)
 @pytest.mark.parametrize("number", [SYNCED, SYNCED + 2])
-def test_a_tear_beyond_the_ledger_leaves_the_rows_before_it(killed, tear, number) -> None:
+def test_a_tear_beyond_the_marker_leaves_the_rows_before_it(killed, tear, number) -> None:
     tear(killed, number)
     assert killed.outcome() == list(range(number))
     assert killed.outcome() == list(range(number))
@@ -193,8 +193,8 @@ def test_the_empty_write_after_a_recovery_may_precede_a_gap(tmp_path) -> None:
     store.close()
 
 
-def test_a_lagging_ledger_and_a_log_that_was_not_deleted_cost_no_write(tmp_path) -> None:
-    """The ledger is synced once a second, so acknowledged writes can lie beyond it."""
+def test_a_lagging_marker_and_a_log_that_was_not_deleted_cost_no_write(tmp_path) -> None:
+    """The sync marker is synced once a second, so acknowledged writes can lie beyond it."""
     store = open_store(tmp_path / "open")
     states = store.database.get_column_family(STATES_FAMILY)
     store.apply(put(0))

@@ -1,4 +1,4 @@
-"""Damage to a store's files (anel.storage.opening, folder, ledger): noticed, set aside."""
+"""Damage to a store's files (anel.storage.opening, folder, sync_marker): noticed, set aside."""
 
 import errno
 import io
@@ -113,8 +113,8 @@ AT_OPEN: dict[str, tuple[Callable[[Path], None], str]] = {
     "a removed CURRENT": (lambda p: only(p, "CURRENT").unlink(), "CURRENT"),
     "an emptied CURRENT": (lambda p: cut(only(p, "CURRENT"), 0), "CURRENT"),
     "an older CURRENT": (lambda p: write(only(p, "CURRENT"), "MANIFEST-000001\n"), "older"),
-    "a removed ledger": (lambda p: (p / "live/synced").unlink(), "synced is missing"),
-    "a spoilt ledger": (lambda p: write(p / "live/synced", "?" * 600), "unreadable"),
+    "a removed sync marker": (lambda p: (p / "live/synced").unlink(), "synced is missing"),
+    "a spoilt sync marker": (lambda p: write(p / "live/synced", "?" * 600), "unreadable"),
     "a removed format file": (lambda p: (p / "FORMAT").unlink(), "FORMAT is missing"),
     "a removed database": (lambda p: shutil.rmtree(p / "live/db"), "CURRENT"),
     "a removed live folder": (lambda p: shutil.rmtree(p / "live"), "live is missing"),
@@ -321,12 +321,12 @@ def test_a_commit_log_cut_past_what_was_synced_is_no_damage(tmp_path: Path) -> N
     store.close()
 
 
-def test_one_spoilt_slot_of_the_ledger_is_no_damage(path: Path) -> None:
-    ledger = path / "live/synced"
-    data = bytearray(ledger.read_bytes())
+def test_one_spoilt_slot_of_the_marker_is_no_damage(path: Path) -> None:
+    marker = path / "live/synced"
+    data = bytearray(marker.read_bytes())
     newest = max((0, 512), key=lambda at: data[at + 8 : at + 16])
     data[newest + 20] ^= 1
-    ledger.write_bytes(data)
+    marker.write_bytes(data)
     store = open_store(path)
     assert not store.recovering
     store.close()

@@ -9,7 +9,6 @@ import pytest
 
 from anel.storage.damaged.family import DamagedFamily
 from anel.storage.damaged.views import RECORDS, Views
-from anel.storage.ledger import Ledger, read_mark
 from anel.storage.opening import release
 from anel.storage.rocks_options import (
     STATES_FAMILY,
@@ -18,6 +17,7 @@ from anel.storage.rocks_options import (
     open_database,
     write_options,
 )
+from anel.storage.sync_marker import SyncMarker, read_mark
 from tests.kit.systems import crash_image
 from tests.process.kit.evidence import by_length
 
@@ -48,8 +48,8 @@ def aged(tmp_path_factory):
             (database if round_ < 4 else states).flush()
         if round_ == 1:
             database.compact_range(None, None)
-    with closing(Ledger(live / "synced", live / "db", database, lambda: 0)) as ledger:
-        ledger.sync()
+    with closing(SyncMarker(live / "synced", live / "db", database, lambda: 0)) as marker:
+        marker.sync()
     image = crash_image(live, top / "image")
     release(states)
     release(database)

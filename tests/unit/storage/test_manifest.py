@@ -33,7 +33,7 @@ def test_a_broken_change_that_others_follow_had_been_synced_and_stays(manifest: 
     assert manifest.read_bytes() == data
 
 
-def test_what_the_ledger_calls_synced_is_never_cut(manifest: Path) -> None:
+def test_what_the_marker_calls_synced_is_never_cut(manifest: Path) -> None:
     data = manifest.read_bytes()[:-1]
     manifest.write_bytes(data)
     assert cut_torn_change(manifest, len(data)) == 0

@@ -42,7 +42,7 @@ def cut_torn_change(path: Path, synced: int) -> int:
     """Cut a torn change off the end of a manifest.
 
     Args:
-        synced: Its synced size according to the ledger; nothing before that is cut.
+        synced: Its synced size according to the sync marker; nothing before that is cut.
 
     Returns:
         The number of bytes cut; 0 if the manifest is intact, or damaged rather than torn.

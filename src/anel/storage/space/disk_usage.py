@@ -7,8 +7,8 @@ from pathlib import Path
 
 from anel.storage.binding.classes import Rdict
 from anel.storage.folder import size_of
-from anel.storage.ledger import manifest_in_use, manifest_path
 from anel.storage.rocks_options import LOGS_BYTES_MAX
+from anel.storage.sync_marker import manifest_in_use, manifest_path
 
 _LISTED_MAX = 100  # Files; asking the file system for their sizes takes about a millisecond.
 

@@ -1,9 +1,9 @@
-"""Syncs a database, and records in a side file (the ledger) how far each sync reached.
+"""Syncs a database, and records in a side file (the sync marker) how far each sync reached.
 
 RocksDB opens without complaint when its last commit log or the end of its manifest is missing.
-The ledger lets the store detect this, because the database is then behind it.
+The sync marker lets the store detect this, because the database is then behind it.
 
-After each fsync, the ledger gets the sequence number that the fsync covered and the manifest's
+After each fsync, the sync marker gets the sequence number that the fsync covered and the manifest's
 size. Two slots are written alternately, so a torn write spoils only one::
 
     slot = magic(8) count(8) sequence(8) manifest(8) manifest_size(8) crc32(4)     at 0 and 512
@@ -28,12 +28,12 @@ _MAGIC = b"ANELSYN1"  # On disk since format 1: never change.
 _SLOT = Struct(">8sQQQQ")
 _CRC = Struct(">I")
 _SLOT_STRIDE = 512  # A disk sector: slots never share one.
-# Of the ledger file; syncing it each time would double the fsyncs.
+# Of the sync marker file; syncing it each time would double the fsyncs.
 SYNC_PERIOD_NS = 1_000_000_000
 
 
 class Mark(NamedTuple):
-    """One entry of the ledger: how far an fsync reached in the commit log and the manifest.
+    """One entry of the sync marker: how far an fsync reached in the commit log and the manifest.
 
     Attributes:
         number: A counter that increases with each mark.
@@ -81,7 +81,7 @@ def manifest_path(database: Path, number: int) -> Path:
     return database / f"MANIFEST-{number:06}"
 
 
-class Ledger:
+class SyncMarker:
     """Syncs an open database and keeps its side file.
 
     Args:
@@ -137,7 +137,7 @@ class Ledger:
             os.fsync(self._file)
 
     def end(self) -> None:
-        """Sync the ledger file itself, before the store is closed."""
+        """Sync the sync marker file itself, before the store is closed."""
         os.fsync(self._file)
 
     def close(self) -> None:
@@ -155,7 +155,7 @@ class Ledger:
         try:
             size = os.stat(self._manifest_name).st_size
             if size != self._manifest_size and self._synced_ns is not None:
-                # Otherwise a power loss could leave it shorter than the ledger says.
+                # Otherwise a power loss could leave it shorter than the sync marker says.
                 sync_file(Path(self._manifest_name))
             self._manifest_size = size
         except FileNotFoundError:  # It was just replaced; the next sync looks again.
