@@ -303,14 +303,14 @@ def test_a_restore_brings_the_right_back_only_with_its_role(ring, ana, bia):
         with Wire(ana.address("kafka"), login_of(each)) as wire:
             wire.create()
     ring.anel("backup", "--to", folder / "backup")
-    with closed_ring(folder / "restored") as restored, new_role(restored, "bia") as namesake:
+    with closed_ring(folder / "restored") as restored, new_role(restored, "bia") as recreated:
         for each, grant in (("eva", "create"), ("fia", "create,alter,drop")):
             add_role(restored, each, grant)
         report = restored.anel("restore", folder / "backup", "--merge", "--roles")
         assert ("role eva" in report, "role fia" in report) == (True, False)
         with all_clients(restored, login_of("ana")) as creator:
             for kind in KINDS:
-                assert has_no_right(kind, namesake, f"{name}-b")
+                assert has_no_right(kind, recreated, f"{name}-b")
                 assert has_no_right(kind, creator, f"{name}-b")
                 kind.alter(creator, name)
                 kind.drop(creator, name)

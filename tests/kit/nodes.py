@@ -158,7 +158,7 @@ class FixedRing:
 class FixedMembership:
     """What one node believes, as the test says; keeps its own states."""
 
-    may_be_hampered = False
+    may_be_degraded = False
 
     def __init__(self) -> None:
         self.dead: list[NodeId] = []
@@ -168,7 +168,7 @@ class FixedMembership:
     def is_alive(self, node: NodeId) -> bool:
         return node not in self.dead
 
-    def is_hampered(self, node: NodeId) -> bool:
+    def is_degraded(self, node: NodeId) -> bool:
         return False
 
     def is_recovering(self, node: NodeId) -> bool:

@@ -25,7 +25,7 @@ collect_ignore = [] if may_have_own_network() else ["faults/test_partition.py"]
 collect_ignore += (
     []
     if shutil.which("git") and is_in_history(RELEASE_0_1)
-    else ["ring/test_floor.py", "ring/test_switch.py"]
+    else ["ring/test_old_releases.py", "ring/test_switch.py"]
 )
 
 

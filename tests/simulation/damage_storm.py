@@ -24,7 +24,7 @@ from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.resp.programs.payload import one_command
 from anel.errors import AnelError, CorruptData
 from anel.files.rows import PARTS
-from anel.repair.leftovers import LOOK_MS
+from anel.repair.unowned_rows import LOOK_MS
 from anel.simulation.doors import backend_of
 from anel.simulation.groupings import LOCKS
 from anel.simulation.ring import SimulatedRing, table_of
@@ -144,7 +144,7 @@ class DamageStorm(WholeRing):
         disk.read = read_or_fail
         node.store.parts.bytes_min = _ALL if index == self.plan.inline else PART_BYTES
         node.disk_space.wanted_purge = lambda: self._wanted_us
-        node.newcomer = node.admission._newcomer = node.newcomer._replace(vnodes=2)
+        node.newcomer = node.joining._newcomer = node.newcomer._replace(vnodes=2)
 
     def run(self):
         """Play the storm, and return the complaints about it."""
@@ -171,7 +171,7 @@ class DamageStorm(WholeRing):
         waits = [
             (each.index, text)
             for each in self.ring.living()
-            for part in (each.node.ring_changes, each.node.leftovers, each.node.refill)
+            for part in (each.node.ring_changes, each.node.unowned_rows, each.node.refill)
             if (text := part.waiting_for)
         ]
         raise StuckError(f"{what}: {waits}")
@@ -279,7 +279,9 @@ class DamageStorm(WholeRing):
         def is_at_rest():
             nodes = [each.node for each in self.ring.present]
             return self._is_stable() and all(
-                node.leftovers.is_clean and node.groups.is_in_place() and node.store.is_synced
+                node.unowned_rows.is_clean
+                and node.groups.is_in_place()
+                and node.store.is_synced
                 for node in nodes
             )
 

@@ -11,7 +11,7 @@ from anel.node import lost_parts
 from anel.node.lost_parts import LostParts
 from anel.repair import refill
 from anel.repair.exchange import Exchange
-from anel.repair.leftovers import Leftovers
+from anel.repair.unowned_rows import UnownedRows
 from anel.runtime.leaving import departure_of
 from anel.storage.parts.part_files import PartFiles
 from tests.simulation.damage_storm import MANY, Change, Damage, DamageStorm, Plan
@@ -30,14 +30,14 @@ def test_unnoticed_damage_costs_no_sound_data_whatever_the_ring_does(seed):
 
 
 def stubs_are_taken_for_proof(patch):
-    patch.setattr(Leftovers, "_needs_reading", lambda *_: False)
+    patch.setattr(UnownedRows, "_needs_reading", lambda *_: False)
 
 
 def only_own_files_are_confirmed(patch):
     def has_files(self, table, _):
         return table.id in self._services.store.parts.tables
 
-    patch.setattr(Leftovers, "_needs_reading", has_files)
+    patch.setattr(UnownedRows, "_needs_reading", has_files)
 
 
 def many_lost_parts_cost_the_store(patch):
@@ -138,7 +138,9 @@ def test_no_file_is_read_again_where_the_number_of_copies_stays(monkeypatch):
 
 def test_a_node_that_is_short_of_space_waits_for_no_reading(monkeypatch):
     storm = DamageStorm(0, Plan(episodes=((Damage.ROT, Change.COPIES),)))
-    storm.ring.preparations.append(lambda it: setattr(it.leftovers, "_is_short", lambda: True))
+    storm.ring.preparations.append(
+        lambda it: setattr(it.unowned_rows, "_is_short", lambda: True)
+    )
     assert readings_in(storm, monkeypatch) == 0
 
 

@@ -166,7 +166,7 @@ def test_a_node_that_was_cut_off_hands_over_what_it_alone_has_and_blames_nobody(
     town.has_out()
     assert town.world.run(WAIT_MS, lambda: not town.ring.differences())
     assert town.world.run(
-        WAIT_MS, lambda: all(m.node.leftovers.is_clean for m in town.ring.machines)
+        WAIT_MS, lambda: all(m.node.unowned_rows.is_clean for m in town.ring.machines)
     )
     town.is_whole()
     assert town.first.ring_changes.begun == 2

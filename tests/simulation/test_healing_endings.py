@@ -27,7 +27,7 @@ from tests.simulation.storms.ending_storm import EndingStorm, ending_storm
 from tests.simulation.test_healing import HEAL_MS, HealingRing
 
 FOUND_BUGS = (
-    182,  # An exhausted node kept a table's leftovers, while another table's waited for room.
+    182,  # An exhausted node kept a table's unowned rows, while another table's waited for room.
     840,  # A handover needed an exhausted node's acknowledgement, and waited for ever.
 )
 TRIES = 8  # Most seeds catch each planted bug, and a test ends with the first that does.

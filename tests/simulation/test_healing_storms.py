@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from anel.limits import LEAVES
-from anel.node import judge
+from anel.node import validator
 from anel.repair.purging import Purging
 from anel.simulation.ring import Parts
 from tests.process.kit.evidence import by_length
@@ -93,6 +93,6 @@ def test_healing_that_begins_although_a_read_could_miss_a_write_is_caught(monkey
     def play(seed):
         return aimed(seed, Episode(Victims.NEIGHBOURS))
 
-    monkeypatch.setattr(judge, "harm", lambda *_, **__: None)
-    monkeypatch.setattr(judge, "_stuck_groups", lambda _: None)
+    monkeypatch.setattr(validator, "check_change", lambda *_, **__: None)
+    monkeypatch.setattr(validator, "_stuck_groups", lambda _: None)
     assert is_caught(play, "healing began although a quorum is away")

@@ -49,9 +49,9 @@ def waits_for_the_disk_have_no_deadline(_storm, patch):
     patch.setattr(DiskWait, "on_deadline", lambda _: None)
 
 
-def a_hampered_node_asks_nobody(_storm, patch):
+def a_degraded_node_asks_nobody(_storm, patch):
     def review(self):
-        self.reason = "it is hampered" if self._own_handicap() else ""
+        self.reason = "it is degraded" if self._own_handicap() else ""
 
     patch.setattr(detour.Detour, "review", review)
 
@@ -62,7 +62,7 @@ def a_hampered_node_asks_nobody(_storm, patch):
         (status_without_measurements, 0, "calls the ring well"),
         (lost_probes_are_never_forgotten, 0, "a minute after the last fault"),
         (waits_for_the_disk_have_no_deadline, 0, "got no answer"),
-        (a_hampered_node_asks_nobody, 0, "all nodes send their clients away"),
+        (a_degraded_node_asks_nobody, 0, "all nodes send their clients away"),
     ],
 )
 def test_a_planted_bug_is_caught(bug, seed, complaint, monkeypatch):

@@ -160,7 +160,7 @@ def test_a_newcomer_that_is_killed_while_rows_come_has_whole_indexes() -> None:
         return all(
             len(node.ring.members) == 4
             and not node.ring.token_map.is_moving
-            and node.leftovers.is_clean
+            and node.unowned_rows.is_clean
             for node in nodes
             if node.ring.is_formed
         ) and all(node.ring.is_formed for node in nodes)

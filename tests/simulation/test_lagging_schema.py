@@ -30,14 +30,14 @@ from anel.errors import (
 from anel.files.rows import File, file_cells
 from anel.internode.messages import REPLY, MessageType
 from anel.limits import (
-    ABSENCE_HOLD_MS_MAX,
-    ABSENCE_MS,
+    CATCH_UP_HOLD_MS_MAX,
+    HARMLESS_PAUSE_MS,
     LOG_PROPOSE_MS,
     LOG_QUEUE_MAX,
     LONG_PAUSE_MS,
     NS_PER_MS,
 )
-from anel.node.returning.absence import Absence
+from anel.node.returning.catch_up import LogCatchUp
 from anel.pauses import PauseDetector
 from anel.raft.groups import Groups
 from anel.security import changes
@@ -369,14 +369,14 @@ def test_a_batch_of_statements_does_not_call_a_table_missing_that_was_made_anew(
 def test_a_broker_that_stood_still_forgets_the_topics_that_it_had_read(town):
     topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
     assert not error_in(town.kafka(0, CREATE_TOPICS, topics=[topic]))
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     assert not error_in(town.kafka(LATE, METADATA, topics=[{"name": "orders"}]))
     catalog = town.wire._doors[town.node(LATE).env].shared.topics
     town.world.run(100)
     town.run(catalog.find, ["orders"])
     assert catalog.cached(["orders"])
-    town.node(LATE).env.stall(ABSENCE_MS * 1_000_000 + 1)
-    town.world.run(ABSENCE_MS + 100)
+    town.node(LATE).env.stall(HARMLESS_PAUSE_MS * 1_000_000 + 1)
+    town.world.run(HARMLESS_PAUSE_MS + 100)
     assert not catalog.cached(["orders"])
 
 
@@ -384,7 +384,7 @@ def _pause(town, pause_ms=LONG_PAUSE_MS + 1):
     """Pause the node LATE, run until it has caught up, and return when the pause began."""
     began_ns = town.world.now_ns
     town.node(LATE).env.stall(pause_ms * NS_PER_MS)
-    town.world.run(pause_ms + ABSENCE_HOLD_MS_MAX)
+    town.world.run(pause_ms + CATCH_UP_HOLD_MS_MAX)
     return began_ns
 
 
@@ -402,7 +402,7 @@ def test_a_statement_that_waited_through_a_pause_deletes_nothing(town, late):
         found = town.cql(0, "SELECT * FROM app.t WHERE k = 1 AND a = 7 ALLOW FILTERING")
         return 0 if isinstance(found, InvalidRequest) else found.rows_count
 
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     for text in (KEYSPACE.format("app", 3), TABLE, "INSERT INTO app.t (k, a) VALUES (1, 7)"):
         town.cql(0, text)
     sent_ns = _pause(town)
@@ -456,7 +456,7 @@ def _write_late(town, table, write, *, has_timestamps, pause_ms=LONG_PAUSE_MS + 
 def test_a_write_that_waited_through_a_long_pause_changes_nothing(
     town, table, write, has_timestamps, is_long
 ):
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     pause_ms = LONG_PAUSE_MS + 1 if is_long else LONG_PAUSE_MS // 2
     outcome, has_changed = _write_late(
         town, table, write, has_timestamps=has_timestamps, pause_ms=pause_ms
@@ -466,7 +466,7 @@ def test_a_write_that_waited_through_a_long_pause_changes_nothing(
 
 @pytest.mark.parametrize(("pause_ms", "is_served"), [(4_000, True), (9_000, False)])
 def test_a_late_increment_is_served_while_its_driver_may_still_wait(town, pause_ms, is_served):
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     write = "UPDATE app.{} SET a = a + 1 WHERE k = 1"
     outcome, has_changed = _write_late(
         town, "counts", write, has_timestamps=True, pause_ms=pause_ms
@@ -478,7 +478,7 @@ def test_a_late_increment_is_served_while_its_driver_may_still_wait(town, pause_
     "write", [_SET, "DELETE FROM app.{} WHERE k = 1", "UPDATE app.{} SET l = null WHERE k = 1"]
 )
 def test_a_late_write_that_its_timestamp_orders_is_served(town, write):
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     assert _write_late(town, "plain", write, has_timestamps=True) == (VOID, False)
 
 
@@ -503,7 +503,7 @@ def test_a_drop_does_not_go_on_after_a_pause_between_its_steps(town, monkeypatch
 def test_a_topic_outlives_a_deletion_whose_client_left_during_a_pause(town, has_left):
     topic = {"name": "orders", "wanted_partitions": 1, "wanted_replication_factor": -1}
     assert not error_in(town.kafka(LATE, CREATE_TOPICS, topics=[topic]))
-    Absence(town.node(LATE))
+    LogCatchUp(town.node(LATE))
     sent_ns = _pause(town)
     connection = SimpleNamespace(
         client="h:1",
@@ -530,13 +530,13 @@ def test_due_rows_wait_until_their_node_has_read_the_log(town):
     assert _names(town) == []
     reads = []
     for node in map(town.node, range(3)):
-        Absence(node)
+        LogCatchUp(node)
         node.schema.catch_up = reads.append
         for refuted in node.membership.when_refuted:
             refuted()
     until = {"until": {"N": str(town.node(0).env.wall_us() // 10**6 - 10)}}
     town.aws(0, "PutItem", TableName="orders", Item=_item("due") | until)
-    town.world.run(ABSENCE_HOLD_MS_MAX * 3 // 4)
+    town.world.run(CATCH_UP_HOLD_MS_MAX * 3 // 4)
     assert _names(town) == ["due"]
     for done in reads:
         done(None)

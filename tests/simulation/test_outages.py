@@ -9,7 +9,7 @@ from functools import partial
 import pytest
 
 from anel.limits import GROUP_LOG_MS
-from anel.node import healing_watch, judge
+from anel.node import healing_watch, validator
 from anel.node.health.verdict import State
 from anel.node.passed_node import PassedNode
 from anel.repair.purging import Phase
@@ -118,7 +118,7 @@ class Story(OutageStorm):
         return self.node(0).health.verdict()
 
 
-# ------------------------------------------------------------------ the judge
+# ------------------------------------------------------------------ the validator
 
 
 @pytest.mark.parametrize("is_refill", [True, False])
@@ -158,7 +158,7 @@ def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
     story = Story(5)
     story.cut_two_off_during_a_return()
     with monkeypatch.context() as patch:  # A stored view may hold such a change.
-        patch.setattr(judge, "_stuck_groups", lambda _: None)
+        patch.setattr(validator, "_stuck_groups", lambda _: None)
         story.until(lambda: story.rules.view.change)
     story.until(lambda: not story.rules.view.change)
     assert story.rules.counts["changes rolled back"] == 2

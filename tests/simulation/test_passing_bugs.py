@@ -12,7 +12,7 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.call import Rows
 from anel.errors import AnelError
 from anel.internode.messages import REPLY, MessageType
-from anel.node import judge, passed_node
+from anel.node import passed_node, validator
 from anel.node.passed_node import PassedNode
 from anel.raft import snapshot
 from anel.raft.dispatch import Dispatcher
@@ -449,7 +449,7 @@ def the_plain_purge_passes_it_too(patch: Patch):
 
 
 def a_range_with_one_copy_is_passed(patch: Patch):
-    patch.setattr(judge, "harm_of_mark", lambda *_: None)
+    patch.setattr(validator, "check_mark", lambda *_: None)
 
 
 def it_needs_no_witness(patch: Patch):

@@ -105,8 +105,8 @@ def test_a_newcomer_waits_while_its_place_belongs_to_a_live_node():
     epoch = ring.node(0).ring.epoch
     twin = empty_disk(ring, 2)
     ring.world.run(20_000)
-    assert "place p2 belongs to node" in ring.node(twin).admission.waiting_for
-    assert "which is alive" in ring.node(twin).admission.waiting_for
+    assert "place p2 belongs to node" in ring.node(twin).joining.waiting_for
+    assert "which is alive" in ring.node(twin).joining.waiting_for
     assert ring.node(0).ring.epoch == epoch
     ring.ring.crash(2)
     ring.becomes(0, 1, twin)
@@ -202,7 +202,7 @@ def test_a_newcomer_waits_until_its_former_self_has_gone_out(monkeypatch):
     ring.ring.crash(3)
     until(ring, lambda: ring.node(0).ring.view.change is not None)
     heir = empty_disk(ring, 3)
-    until(ring, lambda: "must first be copied" in ring.node(heir).admission.waiting_for)
+    until(ring, lambda: "must first be copied" in ring.node(heir).joining.waiting_for)
     monkeypatch.undo()
     ring.becomes(0, 1, 2, heir)
 

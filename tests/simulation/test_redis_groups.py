@@ -10,7 +10,7 @@ from anel.doors.http.backend import RingQuestion
 from anel.errors import InvalidRequest, NotReady
 from anel.limits import DISK_HEADROOM_BYTES, KIB
 from anel.node.health.verdict import State
-from anel.node.judge import Plan, judge
+from anel.node.validator import Plan, validate_plan
 from anel.ring.healed import is_only_healing
 from anel.ring.placement import grown, has_one_redis_group, redis_placement, spread_anew
 from anel.ring.ring_view import Location, Placed
@@ -59,7 +59,7 @@ class Ring(SpreadDoors):
         nodes = [each.node for each in self.ring.living()]
         assert self.world.run(
             WAIT_MS,
-            lambda: all(not it.ring.view.change and it.leftovers.is_clean for it in nodes),
+            lambda: all(not it.ring.view.change and it.unowned_rows.is_clean for it in nodes),
         )
 
     def holders(self):
@@ -209,7 +209,7 @@ def test_every_node_knows_what_a_new_replica_of_the_one_group_must_hold():
         assert plan.moved_bytes == pytest.approx(
             3 * REDIS_BYTES * plan.moved_percent / 100, rel=0.1
         )
-        assert "--redis-groups many" in judge(node, Plan((holder,))).remedy
+        assert "--redis-groups many" in validate_plan(node, Plan((holder,))).remedy
 
 
 def test_spreading_redis_needs_room_too():

@@ -13,7 +13,7 @@ from anel.config.settings import Resp
 from anel.data.consistency import ConsistencyLevel
 from anel.doors.kafka.apis.partitions import READ_AGAIN
 from anel.doors.kafka.errors import Code
-from anel.limits import ABSENCE_HOLD_MS_MAX
+from anel.limits import CATCH_UP_HOLD_MS_MAX
 from anel.node.returning import role_lease
 from anel.security.logins import Logins
 from anel.security.roles import Roles
@@ -323,7 +323,7 @@ def test_a_node_that_wakes_cut_off_lapses_after_a_short_wait():
         ring.run(LAPSED_MS)
         client.send("GET k")
         ring.servers[2].resume()
-        ring.run(ABSENCE_HOLD_MS_MAX + 100)
+        ring.run(CATCH_UP_HOLD_MS_MAX + 100)
         assert subscriber.is_closed
         assert client.heard.startswith((LOADING, b"-CLUSTERDOWN"))
         assert waiter.is_closed

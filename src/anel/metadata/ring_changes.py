@@ -10,7 +10,7 @@
                 another receiving node stays dead            wait if healing will take it out
                                                              (`anel.node.healing`); else roll back
                 a healing must not end, or cannot            `anel.node.healing_watch` rolls back
-    end       former replicas hand over what is left and delete it (`anel.repair.leftovers`)
+    end       former replicas hand over what is left and delete it (`anel.repair.unowned_rows`)
 
 There is one change at a time, and later requests are added to it. The driver keeps no state of its
 own: if it dies, the next live member takes over, and rows that have moved do not move again.
@@ -196,7 +196,7 @@ class RingChanges:
         self._adopt(state)
 
     def _adopt(self, encoded: bytes) -> None:
-        # A joining node gets its first view from its admission.
+        # A joining node gets its first view when it is admitted.
         if encoded and self._ring.is_formed:
             view, ring_id = decode(encoded), self._ring.view.ring_id
             # The log of a twin begins with its parent's entries, some of them not yet applied.

@@ -1,8 +1,8 @@
 """Tells the ring what the token map does not show: the state of this node's Raft groups.
 
 Ranges move between groups during a ring change and after its rollback, and a member may lack its
-rows for hours. So while any member is dead or passed, every node gossips a report with its vitals,
-and the judge of healing and passing goes by the reports (`anel.node.judge`).
+rows for hours. So while any member is dead or passed, every node gossips a report with its health
+report, and the validator of healing and passing goes by the reports (`anel.node.validator`).
 
 With a poll before each decision, all nodes would poll all for as long as one is dead, since every
 node's status must give the same reasons.
@@ -44,7 +44,7 @@ class Trouble(IntFlag):
 
 
 class GroupReport(msgspec.Struct, frozen=True, array_like=True):
-    """One node's report. It is short, since it shares a gossip state with the vitals.
+    """One node's report. It is short, since it shares a gossip state with the health report.
 
     Attributes:
         basis: A checksum of the epoch and the dead members that the node knew of.

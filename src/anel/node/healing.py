@@ -7,11 +7,11 @@
 
 Each step is an ordinary ring change. A node that is out is a member without tokens, so truncations
 and the purge of plain tables wait for it, and it hands over what it alone has
-(`anel.repair.leftovers`).
+(`anel.repair.unowned_rows`).
 
 Every node counts the seconds by itself, and any node may propose the change. The count, by which
 passing goes too, restarts during an outage, so a node that was cut off blames nobody.
-No change starts that could do harm (`anel.node.judge`), and none goes on that does
+No change starts that could do harm (`anel.node.validator`), and none goes on that does
 (`anel.node.healing_watch`).
 
 When a change ends, the view raises the incarnation of each node that is out. Otherwise a node that
@@ -34,14 +34,14 @@ from anel.errors import NotReady, RequestFailed, RequestRefused
 from anel.limits import HEAL_AFTER_S, NS_PER_S
 from anel.metadata.change_requests import Done
 from anel.metadata.log import RingLog
-from anel.node.judge import Judged, Plan, is_suspended, judge
-from anel.ring.harm import outage
+from anel.node.validator import Plan, ValidatedNode, is_suspended, validate_plan
 from anel.ring.obstacle import Obstacle
 from anel.ring.ring_view import encode
+from anel.ring.safety_checks import outage
 from anel.storage.store import Store
 
 TURN_S = 2  # Each live member waits so much longer than the one before it, so that few compete.
-JUDGE_AGAIN_NS = 10_000_000_000  # A judgement costs milliseconds, and disks fill slowly.
+VALIDATE_AGAIN_NS = 10_000_000_000  # A judgement costs milliseconds, and disks fill slowly.
 PROBATION_SHARE = 10  # A returned node waits for this fraction of `heal_after_s`,
 PROBATION_GROWTH = 4  # and so many times longer after each recent return,
 RETURNS_MAX = 5  # up to 17 hours by default.
@@ -54,7 +54,7 @@ _RETURNS = Struct(">BQ")  # How often this node has returned lately, and the las
 _log = logging.getLogger("anel.ring")
 
 
-class Host(Judged, Protocol):
+class Host(ValidatedNode, Protocol):
     """The parts of a node that healing needs (`anel.node.parts`)."""
 
     store: Store
@@ -93,7 +93,7 @@ class Healing:
         self._up_s = 0  # For how long this node has been out, and in touch with its ring.
         self._is_proposing = False
         self._basis: object = None
-        self._judged: dict[Plan, Obstacle | None] = {}
+        self._obstacles: dict[Plan, Obstacle | None] = {}
         self.obstacle = ""
 
     # ------------------------------------------------------------------ for operators
@@ -118,7 +118,7 @@ class Healing:
             return Outlook((), 0, None)
         waited_s = min(map(self.dead_s, nodes))
         in_s = max(0, self._node.settings.heal_after_s - waited_s)
-        return Outlook(nodes, in_s, self._judge(Plan(nodes)))
+        return Outlook(nodes, in_s, self._validate(Plan(nodes)))
 
     def forecast(self, lost: NodeId) -> Obstacle | None:
         """Return why the ring would not heal if a member died now, or None if it would."""
@@ -126,7 +126,7 @@ class Healing:
         is_staying = any(m.node == lost and m.tokens for m in self._node.ring.view.next_members)
         if member is None or not member.tokens or not is_staying:
             return None  # Healing has nothing to do for it.
-        return self._judge(Plan(tuple(dict.fromkeys([*self._dead_holders(), lost]))))
+        return self._validate(Plan(tuple(dict.fromkeys([*self._dead_holders(), lost]))))
 
     def will_take_out(self, node: NodeId) -> bool:
         """Return whether a dead node will go out, so that a ring change may wait for that."""
@@ -182,8 +182,8 @@ class Healing:
         if self._may_return():
             # The return of this node may be what makes room for the dead ones to go.
             plans = [Plan(going, is_returning=True), *plans, Plan((), is_returning=True)]
-        plan = next((each for each in plans if not self._judge(each)), None)
-        self._note(str(self._judge(plans[0])) if plans and plan is None else "")
+        plan = next((each for each in plans if not self._validate(each)), None)
+        self._note(str(self._validate(plans[0])) if plans and plan is None else "")
         if plan is not None:
             self._propose(plan)
 
@@ -250,18 +250,18 @@ class Healing:
 
     # ------------------------------------------------------------------ judging and proposing
 
-    def _judge(self, plan: Plan) -> Obstacle | None:
+    def _validate(self, plan: Plan) -> Obstacle | None:
         """Return why a plan must not start, if so; the answer is kept while little changes."""
         node = self._node
-        period = node.env.now_ns() // JUDGE_AGAIN_NS
+        period = node.env.now_ns() // VALIDATE_AGAIN_NS
         is_stuck = node.group_watch.is_any_stuck()
         basis = node.ring.epoch, node.membership.dead, node.schema.digest, is_stuck, period
         if basis != self._basis:
-            self._basis, self._judged = basis, {}
-        if plan not in self._judged:
-            verdict = judge(node, plan)
-            self._judged[plan] = verdict if isinstance(verdict, Obstacle) else None
-        return self._judged[plan]
+            self._basis, self._obstacles = basis, {}
+        if plan not in self._obstacles:
+            verdict = validate_plan(node, plan)
+            self._obstacles[plan] = verdict if isinstance(verdict, Obstacle) else None
+        return self._obstacles[plan]
 
     def _propose(self, plan: Plan) -> None:
         node, epoch = self._node, self._node.ring.epoch
@@ -271,7 +271,7 @@ class Healing:
                 return None  # The next beat plans for the new view.
             for alive in filter(node.membership.is_alive, plan.going):
                 raise NotReady(f"node {short(alive)} is alive again")
-            view = judge(node, plan)
+            view = validate_plan(node, plan)
             if isinstance(view, Obstacle):
                 raise NotReady(str(view))
             assert view.change is not None

@@ -25,7 +25,7 @@ from anel.errors import RequestFailed, RequestRefused
 from anel.metadata.ring_changes import RingChanges
 from anel.node import healing
 from anel.node.disk_space import DiskSpace
-from anel.node.judge import blockage, damage
+from anel.node.validator import blockage, damage
 from anel.ring.healed import is_healing
 from anel.ring.obstacle import Obstacle
 from anel.ring.ring_view import encode
@@ -63,7 +63,7 @@ class HealingWatch:
         if (basis := (node.ring.epoch, node.schema.digest)) != self._basis:
             self._basis, self._damage = basis, damage(node)
         node.disk_space.look()  # A copy may fill the disk between two beats.
-        return self._damage or node.fitting.overflow(node.ring.view)
+        return self._damage or node.capacity_check.overflow(node.ring.view)
 
     def beat(self) -> None:
         """Count a second, and propose a rollback if one is due."""

@@ -1,7 +1,7 @@
 """Estimates how much of a node's store is Redis's.
 
 In one Raft group, Redis's rows are on a few nodes only, so no node can infer their size from its
-own store. Each therefore gossips this estimate with its disk space (`anel.node.fitting`).
+own store. Each therefore gossips this estimate with its disk space (`anel.node.capacity_check`).
 """
 
 from collections.abc import Mapping

@@ -16,7 +16,7 @@ from anel.registry import Due
 _KIND_FACTOR = 7  # All tables with one kind of work get seven eighths of the slots at most.
 
 
-class Lane(NamedTuple):
+class SlotShare(NamedTuple):
     """A user of slots: one kind of work on a table's oldest rows, or on its newly due ones."""
 
     work: Due
@@ -25,25 +25,25 @@ class Lane(NamedTuple):
 
 
 class DueSlots:
-    """Counts the running handlers. A lane that is alone gets half of the slots."""
+    """Counts the running handlers. A share that is alone gets half of the slots."""
 
     def __init__(self) -> None:
         self._free = DUE_ROWS_RUNNING_MAX
-        self._by_lane: Counter[Lane] = Counter()
+        self._by_share: Counter[SlotShare] = Counter()
         self._by_kind: Counter[Due] = Counter()
 
-    def admits(self, lane: Lane) -> bool:
+    def admits(self, share: SlotShare) -> bool:
         free = self._free
-        return self._by_lane[lane] < free and self._by_kind[lane.work] < _KIND_FACTOR * free
+        return self._by_share[share] < free and self._by_kind[share.work] < _KIND_FACTOR * free
 
-    def take(self, lane: Lane) -> None:
+    def take(self, share: SlotShare) -> None:
         self._free -= 1
-        self._by_lane[lane] += 1
-        self._by_kind[lane.work] += 1
+        self._by_share[share] += 1
+        self._by_kind[share.work] += 1
 
-    def release(self, lane: Lane) -> None:
+    def release(self, share: SlotShare) -> None:
         self._free += 1
-        self._by_lane[lane] -= 1
-        self._by_kind[lane.work] -= 1
-        if not self._by_lane[lane]:
-            del self._by_lane[lane]  # Tables come and go.
+        self._by_share[share] -= 1
+        self._by_kind[share.work] -= 1
+        if not self._by_share[share]:
+            del self._by_share[share]  # Tables come and go.

@@ -35,9 +35,9 @@ async def meet_ring(config: NodeConfig) -> list[Hello]:
     """Return the hellos of the running nodes that the folder or the settings name.
 
     Raises:
-        ConfigurationError: One of them is below the floor, and none runs this release. If one does,
-            the ring has been upgraded, and the old node is only a member that has returned late.
-            Or another process has the folder's store open.
+        ConfigurationError: One of them is too old to link with, and none runs this release. If one
+            does, the ring has been upgraded, and the old node is only a member that has returned
+            late. Or another process has the folder's store open.
     """
     _refuse_open_store(Path(config.data))
     view = stored_view(Path(config.data))

@@ -22,7 +22,7 @@ from anel.security.permissions import (
     role_path,
     shown,
 )
-from anel.security.role import NAME_BYTES_MAX, Role, with_namesakes
+from anel.security.role import NAME_BYTES_MAX, Role, with_recreated
 from anel.security.roles import Changes, Done, Roles
 
 
@@ -46,7 +46,7 @@ def drop(roles: Roles, name: str) -> Changes:
     changed = {role.name: _without(role, role_path(name)) for role in roles}
     for role in list(changed.values()):
         members = tuple(each for each in role.member_of if each != name)
-        changed[role.name] = with_namesakes(replace(role, member_of=members), [name])
+        changed[role.name] = with_recreated(replace(role, member_of=members), [name])
     return {**_different(roles, changed), name: None}
 
 

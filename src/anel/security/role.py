@@ -10,7 +10,7 @@ PASSWORDS_MAX = 16  # Per role. Redis allows several, for rotation without downt
 KEY_PREFIX = "AWS4/"  # Precedes the id of an access key in `Role.secrets`.
 NO_PASSWORD = "nopass"  # Starts the Redis rules of a role that takes any password on that port.
 ROLE_ITEM = "role"  # In `Role.declared`: a declaration has created or adopted the role.
-_NAMESAKE_ITEM = "namesake"  # There too: the role of that name may be another.
+_RECREATED_ITEM = "namesake"  # There too: the role of that name may be another.
 
 
 class Credential(NamedTuple):
@@ -100,11 +100,11 @@ def declared_names(roles: Iterable[Role]) -> set[str]:
         name
         for role in roles
         for name, items in role.declared.items()
-        if ROLE_ITEM in items and _NAMESAKE_ITEM not in items
+        if ROLE_ITEM in items and _RECREATED_ITEM not in items
     }
 
 
-def with_namesakes(record: Role, names: Iterable[str]) -> Role:
+def with_recreated(record: Role, names: Iterable[str]) -> Role:
     """Return a record by which no role of these names is ever taken for the declared one.
 
     A record vouches only for a role that has come with it, so this is for the roles that were there
@@ -112,7 +112,7 @@ def with_namesakes(record: Role, names: Iterable[str]) -> Role:
     """
     doubted = declared_names([record]).intersection(names)
     declared = {
-        name: (*items, _NAMESAKE_ITEM) if name in doubted else items
+        name: (*items, _RECREATED_ITEM) if name in doubted else items
         for name, items in record.declared.items()
     }
     return msgspec.structs.replace(record, declared=declared)

@@ -401,15 +401,15 @@ class Scripted(Storm):
         # A held message may be half of a batch, whose arrival would start a replay.
         is_delivered = self.world.now_ns > self._held_until_ns
         is_changed = self._changing.is_done and not self.ring.lost_voters()
-        is_tidy = is_changed and not self._has_leftovers()
-        return is_delivered and is_tidy and super()._is_healed() and not self._strangers()
+        is_tidy = is_changed and not self._has_unowned_rows()
+        return is_delivered and is_tidy and super()._is_healed() and not self._disagreements()
 
-    def _has_leftovers(self) -> bool:
+    def _has_unowned_rows(self) -> bool:
         """Return whether a node still has rows of ranges that it lost in a ring change."""
         nodes = [machine.node for machine in self.ring.present if machine.node is not None]
-        return self.script.changes and not all(node.leftovers.is_clean for node in nodes)
+        return self.script.changes and not all(node.unowned_rows.is_clean for node in nodes)
 
-    def _strangers(self) -> list[str]:
+    def _disagreements(self) -> list[str]:
         """Return complaints about nodes that are unhealthy or have a wrong view of the ring."""
         machines = [machine for machine in self.ring.present if machine.node is not None]
         nodes = [machine.node for machine in machines if machine.node is not None]
@@ -434,7 +434,7 @@ class Scripted(Storm):
     def _judge(self, healed_ms: float) -> Verdict:
         verdict = super()._judge(healed_ms)
         self.world.run(self.quiet_ms)
-        verdict.complaints += self._strangers()
+        verdict.complaints += self._disagreements()
         verdict.complaints += (
             f"a sound store was set aside: {it}" for it in self.ring.wrongly_set_aside
         )

@@ -11,7 +11,7 @@ from random import Random
 from anel.data.consistency import ConsistencyLevel
 from anel.ring.ring_view import RingView
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.checkers.inspection import asked, leftovers, strangers, strays, toiling
+from anel.simulation.checkers.inspection import asked, disagreements, oversized, strays, toiling
 from anel.simulation.groupings import LOCKS, Grouping
 from anel.simulation.ring import PLAIN, Machine, Parts, SimulatedRing
 from anel.simulation.workloads.clients import Clients
@@ -360,7 +360,12 @@ class Storm:
         self.world.run(REST_MS)
         if len(ring.living()) < len(ring.present):
             return []
-        return strangers(ring) + leftovers(ring) + toiling(ring, before, REST_MS) + strays(ring)
+        return (
+            disagreements(ring)
+            + oversized(ring)
+            + toiling(ring, before, REST_MS)
+            + strays(ring)
+        )
 
     def judge_history(self, checker: HistoryChecker) -> list[str]:
         keys = sorted({write.key for write in self.clients.history.writes})

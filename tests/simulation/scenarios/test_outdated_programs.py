@@ -5,8 +5,8 @@ from functools import partial
 import pytest
 
 from anel.internode.messages import MessageType
-from anel.limits import ABSENCE_MS, NS_PER_MS
-from anel.node.returning.absence import Absence
+from anel.limits import HARMLESS_PAUSE_MS, NS_PER_MS
+from anel.node.returning.catch_up import LogCatchUp
 from anel.raft import member
 from anel.raft.groups import Groups
 from anel.request_context import under
@@ -91,7 +91,7 @@ def test_a_node_that_leads_again_refuses_its_own_outdated_programs(ring, monkeyp
         monkeypatch.setattr(Groups, "refuse_if_outdated", lambda *_: False)
     ring.cut_off(LATE)
     change_roles(ring)
-    ring.world.run(ABSENCE_MS)
+    ring.world.run(HARMLESS_PAUSE_MS)
     request = ring.ask(LATE, Add(1))
     ring.loses = of_kind(MessageType.GROUP_REQUEST, MessageType.GROUP_TIMEOUT_NOW)
     ring.node(LATE).roles.catch_up(lambda _: None)
@@ -119,7 +119,7 @@ def test_a_retry_under_a_cancelled_context_only_fetches_its_result(ring, lost, r
 
 def keep_changing_roles(ring):
     for index in range(3):
-        Absence(ring.node(index))
+        LogCatchUp(ring.node(index))
     roles = ring.node(0).roles
 
     def change():

@@ -103,7 +103,7 @@ def a_range_returns_to_a_node_that_has_removed_its_rows(patch):
     _, second = ring.order
     ring.write(KEY)
     ring.move_to(simple(1))
-    assert ring.world.run(WAIT_MS, lambda: ring.node(second).leftovers.is_clean)
+    assert ring.world.run(WAIT_MS, lambda: ring.node(second).unowned_rows.is_clean)
     assert ring.ring.held(ring.ring.machines[second], KEY) is None
     ring.move_to(simple(2))
     return ring.read_from(second, level=ConsistencyLevel.ONE)

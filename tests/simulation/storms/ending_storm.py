@@ -98,7 +98,7 @@ class EndingStorm(ServiceStorm):
 
         node.store.free_bytes = free_bytes  # type: ignore[method-assign]
         node.purging.calm_us = 0
-        node.admission._newcomer = node.newcomer = node.newcomer._replace(vnodes=1)
+        node.joining._newcomer = node.newcomer = node.newcomer._replace(vnodes=1)
 
     def _place_in_sites(self) -> None:
         settings = [machine.settings for machine in self.ring.machines]
@@ -302,7 +302,7 @@ class EndingStorm(ServiceStorm):
             waits = (node_of(each).ring_changes.waiting_for for each in self.ring.living())
             complaints.append(f"healing does not end: {view.change.what}; {''.join(waits)}")
         complaints += (
-            f"a new machine waits for good: {node_of(machine).admission.waiting_for}"
+            f"a new machine waits for good: {node_of(machine).joining.waiting_for}"
             for machine in self._newcomers
             if self._is_waiting_to_join(machine)
         )
@@ -310,7 +310,7 @@ class EndingStorm(ServiceStorm):
     def _overfilled(self) -> list[str]:
         """List the nodes that are full although the storm has left them room."""
         if len(self._dead) > 1:
-            return []  # Leftovers stay until a majority of their replicas has them (CORRECTNESS 31).
+            return []  # Unowned rows stay until a majority of their replicas has them (CORRECTNESS 31).
         return [
             f"healing has filled the disk of node {machine.index}"
             for machine in self.ring.living()

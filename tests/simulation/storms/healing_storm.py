@@ -24,7 +24,7 @@ from anel.node.node import Node
 from anel.ring.ring_view import Location, Member, RingView
 from anel.simulation.checkers.bank import Result
 from anel.simulation.checkers.history import HistoryChecker
-from anel.simulation.checkers.inspection import strangers, strays
+from anel.simulation.checkers.inspection import disagreements, strays
 from anel.simulation.ring import Machine, view_of
 from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storm import LOOK_MS, Verdict
@@ -167,7 +167,7 @@ class HealingStorm(ServiceStorm):
     def _prepare(self, node: Node) -> None:
         node.purging.calm_us = 0
         node.newcomer = node.newcomer._replace(vnodes=VNODES_OF_NEWCOMERS)
-        node.admission._newcomer = node.newcomer
+        node.joining._newcomer = node.newcomer
 
     def _begin(self) -> None:
         ring = self.ring
@@ -535,11 +535,11 @@ class HealingStorm(ServiceStorm):
         found += (
             f"node {each.index} does not serve" for each in ring.present if not each.serves
         )
-        found = found or strangers(ring)
+        found = found or disagreements(ring)
         found = found or [
-            f"node {each.index} has leftovers and waits for {node_of(each).leftovers.waiting_for}"
+            f"node {each.index} has unowned rows and waits for {node_of(each).unowned_rows.waiting_for}"
             for each in ring.present
-            if not node_of(each).leftovers.is_clean
+            if not node_of(each).unowned_rows.is_clean
         ]
         return found or [f"{ring.hints()} hints are kept"] * (ring.hints() > 0)
 

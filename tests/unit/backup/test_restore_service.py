@@ -200,7 +200,9 @@ def test_only_a_declared_role_that_has_created_nothing_gets_its_former_id(ring: 
         assert ids == {"busy": "own"} | ({"idle": idle_id} if idle_id else {})
 
 
-def test_a_second_restore_gives_no_id_to_a_namesake_that_was_not_declared(ring: Ring) -> None:
+def test_a_second_restore_gives_no_id_to_a_recreated_role_that_was_not_declared(
+    ring: Ring,
+) -> None:
     by_hand = Role("shop").granted("data", "CREATE")
     record = Role("applied", declared={"shop": ("role", "password"), "absent": ("role",)})
     ring.ask(PutRoles(msgspec.msgpack.encode([by_hand])))
@@ -214,7 +216,9 @@ def test_a_second_restore_gives_no_id_to_a_namesake_that_was_not_declared(ring: 
     }
 
 
-def test_a_namesake_gets_no_id_after_the_restore_of_a_backup_that_had_none(ring: Ring) -> None:
+def test_a_recreated_role_gets_no_id_after_the_restore_of_a_backup_that_had_none(
+    ring: Ring,
+) -> None:
     by_hand = Role("till").granted("data", "CREATE")
     declared = by_hand.granted("data", "SELECT")
     record = Role("listed", declared={"till": ("role",)})

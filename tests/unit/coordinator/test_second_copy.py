@@ -79,10 +79,10 @@ def test_the_first_copy_has_the_whole_timeout(is_stored):
     assert outcome == [None] if is_stored else isinstance(outcome[0], WriteTimeout)
 
 
-@pytest.mark.parametrize("trouble", ["dead", "hampered", "cut", "refusing"])
+@pytest.mark.parametrize("trouble", ["dead", "degraded", "cut", "refusing"])
 def test_replicas_that_cannot_take_a_copy_are_not_awaited(trouble):
     cluster = with_paused_peers()
-    if trouble in ("dead", "hampered"):
+    if trouble in ("dead", "degraded"):
         getattr(cluster, trouble).extend([1, 2])
     outcome = cluster.nodes[0].put(b"soap", ONE)
     for number in (1, 2):

@@ -114,7 +114,7 @@ def test_a_node_knows_itself() -> None:
 
 
 @pytest.mark.parametrize("release", ["0.15.0", "0.15.12", "0.16.0", "1.0.0", "1.1.0"])
-def test_the_floor_and_later_releases_are_welcome(release: str) -> None:
+def test_the_oldest_peer_release_and_later_ones_are_welcome(release: str) -> None:
     check_hello(OWN, msgspec.structs.replace(OWN, node_id=b"b" * 16, release=release))
 
 

@@ -1,4 +1,4 @@
-"""Self-organisation as the labs play it: standstills, repairs, machines, churn, costs."""
+"""Self-organisation as the labs play it: stalls, repairs, machines, churn, costs."""
 
 from random import Random
 
@@ -44,7 +44,7 @@ def test_as_printed_every_run_stalls_for_ever_in_both_readings(seed: int) -> Non
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_standstill_stays_one(seed: int) -> None:
+def test_a_stall_stays_one(seed: int) -> None:
     members = list(TORUS.positions())
     player = Player(TORUS, members, as_printed(), Random(seed))
     player.play(100, quiet_max=20)
@@ -55,7 +55,7 @@ def test_a_standstill_stays_one(seed: int) -> None:
     assert len(player.wrong) > 0
 
 
-def test_the_smallest_standstills_are_standstills_and_one_node_less_is_none() -> None:
+def test_the_smallest_stalls_are_stalls_and_one_node_less_is_none() -> None:
     for play in (smallest_unheard, smallest_crowded, smallest_wound):
         words, ended = play()
         assert "three" in words or "five" in words or "seven" in words

@@ -12,7 +12,7 @@ from anel.derived.due_index import due_cell
 from anel.flow import pause
 from anel.limits import DUE_ROWS_RUNNING_MAX
 from anel.programs import newly_due
-from anel.programs.due_slots import DueSlots, Lane
+from anel.programs.due_slots import DueSlots, SlotShare
 from anel.registry import Due
 from anel.runtime.admin.jobs import job_measures
 from tests.kit.bank import Bank
@@ -132,9 +132,9 @@ def test_many_tables_of_one_kind_leave_slots_for_another_kind():
     slots = DueSlots()
 
     def fill(kind, table):
-        lane, taken = Lane(Due(kind, ""), b"%d" % table), 0
-        while slots.admits(lane):
-            slots.take(lane)
+        share, taken = SlotShare(Due(kind, ""), b"%d" % table), 0
+        while slots.admits(share):
+            slots.take(share)
             taken += 1
         return taken
 

@@ -169,7 +169,9 @@ def test_a_change_that_ends_before_the_rows_have_come_is_caught(
     monkeypatch.setattr(RangeTransfer, "is_done", lambda *_: True)
     monkeypatch.setattr(range_transfer, "RETRY_MS", 60_000)
     monkeypatch.setattr(RangeTransfer, "_tasks", lambda _: [])
-    monkeypatch.setattr("anel.repair.leftovers.LOOK_MS", 60_000)  # They would bring the rows.
+    monkeypatch.setattr(
+        "anel.repair.unowned_rows.LOOK_MS", 60_000
+    )  # They would bring the rows.
     town = WholeRing(3, rows=20)
     for _ in range(3):
         town.ring.add()

@@ -10,7 +10,7 @@ from typing import Any
 from anel.cli.failures import EXIT_FAILED, EXIT_WELL, CommandFailed
 from anel.cli.local.telling import write
 from anel.cli.screen import emit, tell_person
-from anel.supervisors import leftovers
+from anel.supervisors import orphans
 from anel.supervisors.control import tell
 from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NoRing, NothingRuns
@@ -72,7 +72,7 @@ def _stopped(folder: DataFolder) -> str:
         else:
             return f"the ring in {folder.path} has stopped"
     # If `anel up` was killed, its nodes may still be running and writing.
-    leftovers.clear(folder.read() or {"nodes": []}, folder, tell_person)
+    orphans.clear(folder.read() or {"nodes": []}, folder, tell_person)
     return f"no ring runs on {folder.path}"
 
 

@@ -8,7 +8,7 @@ from anel.cli.failures import EXIT_FAILED, EXIT_WELL
 from anel.cli.local.ready_table import ready_json, ready_text
 from anel.cli.local.telling import Say, Show
 from anel.errors import ConfigurationError
-from anel.supervisors import leftovers, twin
+from anel.supervisors import orphans, twin
 from anel.supervisors.data_folder import DataFolder, make_ring, place
 from anel.supervisors.failures import DataInUse
 from anel.supervisors.member import SERVING, Engine, Member
@@ -45,10 +45,10 @@ def start_ring(
     folder = DataFolder(options.data, options.settings)
     folder.lock()
     try:
-        leftovers.await_deleted_ring(folder)  # First, so that `release` frees the path last.
+        orphans.await_deleted_ring(folder)  # First, so that `release` frees the path last.
         ring = make_ring(folder, options)
         _refuse_copy(folder, ring)
-        leftovers.clear(ring, folder, say)
+        orphans.clear(ring, folder, say)
         places = 1 + max(node["node"] for node in ring["nodes"])
         if twin.is_twin(ring):
             folder.settings = twin.own_settings(folder.settings, os.environ, say)

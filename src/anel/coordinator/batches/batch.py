@@ -223,7 +223,7 @@ class LoggedBatch:
                 self._logging.asked.append(((node,), services.env.now_ns()))
                 self._asked.append(node)
                 self._waiting.append(node)
-                if not services.liveness.is_hampered(node):
+                if not services.liveness.is_degraded(node):
                     return
                 self._late.append(node)
 
@@ -384,7 +384,7 @@ def holders_for(services: Services) -> list[NodeId]:
             others.remove(node)
             others.insert(1, node)
             break
-    return sorted(others, key=services.liveness.is_hampered)
+    return sorted(others, key=services.liveness.is_degraded)
 
 
 def when_located(services: Services, parts: Sequence[Part], then: Callback) -> None:

@@ -3,8 +3,8 @@
 ::
 
     gauges     this node's disk, links, leaders and failed requests, measured every second
-    vitals     what it gossips of those measurements
-    causes     findings, from the vitals of all nodes and from what is known of the ring
+    report     what it gossips of those measurements
+    causes     findings, from the health reports of all nodes and from what is known of the ring
     verdict    well, at risk or failing; the status, the console and the metrics show it
     relays     leads a cut link through a third node
     detour     sends this node's clients to another one that serves better

@@ -1,7 +1,7 @@
 """Decides whether this node sends its clients away, because another node serves what it cannot.
 
-A node that is hampered asks the others each second how hampered they are. It sends its clients away
-only while all processes of some other machine answer that they are less so. The least hampered
+A node that is degraded asks the others each second how degraded they are. It sends its clients away
+only while all processes of some other machine answer that they are less so. The least degraded
 machine therefore always keeps its clients. Neither failed requests nor load count, so a node
 returns without clients, and what troubles all nodes alike moves nobody.
 
@@ -18,7 +18,7 @@ from anel.env import NodeId
 from anel.metadata.change_draft import MACHINE
 from anel.node.cut_off import is_cut_off
 from anel.node.health.monitor import Monitor
-from anel.node.health.vitals import Disk
+from anel.node.health.report import Disk
 from anel.node.parts import NodeParts
 
 _CALL = "handicap"  # Between nodes: never change.
@@ -57,7 +57,7 @@ class Detour:
         node.door_calls.answerers[_CALL] = self._on_call
 
     def review(self) -> None:
-        """Judge this node by its latest vitals, and ask the others if it is hampered."""
+        """Judge this node by its latest health report, and ask the others if it is degraded."""
         self._handicap = self._own_handicap()
         if not self._handicap:
             self._decide("")

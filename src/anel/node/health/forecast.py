@@ -1,4 +1,4 @@
-"""Forecasts whether the ring would heal after the loss of a node, by asking healing's own judge.
+"""Forecasts whether the ring would heal after the loss of a node, by asking healing's own validator.
 
 A judgement lays out the whole ring anew, so none is made until somebody asks, each is kept until
 something that it rests on has changed, and one question causes only a few.
@@ -10,10 +10,10 @@ from typing import NamedTuple
 from anel.data.replication import Replication, target_of
 from anel.env import NodeId, short
 from anel.metadata.built_in_placement import BUILT_IN, may_hold_rows
-from anel.node.judge import Plan, is_suspended, judge
 from anel.node.parts import NodeParts
-from anel.ring.harm import Moved, harm
+from anel.node.validator import Plan, is_suspended, validate_plan
 from anel.ring.obstacle import Cause, Obstacle
+from anel.ring.safety_checks import Moved, check_change
 
 SMALL_RING = 8  # So many losses are judged for one question; in a larger ring, one is.
 # Disks fill without an event, so an answer also expires: after so long for each member.
@@ -74,7 +74,7 @@ class Forecast:
         judged_ns = {it: answers[it].at_ns if it in answers else expired_ns - 1 for it in nodes}
         due = [each for each in nodes if judged_ns[each] < expired_ns]
         for lost in sorted(due, key=lambda each: (each in answers, judged_ns[each]))[:count]:
-            verdict = judge(node, Plan((lost,)))
+            verdict = validate_plan(node, Plan((lost,)))
             obstacle = _supposed(verdict) if isinstance(verdict, Obstacle) else None
             answers[lost] = _Answer(obstacle, now_ns)
         return {each: answers[each].obstacle for each in nodes if each in answers}
@@ -115,12 +115,12 @@ class Forecast:
                 True: " once it has conditional writes, counters or serial tables",
             }
         for lost in self._one_of_each_rack(holders):
-            view = judge(node, Plan((lost,)))
+            view = validate_plan(node, Plan((lost,)))
             if isinstance(view, Obstacle):
                 continue  # The ring would not heal anyway, and its status says so.
             for has_groups, when in conditions.items():
                 moved = Moved(placed, has_groups, name not in BUILT_IN)
-                if obstacle := harm(view, [(name, moved)], dead=[lost], recovering=()):
+                if obstacle := check_change(view, [(name, moved)], dead=[lost], recovering=()):
                     return (
                         f"keyspace {name} stops the whole ring from healing{when}. After the loss "
                         f"of node {short(lost)}, for example, {obstacle}"

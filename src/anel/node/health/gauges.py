@@ -11,7 +11,7 @@ from anel.env import Env
 from anel.errors import DiskFailed
 from anel.limits import NS_PER_MS
 from anel.membership.membership import Membership
-from anel.node.health.vitals import Disk
+from anel.node.health.report import Disk
 from anel.raft.election import QUIET_TIMEOUT_MS
 from anel.raft.groups import Groups
 from anel.raft.member import Member

@@ -13,8 +13,8 @@ def can_be_refilled(node: NodeParts, monitor: Monitor, member: NodeId) -> bool:
     """Return whether live, undamaged replicas hold all ranges of a member, as far as `node` sees.
 
     A refill needs all other members, so none may be away. Two nodes with unreadable files both keep
-    their stores, since each sees the other's vitals. A ring change is no obstacle, because it may be
-    waiting for the very rows that cannot be read.
+    their stores, since each sees the other's health report. A ring change is no obstacle, because
+    it may be waiting for the very rows that cannot be read.
     """
     if not node.ring.is_formed or node.store.recovering or member not in node.ring.members:
         return False
@@ -23,8 +23,8 @@ def can_be_refilled(node: NodeParts, monitor: Monitor, member: NodeId) -> bool:
     if not others or view.passed:
         return False
     for other in others:
-        vitals = monitor.vitals_of(other)
-        if vitals.fails_reads or vitals.lacks_parts or vitals.lacks_serial:
+        report = monitor.report_of(other)
+        if report.fails_reads or report.lacks_parts or report.lacks_serial:
             return False
         endpoint = membership.endpoint(other)
         if (

@@ -127,7 +127,7 @@ class StandIn:
             for peer in services.able(token_map.nodes)
             if peer != services.self_id
             and services.env.is_linked(peer)
-            and not services.liveness.is_hampered(peer)
+            and not services.liveness.is_degraded(peer)
         ]
         own = token_map.datacenter_of.get(services.self_id)
         near = [peer for peer in healthy if token_map.datacenter_of[peer] == own]

@@ -113,7 +113,7 @@ class Health:
         self.detour.review()
         self._give_up_unreadable_store()
         self._beats += 1
-        signs = len(self._node.membership.dead), self.monitor.has_ailing
+        signs = len(self._node.membership.dead), self.monitor.has_unhealthy
         if self._beats % _JUDGE_BEATS == 0 or signs != self._signs:
             self._signs = signs
             self.verdict()
@@ -136,15 +136,17 @@ class Health:
         """Return whether a node, which may be this one, sends its clients to others."""
         if node == self._node.settings.node:
             return bool(self.detour.reason)
-        return self.monitor.vitals_of(node).is_detoured
+        return self.monitor.report_of(node).is_detoured
 
     def findings(self) -> list[Finding]:
         """List what is wrong, the most urgent first."""
         node = self._node
         if not node.ring.is_formed:
             return list(lost_ring(node))
-        members, ailing = node.membership.endpoints(), self.monitor.ailing()
-        evidence = Evidence(node, members, ailing, self.clock_conflicts(), self.refused_peers())
+        members, unhealthy = node.membership.endpoints(), self.monitor.unhealthy()
+        evidence = Evidence(
+            node, members, unhealthy, self.clock_conflicts(), self.refused_peers()
+        )
         findings = [finding for cause in CAUSES for finding in cause(evidence)]
         return [*self.expired_certificates(), *findings]
 

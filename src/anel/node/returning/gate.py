@@ -1,6 +1,6 @@
 """Makes a node's work wait while its schema and its roles may be outdated.
 
-`anel.node.returning.absence` decides when the gate closes and opens.
+`anel.node.returning.catch_up` decides when the gate closes and opens.
 
 Source: CORRECTNESS 13; docs/design/late-requests.md#the-gate.
 """
@@ -8,10 +8,10 @@ Source: CORRECTNESS 13; docs/design/late-requests.md#the-gate.
 from collections.abc import Callable
 
 from anel.env import Callback, Env
-from anel.limits import ABSENCE_MS, NS_PER_MS
+from anel.limits import HARMLESS_PAUSE_MS, NS_PER_MS
 from anel.pauses import Pause, PauseDetector
 
-_ABSENCE_NS = ABSENCE_MS * NS_PER_MS
+_HARMLESS_PAUSE_NS = HARMLESS_PAUSE_MS * NS_PER_MS
 _FOREVER_NS = 1 << 63
 
 
@@ -58,7 +58,7 @@ class Gate:
             now_ns = self.uptime_ns()
             self.pauses.check()
             if self._is_open:
-                self.open_until_ns = now_ns + _ABSENCE_NS
+                self.open_until_ns = now_ns + _HARMLESS_PAUSE_NS
 
     def hold(self, holder: object) -> None:
         """Postpone work until every holder has called `release`, even if the node was not away."""
@@ -93,6 +93,6 @@ class Gate:
 
     def _resume_if_open(self) -> None:
         if self._is_open:
-            due_ns = self.pauses.checked_ns + _ABSENCE_NS
+            due_ns = self.pauses.checked_ns + _HARMLESS_PAUSE_NS
             self.open_until_ns = due_ns if self.is_watched else _FOREVER_NS
             self.resume(self.latest_sign)

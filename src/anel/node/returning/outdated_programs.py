@@ -2,8 +2,9 @@
 
 A partition that drops packets keeps a peer's programs in its sockets, and the peer retries them for
 seconds. They were planned by what it knew then, so the Raft groups refuse those that it began before
-its return. What it begins afterwards waits until it has caught up (`anel.node.returning.absence`). The lead of a
-group may return to that peer meanwhile, so it marks its own programs too when it learns of the change.
+its return. What it begins afterwards waits until it has caught up (`anel.node.returning.catch_up`).
+The lead of a group may return to that peer meanwhile, so it marks its own programs too when it
+learns of the change.
 
 Source: CORRECTNESS 13; docs/design/late-requests.md#the-gate.
 """
@@ -11,7 +12,7 @@ Source: CORRECTNESS 13; docs/design/late-requests.md#the-gate.
 from functools import partial
 
 from anel.env import NodeId
-from anel.limits import ABSENCE_MS, GROUP_BUSY_MS_MAX
+from anel.limits import GROUP_BUSY_MS_MAX, HARMLESS_PAUSE_MS
 from anel.node.parts import NodeParts
 
 _STILL_AWAY = 1 << 64  # Later than every timestamp.
@@ -42,7 +43,7 @@ class OutdatedPrograms:
             self._known, self._changed_index = known, position.index
             for peer in dead:
                 self._on_death(peer)
-            if node.clock.last_us - position.at > ABSENCE_MS * 1000:
+            if node.clock.last_us - position.at > HARMLESS_PAUSE_MS * 1000:
                 self._refuse_until(node.settings.node, node.clock.last_us)
         for peer in [peer for peer in self._until if peer not in dead]:
             self._on_return(peer)  # It may have left the ring instead.

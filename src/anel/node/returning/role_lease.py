@@ -11,7 +11,7 @@ A contact counts from when the question was sent, and only once this node has al
 log that the peer had. The last one is stored, so a restart does not begin the lease anew.
 
 The doors learn of a lapse through `Roles.lapse`, as of any change of roles. A node that was
-suspended could ask nobody, so its lapse is provisional for ABSENCE_HOLD_MS_MAX.
+suspended could ask nobody, so its lapse is provisional for CATCH_UP_HOLD_MS_MAX.
 
 Nodes ask for the lease, because the failure detector presumes everybody alive after a restart.
 
@@ -26,7 +26,7 @@ from typing import NamedTuple
 import msgspec
 
 from anel.env import NodeId
-from anel.limits import ABSENCE_HOLD_MS_MAX
+from anel.limits import CATCH_UP_HOLD_MS_MAX
 from anel.node.node import Node
 
 META = b"roles-contact"  # The wall clock at the last contact, in milliseconds. On disk: never change.
@@ -54,7 +54,7 @@ class _Contact(NamedTuple):
 class RoleLease:
     """Keeps the lease of one node, and answers its peers' questions.
 
-    Build it before the node starts, and before its `Absence`: after a return, the lease is then
+    Build it before the node starts, and before its `LogCatchUp`: after a return, the lease is then
     renewed before the clients' input goes on. All times but the stored one are uptimes.
 
     Args:
@@ -174,8 +174,8 @@ class RoleLease:
             if roles.lapse:
                 _log.info("the roles are confirmed; serving requests for data")
                 roles.set_lapse("")
-        elif not roles.lapse and now_ms < self._woke_ms + ABSENCE_HOLD_MS_MAX:
-            self._provisional_until_ms = self._woke_ms + ABSENCE_HOLD_MS_MAX
+        elif not roles.lapse and now_ms < self._woke_ms + CATCH_UP_HOLD_MS_MAX:
+            self._provisional_until_ms = self._woke_ms + CATCH_UP_HOLD_MS_MAX
             # Timers may fire up to a millisecond early.
             self._env.set_timer(self._provisional_until_ms - now_ms + 2, self.review)
             roles.set_lapse(self._reason(), is_provisional=True)

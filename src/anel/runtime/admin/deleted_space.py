@@ -23,8 +23,8 @@ _NOTABLE_BYTES = MIB  # Any ring in use has less than this on its way out.
 def account_of(node: Node) -> list[Waiting]:
     """List what waits at each stage, in the order in which deleted data passes them."""
     found = [each for job in node.jobs if isinstance(job, Stage) for each in job.waiting()]
-    if node.leftovers.waiting_for and not node.leftovers.is_clean:
-        reason = f"they are removed here after a wait for {node.leftovers.waiting_for}"
+    if node.unowned_rows.waiting_for and not node.unowned_rows.is_clean:
+        reason = f"they are removed here after a wait for {node.unowned_rows.waiting_for}"
         found.append(Waiting("handover", None, "rows that other nodes now own", reason))
     used_bytes = node.store.disk_bytes()  # Estimates know nothing of compression.
     return [

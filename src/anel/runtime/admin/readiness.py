@@ -55,7 +55,7 @@ class Readiness:
         if node.is_ready and not node.serves_clients:
             return node.health.stoppage() or "the new ring is laying out its Raft groups"
         if not self._serves():
-            waiting_for = node.admission.waiting_for
+            waiting_for = node.joining.waiting_for
             return waiting_for or self._declared() or "the node is starting or stopping"
         if node.store.recovering:
             return "the node's store is being refilled after damage"

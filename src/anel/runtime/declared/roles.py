@@ -24,7 +24,7 @@ from anel.security.encryption import EncryptionKeys
 from anel.security.logins import Logins
 from anel.security.password import digest_of
 from anel.security.permissions import pattern_of, permissions_named, resource_named, written
-from anel.security.role import ROLE_ITEM, Role, with_namesakes
+from anel.security.role import ROLE_ITEM, Role, with_recreated
 from anel.security.roles import Changes, Roles
 
 RECORD = "anel_declared"  # On disk, as are the names of the items: never change.
@@ -187,7 +187,7 @@ class DeclaredRoles:
                     raise InvalidRequest(f"role {item.role}: {error.text}") from error
                 applied[item.role] = (*applied.get(item.role, ()), item.name)
             adopted = [it.role for it in missing if it.name == ROLE_ITEM and roles.get(it.role)]
-            draft.take({RECORD: with_namesakes(replace(record, declared=applied), adopted)})
+            draft.take({RECORD: with_recreated(replace(record, declared=applied), adopted)})
             return {role.name: role for role in draft}
 
         names = ", ".join(dict.fromkeys(item.role for item in items))

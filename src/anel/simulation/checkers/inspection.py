@@ -1,9 +1,9 @@
 """Checks idle nodes after the calm: their memory must not grow with the work they have done.
 
     sizes(node)                the size of every list, dict, deque and set of a node, by path
-    leftovers(ring)            collections that are too large for an idle node
+    oversized(ring)            collections that are too large for an idle node
     toiling(ring, before, ms)  nodes that send too many requests for an idle node
-    strangers(ring)            nodes with a different ring view, or that consider a peer dead
+    disagreements(ring)        nodes with a different ring view, or that consider a peer dead
     strays(ring)               rows on a node that is not their replica, which deletions miss
     stray_entries(ring)        index entries without a row, and rows without their entries
 
@@ -152,7 +152,7 @@ def _attributes(value: object) -> Iterator[tuple[str, Any]]:
                 yield name, getattr(value, name)
 
 
-def leftovers(ring: SimulatedRing) -> list[str]:
+def oversized(ring: SimulatedRing) -> list[str]:
     """Return complaints about collections that are too large for an idle node."""
     bound = ALLOWANCE + len(ring.present)
     events, events_max = ring.world.waiting, EVENTS_PER_NODE * len(ring.present)
@@ -191,7 +191,7 @@ def strays(ring: SimulatedRing) -> list[str]:
     return [
         f"node {machine.index} keeps rows of {keyspace.name}.{table.name} that belong to other nodes"
         for machine in ring.living()
-        if (node := machine.node) is not None and node.leftovers.is_clean
+        if (node := machine.node) is not None and node.unowned_rows.is_clean
         for keyspace in node.schema.keyspaces()
         for table in keyspace.tables
         if any(
@@ -242,7 +242,7 @@ def toiling(ring: SimulatedRing, before: dict[int, int], ms: int) -> list[str]:
     ]
 
 
-def strangers(ring: SimulatedRing) -> list[str]:
+def disagreements(ring: SimulatedRing) -> list[str]:
     """Return complaints about nodes whose ring view differs or that consider a live peer dead."""
     complaints = []
     serving = [machine for machine in ring.living() if machine.node is not None]

@@ -409,7 +409,7 @@ def test_rows_that_come_when_the_ring_no_longer_wishes_it_are_removed() -> None:
     machine = town.ring.machines[index]
     node = machine.node
     assert node is not None
-    assert town.world.run(20_000, lambda: node.leftovers.is_clean)
+    assert town.world.run(20_000, lambda: node.unowned_rows.is_clean)
     newcomer, table = node.settings.node, table_of(node).id
 
     def rows(store: MemoryStore, spans: Iterable[Span]) -> int:

@@ -169,9 +169,11 @@ def test_an_empty_keyspace_does_not_make_a_ring_fail():
 
 
 def test_a_large_ring_judges_one_loss_for_each_question_and_keeps_it(monkeypatch, gathered):
-    ring, judged, judge = HealingRing(), [], forecast.judge
+    ring, judged, validate_plan = HealingRing(), [], forecast.validate_plan
     monkeypatch.setattr(forecast, "SMALL_RING", 3)
-    monkeypatch.setattr(forecast, "judge", lambda *it: judged.append(it[1].going) or judge(*it))
+    monkeypatch.setattr(
+        forecast, "validate_plan", lambda *it: judged.append(it[1].going) or validate_plan(*it)
+    )
     for _ in range(3):
         ring.measured("anel_would_not_heal", 2)
     assert judged == [(ring.ids[2],)]

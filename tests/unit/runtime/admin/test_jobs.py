@@ -89,8 +89,8 @@ def in_repair(ring, patch):
 
 
 def in_handover(ring, patch):
-    ring.node(1).leftovers._look = fail
-    ring.node(1).leftovers.rows_came()
+    ring.node(1).unowned_rows._look = fail
+    ring.node(1).unowned_rows.rows_came()
 
 
 def in_purge(ring, patch):

@@ -9,9 +9,9 @@ from anel.simulation.checkers.inspection import (
     ALLOWANCE,
     EVENTS_PER_NODE,
     asked,
-    leftovers,
+    disagreements,
+    oversized,
     sizes,
-    strangers,
     strays,
     toiling,
 )
@@ -26,7 +26,7 @@ def ring() -> Iterator[SimulatedRing]:
     ring = SimulatedRing(World(1), 3)
     ring.start_all()
     ring.world.run(15_000)
-    assert leftovers(ring) == strangers(ring) == []
+    assert oversized(ring) == disagreements(ring) == []
     yield ring
     ring.crash_all()
 
@@ -37,7 +37,7 @@ def test_what_lies_deep_in_a_private_queue_is_seen(ring: SimulatedRing) -> None:
     for _ in range(TOO_MANY):
         node.requests.again(node.acceptor_refill)  # type: ignore[arg-type]  # Never told.
     node.membership.detector.__dict__["lately"] = [[0] * TOO_MANY]
-    assert [complaint.split(" after")[0] for complaint in leftovers(ring)] == [
+    assert [complaint.split(" after")[0] for complaint in oversized(ring)] == [
         f"node 1 keeps {TOO_MANY} in requests._waiting",
         f"node 1 keeps {TOO_MANY} in membership.detector.lately[]",
     ]
@@ -60,7 +60,7 @@ def test_clients_rows_and_the_tables_of_the_ring_do_not_count(ring: SimulatedRin
 def test_timers_that_pile_up_are_seen(ring: SimulatedRing) -> None:
     for _ in range(3 * EVENTS_PER_NODE + 1):
         ring.world.schedule(10**15, lambda: None)
-    assert any("timers wait" in complaint for complaint in leftovers(ring))
+    assert any("timers wait" in complaint for complaint in oversized(ring))
 
 
 def test_a_node_that_goes_on_asking_is_seen(ring: SimulatedRing) -> None:
@@ -79,7 +79,7 @@ def test_who_takes_a_living_node_for_dead_is_named(ring: SimulatedRing) -> None:
     for other in others:
         ring.world.cut(other, alone)
     ring.world.run(30_000)
-    assert strangers(ring) == [
+    assert disagreements(ring) == [
         "node 0 considers node 1 dead",
         "node 0 considers node 2 dead",
         "node 1 considers node 0 dead",
@@ -92,7 +92,7 @@ def test_another_view_of_the_ring_is_seen(ring: SimulatedRing) -> None:
     assert node is not None
     view = node.ring.view
     node.ring.adopt(type(view)(view.ring_id, view.epoch + 1, view.members))
-    assert strangers(ring) == ["node 2 has another view of the ring"]
+    assert disagreements(ring) == ["node 2 has another view of the ring"]
 
 
 def test_rows_that_lie_with_who_is_not_asked_for_them_are_seen() -> None:

@@ -103,7 +103,7 @@ async def lags_of(
 
 
 def _lags_in(bounds: _Bounds, places: _Places) -> list[Lag]:
-    """Return the lag in each partition; nothing if the group only read an earlier namesake."""
+    """Return the lag in each partition; nothing if the topic was re-created since the group read."""
     topic, lags = bounds.topic, []
     for number, log in enumerate(bounds.logs):
         offset = places.offsets.get(TopicPartition(topic.name, number))

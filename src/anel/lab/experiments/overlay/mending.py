@@ -6,7 +6,7 @@ Source: the chapter's "De não estruturada a estruturada".
 from anel.lab.experiment import Bench, Cell, Curve, estimate
 from anel.lab.experiments.overlay.cycle_player import Conditions, Player
 from anel.lab.experiments.overlay.stalls import (
-    Standstill,
+    FinalState,
     one_way,
     smallest_crowded,
     smallest_unheard,
@@ -29,7 +29,7 @@ def report_printed(bench: Bench) -> None:
         shape = Torus(side, 2)
         readings = (("a link is one way", one_way), ("either end closes a link", two_ways))
         for reading, play in readings:
-            ended: list[Standstill] = []
+            ended: list[FinalState] = []
             for seed in range(seeds):
                 bench.report.progress(seed, seeds, f"as printed, {shape.name}")
                 ended.append(play(shape, bench.random("printed", reading, side, seed)))

@@ -24,7 +24,7 @@ CYCLES_MAX = 500  # Stalls are proved within some tens of cycles, far below this
 
 
 @dataclass(frozen=True, slots=True)
-class Standstill:
+class FinalState:
     """How a self-organisation run ended: in the target topology, or in a stall.
 
     Attributes:
@@ -43,7 +43,7 @@ class Standstill:
 
 def one_way(
     shape: Shape, random: Random, manner: Manner | None = None, links: int = 4
-) -> Standstill:
+) -> FinalState:
     """Run a protocol with one-way links and no sampling until it converges or stalls."""
     members = list(shape.positions())
     player = Player(
@@ -52,14 +52,14 @@ def one_way(
     return play_out(player)
 
 
-def play_out(player: Player) -> Standstill:
+def play_out(player: Player) -> FinalState:
     """Run until the network reaches its target topology or stops changing."""
     before = None
     while player.wrong and player.cycles < CYCLES_MAX and before != player.state():
         before = player.state()
         player.cycle()
     is_still = before == player.state()
-    return Standstill(
+    return FinalState(
         not player.wrong, is_still or not player.wrong, player.cycles, player.missing()
     )
 
@@ -91,18 +91,18 @@ class TwoWay:
             for other in [each for each in mine if each not in near]:
                 del mine[other], self.connected[other][one]
 
-    def play(self) -> Standstill:
+    def play(self) -> FinalState:
         """Run until the network reaches its target topology or a state repeats."""
         seen: dict[tuple[tuple[Position, ...], ...], None] = {}
         cycles = 0
         while (missing := self.missing()) and cycles < CYCLES_MAX:
             state = tuple(tuple(sorted(mine)) for mine in self.connected.values())
             if state in seen:
-                return Standstill(False, True, cycles, missing)
+                return FinalState(False, True, cycles, missing)
             seen[state] = None
             self.cycle()
             cycles += 1
-        return Standstill(not missing, not missing, cycles, missing)
+        return FinalState(not missing, not missing, cycles, missing)
 
     def missing(self) -> float:
         """Return the fraction of the topology's links that are missing."""
@@ -119,7 +119,7 @@ class TwoWay:
             self.connected[other][one] = None
 
 
-def two_ways(shape: Shape, random: Random, links: int = 4) -> Standstill:
+def two_ways(shape: Shape, random: Random, links: int = 4) -> FinalState:
     """Run the two-way variant, starting with `links` random links per node."""
     members = list(shape.positions())
     begun = {
@@ -129,7 +129,7 @@ def two_ways(shape: Shape, random: Random, links: int = 4) -> Standstill:
     return TwoWay(shape, begun).play()
 
 
-def smallest_unheard() -> tuple[str, Standstill]:
+def smallest_unheard() -> tuple[str, FinalState]:
     """Run the smallest example in which no other node ever learns of a node."""
     ended = _play_from(as_printed(), {0: [1], 1: [0], 2: [0, 1]})
     return (
@@ -140,7 +140,7 @@ def smallest_unheard() -> tuple[str, Standstill]:
     ), ended
 
 
-def smallest_crowded() -> tuple[str, Standstill]:
+def smallest_crowded() -> tuple[str, FinalState]:
     """Run the smallest example in which a node's neighbours are all on one side."""
     links = {0: [1, 4], 1: [0, 2], 2: [1, 0], 3: [4, 0], 4: [0, 3]}
     ended = _play_from(Manner(Closest, Asking(), None), links)
@@ -153,7 +153,7 @@ def smallest_crowded() -> tuple[str, Standstill]:
     ), ended
 
 
-def smallest_wound() -> tuple[str, Standstill]:
+def smallest_wound() -> tuple[str, FinalState]:
     """Run the smallest example in which the links wind twice around the ring."""
     links = {each: [(each + 2) % 7, (each - 2) % 7] for each in range(7)}
     ended = _play_from(Manner(PerDirection, Asking(), None), links)
@@ -166,7 +166,7 @@ def smallest_wound() -> tuple[str, Standstill]:
     ), ended
 
 
-def _play_from(manner: Manner, links: Mapping[Position, Sequence[Position]]) -> Standstill:
+def _play_from(manner: Manner, links: Mapping[Position, Sequence[Position]]) -> FinalState:
     members = list(links)
     player = Player(
         ring(len(members)),

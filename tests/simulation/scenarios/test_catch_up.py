@@ -3,7 +3,7 @@
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS
+from anel.limits import CATCH_UP_HOLD_MS_MAX, HARMLESS_PAUSE_MS
 from anel.simulation.world import uncollected
 from tests.kit.streams.ring import StreamRing
 from tests.kit.streams.statements import Statements
@@ -11,7 +11,7 @@ from tests.kit.streams.storm import create_table
 
 AT_ONCE_MS = 20
 PATIENCE_MS = 30_000
-PAUSE_MS = ABSENCE_MS + 1
+PAUSE_MS = HARMLESS_PAUSE_MS + 1
 WRITE = "INSERT INTO streams.kv (k, v) VALUES ('k', 'v')"
 
 
@@ -62,7 +62,7 @@ def scene():
 
 def test_a_short_stall_holds_nothing_back(scene):
     reads = scene.hold_up_reads()
-    scene.pause(ABSENCE_MS // 10)
+    scene.pause(HARMLESS_PAUSE_MS // 10)
     assert scene.is_done_within(AT_ONCE_MS, scene.write())
     assert reads == []
 
@@ -71,7 +71,7 @@ def test_input_waits_until_the_log_is_read(scene):
     reads = scene.hold_up_reads()
     scene.pause()
     answers = [scene.write()]
-    assert not scene.is_done_within(ABSENCE_HOLD_MS_MAX // 4, answers[0])
+    assert not scene.is_done_within(CATCH_UP_HOLD_MS_MAX // 4, answers[0])
     answers.append(scene.write())
     reads[-1](None)
     assert all(scene.is_done_within(AT_ONCE_MS, answer) for answer in answers)
@@ -80,7 +80,7 @@ def test_input_waits_until_the_log_is_read(scene):
 def test_a_node_that_cannot_read_the_log_serves_after_a_bounded_wait(scene):
     scene.hold_up_reads()
     scene.pause()
-    assert scene.is_done_within(ABSENCE_HOLD_MS_MAX + AT_ONCE_MS, scene.write())
+    assert scene.is_done_within(CATCH_UP_HOLD_MS_MAX + AT_ONCE_MS, scene.write())
     for refuted in scene.server.node.membership.when_refuted:
         refuted()  # A flapping link must not make it wait again and again.
     assert scene.is_done_within(AT_ONCE_MS, scene.write())
@@ -91,11 +91,11 @@ def test_neither_a_read_nor_a_deadline_from_before_a_second_pause_ends_the_wait(
     scene.pause()
     scene.run(AT_ONCE_MS)
     early = reads[-1]
-    scene.pause(ABSENCE_HOLD_MS_MAX + 1)
+    scene.pause(CATCH_UP_HOLD_MS_MAX + 1)
     answer = scene.write()
     scene.run(AT_ONCE_MS)
     early(None)
-    assert not scene.is_done_within(ABSENCE_HOLD_MS_MAX // 4, answer)
+    assert not scene.is_done_within(CATCH_UP_HOLD_MS_MAX // 4, answer)
     reads[-1](None)
     assert scene.is_done_within(AT_ONCE_MS, answer)
 
@@ -116,7 +116,7 @@ def test_a_node_that_stalls_again_and_again_serves_without_the_log(scene):
     scene.pause()
     answer = scene.write()
     for _ in range(5):
-        scene.run(ABSENCE_HOLD_MS_MAX // 4)
+        scene.run(CATCH_UP_HOLD_MS_MAX // 4)
         scene.pause()
     assert answer.is_done
 
@@ -155,5 +155,5 @@ def test_a_restarted_node_waits_for_the_log_before_it_has_links(scene):
     scene.ring.start(0)
     assert scene.run(PATIENCE_MS, lambda: scene.server.is_serving)
     answer = scene.write()
-    assert not scene.is_done_within(ABSENCE_HOLD_MS_MAX // 4, answer)
-    assert scene.is_done_within(ABSENCE_HOLD_MS_MAX, answer)
+    assert not scene.is_done_within(CATCH_UP_HOLD_MS_MAX // 4, answer)
+    assert scene.is_done_within(CATCH_UP_HOLD_MS_MAX, answer)

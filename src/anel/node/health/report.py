@@ -1,8 +1,8 @@
 """What a node gossips about its own ability to serve.
 
-Vitals hold only what is wrong, so those of a healthy node never change and cost no gossip.
-Their state also carries the setting `leader_datacenter` and the report on the node's Raft groups,
-since peers accept few states.
+A health report holds only what is wrong, so that of a healthy node never changes and costs no
+gossip. Its state also carries the setting `leader_datacenter` and the report on the node's Raft
+groups, since peers accept few states.
 """
 
 from enum import IntEnum
@@ -14,7 +14,7 @@ from anel.node.group_watch import GroupReport
 
 STATE = "vitals"  # Between nodes: never change, like the names of the fields.
 PEERS_NAMED_MAX = (
-    3  # In each list, so that the vitals fit into one state. Both ends name a link.
+    3  # In each list, so that the report fits into one state. Both ends name a link.
 )
 OBSTACLE_CHARS_MAX = 120  # Likewise. The node's log has the whole text.
 
@@ -27,7 +27,7 @@ class Disk(IntEnum):
     STALLED = 2  # Longer than that timeout, so they count in no quorum.
 
 
-class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
+class NodeHealthReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """One node's measurements. Peers are named by their ids in hexadecimal.
 
     Attributes:
@@ -71,12 +71,12 @@ class Vitals(msgspec.Struct, frozen=True, omit_defaults=True):
             state = msgspec.structs.replace(state, drop_obstacle=obstacle[:-1])
 
 
-class _State(Vitals, frozen=True):
+class _State(NodeHealthReport, frozen=True):
     leader_datacenter: str = ""
     groups: GroupReport | None = None
 
 
-HEALTHY = Vitals()
+HEALTHY = NodeHealthReport()
 
 
 def leader_datacenter_of(endpoint: Endpoint) -> str:
@@ -96,9 +96,9 @@ def _state_of(endpoint: Endpoint) -> _State:
         return _State()
 
 
-def vitals_of(endpoint: Endpoint) -> Vitals | None:
-    """Return a member's vitals; None if it has gossiped none yet, or unreadable ones."""
+def health_report_of(endpoint: Endpoint) -> NodeHealthReport | None:
+    """Return a member's health report; None if it has gossiped none yet, or an unreadable one."""
     try:
-        return msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=Vitals)
+        return msgspec.json.decode(str(endpoint.states.get(STATE, "")), type=NodeHealthReport)
     except msgspec.DecodeError:
         return None

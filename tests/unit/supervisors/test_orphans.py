@@ -1,4 +1,4 @@
-"""Under test: anel.supervisors.leftovers: nodes of an earlier `anel up`."""
+"""Under test: anel.supervisors.orphans: nodes of an earlier `anel up`."""
 
 from itertools import chain, repeat
 from pathlib import Path
@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from anel.supervisors import leftovers, ports
+from anel.supervisors import orphans, ports
 from anel.supervisors.data_folder import DataFolder
 
 SETTINGS = "/srv/data/node0/anel.toml"
@@ -15,16 +15,16 @@ SETTINGS = "/srv/data/node0/anel.toml"
 @pytest.fixture
 def command(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     words = ["python -c shell --config", SETTINGS, "--watch-fd 3"]
-    monkeypatch.setattr(leftovers, "command_of", lambda *_, **__: " ".join(words))
+    monkeypatch.setattr(orphans, "command_of", lambda *_, **__: " ".join(words))
     return words
 
 
 def test_a_node_is_known_by_its_settings_and_not_by_those_of_a_copy(command: list[str]) -> None:
     folder = DataFolder("/srv/data")
-    assert leftovers.is_node(7, folder, 0)
-    assert not leftovers.is_node(7, folder, 1)
+    assert orphans.is_node(7, folder, 0)
+    assert not orphans.is_node(7, folder, 1)
     command[1] = "/mnt/old" + SETTINGS
-    assert not leftovers.is_node(7, folder, 0)
+    assert not orphans.is_node(7, folder, 0)
 
 
 def test_the_ports_of_nodes_that_end_by_themselves_are_waited_for(
@@ -32,10 +32,10 @@ def test_the_ports_of_nodes_that_end_by_themselves_are_waited_for(
 ) -> None:
     looks = chain([[(0, 7)]], repeat([]))  # A dying process forgets its command line first.
     taken = [True, True]  # For two looks.
-    monkeypatch.setattr(leftovers, "_running", lambda *_: next(looks))
-    monkeypatch.setattr(leftovers, "is_free", lambda *_: not (taken and taken.pop()))
+    monkeypatch.setattr(orphans, "_running", lambda *_: next(looks))
+    monkeypatch.setattr(orphans, "is_free", lambda *_: not (taken and taken.pop()))
     ring = {"nodes": [{"node": 0, "pid": 7, "resp": "127.0.0.1:6379"}]}
-    leftovers.clear(ring, DataFolder("/srv/data"), lambda _: None)
+    orphans.clear(ring, DataFolder("/srv/data"), lambda _: None)
     assert not taken
 
 
@@ -51,13 +51,13 @@ def test_the_ring_of_a_deleted_folder_is_waited_for_but_not_for_ever(
             ports.release()
 
     clock = SimpleNamespace(sleep=sleep, monotonic=lambda: sum(pauses))
-    monkeypatch.setattr(leftovers, "time", clock)
+    monkeypatch.setattr(orphans, "time", clock)
     folder = DataFolder(str(tmp_path / "data"))
     try:
-        leftovers.await_deleted_ring(folder)  # The first ring.
-        leftovers.await_deleted_ring(DataFolder(str(tmp_path / "other")))
+        orphans.await_deleted_ring(folder)  # The first ring.
+        orphans.await_deleted_ring(DataFolder(str(tmp_path / "other")))
         assert not pauses
-        leftovers.await_deleted_ring(folder)
-        assert len(pauses) == 5 if ends else sum(pauses) >= leftovers.PATIENCE_SECONDS
+        orphans.await_deleted_ring(folder)
+        assert len(pauses) == 5 if ends else sum(pauses) >= orphans.PATIENCE_SECONDS
     finally:
         ports.release()

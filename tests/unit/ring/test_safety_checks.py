@@ -3,10 +3,10 @@
 import pytest
 
 from anel.data.replication import by_datacenter, simple
-from anel.ring.harm import Moved, harm, outage
 from anel.ring.next_members import left
 from anel.ring.obstacle import Cause
 from anel.ring.ring_view import Change, Location, in_order
+from anel.ring.safety_checks import Moved, check_change, outage
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
 
@@ -20,10 +20,10 @@ def ring(count, **more):
     return view, [member.node for member in view.members]
 
 
-def harm_of_taking_out_the_last(count, moved, *, dead=(), recovering=(), **more):
+def check_taking_out_the_last(count, moved, *, dead=(), recovering=(), **more):
     view, ids = ring(count, **more)
     change = Change("out", in_order(left(view.members, ids[-1])), out=(ids[-1],))
-    return harm(
+    return check_change(
         view.begun(change),
         [("k", moved)],
         dead=[ids[-1], *(ids[index] for index in dead)],
@@ -58,7 +58,7 @@ def test_an_outage_is_a_whole_site_or_more_than_a_third(count, more, dead, reaso
     ],
 )
 def test_a_change_that_the_live_replicas_can_finish_is_harmless(count, moved, more):
-    assert harm_of_taking_out_the_last(count, moved, **more) is None
+    assert check_taking_out_the_last(count, moved, **more) is None
 
 
 @pytest.mark.parametrize(
@@ -84,5 +84,5 @@ def test_a_change_that_the_live_replicas_can_finish_is_harmless(count, moved, mo
     ],
 )
 def test_harm_is_named(count, moved, more, cause):
-    obstacle = harm_of_taking_out_the_last(count, moved, **more)
+    obstacle = check_taking_out_the_last(count, moved, **more)
     assert (obstacle.cause, obstacle.keyspace) == (cause, "k")

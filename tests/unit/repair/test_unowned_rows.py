@@ -16,7 +16,7 @@ from anel.paxos.acceptor_state import AcceptorState
 from anel.paxos.ballot import ballot_at
 from anel.paxos.value import Change, pack_value
 from anel.repair.exchange import Exchange
-from anel.repair.leftovers import Leftovers
+from anel.repair.unowned_rows import UnownedRows
 from anel.simulation.checkers.inspection import strays
 from anel.simulation.ring import PLAIN, suffix_of
 from tests.kit.ring import WholeRing
@@ -63,14 +63,14 @@ def test_a_row_that_only_a_former_owner_has_is_not_lost() -> None:
     key = grown(town)
     assert town.read(key) == b"alone"
     assert town.ring.held(town.ring.machines[0], key) is None
-    assert town.node(0).leftovers.removed
+    assert town.node(0).unowned_rows.removed
 
 
 def test_without_the_handing_over_it_would_be(monkeypatch: pytest.MonkeyPatch) -> None:
     async def nothing(*_: object) -> str:
         return ""
 
-    monkeypatch.setattr(Leftovers, "_give", nothing)
+    monkeypatch.setattr(UnownedRows, "_give", nothing)
     town = WholeRing(4, rows=10)
     assert town.read(grown(town)) is None
 
@@ -87,9 +87,9 @@ def test_rows_wait_for_an_owner_that_is_away() -> None:
     town.world.run(5_000)
     put_at_one(town, stranger, key)
     node = town.node(stranger)
-    node.leftovers.rows_came()
+    node.unowned_rows.rows_came()
     town.world.run(5_000)
-    assert "to take over rows" in node.leftovers.waiting_for
+    assert "to take over rows" in node.unowned_rows.waiting_for
     assert town.ring.held(town.ring.machines[stranger], key) == b"alone"
     town.ring.start(min(owners))
     town.world.run(10_000)
@@ -141,7 +141,7 @@ def test_a_repair_under_way_leaves_no_rows_with_who_has_given_them_away(
     town.world.run(4_000)
     town.becomes(0, 1, 2, town.ring.add())
     town.world.run(60_000)
-    assert node.leftovers.is_clean
+    assert node.unowned_rows.is_clean
     assert strays(town.ring) == []
 
 
@@ -191,16 +191,16 @@ def test_what_was_accepted_for_a_range_that_came_back_is_not_forgotten(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     # While a node looked through what is others', some of it became its own again.
-    clear = Leftovers._clear
-    first: list[Leftovers] = []
+    clear = UnownedRows._clear
+    first: list[UnownedRows] = []
 
-    async def slowly(self: Leftovers, *args: Any) -> str:
+    async def slowly(self: UnownedRows, *args: Any) -> str:
         if self._services.node == NodeId(b"%016d" % 1) and not first:
             first.append(self)
             await pause(self._env, 8_000)
         return await clear(self, *args)
 
-    monkeypatch.setattr(Leftovers, "_clear", slowly)
+    monkeypatch.setattr(UnownedRows, "_clear", slowly)
     town = WholeRing(4, rows=0)
     town.ring.create_plain_table()
     machine = town.ring.machines[0]

@@ -49,7 +49,7 @@ def outage(view: RingView, dead: Collection[NodeId]) -> Obstacle | None:
     return None
 
 
-def harm(
+def check_change(
     view: RingView,
     keyspaces: Iterable[tuple[str, Moved]],
     *,
@@ -90,7 +90,7 @@ def lost_redundancy(
     return None
 
 
-def harm_of_mark(
+def check_mark(
     token_map: TokenMap,
     replication: Replication,
     name: str,

@@ -12,7 +12,7 @@ Each sign begins a read of the log, and the node is in one of three states:
 
     PRESENT       a sign                                        -> CATCHING_UP
     CATCHING_UP   the read of the latest sign ends              -> PRESENT
-                  ABSENCE_HOLD_MS_MAX passes                    -> GIVEN_UP
+                  CATCH_UP_HOLD_MS_MAX passes                    -> GIVEN_UP
     GIVEN_UP      _RESPITE_MS passes                            -> PRESENT
     any           the node has paused                           -> CATCHING_UP, with a new deadline
                   it takes a majority of the voters for dead    -> PRESENT
@@ -28,12 +28,14 @@ from functools import partial
 
 from anel.env import Callback, NodeId, Timer
 from anel.errors import AnelError
-from anel.limits import ABSENCE_HOLD_MS_MAX, ABSENCE_MS, NS_PER_MS
+from anel.limits import CATCH_UP_HOLD_MS_MAX, HARMLESS_PAUSE_MS, NS_PER_MS
 from anel.node.node import Node
 from anel.pauses import Pause
 
 _log = logging.getLogger("anel.node")
-_LOOK_MS = ABSENCE_MS // 4  # So a node that is late by less than 750 ms counts as present.
+_LOOK_MS = (
+    HARMLESS_PAUSE_MS // 4
+)  # So a node that is late by less than 750 ms counts as present.
 # After a wait in vain, flapping links cause no other for this long, so that weak levels go on.
 _RESPITE_MS = 10_000
 # If the log cannot be read, a pause ends the waits that have outlasted this many further pauses.
@@ -46,7 +48,7 @@ class _State(Enum):
     GIVEN_UP = auto()  # The node serves by what it has, and a sign makes nothing wait.
 
 
-class Absence:
+class LogCatchUp:
     """Closes a node's gate when it may have missed changes, and opens it once it has caught up.
 
     Whoever passes the clients' input to a node builds it, before that node starts.
@@ -142,7 +144,7 @@ class Absence:
             node.schema.catch_up(partial(self._on_read, self._gate.latest_sign))
 
     def _on_pause(self, pause: Pause) -> None:
-        if pause.length_ns <= ABSENCE_MS * NS_PER_MS:
+        if pause.length_ns <= HARMLESS_PAUSE_MS * NS_PER_MS:
             return
         gate = self._gate
         gate.close()
@@ -180,10 +182,10 @@ class Absence:
             self._state_timer.cancel()
         self._state, self._state_timer = state, None
         if state is _State.CATCHING_UP:
-            self._state_timer = env.set_timer(ABSENCE_HOLD_MS_MAX, self._on_deadline)
+            self._state_timer = env.set_timer(CATCH_UP_HOLD_MS_MAX, self._on_deadline)
             self._gate.close()
             now_ns = env.now_ns()
-            self._node.pauses.note_unread(now_ns, now_ns + ABSENCE_HOLD_MS_MAX * NS_PER_MS)
+            self._node.pauses.note_unread(now_ns, now_ns + CATCH_UP_HOLD_MS_MAX * NS_PER_MS)
         elif state is _State.GIVEN_UP:
             self._state_timer = env.set_timer(_RESPITE_MS, partial(self._enter, _State.PRESENT))
 

@@ -49,7 +49,7 @@ class StatesRemover(Protocol):
         """Remove some states between two store keys; return whether more remain."""
 
 
-class Leftovers(Job):
+class UnownedRows(Job):
     """Hands over and removes the rows that this node no longer owns.
 
     Args:
@@ -82,17 +82,17 @@ class Leftovers(Job):
         self.removed = 0
 
     def start(self) -> None:
-        """Start checking periodically for leftover rows."""
+        """Start checking periodically for unowned rows."""
         self.every(LOOK_MS, self._run, when=self._is_due)
 
     def rows_came(self) -> None:
-        """Look for leftovers again, because rows have arrived from a node whose view may be old."""
+        """Look for unowned rows again, because rows have arrived from a node whose view may be old."""
         self._has_news = True
         self.clean_epoch = self._serial_clean_epoch = 0
 
     @property
     def is_clean(self) -> bool:
-        """Whether this node holds no leftovers at the current epoch."""
+        """Whether this node holds no unowned rows at the current epoch."""
         return self.clean_epoch == self._services.ring.epoch
 
     @property
@@ -163,7 +163,7 @@ class Leftovers(Job):
             self.clean_epoch = epoch
 
     async def _cleans(self, tables: list[RepairTable]) -> bool:
-        """Clear some tables; return whether they have no leftovers at the present epoch."""
+        """Clear some tables; return whether they have no unowned rows at the present epoch."""
         epoch = self._services.ring.epoch
         self._has_news = False
         self.waiting_for = await self._look(tables)

@@ -20,15 +20,15 @@ from anel.metadata.change_draft import Draft
 from anel.metadata.change_requests import Apply, RingChangeRequests
 from anel.metadata.schema import SchemaBook
 from anel.metadata.schema_changes import replication_in
-from anel.node.fitting import Fitting
+from anel.node.capacity_check import CapacityCheck
 from anel.node.group_watch import GroupWatch, Trouble
 from anel.node.settings import NodeSettings
 from anel.raft.groups import Groups
-from anel.ring.harm import Moved, harm, harm_of_mark, lost_redundancy, outage
 from anel.ring.next_members import Newcomer
 from anel.ring.obstacle import Cause, Obstacle
 from anel.ring.ring import Ring
 from anel.ring.ring_view import RingView
+from anel.ring.safety_checks import Moved, check_change, check_mark, lost_redundancy, outage
 
 _MARK_WAITS_FOR = {
     Trouble.REFILLING: "node {} is still copying its serial tables",
@@ -37,8 +37,8 @@ _MARK_WAITS_FOR = {
 }
 
 
-class Judged(Protocol):
-    """The parts of a node that the judge reads (`anel.node.parts`)."""
+class ValidatedNode(Protocol):
+    """The parts of a node that the validator reads (`anel.node.parts`)."""
 
     env: Env
     settings: NodeSettings
@@ -49,7 +49,7 @@ class Judged(Protocol):
     groups: Groups
     group_watch: GroupWatch
     change_requests: RingChangeRequests
-    fitting: Fitting
+    capacity_check: CapacityCheck
 
 
 class Plan(NamedTuple):
@@ -62,7 +62,7 @@ class Plan(NamedTuple):
     is_returning: bool = False
 
 
-def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
+def validate_plan(node: ValidatedNode, plan: Plan) -> RingView | Obstacle:
     """Return the view in which a plan's change has begun, or why it must not begin."""
     dead = {*node.membership.dead, *plan.going}
     if obstacle := (plan.going and _reason_to_wait(node)) or outage(node.ring.view, dead):
@@ -71,31 +71,33 @@ def judge(node: Judged, plan: Plan) -> RingView | Obstacle:
         view, objection = node.change_requests.drafted(_requests(node, plan))
     except (RequestRefused, NotReady) as refusal:
         return Obstacle(Cause.REFUSED, refusal.text)
-    if obstacle := harm(view, _keyspaces(node, view), dead=dead, recovering=_recovering(node)):
+    if obstacle := check_change(
+        view, _keyspaces(node, view), dead=dead, recovering=_recovering(node)
+    ):
         return obstacle
     assert view.change is not None
-    if obstacle := node.fitting.crowding(node.ring.view, view.change) or objection:
+    if obstacle := node.capacity_check.crowding(node.ring.view, view.change) or objection:
         return obstacle
     return _stuck_groups(node) or _exhaustion(node, dead) or view
 
 
-def judge_mark(node: Judged, dead: NodeId) -> Obstacle | None:
+def validate_mark(node: ValidatedNode, dead: NodeId) -> Obstacle | None:
     """Return why a dead member must not be passed, by the reports that have come so far."""
     if not node.settings.pass_dead_nodes:
         return Obstacle(Cause.TURNED_OFF, "the setting `pass_dead_nodes` is off")
     if obstacle := _reason_to_wait(node) or outage(node.ring.view, node.membership.dead):
         return obstacle
-    obstacle = next(_harms_of_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
+    obstacle = next(_obstacles_to_mark(node, dead), None) or _unsettled(node, _MARK_WAITS_FOR)
     return obstacle or _blocked_refill(node)
 
 
-def judge_purge(node: Judged, passed: NodeId) -> Obstacle | None:
+def validate_purge(node: ValidatedNode, passed: NodeId) -> Obstacle | None:
     """Return why serial tables cannot be purged although a dead member is passed."""
-    harms = (it for it in _harms_of_mark(node, passed) if it.cause is Cause.NO_MAJORITY)
-    return next(harms, None) or _unsettled(node, [Trouble.MISPLACED])
+    obstacles = (it for it in _obstacles_to_mark(node, passed) if it.cause is Cause.NO_MAJORITY)
+    return next(obstacles, None) or _unsettled(node, [Trouble.MISPLACED])
 
 
-def damage(node: Judged) -> Obstacle | None:
+def damage(node: ValidatedNode) -> Obstacle | None:
     """Return how the change in progress would leave a keyspace fewer copies or failure domains."""
     view, token_map = node.ring.view, node.ring.token_map
     names = {moved.replication: name for name, moved in _keyspaces(node, view)}
@@ -104,20 +106,20 @@ def damage(node: Judged) -> Obstacle | None:
     )
 
 
-def blockage(node: Judged) -> Obstacle | None:
+def blockage(node: ValidatedNode) -> Obstacle | None:
     """Return why the change in progress could not begin now, with the nodes that are down."""
     view, dead = node.ring.view, node.membership.dead
     keyspaces = _keyspaces(node, view)
-    obstacle = harm(view, keyspaces, dead=dead, recovering=_recovering(node))
+    obstacle = check_change(view, keyspaces, dead=dead, recovering=_recovering(node))
     return obstacle or outage(view, dead) or _stuck_groups(node) or _exhaustion(node, dead)
 
 
-def is_suspended(node: Judged) -> bool:
+def is_suspended(node: ValidatedNode) -> bool:
     """Return whether an operator has suspended healing."""
     return node.env.wall_us() // 1000 < node.ring.view.heals_from_ms
 
 
-def _reason_to_wait(node: Judged) -> Obstacle | None:
+def _reason_to_wait(node: ValidatedNode) -> Obstacle | None:
     view = node.ring.view
     if not node.settings.heal_after_s:
         return Obstacle(Cause.TURNED_OFF, "healing is turned off", "set `heal_after_s` above 0")
@@ -130,7 +132,7 @@ def _reason_to_wait(node: Judged) -> Obstacle | None:
     return None
 
 
-def _harms_of_mark(node: Judged, dead: NodeId) -> Iterator[Obstacle]:
+def _obstacles_to_mark(node: ValidatedNode, dead: NodeId) -> Iterator[Obstacle]:
     """Yield what each keyspace with Raft groups has against a mark, if the ring is stable."""
     if node.ring.view.change is not None:
         return
@@ -139,11 +141,11 @@ def _harms_of_mark(node: Judged, dead: NodeId) -> Iterator[Obstacle]:
         it for it in node.schema.keyspaces() if node.groups.number_of(it.name) is not None
     )
     for replication, name in {it.replication: it.name for it in served}.items():
-        if obstacle := harm_of_mark(node.ring.token_map, replication, name, dead, absent):
+        if obstacle := check_mark(node.ring.token_map, replication, name, dead, absent):
             yield obstacle
 
 
-def _unsettled(node: Judged, troubles: Iterable[Trouble]) -> Obstacle | None:
+def _unsettled(node: ValidatedNode, troubles: Iterable[Trouble]) -> Obstacle | None:
     """Return why the rows may not be where the token map says."""
     if node.ring.view.change is not None:
         return Obstacle(Cause.UNSETTLED, "the ring is changing")
@@ -156,7 +158,7 @@ def _unsettled(node: Judged, troubles: Iterable[Trouble]) -> Obstacle | None:
     return None
 
 
-def _blocked_refill(node: Judged) -> Obstacle | None:
+def _blocked_refill(node: ValidatedNode) -> Obstacle | None:
     """Name a node whose refill copies nothing. It takes part in no purge, so a mark is of no use."""
     membership = node.membership
     living = filter(membership.is_alive, node.ring.members)
@@ -168,7 +170,7 @@ def _blocked_refill(node: Judged) -> Obstacle | None:
     )
 
 
-def _stuck_groups(node: Judged) -> Obstacle | None:
+def _stuck_groups(node: ValidatedNode) -> Obstacle | None:
     """Name the dead nodes, if some Raft group cannot serve or hand over its ranges without them."""
     dead = tuple(node.membership.dead)
     if not dead or not node.group_watch.is_any_stuck():
@@ -178,7 +180,7 @@ def _stuck_groups(node: Judged) -> Obstacle | None:
     return Obstacle(Cause.NO_MAJORITY, text, nodes=dead)
 
 
-def _exhaustion(node: Judged, dead: Collection[NodeId]) -> Obstacle | None:
+def _exhaustion(node: ValidatedNode, dead: Collection[NodeId]) -> Obstacle | None:
     """Name a node without room, beside which a dead one may leave a group unable to hand over.
 
     The view does not show which groups those are: after a rollback, former ones still hold ranges.
@@ -190,7 +192,7 @@ def _exhaustion(node: Judged, dead: Collection[NodeId]) -> Obstacle | None:
     return Obstacle(Cause.NO_ROOM, text, "delete data, or give it more disk space", nodes=full)
 
 
-def _recovering(node: Judged) -> list[NodeId]:
+def _recovering(node: ValidatedNode) -> list[NodeId]:
     """List the members whose rows do not count, although they may be up."""
     return [
         *filter(node.membership.is_recovering, node.ring.members),
@@ -198,7 +200,7 @@ def _recovering(node: Judged) -> list[NodeId]:
     ]
 
 
-def _requests(node: Judged, plan: Plan) -> Iterator[Apply]:
+def _requests(node: ValidatedNode, plan: Plan) -> Iterator[Apply]:
     if plan.is_returning:
         # `anel up` repeats the tokens of the initial ring in the settings; nobody chose those.
         tokens = node.settings.tokens if node.settings.initial_ring is None else ()
@@ -207,7 +209,7 @@ def _requests(node: Judged, plan: Plan) -> Iterator[Apply]:
         yield partial(Draft.take_out, node=each)
 
 
-def _keyspaces(node: Judged, view: RingView) -> Iterator[tuple[str, Moved]]:
+def _keyspaces(node: ValidatedNode, view: RingView) -> Iterator[tuple[str, Moved]]:
     """Yield the keyspaces that have rows or Raft groups to move."""
     placed = (view.change or view).placed
     for keyspace, drops, _ in node.schema.placed():

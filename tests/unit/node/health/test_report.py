@@ -1,4 +1,4 @@
-"""Under test: the longest vitals fit into one gossiped state, which peers would refuse otherwise."""
+"""The longest health report fits into one gossiped state, which peers would refuse otherwise."""
 
 import msgspec
 import pytest
@@ -6,11 +6,11 @@ import pytest
 from anel.limits import DATACENTER_NAME_CHARS_MAX
 from anel.membership.endpoint import STATE_VALUE_CHARS_MAX
 from anel.node.group_watch import GroupReport, Trouble
-from anel.node.health.vitals import OBSTACLE_CHARS_MAX, PEERS_NAMED_MAX, Disk, Vitals
+from anel.node.health.report import OBSTACLE_CHARS_MAX, PEERS_NAMED_MAX, Disk, NodeHealthReport
 
 
 @pytest.mark.parametrize("char", ["a", "é", '"'])
-def test_the_longest_vitals_fit_and_lose_only_the_end_of_an_escaped_obstacle(char):
+def test_the_longest_report_fits_and_loses_only_the_end_of_an_escaped_obstacle(char):
     peers = ("f" * 32,) * PEERS_NAMED_MAX
     longest = {
         bool: True,
@@ -21,11 +21,11 @@ def test_the_longest_vitals_fit_and_lose_only_the_end_of_an_escaped_obstacle(cha
         tuple[tuple[str, str], ...]: tuple(zip(peers, peers, strict=True)),
     }
     texts = {"failed_code": "Q99", "drop_obstacle": char * OBSTACLE_CHARS_MAX}
-    fields = msgspec.structs.fields(Vitals)
-    vitals = Vitals(*(texts.get(each.name) or longest[each.type] for each in fields))
+    fields = msgspec.structs.fields(NodeHealthReport)
+    report = NodeHealthReport(*(texts.get(each.name) or longest[each.type] for each in fields))
     groups = GroupReport(2**32 - 1, sum(Trouble), 1 / 3000)
-    text = vitals.encode(char * DATACENTER_NAME_CHARS_MAX, groups)
+    text = report.encode(char * DATACENTER_NAME_CHARS_MAX, groups)
     assert len(text) <= STATE_VALUE_CHARS_MAX
-    told = msgspec.json.decode(text, type=Vitals)
+    told = msgspec.json.decode(text, type=NodeHealthReport)
     assert told.drop_obstacle
-    assert msgspec.structs.replace(told, **texts) == vitals
+    assert msgspec.structs.replace(told, **texts) == report

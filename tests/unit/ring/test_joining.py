@@ -9,7 +9,7 @@ from anel.env import NodeId
 from anel.internode.messages import REPLY, MessageType, pack_control, request_of
 from anel.node.node import Node
 from anel.node.settings import NodeSettings
-from anel.ring.admission import FORGOTTEN
+from anel.ring.joining import FORGOTTEN
 from anel.ring.ring import Pulled
 from anel.simulation.ring import TIMING, Machine, SimulatedRing, view_of
 from anel.simulation.world import World
@@ -104,7 +104,7 @@ def test_an_answer_that_a_newcomer_cannot_read_is_told_and_asked_for_again(
         first.env.send(peer, pack_control(kind, request_of(message), Pulled(b"\x7f")))
 
     first.handlers[MessageType.RING_PULL] = answer_as_a_later_release
-    newcomer = node_of(town.add(0)).admission
+    newcomer = node_of(town.add(0)).joining
     assert town.world.run(10_000, lambda: "ring format 127" in newcomer.waiting_for)
     first.handlers[MessageType.RING_PULL] = serve
     town.stable(2)
@@ -197,8 +197,8 @@ def test_a_joiner_waits_for_a_seed_that_has_a_ring(town: Newcomers) -> None:
     town.ring.crash(0)
     joined = town.add(0)
     town.world.run(5_000)
-    assert "no seed answers" in node_of(joined).admission.waiting_for
-    assert "check that a seed runs" in node_of(joined).admission.waiting_for
+    assert "no seed answers" in node_of(joined).joining.waiting_for
+    assert "check that a seed runs" in node_of(joined).joining.waiting_for
     town.ring.start(0)
     town.stable(2)
 
@@ -206,4 +206,4 @@ def test_a_joiner_waits_for_a_seed_that_has_a_ring(town: Newcomers) -> None:
 def test_a_node_that_lost_its_ring_with_its_disk_waits_to_be_called(town: Newcomers) -> None:
     town.ring.lose_disk(0)
     town.world.run(2_000)
-    assert node_of(town.ring.machines[0]).admission.waiting_for == FORGOTTEN
+    assert node_of(town.ring.machines[0]).joining.waiting_for == FORGOTTEN

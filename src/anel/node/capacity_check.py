@@ -49,7 +49,7 @@ class _Gain(NamedTuple):
     peak_bytes: int = 0
 
 
-class Fitting:
+class CapacityCheck:
     """Judges ring changes by the disk space that the nodes gossip."""
 
     def __init__(self, services: RepairServices, disks: DiskSpace) -> None:
