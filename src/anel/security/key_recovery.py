@@ -3,6 +3,9 @@
 The node's own encryption key is in no backup. So each secret has a second copy, encrypted with a
 key that follows from the password and a random salt (`anel.security.encryption`).
 
+If the password encrypted the node's key instead, an old backup and a leaked old password would open
+all later backups.
+
 Source: docs/design/deployment.md#a-standalone-node.
 """
 

@@ -3,6 +3,8 @@
 Python collects in whichever thread happens to allocate, and runs finalizers there. A finalizer of
 the application may send a request, as that of Celery's `AsyncResult` does. In the ring's own thread,
 it would wait for the answer for ever.
+
+Freezing the heap to skip the ring's collections would keep young garbage for good.
 """
 
 import gc

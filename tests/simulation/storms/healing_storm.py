@@ -8,6 +8,11 @@ Where `healing_rules` sees an obstacle to healing, the storm watches that nothin
 brings machines back until the obstacle is gone. So every storm ends with a ring that has healed.
 
 `python -m tools.soak healing --seeds 100` plays many.
+
+A write at QUORUM is never lost, and a weaker one is missing only while a disk that is away has it.
+No row returns from a truncation or a dropped table, no purge passes a node that is out, and no two
+members have one place. Redis's history is strictly serializable, and a backup has every earlier
+write at QUORUM.
 """
 
 from collections import Counter

@@ -4,6 +4,11 @@ They are healing storms on small rings, with further clients (`passing_clients`)
 of their own (`passing_script`). Like those, they wait for states of the ring rather than for times.
 
 `python -m tools.soak passing --seeds 100` plays many.
+
+No read may miss an acknowledged item or show one that has ended, and no purged item may return to a
+backup or to a node that is not passed. Only a node that has yet to hear of its mark may answer
+reads at ONE from its old rows. The stored records must shrink to what the live items need. In the
+end no node is passed, and a purge of all tables completes.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,5 +1,7 @@
 """Measures a node's disk for `anel restore --replace`, which must know what a deletion frees.
 
+Gossip would not do: it rounds the figures, and does not say which nodes share a file system.
+
 Source: docs/design/backups.md#replacing-a-rings-data.
 """
 

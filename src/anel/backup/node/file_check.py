@@ -2,6 +2,9 @@
 
 Such a backup could not be restored, and would replace one that can.
 
+Python cannot compute RocksDB's checksums, so RocksDB's repair reads each table alone in a scratch
+folder.
+
 Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 

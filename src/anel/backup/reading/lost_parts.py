@@ -2,6 +2,9 @@
 
 No record of a loss is read, so this works on backups of every format.
 
+A backup's own check skips the small parts, which lie among the rows and are lost only as rows are.
+A restore and a mend look at all.
+
 Source: CORRECTNESS 28; docs/design/backups.md#pruning.
 """
 

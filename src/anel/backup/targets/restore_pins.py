@@ -1,5 +1,8 @@
 """Keeps the backups that a restore reads in their target, until that restore has completed.
 
+A refused attempt keeps its pin, because an earlier one may have deleted the ring's data. A pin's
+name has the attempt's day, so a prune that deletes an expired pin cannot hit its renewal.
+
 Source: CORRECTNESS 28; docs/design/backups.md#replacing-a-rings-data.
 """
 

@@ -1,5 +1,8 @@
 """Finds the backups of a target that hold something, by fetching just the files that tell.
 
+An index in each entry would be quicker, but stored entries lack one, and it could not list every
+key.
+
 Source: docs/design/backups.md#restoring-objects.
 """
 

@@ -11,6 +11,10 @@ A member that has lost the lead repeatedly gets it back only after a wait, which
 A leader asks the others for their distances only while it is far from them. No rule of safety
 depends on any of this.
 
+Leaders obey `leader_datacenter` only while all live nodes gossip the same value, or two of them
+would hand the lead back and forth during a rolling restart. Ordering the members by distance would
+hand ranges over at each change of the network, because a group is named by its members.
+
 Source: Ongaro (2014), section 3.10; docs/design/raft.md#leadership-transfer.
 """
 

@@ -2,6 +2,10 @@
 
 Every message has a body of its own. A delivery shows how often its message was received, so the
 checker knows which receipt was the latest, even where the responses of some receives were lost.
+
+Every acknowledged message is delivered by each queue that should get it, or by its dead-letter
+queue, until a client deletes it. None is delivered after its deletion, or while it is invisible if
+all clocks are right. A FIFO queue stores each message once, and keeps the order of its group.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -8,6 +8,9 @@
 Files are read in a thread, a few megabytes at a time. A direct read leaves the kernel's cache as it
 is, unless it finds a flaw: then that file is dropped from it, and read again.
 
+An sstable is compared with the checksums in its parity, since RocksDB's own would need a dependency
+for XXH3. A parity is checked against itself first, so a damaged one blames no file.
+
 Source: CORRECTNESS 6; docs/design/storage.md#failed-reads.
 """
 

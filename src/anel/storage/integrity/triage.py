@@ -13,6 +13,9 @@ therefore never reaches the disk. The failure is dismissed instead where it ends
 leaves nothing half done: a run of a job (`anel.jobs.Jobs`), a slice of the store's own work
 (`RecordStore.work`), or a request.
 
+Each node gossips that it has an unreadable file, so that two do not rely on each other. A ring
+change does not delay the verdict, since it may be waiting for the unreadable rows.
+
 Source: CORRECTNESS 6; docs/design/storage.md#failed-reads.
 """
 

@@ -4,6 +4,10 @@ RocksDB deletes a blob file once no table refers to it. A round therefore writes
 some files again, unchanged, and then compacts their keys. A value is read and written in one turn
 of the event loop, so a move changes no row, and a round may end anywhere.
 
+The pace follows the large values that writers write, since slices of a fixed time fall behind one
+busy writer. A store that has reached its quota may move a little beyond it, or it could never
+shrink.
+
 Source: Lu et al., "WiscKey" (FAST 2016), 3.3.2; docs/design/storage.md#blob-files.
 """
 

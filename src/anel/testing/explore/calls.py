@@ -2,6 +2,9 @@
 
 Two functions are watched for each request: the one that the test calls, and the outermost one of the
 application. They differ when a framework stands between them, which may turn an exception into 500.
+
+Tracing cannot catch an exception, and competes with coverage and debuggers. Rewriting the test's
+source would have to redo pytest's rewriting, and would see nothing inside a framework.
 """
 
 import inspect
