@@ -155,11 +155,11 @@ class Client:
         self._talk, self._number, self._counts = talk, number, counts
         self._link: tuple[asyncio.StreamReader, asyncio.StreamWriter, bytes] | None = None
 
-    async def write(self, patience_s: float | None) -> bool:
+    async def write(self, timeout_s: float | None) -> bool:
         """Send one round of requests; return whether all were acknowledged."""
         talk, left, acknowledged = self._talk, self._talk.depth, 0
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(timeout_s):
                 reader, writer, greeting = self._link or await self._open()
                 writer.write(
                     b"".join(talk.request(self._number, n, greeting) for n in range(left))
@@ -190,11 +190,11 @@ class Client:
         return self._link
 
 
-async def flood(client: Client, patience_s: float | None) -> None:
+async def flood(client: Client, timeout_s: float | None) -> None:
     """Write without a pause until cancelled."""
     try:
         while True:
-            if not await client.write(patience_s):
+            if not await client.write(timeout_s):
                 await asyncio.sleep(random.uniform(0, BACK_OFF_S))
     finally:
         client.close()

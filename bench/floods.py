@@ -96,9 +96,9 @@ def _rows(
         with ProcessPoolExecutor(1) as other:
             waits = other.submit(_quiet_clients, list(talks.values()), WARM_UP_S + seconds)
             with asyncio.Runner(loop_factory=new_event_loop) as runner:
-                patience_s = GIVE_UP_S if gives_up else None
+                timeout_s = GIVE_UP_S if gives_up else None
                 counts, used_s = runner.run(
-                    _flood(server, each, connections, patience_s, seconds)
+                    _flood(server, each, connections, timeout_s, seconds)
                 )
             took = sorted(waits.result())
         rate = counts["acknowledged"] / used_s
@@ -122,12 +122,12 @@ def _rows(
 
 
 async def _flood(
-    server: Server, talk: Talk, connections: int, patience_s: float | None, seconds: float
+    server: Server, talk: Talk, connections: int, timeout_s: float | None, seconds: float
 ) -> tuple[Counter[Outcome], float]:
     """Return the outcomes after the warm-up, and the CPU seconds that the ring used for them."""
     counts = Counter[Outcome]()
     clients = [Client(talk, number, counts) for number in range(connections)]
-    tasks = [asyncio.create_task(flood_load.flood(each, patience_s)) for each in clients]
+    tasks = [asyncio.create_task(flood_load.flood(each, timeout_s)) for each in clients]
     await asyncio.sleep(WARM_UP_S)
     counts.clear()
     before_s = cpu_s(server.pids)

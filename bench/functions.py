@@ -16,7 +16,7 @@ from bench.servers import Server, ring
 WARMING = 20  # Writes; every node that takes a part has a warm process after them.
 WRITES = 200
 PAUSE_S = 0.02  # So that each write meets an idle poller.
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 SETTINGS = """
 [functions.stream]
@@ -79,9 +79,9 @@ def _delay_ms(write: Callable[[int], None], number: int, calls: int) -> float:
     time.sleep(PAUSE_S)
     sent_ns = time.monotonic_ns()
     write(number)
-    while select.select([calls], [], [], PATIENCE_S)[0]:
+    while select.select([calls], [], [], TIMEOUT_S)[0]:
         if (
             called_ns := int.from_bytes(os.read(calls, 8), "big")
         ) > sent_ns:  # Not a repetition.
             return (called_ns - sent_ns) / 1e6
-    raise TimeoutError(f"no function was called within {PATIENCE_S} s")
+    raise TimeoutError(f"no function was called within {TIMEOUT_S} s")

@@ -40,7 +40,7 @@ from bench.servers import ROOT, Server, metric, ring
 
 GIB = 1 << 30
 FREED_SHARE, FREED_S, WRITTEN_SHARE, UPLOAD_RATIO_MAX = 0.9, 120, 1 / 20, 1.25
-PATIENCE_S, SETTLING_S = 900, 120
+TIMEOUT_S, SETTLING_S = 900, 120
 TINY_BYTES, TINY_PER_OBJECT = 512, 500
 DISTINCT_OBJECTS = 20  # Of the tiny parts, since a target would take an fsync for each.
 _POOL = os.urandom(64 * MIB)
@@ -164,7 +164,7 @@ def free(server: Server, folder: Path, doomed: list[int], *, must_ask: bool) -> 
     size, largest = sum(sizes.values()) * len(server.pids), max(sizes, key=sizes.__getitem__)
     before, written = stored_bytes(folder), io_bytes(server.pids, "write_bytes")
     began = time.monotonic()
-    with closing(HTTPConnection(*server.aws[0], timeout=PATIENCE_S)) as link:
+    with closing(HTTPConnection(*server.aws[0], timeout=TIMEOUT_S)) as link:
         link.request("GET", f"/{BUCKET}/{largest}", headers=S3_HEADERS)
         download = link.getresponse()
         each("deleting", lambda number: s3(server, "DELETE", number), doomed)
@@ -173,7 +173,7 @@ def free(server: Server, folder: Path, doomed: list[int], *, must_ask: bool) -> 
             raise RuntimeError("a running download did not survive the deletion of its object")
     if must_ask:
         Meter(folder).run("reclaim")
-    wait_until(lambda: before - stored_bytes(folder) >= FREED_SHARE * size, PATIENCE_S)
+    wait_until(lambda: before - stored_bytes(folder) >= FREED_SHARE * size, TIMEOUT_S)
     seconds = time.monotonic() - began
     time.sleep(10)  # What the deletions cause later counts too.
     written = io_bytes(server.pids, "write_bytes") - written

@@ -28,7 +28,7 @@ from anel.limits import MIB
 from bench.servers import AWS_KEY, Server, ring
 
 FREED_SHARE = 0.9
-PATIENCE_S = 15 * 60
+TIMEOUT_S = 15 * 60
 SAMPLE_S = 15
 
 
@@ -141,7 +141,7 @@ def run(server: Server, folder: Path, mib: int) -> bool:
                 deleted_mib += kind.size_bytes / MIB
             else:
                 live_mib += kind.size_bytes / MIB
-    while (seconds := time.monotonic() - began) < PATIENCE_S:
+    while (seconds := time.monotonic() - began) < TIMEOUT_S:
         freed = 1 - ((size_mib := largest_mib()) - live_mib) / deleted_mib
         print(
             f"{seconds:.0f} s after the first deletion: {size_mib:.0f} MiB, {freed:.0%} free",

@@ -24,7 +24,7 @@ from urllib.request import urlopen
 
 from tools.source import ROOT
 
-PATIENCE_S = 15 * 60  # For one command, with what it installs.
+TIMEOUT_S = 15 * 60  # For one command, with what it installs.
 STOP_S = 30
 POLL_S = 0.2
 LINES_SHOWN = 30
@@ -197,12 +197,12 @@ class Terminal:
 
 def judge(process: subprocess.Popen[bytes], rule: Rule, log: Path) -> str:
     """Wait until a command has ended, or serves; return what is wrong, or an empty string."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while process.poll() is None:
         if rule.ready and is_serving(rule.ready, log.read_text(errors="replace")):
             return ""
         if time.monotonic() > deadline:
-            return f"not done after {PATIENCE_S} s"
+            return f"not done after {TIMEOUT_S} s"
         time.sleep(POLL_S)
     is_right = not rule.ready and process.returncode == rule.exit_code
     return "" if is_right else f"ended with exit code {process.returncode}"

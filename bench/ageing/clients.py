@@ -22,7 +22,7 @@ from anel.simulation.workloads.kafka_wire import error_in
 from anel.simulation.workloads.redis_logs import parse
 from anel.simulation.world import World
 
-PATIENCE_MS = 20_000
+TIMEOUT_MS = 20_000
 _CQL_VERSION = 4
 _HAS_VALUES = 1
 _TARGETS = {"dynamodb": "DynamoDB_20120810", "sqs": "AmazonSQS"}
@@ -50,9 +50,7 @@ class _Connection:
     def exchange(self, request: bytes, is_whole: Callable[[bytes], bool]) -> bytes:
         self._received = b""
         self.session.receive(request)
-        if not self._world.run(
-            PATIENCE_MS, lambda: self._is_closed or is_whole(self._received)
-        ):
+        if not self._world.run(TIMEOUT_MS, lambda: self._is_closed or is_whole(self._received)):
             raise WrongReplyError(f"{request[:200]!r} was not answered")
         if self._is_closed:
             raise WrongReplyError(

@@ -9,7 +9,7 @@ from anel.testing import cluster
 from examples.cart.shop import Shop
 from examples.running import expect, say
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 def show(device: str, items: list[str], wanted: list[str]) -> None:
@@ -39,7 +39,7 @@ def main() -> None:
 
         say("The network heals. Neither write saw the other, so the ring keeps both versions.")
         ring.heal()
-        carts, deadline_s = clients[1].bucket("carts"), time.monotonic() + PATIENCE_S
+        carts, deadline_s = clients[1].bucket("carts"), time.monotonic() + TIMEOUT_S
         while len(values := carts.get("ana").values) < 2 and time.monotonic() < deadline_s:
             time.sleep(0.1)
         expect(len(values), 2)

@@ -18,7 +18,7 @@ from anel.testing import cluster
 
 COIN = 100_000_000
 MATURITY = 100  # A block's reward can be spent so many blocks later.
-PATIENCE_S = 180
+TIMEOUT_S = 180
 KEYS = {name: PrivateKey(name.encode().ljust(32)) for name in ("Ana", "Bia", "Caio", "Dora")}
 SCRIPTS = {name: script_of(key) for name, key in KEYS.items()}
 ANY_PORT = "127.0.0.1", 0
@@ -29,7 +29,7 @@ def say(text: str) -> None:
 
 
 async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while not holds():
             await asyncio.sleep(0.02)
 

@@ -8,7 +8,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 TOPIC = "order-events"
 PARTITIONS = 3
-PATIENCE_S = 60
+TIMEOUT_S = 60
 NEXT_STATES = {None: ("placed",), "placed": ("paid", "cancelled"), "paid": ("shipped",)}
 
 Event = dict[str, Any]
@@ -58,7 +58,7 @@ class OrderBook:
         event = {"order": order, "type": kind, **details}
         # The key keeps an order's events in one partition, and so in order.
         value, key = json.dumps(event).encode(), order.encode()
-        self._producer.send(TOPIC, value, key, timestamp_ms=time_ms).get(PATIENCE_S)
+        self._producer.send(TOPIC, value, key, timestamp_ms=time_ms).get(TIMEOUT_S)
         apply(self.state, event)
 
     def close(self) -> None:

@@ -26,7 +26,7 @@ from anel.testing import cluster
 from examples.running import expect, say
 
 DOORS = ("aws", "resp", "kafka")
-PATIENCE_S = 60
+TIMEOUT_S = 60
 Receiver = Iterator[Callable[[], str]]  # While it runs, the function waits for the next order.
 
 PLOT = (
@@ -125,7 +125,7 @@ class Log:
         self._producer.partitions_for(name)  # Creates the topic.
 
     def send(self, order: str) -> None:
-        self._producer.send(self._topic, order.encode()).get(PATIENCE_S)
+        self._producer.send(self._topic, order.encode()).get(TIMEOUT_S)
 
     @contextmanager
     def receiver(self, name: str) -> Receiver:

@@ -14,15 +14,15 @@ from examples.pipeline.shop import Shop
 from examples.running import expect, ring, say
 
 FUNCTIONS = str(Path(__file__).with_name("functions.toml"))
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 def show(shop: Shop, order: str, *actions: str) -> None:
     """Wait until the functions have taken these actions, and print them."""
-    deadline_s = time.monotonic() + PATIENCE_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while not (done := shop.actions(order)).keys() >= set(actions):
         if time.monotonic() > deadline_s:
-            sys.exit(f"after {PATIENCE_S} s, order {order} has only {done}")
+            sys.exit(f"after {TIMEOUT_S} s, order {order} has only {done}")
         time.sleep(0.05)
     for action in actions:
         print(f"    {action}: {done[action]}", flush=True)

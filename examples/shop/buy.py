@@ -17,13 +17,13 @@ import httpx
 from identity import token
 
 CUSTOMERS = [f"customer-{number}" for number in range(6)]
-PATIENCE_S = 1.5
+TIMEOUT_S = 1.5
 PACE_S = 0.2
 
 
 async def load(url: str, folder: Path) -> None:
     """Buy until cancelled; remember what was acknowledged."""
-    async with httpx.AsyncClient(base_url=url, timeout=PATIENCE_S) as shop:
+    async with httpx.AsyncClient(base_url=url, timeout=TIMEOUT_S) as shop:
         with (folder / "acknowledged").open("a", buffering=1) as acknowledged:
 
             async def buy(login: str) -> None:

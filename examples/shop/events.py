@@ -11,7 +11,7 @@ from kafka import KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaError
 
 TOPIC = "ordered"
-PATIENCE_S = 5
+TIMEOUT_S = 5
 RETRY_S = 1
 
 
@@ -20,12 +20,12 @@ class Publisher:
 
     @cached_property
     def _producer(self) -> KafkaProducer:
-        return KafkaProducer(bootstrap_servers=_servers(), max_block_ms=PATIENCE_S * 1000)
+        return KafkaProducer(bootstrap_servers=_servers(), max_block_ms=TIMEOUT_S * 1000)
 
     def publish(self, number: str, items: list[str]) -> None:
         """Return once the topic has the event."""
         sent = self._producer.send(TOPIC, json.dumps(items).encode(), number.encode())
-        sent.get(PATIENCE_S)
+        sent.get(TIMEOUT_S)
 
 
 def follow() -> Iterator[tuple[str, list[str]]]:

@@ -130,10 +130,10 @@ class Routes:
         self._services.start("shop")
         for name in self._direct:
             for key in ("rule", "service"):
-                patiently(partial(self._ring.delete, f"traefik/http/routers/{name}/{key}"))
+                with_retries(partial(self._ring.delete, f"traefik/http/routers/{name}/{key}"))
         time.sleep(ROUTED_S)  # Else a route would lead to a service without a copy.
         for registration in self._direct.values():
-            patiently(registration.close)
+            with_retries(registration.close)
         self._direct.clear()
 
     def versions(self) -> None:
@@ -159,10 +159,10 @@ class Routes:
     def _register(self, name: str, service: str, *, rule: str = "") -> Registration:
         url = self._services.url(service)
         begin = partial(register, name, url, *self._nodes, rule=rule)
-        return self._stack.enter_context(patiently(begin))
+        return self._stack.enter_context(with_retries(begin))
 
 
-def patiently[T](step: Callable[[], T]) -> T:
+def with_retries[T](step: Callable[[], T]) -> T:
     """Do something with the ring, again while monkeys keep it away."""
     until = time.monotonic() + AWAY_S
     while True:

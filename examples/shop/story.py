@@ -18,7 +18,7 @@ from shell import MONOLITH, SERVICE
 
 from anel.testing.programs.running import Services
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 ORDERS_PER_STEP = 20
 
 
@@ -27,10 +27,10 @@ def story(services: Services, acknowledged: Path) -> None:
         return len(acknowledged.read_text().split()) if acknowledged.exists() else 0
 
     def await_orders() -> None:
-        wanted, deadline_s = count() + ORDERS_PER_STEP, time.monotonic() + PATIENCE_S
+        wanted, deadline_s = count() + ORDERS_PER_STEP, time.monotonic() + TIMEOUT_S
         while count() < wanted:
             if time.monotonic() > deadline_s:
-                raise TimeoutError(f"the shop has taken too few orders in {PATIENCE_S} s")
+                raise TimeoutError(f"the shop has taken too few orders in {TIMEOUT_S} s")
             time.sleep(0.1)
         say(f"  {count()} orders so far")
 
@@ -41,9 +41,7 @@ def story(services: Services, acknowledged: Path) -> None:
     await_orders()
     say("That service is killed. Orders must wait, but the rest of the shop goes on.")
     services.kill("orders")
-    catalog = httpx.get(
-        f"{services.url('shop')}/catalog", timeout=PATIENCE_S
-    ).raise_for_status()
+    catalog = httpx.get(f"{services.url('shop')}/catalog", timeout=TIMEOUT_S).raise_for_status()
     say(f"  the catalog still lists {len(catalog.json()['products'])} products")
     say("Only that service is started again. The customers retry their orders.")
     services.start("orders")

@@ -17,7 +17,7 @@ from shell import Shell
 from starlette.responses import JSONResponse
 from store import AskAnotherNode
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def plan(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def wait_until(url: str, holds: Callable[[dict], bool]) -> dict:
     """Wait until something holds for what the shell says."""
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + TIMEOUT_S
     while time.monotonic() < end:
         with suppress(httpx.TransportError):
             said = httpx.get(f"{url}/places").json()
@@ -95,7 +95,7 @@ def test_a_move_goes_on_after_the_monolith_has_failed(plan, monkeypatch) -> None
             assert not shell._mover.done()
             await asyncio.sleep(0.05)
 
-    asyncio.run(asyncio.wait_for(live(), PATIENCE_S))
+    asyncio.run(asyncio.wait_for(live(), TIMEOUT_S))
 
 
 def test_the_drivers_call_after_a_node_has_failed_asks_the_next_one() -> None:

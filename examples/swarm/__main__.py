@@ -15,7 +15,7 @@ from examples.running import ANEL, expect, ring, say
 MIB = 1 << 20
 SIZE_MIB = 16
 RATE_MIB = 4  # A second, for each peer, as on a real link.
-PATIENCE_S = 180
+TIMEOUT_S = 180
 PEERS = ("Ana", "Bia", "Caio", "Dora")
 PEER = str(Path(__file__).with_name("peer.py"))
 
@@ -33,7 +33,7 @@ def start(stack: ExitStack, *command: str) -> subprocess.Popen[bytes]:
 def line_of(process: subprocess.Popen[bytes]) -> str:
     """Wait for a process's next line."""
     assert process.stdout is not None
-    if select.select([process.stdout], [], [], PATIENCE_S)[0] and (
+    if select.select([process.stdout], [], [], TIMEOUT_S)[0] and (
         line := process.stdout.readline()
     ):
         return line.decode().strip()
@@ -55,7 +55,7 @@ def main(arguments: list[str] | None = None) -> None:
         file.write_bytes(content)
         nodes.anel("files", "put", str(file), "film.bin")
         url = f"http://{nodes.nodes[0]['http']}/files/film.bin.torrent"
-        with build_opener(ProxyHandler({})).open(url, timeout=PATIENCE_S) as answer:
+        with build_opener(ProxyHandler({})).open(url, timeout=TIMEOUT_S) as answer:
             torrent.write_bytes(answer.read())
 
         def join(name: str) -> subprocess.Popen[bytes]:
@@ -70,7 +70,7 @@ def main(arguments: list[str] | None = None) -> None:
 
         def await_file(name: str, peer: subprocess.Popen[bytes]) -> None:
             expect(line_of(peer), "complete")
-            deadline_s = time.monotonic() + PATIENCE_S  # libtorrent writes in the background.
+            deadline_s = time.monotonic() + TIMEOUT_S  # libtorrent writes in the background.
             copy = folder / name / file.name
             while copy.read_bytes() != content and time.monotonic() < deadline_s:
                 time.sleep(0.1)

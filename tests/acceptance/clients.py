@@ -15,7 +15,7 @@ from cassandra.policies import FallthroughRetryPolicy, HostFilterPolicy, RoundRo
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-PATIENCE_S = 60.0  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_S = 60.0  # Far above what is needed: machines that test are slow and shared.
 
 
 class Login(NamedTuple):
@@ -80,7 +80,7 @@ class Clients(ExitStack):
                 database,
                 username=self.login.name,
                 password=self.login.password,
-                socket_timeout=PATIENCE_S,
+                socket_timeout=TIMEOUT_S,
                 retry=Retry(NoBackoff(), 0),
             )
             self._redis[database] = client
@@ -95,14 +95,14 @@ class Clients(ExitStack):
             HostFilterPolicy(RoundRobinPolicy(), lambda host: host.endpoint.port == port),
             retry_policy=FallthroughRetryPolicy(),
             consistency_level=ConsistencyLevel.QUORUM,
-            request_timeout=PATIENCE_S,
+            request_timeout=TIMEOUT_S,
         )
         cluster = Cluster(
             [self.address("cql")],
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
             auth_provider=PlainTextAuthProvider(*self.login) if self.needs_login else None,
-            connect_timeout=PATIENCE_S,
-            control_connection_timeout=PATIENCE_S,
+            connect_timeout=TIMEOUT_S,
+            control_connection_timeout=TIMEOUT_S,
             schema_metadata_enabled=False,
             token_metadata_enabled=False,
         )
@@ -120,7 +120,7 @@ class Clients(ExitStack):
     ) -> HttpAnswer:
         """Send one request to the HTTP door; raise `HttpError` unless it succeeds."""
         basic = base64.b64encode(":".join(self.login).encode()).decode()
-        with closing(HTTPConnection(*self.address("http"), timeout=PATIENCE_S)) as connection:
+        with closing(HTTPConnection(*self.address("http"), timeout=TIMEOUT_S)) as connection:
             connection.request(
                 method, path, body, {"Authorization": f"Basic {basic}", **(headers or {})}
             )

@@ -16,9 +16,9 @@ from typing import Any, Self
 from anel.registry import DOORS, INTERNODE_PORT
 from tests.acceptance.clients import NO_LOGIN, ROOT, Clients, HttpError, Login
 from tests.acceptance.sample import SECRET, Sample
-from tests.process.kit.live_ring import OFFSETS, PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, OFFSETS, own_offset
 from tests.process.kit.up_process import REAL, UpProcess, environment, is_running
-from tests.process.kit.waiting import HANG_SECONDS, PATIENCE_MS, wait_until
+from tests.process.kit.waiting import HANG_SECONDS, TIMEOUT_MS, wait_until
 
 FUNCTIONS = ("--functions", str(Path(__file__).with_name("functions") / "functions.toml"))
 _SPARE_NODES = 4  # Ports for the nodes that join.
@@ -37,11 +37,11 @@ class Ring:
         sources: Of the release that runs it and its commands; by default, this one.
         has_roles: False for a release, or a folder of one, without roles: nobody logs in.
         settles: False for a ring that may start with a node down.
-        variables: Of its environment, beside patient timeouts.
+        variables: Of its environment, beside long timeouts.
 
     Attributes:
         members: The numbers of its nodes, without those that are out; whoever changes the ring keeps them up to date.
-        patience_ms: How long its rows may take to move.
+        timeout_ms: How long its rows may take to move.
     """
 
     def __init__(
@@ -56,10 +56,10 @@ class Ring:
     ) -> None:
         self.data = data
         self.members = list(range(nodes))
-        self.patience_ms = PATIENCE_MS
+        self.timeout_ms = TIMEOUT_MS
         self._options = ("--nodes", str(nodes), *options)
         self._release = {} if sources is None else {"PYTHONPATH": str(sources)}
-        self._variables = PATIENT_NODES | (self._release or LONG_SESSIONS) | variables
+        self._variables = LONG_NODE_TIMEOUTS | (self._release or LONG_SESSIONS) | variables
         if variables.get("ANEL_PASSWORDS") == "required":  # Access keys are stored encrypted.
             keys = data.parent / "encryption.keys"
             if not keys.exists():
@@ -154,7 +154,7 @@ class Ring:
             return are_up and status["is_ready"] and not (status["change"] or status["behind"])
 
         try:
-            wait_until(lambda: all(map(is_at_rest, self.members)), within_ms=self.patience_ms)
+            wait_until(lambda: all(map(is_at_rest, self.members)), within_ms=self.timeout_ms)
         except AssertionError as error:
             raise AssertionError([self.status(node) for node in self.members]) from error
 

@@ -17,7 +17,7 @@ from anel.doors.kafka.apis import topics as kafka_topics
 from anel.doors.kafka.apis.offsets import DELETE_RECORDS
 from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.errors import Code, KafkaError
-from tests.acceptance.clients import PATIENCE_S, Login
+from tests.acceptance.clients import TIMEOUT_S, Login
 from tests.acceptance.named_roles import DENIED, all_clients, queue_arn, role, topic_arn
 from tests.acceptance.ring import Ring
 from tests.clients.s3.kit.closed_ring import new_key
@@ -167,7 +167,7 @@ def test_of_two_roles_that_race_one_becomes_the_creator(kind, ana, bia):
     start = Barrier(2)
 
     def create(clients, name):
-        start.wait(PATIENCE_S)
+        start.wait(TIMEOUT_S)
         kind.create(clients, name)
 
     with ThreadPoolExecutor(2) as pool:
@@ -252,7 +252,7 @@ def test_a_slow_request_does_not_change_the_next_bucket_of_the_name(ring, ana, b
     url = f"{ana.s3.meta.endpoint_url}/{name}?tagging"
     headers = signed(new_key(ring, "ana"), "PUT", url)
     headers |= {"Transfer-Encoding": "chunked", "Expect": "100-continue"}
-    with closing(HTTPConnection(*ana.address("aws"), timeout=PATIENCE_S)) as connection:
+    with closing(HTTPConnection(*ana.address("aws"), timeout=TIMEOUT_S)) as connection:
         connection.request("PUT", f"/{name}?tagging", None, headers)
         # The node asks for the body only once it has authorized the request.
         assert connection.sock.recv(100).startswith(b"HTTP/1.1 100")

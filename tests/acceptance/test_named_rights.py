@@ -64,7 +64,7 @@ from tests.acceptance.named_roles import (
 )
 from tests.acceptance.ring import Ring
 from tests.kit import aws
-from tests.kit.kafka import PATIENCE_S, Wire, batch, checked
+from tests.kit.kafka import TIMEOUT_S, Wire, batch, checked
 from tests.kit.kafka_groups import Member, Producer
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
@@ -463,15 +463,15 @@ def settings(clients):
 def test_real_clients_work_within_its_names(app):
     name = "scratch-real"
     producer = RealProducer(settings(app) | {"transactional.id": name})
-    producer.init_transactions(PATIENCE_S)
+    producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
     producer.produce(name, b"text")  # It creates the topic.
-    producer.commit_transaction(PATIENCE_S)
+    producer.commit_transaction(TIMEOUT_S)
     producer.close()
     options = {"group.id": name, "auto.offset.reset": "earliest"}
     with closing(Consumer(settings(app) | options)) as consumer:
         consumer.subscribe([name])
-        assert consumer.poll(PATIENCE_S).value() == b"text"
+        assert consumer.poll(TIMEOUT_S).value() == b"text"
         assert consumer.commit(asynchronous=False)[0].error is None
 
 
@@ -486,7 +486,7 @@ def acl_filter(name, operation="ANY", **given):
 
 
 def results(futures):
-    return [future.result(PATIENCE_S) for future in futures.values()]
+    return [future.result(TIMEOUT_S) for future in futures.values()]
 
 
 def test_acls_are_created_listed_enforced_and_deleted(ring, root):
@@ -501,7 +501,7 @@ def test_acls_are_created_listed_enforced_and_deleted(ring, root):
     everything = acl_filter(None, restype="ANY", resource_pattern_type="ANY")
 
     def listed(wanted):
-        return sorted(client.describe_acls(wanted).result(PATIENCE_S))
+        return sorted(client.describe_acls(wanted).result(TIMEOUT_S))
 
     with Wire(root.address("kafka"), NOBODY) as wire:
         results(client.create_acls(created))
@@ -537,7 +537,7 @@ def test_what_roles_cannot_express_is_refused_by_name(root):
     futures = client.create_acls(list(refused.values()))
     for words, each in refused.items():
         with pytest.raises(KafkaException, match=f"INVALID_REQUEST.*{words}"):
-            futures[each].result(PATIENCE_S)
+            futures[each].result(TIMEOUT_S)
 
 
 def test_it_passes_on_only_its_own_rights(app, ring):
@@ -550,7 +550,7 @@ def test_it_passes_on_only_its_own_rights(app, ring):
     ]
     for future in client.create_acls(wider).values():
         with pytest.raises(KafkaException, match="CLUSTER_AUTHORIZATION_FAILED"):
-            future.result(PATIENCE_S)
+            future.result(TIMEOUT_S)
     narrower = acl("scratch-a", resource_pattern_type="PREFIXED")
     results(client.create_acls([narrower]))
     filters = [

@@ -30,7 +30,7 @@ from tests.acceptance.test_formats import restore_whole
 from tests.process.kit.counting import Counting
 from tests.process.kit.live_ring import own_offset
 from tests.process.kit.up_process import REAL, WITH_US, environment
-from tests.process.kit.waiting import PATIENCE_MS
+from tests.process.kit.waiting import TIMEOUT_MS
 
 
 class Upgrade(NamedTuple):
@@ -140,7 +140,7 @@ def test_0_13_refuses_the_upgraded_folders_and_their_backups_and_changes_nothing
         stderr=subprocess.STDOUT,
         text=True,
         check=False,
-        timeout=PATIENCE_MS / 1000,
+        timeout=TIMEOUT_MS / 1000,
     )
     print(refused.stdout)
     assert refused.returncode != 0

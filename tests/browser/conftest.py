@@ -21,7 +21,7 @@ ARGS = (
     "--disable-sync",
 )
 ROOT = Path(__file__).resolve().parents[2]
-PATIENCE_MS = 60_000  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_MS = 60_000  # Far above what is needed: machines that test are slow and shared.
 
 
 @contextmanager
@@ -38,7 +38,7 @@ def example(name: str) -> Iterator[str]:
         assert process.stdout is not None
         yield process.stdout.readline().split()[-1]
         process.send_signal(signal.SIGINT)
-        assert process.wait(PATIENCE_MS / 1000) == 0
+        assert process.wait(TIMEOUT_MS / 1000) == 0
 
 
 @pytest.fixture(scope="session")
@@ -62,7 +62,7 @@ def page(browser: Browser) -> Iterator[Page]:
         route.abort()
 
     page = browser.new_page()
-    page.set_default_timeout(PATIENCE_MS)
+    page.set_default_timeout(TIMEOUT_MS)
     page.route(re.compile(r"^(?!http://127\.0\.0\.1:)"), refuse)
     page.on("pageerror", lambda error: wrong.append(str(error)))
     yield page

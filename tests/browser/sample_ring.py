@@ -33,7 +33,7 @@ from anel.simulation.world import World
 from anel.testing.free_ports import free_offset
 from tests.kit.kafka import Wire
 from tests.kit.kafka_groups import Member as GroupMember
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
 
@@ -196,7 +196,7 @@ def sample_ring(folder: Path) -> Iterator[SampleRing]:
     )
     options = ("--faults", "--port-offset", offset, "--functions", str(functions))
     with (
-        UpProcess(folder / "data", *options, variables=PATIENT_NODES) as up,
+        UpProcess(folder / "data", *options, variables=LONG_NODE_TIMEOUTS) as up,
         contextlib.closing(SampleRing(up)) as ring,
     ):
         wait_until(ring.is_settled)

@@ -20,7 +20,7 @@ from playwright.sync_api import Page, sync_playwright
 
 from examples import running
 from examples.chapter.chord import POSITIONS
-from tests.browser.conftest import ARGS, PATIENCE_MS, ROOT
+from tests.browser.conftest import ARGS, ROOT, TIMEOUT_MS
 from tests.browser.sample_ring import LargeRing, SampleRing, sample_ring, stand_in_machines
 
 PUBLISHED = {  # The theme of each, and its height or the element below which it ends.
@@ -208,7 +208,7 @@ def main() -> None:
         ) as browser,
     ):
         page = browser.new_page(viewport={"width": WIDTHS[0], "height": HEIGHT})
-        page.set_default_timeout(PATIENCE_MS)
+        page.set_default_timeout(TIMEOUT_MS)
         for scene in options.scenes:
             for name in SCENES[scene](page, ring):
                 if options.all:

@@ -14,13 +14,13 @@ from playwright.sync_api import expect
 from anel.doors.resp.console import listing
 from anel.testing import cluster
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.test_console import NOTE_ADDRESS, arrive, follow, go_to
 from tests.clients.all_ports.test_data_views import writes_allowed
 from tests.clients.s3.kit.versioning import set_versioning
 from tests.kit import aws
 from tests.kit.queues import Queue
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 from tests.process.kit.waiting import wait_until
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -87,8 +87,8 @@ class Console:
 
 @pytest.fixture(scope="module")
 def node():
-    expect.set_options(timeout=PATIENCE_MS)
-    with patient_rings(), cluster(1, store="memory") as ring:
+    expect.set_options(timeout=TIMEOUT_MS)
+    with long_timeouts(), cluster(1, store="memory") as ring:
         yield ring.nodes[0]
 
 
@@ -292,7 +292,7 @@ def test_a_search_says_that_it_takes_a_literal_looking_text_for_a_pattern(consol
 
 
 def test_the_shares_mark_the_nodes_that_hold_redis_in_one_group(page):
-    with patient_rings(), cluster(4, store="memory", redis_groups="one") as ring:
+    with long_timeouts(), cluster(4, store="memory", redis_groups="one") as ring:
         page.add_init_script(NOTE_ADDRESS)
         for name in ("ring", "overview"):
             go_to(page, f"{ring.nodes[0].url('http')}/#/{name}")

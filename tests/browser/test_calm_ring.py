@@ -3,15 +3,15 @@
 from playwright.sync_api import expect
 
 from examples import running
-from tests.browser.conftest import PATIENCE_MS
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.browser.conftest import TIMEOUT_MS
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 
 
 def test_it_warns_of_nothing_until_a_node_dies_and_then_counts_what_that_lacks(
     page, monkeypatch
 ):
-    expect.set_options(timeout=PATIENCE_MS)
-    for name, value in PATIENT_NODES.items():
+    expect.set_options(timeout=TIMEOUT_MS)
+    for name, value in LONG_NODE_TIMEOUTS.items():
         monkeypatch.setenv(name, value)
     with running.ring() as ring:
         ring.anel("set", "greeting", "good day")

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from tests.browser.conftest import PATIENCE_MS, example
+from tests.browser.conftest import TIMEOUT_MS, example
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def press(where: Locator | Page, name: str) -> None:
 
 
 def test_a_cart_diverges_is_united_and_a_wrong_order_is_refunded(page: Page, shop: str) -> None:
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     page.goto(shop)
     phone, laptop = device(page, "Phone"), device(page, "Laptop")
     carts = [each.locator(".items li") for each in (phone, laptop)]

@@ -14,7 +14,7 @@ import pytest
 from playwright.sync_api import ConsoleMessage, Locator, Page, expect
 
 from tests.browser.audit import audit, findings
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.sample_ring import (
     HOSTILE_KEY,
     HOSTILE_VALUE,
@@ -61,7 +61,7 @@ def errors(page: Page) -> Iterator[list[str]]:
 
 @pytest.fixture
 def console(page: Page, ring: SampleRing, errors: list[str]) -> Page:
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     page.add_init_script(NOTE_ADDRESS)
     go_to(page, ring.url)
     return page
@@ -69,7 +69,7 @@ def console(page: Page, ring: SampleRing, errors: list[str]) -> Page:
 
 def arrive(page: Page) -> None:
     """Wait for the page that the address names. Until then, the previous one takes the input."""
-    wait_until(lambda: page.evaluate(HAS_ARRIVED), within_ms=PATIENCE_MS)
+    wait_until(lambda: page.evaluate(HAS_ARRIVED), within_ms=TIMEOUT_MS)
 
 
 def go_to(page: Page, url: str) -> None:

@@ -11,7 +11,7 @@ from anel.doors.aws.console import tables
 from anel.doors.resp.console import queries
 from anel.testing import cluster
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.test_actions import Console
 from tests.browser.test_console import follow, go_to, press
 from tests.browser.test_login import log_in
@@ -19,7 +19,7 @@ from tests.clients.all_ports.test_data_actions import act, grant
 from tests.clients.all_ports.test_data_views import query, writes_allowed
 from tests.kit import aws
 from tests.kit.http import HttpClient
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 from tests.process.kit.waiting import wait_until
 
 STORED = (
@@ -29,8 +29,8 @@ STORED = (
 
 @pytest.fixture(scope="module")
 def node():
-    expect.set_options(timeout=PATIENCE_MS)
-    with patient_rings(), cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
+    expect.set_options(timeout=TIMEOUT_MS)
+    with long_timeouts(), cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
         ring.create_keyspace("k")
         yield ring.nodes[0]
 
@@ -255,9 +255,9 @@ def test_the_chapter_says_whose_outcome_it_is_and_converges_on_disk(page, consol
 @pytest.fixture(scope="module")
 def guarded():
     """A node with data of every kind, and a role that may read one bucket and some keys."""
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     with (
-        patient_rings(),
+        long_timeouts(),
         cluster(1, store="memory", roles={"root": "secret"}) as ring,
         writes_allowed(node := ring.nodes[0]),
     ):

@@ -11,7 +11,7 @@ from anel.doors.kafka.groups import embedded
 from anel.testing import cluster
 from anel.testing.cql import cql_session
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.test_actions import Console
 from tests.clients.all_ports.test_data_views import writes_allowed
 from tests.clients.s3.kit.versioning import set_versioning
@@ -19,14 +19,14 @@ from tests.kit import aws
 from tests.kit.kafka import Wire, checked
 from tests.kit.kafka_groups import Consumer, Member, Producer
 from tests.kit.queues import Queue
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 from tests.process.kit.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
 def ring():
-    expect.set_options(timeout=PATIENCE_MS)
-    with patient_rings(), cluster(3, store="memory") as started:
+    expect.set_options(timeout=TIMEOUT_MS)
+    with long_timeouts(), cluster(3, store="memory") as started:
         yield started
 
 

@@ -10,14 +10,14 @@ from playwright.sync_api import Page, expect
 from anel import testing
 from anel.testing.local_ring import LocalRing
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
-from tests.process.kit.cql_client import patient_cluster
+from tests.browser.conftest import TIMEOUT_MS
+from tests.process.kit.cql_client import long_timeout_cluster
 from tests.process.kit.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
 def ring() -> Iterator[LocalRing]:
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     with testing.cluster(1, store="memory", roles={"ana": "secret"}) as ring:
         yield ring
 
@@ -31,7 +31,7 @@ def home(ring: LocalRing) -> str:
 def superuser(ring: LocalRing) -> Iterator[Session]:
     host, port = ring.nodes[0].address("cql")
     login = PlainTextAuthProvider("ana", "secret")
-    with patient_cluster(
+    with long_timeout_cluster(
         [host], port, auth_provider=login, protocol_version=4, connect_timeout=60
     ) as cluster:
         yield cluster.connect()

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.test_login import log_in
 from tests.clients.all_ports.test_open_ports import PASSWORD, opened
 from tests.clients.s3.kit.versioning import set_versioning
@@ -16,7 +16,7 @@ HTML = b"<script>document.title = 'ran'</script>"
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     with opened(tmp_path_factory.mktemp("one"), "resp") as node, node.clients.aws("s3") as s3:
         node.s3 = s3
         s3.create_bucket(Bucket="small")

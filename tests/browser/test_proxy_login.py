@@ -8,7 +8,7 @@ import redis
 from playwright.sync_api import expect
 
 from anel import testing
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.test_login import log_in
 from tests.process.kit.waiting import wait_until
 
@@ -32,7 +32,7 @@ listen console
 @pytest.fixture
 def ring():
     """Its nodes have one host, and different ports."""
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     with testing.cluster(3, store="memory", roles={"ana": "secret"}) as ring:
         yield ring
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import PATIENCE_MS, example
+from tests.browser.conftest import TIMEOUT_MS, example
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ def say(page: Page, text: str) -> None:
 
 
 def test_people_write_and_follow_while_a_node_is_dead(page: Page, site: str) -> None:
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     page.goto(site)
     enter(page, "ana", "Register")
     say(page, "<b>good</b> morning")

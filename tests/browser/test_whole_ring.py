@@ -14,22 +14,22 @@ from playwright.sync_api import expect
 
 from anel.testing.free_ports import free_offset
 from tests.browser.audit import audit
-from tests.browser.conftest import PATIENCE_MS
+from tests.browser.conftest import TIMEOUT_MS
 from tests.browser.sample_ring import SampleRing
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
 def ring(tmp_path_factory):
-    expect.set_options(timeout=PATIENCE_MS)
+    expect.set_options(timeout=TIMEOUT_MS)
     data, options = (
         tmp_path_factory.mktemp("whole") / "data",
         ("--port-offset", str(free_offset(4))),
     )
     with (
-        UpProcess(data, "--faults", *options, variables=PATIENT_NODES) as up,
+        UpProcess(data, "--faults", *options, variables=LONG_NODE_TIMEOUTS) as up,
         closing(SampleRing(up)) as ring,
     ):
         wait_until(ring.is_settled)

@@ -18,7 +18,7 @@ from anel.testing.local_ring import LocalRing
 from tests.clients.kit import cassandra_server, cql_target
 from tests.clients.kit.cql_target import CqlTarget
 from tests.clients.kit.installing import install_java
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 
 WANTED = cast("Routing", os.environ.get("ANEL_ROUTING", "one-hop"))
 NODES: dict[Routing, int] = {"one-hop": 3, "chord": 8}
@@ -36,8 +36,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def patient_nodes() -> Iterator[None]:
-    with patient_rings():
+def long_node_timeouts() -> Iterator[None]:
+    with long_timeouts():
         yield
 
 

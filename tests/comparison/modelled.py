@@ -19,7 +19,7 @@ from tests.comparison.run import Difference, Disturbed, Run
 Action = Generator[Any, Any, Any]
 Weights = Mapping[Callable[[], Action], float]
 
-PATIENCE_S = 60  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_S = 60  # Far above what is needed: machines that test are slow and shared.
 _ROUNDS = 4
 _DEPTHS = (1, 1, 2, 4, 12, 30)
 _STORY_REQUESTS = 12
@@ -84,7 +84,7 @@ class ModelledClient(ExitStack):
                         assert action is actions[-1], "only the last action may be long"
                         waiting.append((action, following))
         except TimeoutError as error:
-            raise Disturbed(f"{self.name} got no answer in {PATIENCE_S} s") from error
+            raise Disturbed(f"{self.name} got no answer in {TIMEOUT_S} s") from error
 
     def expect(self, what: str, found: object, expected: object) -> None:
         if found != expected:
@@ -104,7 +104,7 @@ class ModelledClient(ExitStack):
     def polling(self, what: str) -> Iterator[None]:
         """Pace a loop that waits for work which the ring does in the background."""
         began = monotonic()
-        while (waited_s := monotonic() - began) < PATIENCE_S:
+        while (waited_s := monotonic() - began) < TIMEOUT_S:
             yield
             sleep(min(waited_s / 10, 0.25))
         raise Disturbed(f"{self.name} waited in vain for {what}")

@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from tests.clients.dynamodb.kit.wire import HEADERS
-from tests.comparison.modelled import PATIENCE_S, ModelledClient
+from tests.comparison.modelled import TIMEOUT_S, ModelledClient
 from tests.comparison.run import Disturbed
 
 # Anel's codes for what the ring failed to do, and AWS's for a node that is overloaded.
@@ -58,7 +58,7 @@ def json_request(service: str, target: str, document: object) -> Request:
 
 class Connection:
     def __init__(self, address: tuple[str, int]) -> None:
-        self._socket = socket.create_connection(address, PATIENCE_S)
+        self._socket = socket.create_connection(address, TIMEOUT_S)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = self._socket.makefile("rb")
 

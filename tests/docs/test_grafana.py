@@ -14,7 +14,7 @@ from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire, checked
 from tests.kit.kafka_groups import Member
 from tests.kit.queues import Queue
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 from tests.process.kit.waiting import wait_until
 
 DASHBOARD = json.loads((Path(__file__).parents[2] / "deploy/grafana.json").read_text())
@@ -25,7 +25,7 @@ SELECTOR = re.compile(r"(rate\()?(anel_\w+)\{([^}]*)\}")
 @pytest.fixture(scope="module")
 def series():
     """Return the kind and the label sets of each series, as Prometheus would store them."""
-    with patient_rings(), cluster(1, store="memory") as ring:
+    with long_timeouts(), cluster(1, store="memory") as ring:
         (node,) = ring.nodes
         Queue(aws.connect(node.url("aws"), "sqs"))
         with Wire(node.address("kafka")) as wire:

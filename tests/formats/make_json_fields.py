@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.up_process import REAL, environment
 from tests.process.kit.waiting import HANG_SECONDS
 
@@ -104,7 +104,7 @@ def commands():
 def json_fields():
     """Play the script, and return a line for each field that a command has printed."""
     program = [sys.executable, "-c", REAL]
-    variables = environment() | PATIENT_NODES
+    variables = environment() | LONG_NODE_TIMEOUTS
     known, lines = {"offset": own_offset(5)}, set()
     with TemporaryDirectory() as folder:
 

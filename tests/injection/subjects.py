@@ -80,11 +80,11 @@ def start_and_stop(stage, image="killed"):
         unsure = stage.things.write(4, may_fail=True)
         stage.node.stop()
     stage.start()
-    _check_patiently(stage, 4, unsure)
+    _check_with_retries(stage, 4, unsure)
     assert (stage.work / "node/encryption.keys").read_text() == keys, "data: the keys changed"
 
 
-def _check_patiently(stage, last, unsure=()):
+def _check_with_retries(stage, last, unsure=()):
     """A part that could not be read is tried again only after a second."""
 
     def is_readable():
@@ -155,7 +155,7 @@ def _beside_a_node(stage, words, result):
     if stage.strikes_node:
         if not stage.serves():
             stage.start()
-        _check_patiently(stage, 4)
+        _check_with_retries(stage, 4)
     if command.code:
         if result:  # Each attempt needs a new folder.
             shutil.rmtree(stage.work / result, ignore_errors=True)
@@ -225,7 +225,7 @@ def restore(stage, *, replaces=False, is_bucket=False):
     has_reported = re.search(r"written +same", command.said)
     if command.code and not has_reported and stage.attempt(words).code:
         stage.run(command.name)  # The deletion had not ended, so it needs --replace again.
-    _check_patiently(stage, 2)
+    _check_with_retries(stage, 2)
 
 
 def _copy(stage, source, target):

@@ -21,14 +21,14 @@ from anel.doors.kafka.logs import batches, records
 from anel.doors.kafka.logs.records import Record
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 _names = count()
 
 
 def kcat(bootstrap, *arguments, text=""):
     command = ["kcat", "-q", "-b", bootstrap, *arguments]
     return subprocess.run(
-        command, input=text, capture_output=True, text=True, check=True, timeout=PATIENCE_S
+        command, input=text, capture_output=True, text=True, check=True, timeout=TIMEOUT_S
     ).stdout
 
 
@@ -60,7 +60,7 @@ def checked(answer):
     return answer
 
 
-def patiently(attempt):
+def with_retries(attempt):
     """Repeat requests that may time out on a busy machine, with the timeouts that users have."""
 
     def tried():
@@ -119,7 +119,7 @@ class Wire:
 
     def __init__(self, address, login=None):
         assert address[0] == "127.0.0.1"
-        self.socket = socket.create_connection(address, timeout=PATIENCE_S)
+        self.socket = socket.create_connection(address, timeout=TIMEOUT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._ids = count(1)
         if login:

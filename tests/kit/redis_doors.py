@@ -20,7 +20,7 @@ from anel.storage.syncer import ImmediateSyncer
 from tests.kit.groups import GroupRing
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
-PATIENCE_MS = 16_000
+TIMEOUT_MS = 16_000
 SETTLE_MS = 80  # Whatever is not held has happened by then.
 
 
@@ -56,7 +56,7 @@ class Doors(GroupRing):
 
     def call(self, client, command):
         client.session.receive(pack(command))
-        assert self.world.run(PATIENCE_MS, lambda: bool(client.written))
+        assert self.world.run(TIMEOUT_MS, lambda: bool(client.written))
         return client.take()
 
     def begin(self, through, *commands, settle_ms=SETTLE_MS):
@@ -110,7 +110,7 @@ class Pending:
             self._replies.append(parse(source))
         return len(self._replies) == self.count
 
-    def reply(self, within_ms=PATIENCE_MS):
+    def reply(self, within_ms=TIMEOUT_MS):
         assert self._ring.world.run(within_ms, lambda: self.is_answered), "starved"
         return self._replies[-1]
 

@@ -9,7 +9,7 @@ import pytest
 import anel.testing
 from anel.testing.local_ring import LocalRing
 from tests.acceptance.old_release import RELEASE_0_1, is_in_history
-from tests.process.kit.patience import patient_rings
+from tests.process.kit.timeouts import long_timeouts
 
 
 def may_have_own_network() -> bool:
@@ -30,8 +30,8 @@ collect_ignore += (
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _patient_nodes() -> Iterator[None]:
-    with patient_rings():
+def _long_node_timeouts() -> Iterator[None]:
+    with long_timeouts():
         yield
 
 

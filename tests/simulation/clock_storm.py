@@ -131,8 +131,8 @@ class ClockStorm:
         self._requests.append(greenlet(request))
         self._requests[-1].switch()
 
-    def _wait(self, machine, node, patience_ms, is_answered):
-        end_ns = self.world.now_ns + patience_ms * MS
+    def _wait(self, machine, node, timeout_ms, is_answered):
+        end_ns = self.world.now_ns + timeout_ms * MS
         while machine.node is node and self.world.now_ns < end_ns:
             if is_answered():
                 return True

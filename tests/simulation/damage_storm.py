@@ -45,7 +45,7 @@ SHAPES = (1, 1), (2, 1), (2, 2), (2, 2), (3, 1), (3, 2), (3, 3), (3, 3), (3, 3),
 FEW, MANY = 8, 104  # Even over a hundred lost parts must not set a store aside.
 PART_BYTES = 5_000
 HEAL_S = 6  # Longer than a restart.
-PATIENCE_MS = 150_000
+TIMEOUT_MS = 150_000
 LOSSY = Weather(drop=0.005, duplicate=0.005, delay_ms_max=5, reorder=0.02)
 _ALL = 1 << 30
 
@@ -163,7 +163,7 @@ class DamageStorm(WholeRing):
         self.played.append(f"{self.world.now_ns / 1e9:.1f} s: {what}")
 
     def _reach(self, what, holds, every_ms=200):
-        for _ in range(PATIENCE_MS // every_ms):
+        for _ in range(TIMEOUT_MS // every_ms):
             if holds():
                 return
             self.world.run(every_ms)

@@ -22,7 +22,7 @@ from anel.simulation.workloads.dynamodb_bank import read_parameters
 
 A, B, C = "checking/p0/0", "savings/p0/0", "checking/p1/0"  # In three partitions.
 SETTLE_MS = 80  # Whatever is not held has happened by then.
-PATIENCE_MS = 200_000
+TIMEOUT_MS = 200_000
 _PAYLOADS = {
     Language.TRANSACTION: steps.Step,
     Language.DYNAMODB: evaluator.Read | evaluator.Write,
@@ -112,12 +112,12 @@ class Schedule(DynamoDbPurgeStorm):
 
     def send(self, actions, *tries):
         """Start a write; a try may be just the index of its node."""
-        tries = [Try(each, PATIENCE_MS) if isinstance(each, int) else each for each in tries]
+        tries = [Try(each, TIMEOUT_MS) if isinstance(each, int) else each for each in tries]
         return self._started(partial(self.write, actions, tries))
 
     def look(self, operation, keys, through):
         """Start a read."""
-        return self._started(partial(self.read, operation, keys, [Try(through, PATIENCE_MS)]))
+        return self._started(partial(self.read, operation, keys, [Try(through, TIMEOUT_MS)]))
 
     def _started(self, client):
         self.sdk.start(client)

@@ -63,7 +63,7 @@ class PartsStorm(KafkaStorm):
             }
             for topic, settings in TOPICS.items()
         ]
-        self.wire.wait(partial(self._ask, self._patient, CREATE_TOPICS, topics=topics))
+        self.wire.wait(partial(self._ask, self._retrying_client, CREATE_TOPICS, topics=topics))
 
     async def _ask(self, client, api, **request):
         return await client.send(client.begin(api, "for parts"), api, request)
@@ -100,12 +100,14 @@ class PartsStorm(KafkaStorm):
 
     async def _judge_topic(self, topic):
         topics = on_partition(topic, wanted_timestamp=-2)
-        response = await self._ask(self._patient, LIST_OFFSETS, topics=topics)
+        response = await self._ask(self._retrying_client, LIST_OFFSETS, topics=topics)
         start = offset = first_partition(response)["offset"]
         found = {}
         while True:
             topics = on_partition(topic, fetch_offset=offset, max_bytes=1 << 20)
-            response = await self._ask(self._patient, FETCH, max_bytes=1 << 20, topics=topics)
+            response = await self._ask(
+                self._retrying_client, FETCH, max_bytes=1 << 20, topics=topics
+            )
             if not (data := first_partition(response)["records"]):
                 break
             found |= {each.offset: (each.key, each.value) for each in records_in(data)}

@@ -17,7 +17,7 @@ from anel.errors import Late
 from anel.limits import LONG_PAUSE_MS
 from tests.kit.streams.loop import MS
 from tests.kit.streams.statements import Statements
-from tests.simulation.return_storm import PASSWORD, PATIENCE_MS
+from tests.simulation.return_storm import PASSWORD, TIMEOUT_MS
 from tests.simulation.tuned_ring import Wire, tuned_ring
 
 QUORUM = ConsistencyLevel.QUORUM
@@ -242,7 +242,7 @@ class PauseStorm:
 
     def _redis(self, command):
         """Run a command through the other node until it succeeds; it may meet an election."""
-        for _ in range(PATIENCE_MS // 200):
+        for _ in range(TIMEOUT_MS // 200):
             if not (reply := self._witness.ask(command)).startswith(b"-"):
                 return reply
             self._ring.run(200)

@@ -30,7 +30,7 @@ from tests.kit.streams.statements import Answer, Statements
 
 ONE, QUORUM = ConsistencyLevel.ONE, ConsistencyLevel.QUORUM
 EPISODES = 2
-PATIENCE_MS = 30_000
+TIMEOUT_MS = 30_000
 PASSWORD = "a-password"
 CHEAP = Cost(log2_n=4, r=1)
 OLD = (7).to_bytes(4)  # The value of `v` in the row 0, which each table has before its change.
@@ -146,7 +146,7 @@ class ReturnStorm:
         for name in ("root", "clerk"):
             role = Role(name, is_superuser=name == "root", can_login=True, passwords=stored)
             roles.change(name, partial(changes.create, roles, role), outcomes.append)
-        assert self._run(PATIENCE_MS, lambda: outcomes == [None, None])
+        assert self._run(TIMEOUT_MS, lambda: outcomes == [None, None])
         copies = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
         self._insist(0, f"CREATE KEYSPACE shop WITH replication = {copies}")
 
@@ -185,11 +185,11 @@ class ReturnStorm:
         self._come_back(late, way)
         for pause_ms in (0, 1, 2, 10):
             send_after(random.uniform(0, pause_ms))
-        assert self._run(PATIENCE_MS, self._are_all_alive)
+        assert self._run(TIMEOUT_MS, self._are_all_alive)
         for pause_ms in (0, 1, 200):
             send_after(random.uniform(0, pause_ms))
         clients = self._clients.values()
-        assert self._run(PATIENCE_MS, lambda: not any(each.waiting for each in clients))
+        assert self._run(TIMEOUT_MS, lambda: not any(each.waiting for each in clients))
         self._insist(late, f"INSERT INTO {steady.name} (k, v) VALUES (0, 1)")
         faults = (self._judge(request, other) for request in requests)
         return [f"node {late}, {way.value}: {fault}" for fault in faults if fault]
@@ -267,7 +267,7 @@ class ReturnStorm:
     def _wait_until_dead(self, late):
         servers = self.ring.servers
         others = [each.node.membership for each in servers if each is not servers[late]]
-        assert self._run(PATIENCE_MS, lambda: all(each.dead for each in others))
+        assert self._run(TIMEOUT_MS, lambda: all(each.dead for each in others))
 
     def _are_all_alive(self):
         servers = self.ring.servers
@@ -287,7 +287,7 @@ class ReturnStorm:
         client, deadline_ns = self._client(node, role), self.ring.loop.now_ns + 30 * 10**9
         while True:
             answer = client.ask(text)
-            self._run(PATIENCE_MS, lambda: not client.waiting)
+            self._run(TIMEOUT_MS, lambda: not client.waiting)
             if answer.is_done:
                 return answer
             assert self.ring.loop.now_ns < deadline_ns, (text, answer)

@@ -47,7 +47,7 @@ _NEWS = (
 )
 _ROUNDS = 2
 _WRITE_MS = 40
-_PATIENCE_MS = 12_000
+_TIMEOUT_MS = 12_000
 _KEY = re.compile(rb"w\d+")
 
 
@@ -109,14 +109,14 @@ class StreamRing(WholeRing):
         answered, machine = Signal(), self.ring.machines[through]
         if not machine.serves:
             return None
-        timeout = self.world.schedule(_PATIENCE_MS * MS, partial(answered.fire, None))
+        timeout = self.world.schedule(_TIMEOUT_MS * MS, partial(answered.fire, None))
         machine.env.post(partial(self.sessions.run, machine, text, answered.fire))
         outcome = await answered
         timeout.cancel()
         return outcome
 
     async def aws(self, through, operation, **request):
-        return (await self.sdk.call(operation, request, [Try(through, _PATIENCE_MS)], []))[-1]
+        return (await self.sdk.call(operation, request, [Try(through, _TIMEOUT_MS)], []))[-1]
 
     def insist(self, text):
         assert _has_succeeded(self.sdk.wait(partial(self.cql, 0, text)))

@@ -61,7 +61,7 @@ async def first_write_after_a_restart(ring, is_peer_cut_off):
     heard = []
     listener = await Link(lambda keys: heard.extend(keys or ())).open(ring, 0)
     await listener.call("CLIENT TRACKING ON BCAST")
-    worker = asyncio.create_task(listener.call("BLPOP jobs 0", patience_s=None))
+    worker = asyncio.create_task(listener.call("BLPOP jobs 0", timeout_s=None))
     ring.kill(1)
     if is_peer_cut_off:
         ring.power_off(2)
@@ -103,7 +103,7 @@ async def write_that_outlives_its_node(ring):
     await asyncio.sleep(0.2)
     ring.network.cut(ring.machines[dying].host, ring.machines[leader].host)
     with suppress(TimeoutError):
-        await writer.call("SET k late", patience_s=0.01)
+        await writer.call("SET k late", timeout_s=0.01)
     ring.kill(dying)
     await asyncio.sleep(0.1)
     ring.start(dying)

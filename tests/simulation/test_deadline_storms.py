@@ -11,7 +11,7 @@ from anel.raft.deadline_renewal import AbandonedWrites
 from anel.raft.retries import Deadlines
 from tests.process.kit.evidence import by_length, tell
 from tests.simulation.deadline_storm import PROTOCOLS, deadline_storm
-from tests.simulation.impatience_storm import impatience_storm
+from tests.simulation.giving_up_storm import giving_up_storm
 from tests.simulation.seeds import seeds
 
 
@@ -36,27 +36,27 @@ def test_leaders_that_ignore_deadlines_are_caught(protocol, monkeypatch):
 
 @pytest.mark.parametrize("seed", seeds(by_length(4, 500)))
 def test_no_write_acts_after_its_client_has_given_up_and_written_again(seed):
-    verdict = impatience_storm(seed).run()
-    tell(f"impatience, seed {seed}: {verdict.acknowledged} writes, {verdict.counts}")
+    verdict = giving_up_storm(seed).run()
+    tell(f"giving up, seed {seed}: {verdict.acknowledged} writes, {verdict.counts}")
     assert verdict.complaints == []
     assert verdict.acknowledged
 
 
-def first_complaint_of_the_impatient():
-    runs = (impatience_storm(seed).run() for seed in range(40))
+def first_complaint_of_clients_that_give_up():
+    runs = (giving_up_storm(seed).run() for seed in range(40))
     return next((each for verdict in runs for each in verdict.complaints), "")
 
 
 def test_a_renewal_without_a_bound_is_caught(monkeypatch):
     monkeypatch.setattr("anel.raft.client.RENEWABLE_MS", 10**9)
-    assert "GIVEN_UP" in first_complaint_of_the_impatient()
+    assert "GIVEN_UP" in first_complaint_of_clients_that_give_up()
 
 
 def test_a_node_that_holds_no_write_behind_an_abandoned_one_is_caught(monkeypatch):
     monkeypatch.setattr(AbandonedWrites, "holds", lambda *_: False)
-    assert "CLOSED" in first_complaint_of_the_impatient()
+    assert "CLOSED" in first_complaint_of_clients_that_give_up()
 
 
 def test_a_node_that_begins_overdue_commands_is_caught(monkeypatch):
     monkeypatch.setattr(Client, "is_overdue", lambda _: False)
-    assert " holds " in first_complaint_of_the_impatient()
+    assert " holds " in first_complaint_of_clients_that_give_up()

@@ -241,7 +241,7 @@ def test_suspended_healing_begins_when_its_time_has_come():
 
 @pytest.mark.parametrize("victim", [0, 2])
 def test_a_leave_finishes_although_a_member_dies_meanwhile(victim, monkeypatch):
-    town = HealingRing(6, settings={"heal_after_s": 45})  # Longer than a change's patience.
+    town = HealingRing(6, settings={"heal_after_s": 45})  # Longer than a change's timeout.
     hold_up_changes(monkeypatch)
     town.leave(4)
     assert town.world.run(WAIT_MS, lambda: town.first.ring.view.change is not None)

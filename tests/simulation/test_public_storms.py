@@ -14,7 +14,7 @@ from anel.doors.kit.objects.records import PRIVATE, Condition, PublicAccess
 from anel.doors.kit.objects.store import ObjectStore
 from anel.errors import AnelError
 from anel.simulation.storms.object_storm import BUCKET, ObjectStorm
-from anel.simulation.workloads.client_flows import PATIENCE_MS
+from anel.simulation.workloads.client_flows import TIMEOUT_MS
 from anel.simulation.world import MS
 
 pytestmark = pytest.mark.sim
@@ -78,7 +78,7 @@ class PublicStorm(ObjectStorm):
         self.ring.complaints += [f"{e.etag} was public" for e in shown if SECRET in e.etag]
 
     def judge_history(self, checker):
-        self.world.run(PATIENCE_MS)  # Each request has left the timer of its timeout.
+        self.world.run(TIMEOUT_MS)  # Each request has left the timer of its timeout.
         return []
 
 

@@ -24,7 +24,7 @@ from tests.kit.streams.connection import Endpoint
 from tests.kit.streams.ring import StreamRing
 from tests.kit.streams.statements import Statements
 from tests.simulation.pairs.scenes.kafka import _APIS
-from tests.simulation.return_storm import CHEAP, PASSWORD, PATIENCE_MS
+from tests.simulation.return_storm import CHEAP, PASSWORD, TIMEOUT_MS
 
 BOOTSTRAPPING = 0x1002  # After this error of CQL, drivers try their next node.
 
@@ -81,7 +81,7 @@ class TunedRing(StreamRing):
         )
 
     def until(self, condition):
-        assert self.run(PATIENCE_MS, condition)
+        assert self.run(TIMEOUT_MS, condition)
 
     def finish(self, coroutine):
         task = self.loop.create_task(coroutine)

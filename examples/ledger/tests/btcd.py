@@ -13,7 +13,7 @@ from tests.running import wait
 from anel.testing.free_ports import FreePorts
 
 VERSION = "v0.26.2"
-PATIENCE_S = 300
+TIMEOUT_S = 300
 
 
 class RefusedError(Exception):
@@ -76,7 +76,7 @@ class Btcd:
         request = Request(f"http://127.0.0.1:{self.rpc}", body)
         request.add_header("Authorization", "Basic " + b64encode(b"u:p").decode())
         try:
-            with urlopen(request, timeout=PATIENCE_S) as answer:
+            with urlopen(request, timeout=TIMEOUT_S) as answer:
                 told = json.load(answer)
         except HTTPError as error:
             told = json.load(error)
@@ -87,5 +87,5 @@ class Btcd:
     def stop(self) -> None:
         """End it."""
         self._process.terminate()
-        self._process.wait(PATIENCE_S)
+        self._process.wait(TIMEOUT_S)
         self._log.close()

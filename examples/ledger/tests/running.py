@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.request import urlopen
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 class RunningLedger:
@@ -27,7 +27,7 @@ class RunningLedger:
 
     def get(self, path: str) -> str:
         """Ask as a wallet does."""
-        with urlopen(self.url + path, timeout=PATIENCE_S) as answer:
+        with urlopen(self.url + path, timeout=TIMEOUT_S) as answer:
             text: str = answer.read().decode()
         return text
 
@@ -38,7 +38,7 @@ class RunningLedger:
         self._log.close()
 
 
-def wait(holds, seconds: float = PATIENCE_S) -> None:
+def wait(holds, seconds: float = TIMEOUT_S) -> None:
     """Wait until something holds."""
     ends = time.monotonic() + seconds
     while not holds():

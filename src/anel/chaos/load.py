@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from anel.chaos.links.link import Failed, Unexpected
-from anel.chaos.seen import Patient, Seen
+from anel.chaos.seen import ClientRecord, Seen
 from anel.chaos.workloads.workload import Turn, Workload
 
 # Turns stay in memory until checked, about 300 bytes each, so longer runs go slower.
@@ -20,7 +20,7 @@ class _Client:
     def __init__(self, workload: Workload, turn: Turn, seen: Seen, pace_s: float) -> None:
         self.workload = workload
         self.turn = turn
-        self.patient = Patient(seen)
+        self.record = ClientRecord(seen)
         self.pace_s = pace_s
         self.last_failure = "no answer"
         self.served_ns: deque[int] = deque(
@@ -94,11 +94,11 @@ class Load:
                 await client.turn()
             except Failed as failure:
                 client.last_failure = failure.name
-                client.patient.failed(began_ns, failure.name)
+                client.record.failed(began_ns, failure.name)
                 if isinstance(failure, Unexpected):
                     client.workload.complain(f"unexpected error: {failure.name}")
             else:
-                client.patient.answered(began_ns, time.monotonic_ns())
+                client.record.answered(began_ns, time.monotonic_ns())
                 client.served_ns.append(began_ns)
             spent_s = (time.monotonic_ns() - began_ns) / 1e9
             await asyncio.sleep(max(RETRY_S, client.pace_s - spent_s))

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from anel.chaos.seen import quantile
 
 PACE_S = 0.02
-PATIENCE_S = 3.0
+TIMEOUT_S = 3.0
 BODY_BYTES_MAX = 1 << 20
 SECONDS_A_YEAR = 365 * 24 * 3600
 
@@ -70,10 +70,10 @@ class Prober:
 
     async def _ask(self) -> str:
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 return await get(self._port, self._path)
         except TimeoutError:
-            return f"no answer in {PATIENCE_S:.0f} s"
+            return f"no answer in {TIMEOUT_S:.0f} s"
         except OSError, EOFError:
             return "connection lost"
 

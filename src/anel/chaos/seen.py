@@ -35,7 +35,7 @@ class Seen:
         }
 
 
-class Patient:
+class ClientRecord:
     """Records one client's successes and failures in the shared `Seen` of its workload."""
 
     def __init__(self, seen: Seen) -> None:

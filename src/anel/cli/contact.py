@@ -39,9 +39,9 @@ from anel.supervisors.failures import NoRing, NothingRuns
 from anel.supervisors.up_options import DATA_DEFAULT
 
 CONTACT_DEFAULT = "127.0.0.1:8500"
-PATIENCE_SECONDS = 2.0
-CHANGE_PATIENCE_SECONDS = 15.0  # A schema change waits for every node that can be reached.
-RELAY_PATIENCE_SECONDS = 2 * PATIENCE_SECONDS  # The node first waits for the others.
+TIMEOUT_SECONDS = 2.0
+CHANGE_TIMEOUT_SECONDS = 15.0  # A schema change waits for every node that can be reached.
+RELAY_TIMEOUT_SECONDS = 2 * TIMEOUT_SECONDS  # The node first waits for the others.
 ASKED_AT_ONCE_MAX = 16
 NO_NODE = "not an Anel node"
 TLS_ONLY = "it accepts TLS only: use anel --ca FILE"
@@ -90,15 +90,15 @@ class Contact:
             AnelError: The node returned an error, whose code and message are kept.
         """
         query = f"?{urlencode(fields, doseq=True)}" if fields else ""
-        return self._ask("GET", path + query, None, PATIENCE_SECONDS)
+        return self._ask("GET", path + query, None, TIMEOUT_SECONDS)
 
     def get_slowly(self, path: str) -> Json:
         """Like `get`, for an answer that takes many reads."""
-        return self._ask("GET", path, None, CHANGE_PATIENCE_SECONDS)
+        return self._ask("GET", path, None, CHANGE_TIMEOUT_SECONDS)
 
     def change(self, method: str, path: str, body: Body) -> Json:
         """Send a modifying request to the first node that answers."""
-        return self._ask(method, path, body, CHANGE_PATIENCE_SECONDS)
+        return self._ask(method, path, body, CHANGE_TIMEOUT_SECONDS)
 
     def relayed(self, doors: Iterable[str]) -> dict[str, Json]:
         """Return the nodes' own statuses by id, as one node collects them from the others.
@@ -111,7 +111,7 @@ class Contact:
             return {}
         asked = self.at(self.answered) if self.answered else self
         try:
-            return dict(asked._ask("GET", "/statuses", None, RELAY_PATIENCE_SECONDS))
+            return dict(asked._ask("GET", "/statuses", None, RELAY_TIMEOUT_SECONDS))
         except AnelError:  # The node is away or not ready, so the caller asks each node.
             return {}
 
@@ -159,7 +159,7 @@ class Contact:
         if not self._cluster_name or address in self._recognised:
             return ""
         try:
-            status = ask(address, "GET", "/status", seconds=PATIENCE_SECONDS)
+            status = ask(address, "GET", "/status", seconds=TIMEOUT_SECONDS)
         except (OSError, HTTPException) as error:
             return why(error)
         except LoginFailed:
@@ -237,7 +237,7 @@ def with_running_ring(error: NoRing) -> NothingRuns:
         return error
     try:
         # Not by `ask`, which would prompt for a password.
-        with closing(connection_to(CONTACT_DEFAULT, PATIENCE_SECONDS)) as connection:
+        with closing(connection_to(CONTACT_DEFAULT, TIMEOUT_SECONDS)) as connection:
             connection.request("GET", "/status")
             folder = msgspec.json.decode(
                 connection.getresponse().read(), type=_Home
@@ -342,7 +342,7 @@ def ask_all(addresses: Iterable[str], path: str) -> dict[str, Any]:
 
     def one(address: str) -> Json:
         try:
-            return ask(address, "GET", path, seconds=PATIENCE_SECONDS)
+            return ask(address, "GET", path, seconds=TIMEOUT_SECONDS)
         except LoginFailed:
             return {}
         except OSError, HTTPException, AnelError:

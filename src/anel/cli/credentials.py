@@ -21,7 +21,7 @@ from anel.config import OPERATOR_SOCKET
 from anel.system.sockets import ask
 
 USER, PASSWORD_FILE = "ANEL_USER", "ANEL_PASSWORD_FILE"
-_PATIENCE_S = 5.0
+_TIMEOUT_S = 5.0
 
 
 class Credentials:
@@ -59,7 +59,7 @@ class Credentials:
         if folder is None or order is None:
             return None
         try:
-            answer = dict(json.loads(ask(folder / OPERATOR_SOCKET, order, _PATIENCE_S)))
+            answer = dict(json.loads(ask(folder / OPERATOR_SOCKET, order, _TIMEOUT_S)))
         except OSError, ValueError:
             return None
         return None if "error" in answer else answer
@@ -98,7 +98,7 @@ def enter(folder: Path) -> tuple[Login, str] | None:
         return None
 
     try:
-        answer = json.loads(ask(path, b'{"do": "enter"}', _PATIENCE_S))
+        answer = json.loads(ask(path, b'{"do": "enter"}', _TIMEOUT_S))
         entered = Login("", answer["password"]), answer["http"]
     except OSError, ValueError, KeyError:
         return None

@@ -10,7 +10,7 @@ import sys
 
 from anel.system.sockets import short_path, unix_socket
 
-_PATIENCE_S = 5.0
+_TIMEOUT_S = 5.0
 
 
 def ready(data: str) -> int:
@@ -37,7 +37,7 @@ def ready(data: str) -> int:
 
 def _waits_for(folder: str) -> str:
     with unix_socket() as connection, short_path(f"{folder}/operator.sock") as name:
-        connection.settimeout(_PATIENCE_S)
+        connection.settimeout(_TIMEOUT_S)
         connection.connect(name)
         connection.sendall(b'{"do": "ready"}\n')
         answer = json.loads(connection.makefile("rb").read())

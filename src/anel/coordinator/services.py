@@ -38,7 +38,7 @@ type Failure = RequestRefused | RequestFailed
 """The error of a failed request, which is passed to its callback instead of being raised."""
 
 SPECULATE_MS = 50  # After this a read asks one more replica; well above a sync under load.
-PATIENCE_MS = 500  # A quarter of a write's timeout, so that another holder has time too.
+HOLDER_TIMEOUT_MS = 500  # A quarter of a write's timeout, so that another holder has time too.
 RETRY_MS = 20  # Long enough to pull a newer ring view before a request is resent.
 
 type BeforePage = Callable[
@@ -133,7 +133,8 @@ class Services:
         late: Runs speculative retries of reads after SPECULATE_MS.
         retry: Repeats requests after RETRY_MS, when ring views differed.
         held: Answers writes after WRITE_HELD_MS, while a replica is behind (`credit`).
-        patience: Passes over the holders of a logged batch that are silent for PATIENCE_MS.
+        holder_timeouts: Passes over the holders of a logged batch that are silent for
+            HOLDER_TIMEOUT_MS.
         hot_keys: Samples the partitions of requests, by their prefixes.
         stretch: The factor by which a busy machine lengthens timeouts; `*_timeout_ms` include it.
     """
@@ -151,7 +152,7 @@ class Services:
     late: Later
     retry: Later
     held: Later
-    patience: Later
+    holder_timeouts: Later
     credit: Credit
     hot_keys: HotKeys
     lifts: Lifts
@@ -251,7 +252,7 @@ class Services:
         A disk that is merely busy is waited for, since it has the latest writes of its own clients.
         """
         if keyspace.replication.total > 1:
-            return self.await_own_disk(PATIENCE_MS, take, ask_others)
+            return self.await_own_disk(HOLDER_TIMEOUT_MS, take, ask_others)
         timeout_ms = self.read_timeout_ms
         return self.await_own_disk(timeout_ms, take, lambda: fail(ReadTimeout(level, 1, 0)))
 

@@ -54,7 +54,7 @@ WAYS_OUT = (
     "start them, cancel the change (anel ring --give-up), or drop the data that only they held "
     "(anel ring --accept-loss)"
 )
-PATIENCE_NS = 30_000_000_000  # How long a change waits for a dead receiving node.
+DEAD_RECEIVER_TIMEOUT_NS = 30_000_000_000  # How long a change waits for a dead receiving node.
 _DEAD_RECEIVERS = (
     "the ring change (%s) cannot end without node %s, which must receive rows and has been dead "
     "for %d s; it is cancelled, unless it can go on for other nodes that join"
@@ -272,7 +272,12 @@ class RingChanges:
             if dead := self._long_dead():
                 names = ", ".join(map(short, dead))
                 if logged != names:
-                    _log.warning(_DEAD_RECEIVERS, what, logged := names, PATIENCE_NS // 10**9)
+                    _log.warning(
+                        _DEAD_RECEIVERS,
+                        what,
+                        logged := names,
+                        DEAD_RECEIVER_TIMEOUT_NS // 10**9,
+                    )
                 targets = [target_of(each.replication) for each, _, _ in self._keyspaces()]
                 following = partial(given_up_for, dead, replications=[*dict.fromkeys(targets)])
                 await self._end(view, f"given up: {names}", following)
@@ -378,7 +383,7 @@ class RingChanges:
         )
 
     def _long_dead(self) -> tuple[NodeId, ...]:
-        """Return the receiving nodes that have been dead for longer than PATIENCE_NS.
+        """Return the receiving nodes that have been dead for longer than DEAD_RECEIVER_TIMEOUT_NS.
 
         For a node that is already a member, the wait restarts whenever the change makes progress,
         since the change may complete without that node. Nodes that will go out are waited for.
@@ -394,7 +399,7 @@ class RingChanges:
         return tuple(
             node
             for node, since in self._dead_since.items()
-            if now_ns - since > PATIENCE_NS and not self._will_go_out(node)
+            if now_ns - since > DEAD_RECEIVER_TIMEOUT_NS and not self._will_go_out(node)
         )
 
     async def _end(

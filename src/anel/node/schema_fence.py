@@ -25,7 +25,7 @@ from anel.raft.ranges.ownership import Span, without
 
 _CALLS = "schema fence"  # Sent between nodes: never change.
 _PAUSE_MS = 30  # Followers report with the next heartbeat. Each further pause is twice as long.
-_PATIENCE_NS = 2_000_000_000  # It outlasts an election, and no client gives up so soon.
+_TIMEOUT_NS = 2_000_000_000  # It outlasts an election, and no client gives up so soon.
 
 _decode_question = msgspec.msgpack.Decoder(tuple[bytes, int]).decode
 _decode_leaves = msgspec.msgpack.Decoder(list[Span]).decode
@@ -43,7 +43,7 @@ class SchemaFence:
     def fence(self, table: Table, done: Callable[[AnelError | None], None]) -> None:
         """Call `done` with None once every later write to a table meets its present options."""
         version = self._schema.altered_at
-        deadline_ns = self._env.now_ns() + _PATIENCE_NS
+        deadline_ns = self._env.now_ns() + _TIMEOUT_NS
 
         def ask(left: tuple[Span, ...], pause_ms: int) -> None:
             # The drop of another table can lower the version, but not below this table's options.

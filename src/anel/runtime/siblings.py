@@ -13,7 +13,7 @@ from anel.runtime.net import local_socket
 from anel.runtime.process_settings import process_folder
 
 SOCKET = "process.sock"
-PATIENCE_S = 4.0  # Metrics may wait 2 s for the backlog; a probe of Kubernetes waits 5 s.
+TIMEOUT_S = 4.0  # Metrics may wait 2 s for the backlog; a probe of Kubernetes waits 5 s.
 
 
 class Siblings:
@@ -67,7 +67,7 @@ class Siblings:
 async def _ask(folder: Path, question: bytes) -> bytes | None:
     """Return a process's answer: empty if it gives none, and None if it has left the ring."""
     try:
-        return await local_socket.ask_on_loop(folder / SOCKET, question, PATIENCE_S)
+        return await local_socket.ask_on_loop(folder / SOCKET, question, TIMEOUT_S)
     except OSError:
         try:
             return None if has_left(folder) else b""

@@ -132,7 +132,7 @@ class MachineSupervisor(Supervision[Process]):
             self.members.remove(process)
             self._say(f"{process.name} has left the ring, so it is not started")
 
-    def _patience(self) -> float:
+    def _sleep_s_max(self) -> float:
         return max(0.0, self._beat_at - time.monotonic())
 
     def look(self) -> None:

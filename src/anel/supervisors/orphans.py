@@ -16,7 +16,7 @@ from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.ports import claim_path, command_of
 from anel.system.sockets import is_free
 
-PATIENCE_SECONDS = 3.0
+TIMEOUT_SECONDS = 3.0
 STOP_SECONDS_MAX = 60.0  # The same limit as `anel up` has for its own nodes.
 STEP_SECONDS = 0.01
 
@@ -26,7 +26,7 @@ def await_deleted_ring(folder: DataFolder) -> None:
 
     If that folder was only renamed, its ring goes on, and this one gets other ports.
     """
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not claim_path(folder.path) and time.monotonic() < deadline:
         time.sleep(STEP_SECONDS)
 
@@ -42,7 +42,7 @@ def clear(ring: dict[str, Any], folder: DataFolder, say: Callable[[str], None]) 
     ]
     names = ", ".join(f"node {node} (process {pid})" for node, pid in left)
     say(f"waiting for nodes of an earlier run that are still stopping: {names}")
-    left = _wait(ring, folder, PATIENCE_SECONDS)
+    left = _wait(ring, folder, TIMEOUT_SECONDS)
     for _, pid in left:
         _signal(pid, signal.SIGTERM)
         _signal(pid, signal.SIGCONT)  # A paused process cannot handle SIGTERM.
@@ -53,7 +53,7 @@ def clear(ring: dict[str, Any], folder: DataFolder, say: Callable[[str], None]) 
     while _running(ring, folder):
         time.sleep(STEP_SECONDS)
     # A dying process loses its command line before it releases its ports.
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while time.monotonic() < deadline and not all(
         is_free(host, int(port)) for host, port in addresses
     ):

@@ -39,7 +39,7 @@ class Supervision[M: Member](ABC):
         self._selector.register(self._wake_reader, EVENT_READ, self._woken)
 
     @abstractmethod
-    def _patience(self) -> float | None:
+    def _sleep_s_max(self) -> float | None:
         """Return how many seconds the loop may sleep, or None to sleep until it is woken."""
 
     @abstractmethod
@@ -64,7 +64,7 @@ class Supervision[M: Member](ABC):
             begin()
             while self._stopping_since is None or self._running():
                 is_stopping = self._stopping_since is not None
-                seconds = _STOPPING_PAUSE_SECONDS if is_stopping else self._patience()
+                seconds = _STOPPING_PAUSE_SECONDS if is_stopping else self._sleep_s_max()
                 for key, _ in self._selector.select(seconds):
                     key.data()
                 look()

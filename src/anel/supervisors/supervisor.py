@@ -111,7 +111,7 @@ class Supervisor(Supervision[Member]):
         for order, answer in early:
             self.order(order, answer)
 
-    def _patience(self) -> float | None:
+    def _sleep_s_max(self) -> float | None:
         starting = [member for member in self.members if member.state == STARTING]
         if not starting:
             return FOLDER_SECONDS

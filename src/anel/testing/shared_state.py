@@ -12,7 +12,7 @@ from anel.doors.resp.protocol.reply import bulks
 from anel.errors import RequestFailed
 from anel.metadata.schema_changes import Done
 from anel.node.node import Node
-from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS
+from anel.runtime.in_process.loop_thread import TIMEOUT_SECONDS
 from anel.testing.local_node import LocalNode
 from anel.testing.local_ring import LocalRing
 
@@ -71,7 +71,7 @@ def _serving(ring: LocalRing) -> int:
 def connect(node: LocalNode) -> Iterator[BinaryIO]:
     """Open a connection to a node's Redis port, for `ask`."""
     with socket.socket() as connection:
-        connection.settimeout(PATIENCE_SECONDS)
+        connection.settimeout(TIMEOUT_SECONDS)
         connection.connect(node.address("resp"))
         with connection.makefile("rwb") as link:
             yield link  # type: ignore[misc]

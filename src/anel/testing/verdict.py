@@ -78,8 +78,8 @@ class Judge:
         self._first = nodes[0]
         self._recording = recording
 
-    async def verdict(self, patience_s: float) -> Verdict:
-        """Run the check, giving the replicas `patience_s` to catch up."""
+    async def verdict(self, timeout_s: float) -> Verdict:
+        """Run the check, giving the replicas `timeout_s` to catch up."""
         recording = self._recording
         verdict = Verdict(
             recording.writes,
@@ -87,7 +87,7 @@ class Judge:
             stale_reads=recording.stale_count,
             stale_ms=max((read.ms for read in recording.stale), default=0.0),
         )
-        until = asyncio.get_running_loop().time() + patience_s
+        until = asyncio.get_running_loop().time() + timeout_s
         verdict.unread = [keys_in(prefix)[0] for prefix in await self._unfinished(until)]
         standing = dict(self._standing())
         for some in batched(list(standing.items()), AT_ONCE, strict=False):
@@ -98,7 +98,7 @@ class Judge:
                 elif not shows(raw, promise, self.covered_to(key, promise.suffix)):
                     verdict.lost.append(keys_in(key)[-1])
         lacking = standing
-        until = asyncio.get_running_loop().time() + patience_s
+        until = asyncio.get_running_loop().time() + timeout_s
         while lacking := {key: one for key, one in lacking.items() if self._lacks(key, one)}:
             if asyncio.get_running_loop().time() > until:
                 break

@@ -24,7 +24,7 @@ from anel.doors.cql.protocol import wire as cql
 from anel.doors.kafka.apis.sasl import SASL_AUTHENTICATE, SASL_HANDSHAKE
 from anel.doors.kafka.errors import Code
 from anel.limits import MIB, S3_BUFFERED_BYTES_MAX
-from tests.acceptance.clients import PATIENCE_S
+from tests.acceptance.clients import TIMEOUT_S
 from tests.kit.kafka import Wire, checked, records_in
 from tests.kit.kafka_groups import Member
 from tests.process.kit.cql_frames import startup
@@ -48,7 +48,7 @@ class User:
         self.key = key
 
     def connect(self, door):
-        link = socket.create_connection(self.clients.address(door), PATIENCE_S)
+        link = socket.create_connection(self.clients.address(door), TIMEOUT_S)
         return self.clients.enter_context(link)
 
     def kafka(self, how="password"):

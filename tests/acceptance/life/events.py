@@ -70,7 +70,7 @@ def come_back(life):
     ring.get_back(node)
     wait_until(
         lambda: not any(ring.metric(node, name) for name in _RETURN_METRICS),
-        within_ms=ring.patience_ms,
+        within_ms=ring.timeout_ms,
     )
 
 

@@ -11,7 +11,7 @@ from types import MappingProxyType
 import redis
 from redis.exceptions import NoPermissionError
 
-from tests.acceptance.clients import PATIENCE_S, Clients, Login
+from tests.acceptance.clients import TIMEOUT_S, Clients, Login
 from tests.acceptance.sample import SECRET, Manual, Sample
 from tests.process.kit.waiting import wait_until
 
@@ -493,7 +493,7 @@ def eavesdrop(clients: Clients) -> Iterator[list[bytes]]:
     with ExitStack() as stack:
         connections = []
         for command in ("PING", *_LISTENING):
-            connection = socket.create_connection(clients.address("resp"), PATIENCE_S)
+            connection = socket.create_connection(clients.address("resp"), TIMEOUT_S)
             connections.append(stack.enter_context(connection))
             ask(connection, f'HELLO 3 AUTH {name} "{password}"', command)
         yield heard

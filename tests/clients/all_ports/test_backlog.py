@@ -45,7 +45,7 @@ def exporter_of(nodes, expected):
     return wait_until(find)
 
 
-def test_one_node_exports_the_rings_figures_and_another_takes_over(patient_nodes) -> None:
+def test_one_node_exports_the_rings_figures_and_another_takes_over(long_node_timeouts) -> None:
     with cluster(3, store="memory") as ring:
         sqs = aws.connect(ring.nodes[1].url("aws"), "sqs")
         queue, empty = Queue(sqs), Queue(sqs, fifo=True)
@@ -96,7 +96,7 @@ def test_one_node_exports_the_rings_figures_and_another_takes_over(patient_nodes
         wait_until(is_unmeasured)
 
 
-def test_a_role_sees_only_the_figures_of_what_it_may_read(patient_nodes) -> None:
+def test_a_role_sees_only_the_figures_of_what_it_may_read(long_node_timeouts) -> None:
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,), root = ring.nodes, ("root", "secret")
         with Wire(node.address("kafka"), root) as wire:

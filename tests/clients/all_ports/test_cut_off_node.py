@@ -18,7 +18,7 @@ from anel.errors import RequestFailed
 from anel.testing import local_ring
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.cut_off import cut_off, eventually
-from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.cql_client import long_timeout_cluster
 
 
 @pytest.fixture
@@ -68,7 +68,7 @@ def test_cassandra_driver_and_a_load_balancer_move_to_the_majority(ring: LocalRi
     profiles = {
         EXEC_PROFILE_DEFAULT: ExecutionProfile(consistency_level=ConsistencyLevel.QUORUM)
     }
-    with patient_cluster(
+    with long_timeout_cluster(
         [ring.nodes[0].address("cql")], execution_profiles=profiles
     ) as cluster:
         session = cluster.connect("k", wait_for_all_pools=True)

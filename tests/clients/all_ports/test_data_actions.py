@@ -89,7 +89,7 @@ VALUES = {  # Enough for each action of a view to reach its protocol.
 
 
 @pytest.fixture(scope="module")
-def node(patient_nodes):
+def node(long_node_timeouts):
     with cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
         yield ring.nodes[0]
 
@@ -123,7 +123,7 @@ def offered(http, name, *path):
     return lambda **typed: act(http, path[0], name, values | typed)
 
 
-def test_every_action_needs_the_setting_its_own_site_and_the_permission(patient_nodes):
+def test_every_action_needs_the_setting_its_own_site_and_the_permission(long_node_timeouts):
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,) = ring.nodes
         root, reader = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
@@ -183,7 +183,7 @@ def grant(root, role, permissions, resource):
     assert status == 200, answer
 
 
-def test_a_role_is_offered_the_actions_for_which_it_has_the_permission(patient_nodes):
+def test_a_role_is_offered_the_actions_for_which_it_has_the_permission(long_node_timeouts):
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,) = ring.nodes
         root, ana = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
@@ -589,7 +589,7 @@ def test_a_binary_field_of_a_streams_message_is_downloaded_exactly(http, cache):
     assert http.send("GET", "/data", path=path, download=digest) == (200, NASTY)
 
 
-def test_a_member_survives_an_edit_that_is_refused(patient_nodes):
+def test_a_member_survives_an_edit_that_is_refused(long_node_timeouts):
     with cluster(1, store="memory") as ring, writes_allowed(ring.nodes[0]):
         http = HttpClient(ring.nodes[0])
         query(http, "redis", "SADD k a b")

@@ -30,7 +30,7 @@ from tests.kit.http import HttpClient
 from tests.kit.kafka import Wire
 from tests.kit.kafka_groups import Member
 from tests.kit.queues import Queue
-from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.cql_client import long_timeout_cluster
 from tests.process.kit.waiting import wait_until
 from tests.vectors.cql_corpus import Statement
 
@@ -39,7 +39,7 @@ NASTY = b"<img src=x onerror=alert(1)>*\\\xff\n"
 
 
 @pytest.fixture(scope="module")
-def ring(patient_nodes):
+def ring(long_node_timeouts):
     with cluster(3, store="memory") as ring:
         yield ring
 
@@ -595,7 +595,7 @@ def test_why_shows_a_redis_key_with_its_leader(http, cache) -> None:
     assert http.send("GET", "/why", key="x", table="k.missing")[0] == 404
 
 
-def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None:
+def test_a_role_browses_and_queries_only_what_it_may_read(long_node_timeouts) -> None:
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,) = ring.nodes
         root, ana = HttpClient(node, ("root", "secret")), HttpClient(node, ("ana", "pw"))
@@ -644,7 +644,7 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
         with writes_allowed(node):
             query(root, "cql", "ALTER TABLE k.public ADD v text MASKED WITH mask_default()")
             query(root, "cql", "INSERT INTO k.public (p, v) VALUES (1, 'SECRET')")
-        with patient_cluster(
+        with long_timeout_cluster(
             [node.address("cql")],
             auth_provider=PlainTextAuthProvider("root", "secret"),
             protocol_version=5,
@@ -676,7 +676,7 @@ def test_a_role_browses_and_queries_only_what_it_may_read(patient_nodes) -> None
 
 
 @pytest.fixture(scope="module")
-def fed_node(patient_nodes):
+def fed_node(long_node_timeouts):
     """A node with a table that has a topic, and a role that may read only the ports' keyspaces."""
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,) = ring.nodes

@@ -26,8 +26,8 @@ from anel.security.role import declared_names
 from anel.testing.local_ring import LocalRing
 from tests.clients.kit.compose_clients import fetch
 from tests.clients.kit.redis_client import redis_client
-from tests.process.kit.cql_client import patient_cluster
-from tests.process.kit.live_ring import PATIENT_NODES, started
+from tests.process.kit.cql_client import long_timeout_cluster
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, started
 from tests.process.kit.waiting import wait_until
 
 ROLES = """
@@ -164,7 +164,7 @@ def anonymous(node, path):
 
 @contextmanager
 def cql(node, user, password):
-    with patient_cluster(
+    with long_timeout_cluster(
         [node.address("cql")],
         protocol_version=5,
         auth_provider=PlainTextAuthProvider(user, password),
@@ -541,7 +541,7 @@ def test_anel_up_takes_variables_and_files_and_has_it_all_when_it_shows_its_tabl
     (tmp_path / "more.json").write_text('{"role": {"ana": {"password_file": "password"}}}')
     settings = '[declare]\nfile = "more.json"\n[declare.role.rui]\npassword_file = "password"'
     (tmp_path / "settings.toml").write_text(settings)
-    variables = PATIENT_NODES | {"ANEL_DECLARE_BUCKETS": "one,two"}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_DECLARE_BUCKETS": "one,two"}
     arguments = "--config", str(tmp_path / "settings.toml")
     with started(tmp_path / "ring", 1, *arguments, variables=variables) as up:
         node = SimpleNamespace(url=lambda door: f"http://127.0.0.1:{up.port(0, door)}")

@@ -15,7 +15,7 @@ import pytest
 from anel.backup.reading.backup_set import BackupSet
 from anel.data.mutation import stamp_of_record, suffix_in
 from anel.storage.summary import after
-from tests.acceptance.clients import PATIENCE_S
+from tests.acceptance.clients import TIMEOUT_S
 from tests.acceptance.ring import Ring
 from tests.clients.kit.every_port_load import Cql, EveryPortLoad, Kafka
 from tests.process.kit.evidence import IS_LONG, by_length, tell
@@ -44,7 +44,7 @@ def wait_until_clients_use_the_members(ring, load):
         (slots,) = clients.redis().execute_command("CLUSTER", "SLOTS")
     assert {node[1] for node in slots[2:]} == ports("resp")
     # Kafka's producers are still told of the nodes that are out; none of those holds a partition.
-    found = load.writers[Kafka].producer.list_topics("ledger", PATIENCE_S)
+    found = load.writers[Kafka].producer.list_topics("ledger", TIMEOUT_S)
     replicas = found.topics["ledger"].partitions[0].isrs
     assert len(set(replicas) & set(ring.members)) == COPIES
     load.go_on()

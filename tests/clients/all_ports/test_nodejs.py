@@ -17,7 +17,7 @@ from tests.clients.kit.redis_client import redis_client
 from tests.clients.kit.task_queue import NODES, TaskQueue, check_every_task_ends
 from tests.kit.notices import logged_notices, noticed
 from tests.process.kit.evidence import IS_LONG, by_length
-from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, started
+from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, LONG_NODE_TIMEOUTS, started
 
 pytestmark = pytest.mark.node
 
@@ -130,7 +130,7 @@ def test_bullmq_adds_works_off_and_removes_jobs_while_the_leader_is_killed(judge
 
 
 def test_backlogs_are_removed_while_other_keys_are_served(judge: Path, tmp_path: Path) -> None:
-    variables = AS_USERS_HAVE_THEM if IS_LONG else PATIENT_NODES
+    variables = AS_USERS_HAVE_THEM if IS_LONG else LONG_NODE_TIMEOUTS
     with started(tmp_path / "data", 3, variables=variables) as up:
         for action in ("trim", "clean", "drain"):
             program = judge.with_name("backlog.mjs")

@@ -19,7 +19,7 @@ from tests.process.kit.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
-def ring(patient_nodes):
+def ring(long_node_timeouts):
     with cluster(3, store="memory") as ring:
         yield ring
 

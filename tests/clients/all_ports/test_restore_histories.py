@@ -35,7 +35,7 @@ from tests.kit import aws
 from tests.kit.kafka import checked, records_in
 from tests.kit.kafka_groups import Member, Producer, read_committed
 from tests.kit.queues import Queue
-from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.cql_client import long_timeout_cluster
 from tests.process.kit.waiting import wait_until
 
 TOPIC, QUEUE = Wanted("topic", "events"), Wanted("queue", "jobs")
@@ -367,7 +367,7 @@ def test_a_stream_that_the_replacing_backup_lacks_reuses_no_number(tmp_path):
 def test_the_topic_of_a_restored_cql_table_reuses_no_offset(site, tmp_path):
     def run_cql(site, *statements):
         host, port = site.node.address("cql")
-        with patient_cluster([host], port, protocol_version=4) as cluster:
+        with long_timeout_cluster([host], port, protocol_version=4) as cluster:
             session = cluster.connect()
             for statement in statements:
                 session.execute(statement)

@@ -22,7 +22,7 @@ from anel.errors import CommandFailed, RequestFailed
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit import aws
 from tests.kit.queues import Queue
-from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.cql_client import long_timeout_cluster
 from tests.process.kit.waiting import wait_until
 
 SCHEMA = """
@@ -43,7 +43,7 @@ class Shop(Site):
         self.target = target
         host, port = self.node.address("cql")
         self.cql = stack.enter_context(
-            patient_cluster([host], port, protocol_version=4)
+            long_timeout_cluster([host], port, protocol_version=4)
         ).connect()
         self.cql.default_timeout = None
         self.keys = stack.enter_context(

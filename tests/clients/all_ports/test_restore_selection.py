@@ -12,10 +12,10 @@ from anel.errors import AnelError, InvalidRequest
 from tests.clients.all_ports.test_restore_collisions import Site
 from tests.kit import aws
 from tests.kit.queues import Queue
-from tests.process.kit.cql_client import patient_cluster
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.cql_client import long_timeout_cluster
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
-PATIENCE_S = PATIENCE_MS / 1000
+TIMEOUT_S = TIMEOUT_MS / 1000
 SCHEMA = """
 CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 CREATE TYPE shop.place (street text);
@@ -35,10 +35,10 @@ def story(tmp_path_factory):
         site = Site(stack, "rocksdb")
         host, port = site.node.address("cql")
         session = stack.enter_context(
-            patient_cluster([host], port, protocol_version=4)
+            long_timeout_cluster([host], port, protocol_version=4)
         ).connect()
         for statement in SCHEMA.split(";"):
-            session.execute(statement, timeout=PATIENCE_S)
+            session.execute(statement, timeout=TIMEOUT_S)
         site.kafka.create("events", partitions=3)
         site.kafka.append("events", (b"k", b"third"), index=2)
         site.create_table()
@@ -146,21 +146,21 @@ def test_a_topics_transactions_end_as_their_coordinator_had_decided(
     producers = {}
     for name in ("open", "decided"):
         producer = producers[name] = Producer(settings | {"transactional.id": name})
-        producer.init_transactions(PATIENCE_S)
+        producer.init_transactions(TIMEOUT_S)
         producer.begin_transaction()
         producer.produce("payments", name.encode())
         producer.flush()
     with monkeypatch.context() as patch:
         patch.setattr(Coordinator, "_finish", stay_unfinished)
-        producers["decided"].commit_transaction(PATIENCE_S)
+        producers["decided"].commit_transaction(TIMEOUT_S)
         backup = site.back_up(tmp_path / "backup")
-    producers["open"].commit_transaction(PATIENCE_S)
+    producers["open"].commit_transaction(TIMEOUT_S)
     site.restore(backup, only=Wanted("topic", "payments", "paid"))
 
     consumer = Consumer(settings | {"group.id": "g", "enable.partition.eof": True})
     consumer.assign([TopicPartition("paid", 0, 0)])
     read = []
-    while not (message := consumer.poll(PATIENCE_S)).error():
+    while not (message := consumer.poll(TIMEOUT_S)).error():
         read.append(message.value())
     consumer.close()
     assert (message.error().code(), message.offset()) == (KafkaError._PARTITION_EOF, 4)

@@ -13,7 +13,7 @@ from botocore.auth import S3SigV4Auth, S3SigV4QueryAuth, SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.process.kit.live_ring import PATIENT_NODES, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, started
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
 
@@ -25,7 +25,7 @@ def up(tmp_path_factory: pytest.TempPathFactory) -> Iterator[UpProcess]:
     folder = tmp_path_factory.mktemp("signatures")
     add_encryption_key(folder)
     variables = {"ANEL_PASSWORDS": "required", "ANEL_ENCRYPTION_KEYS": str(folder / KEYS)}
-    with started(folder / "ring", 2, variables=PATIENT_NODES | variables) as running:
+    with started(folder / "ring", 2, variables=LONG_NODE_TIMEOUTS | variables) as running:
         (folder / "password").write_text("secret\n")
         for name, *more in (("root", "--superuser"), ("ana",)):
             order("add", name, *more, "--password-file", str(folder / "password"), up=running)

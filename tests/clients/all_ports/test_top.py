@@ -51,7 +51,7 @@ def top(node, *words):
 
 
 @pytest.fixture
-def ring(patient_nodes):
+def ring(long_node_timeouts):
     with cluster(3, store="memory") as started:
         yield started
 
@@ -114,7 +114,7 @@ def test_it_says_which_tables_queues_topics_and_buckets_take_the_space(ring):
     assert sizes == pytest.approx([1_000_000, 300_000, 200_000, 50_000], rel=0.2)
 
 
-def test_a_role_sees_only_the_names_that_it_may_read(patient_nodes):
+def test_a_role_sees_only_the_names_that_it_may_read(long_node_timeouts):
     with cluster(1, store="memory", roles={"root": "secret"}) as ring:
         (node,), root = ring.nodes, ("root", "secret")
         with Wire(node.address("kafka"), root) as wire:

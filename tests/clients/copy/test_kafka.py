@@ -23,7 +23,7 @@ from anel.testing.free_ports import FreePorts
 from anel.testing.local_ring import LocalRing
 from tests.clients.copy.kit import kafka_data, processes
 from tests.clients.copy.kit.command import copy, findings
-from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, SETTINGS, Cluster
+from tests.clients.copy.kit.kafka_data import DAY_MS, SETTINGS, TIMEOUT_S, Cluster
 from tests.clients.copy.kit.peers import SECRET
 from tests.kit.kafka import Wire, batch, checked
 from tests.kit.kafka_groups import Member, Producer
@@ -35,7 +35,7 @@ AT_ONCE = {"max.compaction.lag.ms": "1"}
 
 
 @pytest.fixture(scope="module")
-def rings(patient_nodes):
+def rings(long_node_timeouts):
     with LocalRing(1, replication=1) as first, LocalRing(3, durability="none") as second:
         yield first, second
 
@@ -323,7 +323,7 @@ def test_a_writer_that_is_led_to_another_cluster_later_sends_no_record(
     with closing(kafka_server.Server(endpoint)) as server, monkeypatch.context() as patch:
         patch.setattr("anel.doors.kafka.cluster.BrokerPlace", advertised)
         with pytest.raises(CommandFailed, match="leads to another cluster"):
-            server.patiently(lambda: server.wire.produce("t", 0, batch(b"stray")))
+            server.with_retries(lambda: server.wire.produce("t", 0, batch(b"stray")))
     assert target.end("t") == 0
 
 
@@ -419,14 +419,14 @@ def test_a_refused_record_stops_only_its_topic_and_leaves_no_hole(
 def test_an_open_transaction_is_refused_until_it_ends(source, target, move):
     source.create("t")
     producer = source.producer({"transactional.id": "open", "transaction.timeout.ms": 600_000})
-    producer.init_transactions(PATIENCE_S)
+    producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
-    producer.list_topics("t", PATIENCE_S)
+    producer.list_topics("t", TIMEOUT_S)
     producer.produce("t", "1", "a", partition=0)
-    producer.flush(PATIENCE_S)
+    producer.flush(TIMEOUT_S)
     source.send("t", records("b2"))
     assert "partition 0 has an open transaction at the source" in move(exits=1)
-    producer.commit_transaction(PATIENCE_S)
+    producer.commit_transaction(TIMEOUT_S)
     move()
     assert keys(target) == "ab"
 
@@ -438,7 +438,7 @@ def test_a_group_with_members_is_refused_until_they_leave(source, target, move):
     options = {"group.id": "busy", "enable.auto.commit": False, "session.timeout.ms": 300_000}
     with closing(Consumer(source.options | options)) as consumer:
         consumer.subscribe(["t"])
-        assert consumer.poll(PATIENCE_S).key() == b"b"
+        assert consumer.poll(TIMEOUT_S).key() == b"b"
         assert findings(move(exits=1), "not copied") == [
             "group busy: it has members: stop its consumers"
         ]
@@ -487,7 +487,7 @@ def test_a_topic_or_partition_that_appears_during_the_copy_is_named(source, move
     def compare_and_grow(*words):
         compare(*words)
         source.create("new")
-        source.admin.create_partitions([NewPartitions("t", 2)])["t"].result(PATIENCE_S)
+        source.admin.create_partitions([NewPartitions("t", 2)])["t"].result(TIMEOUT_S)
 
     source.create("t")
     compare = kafka_topic.TopicCopy.compare
@@ -668,7 +668,7 @@ def test_closing_ends_the_admin_client_although_an_exception_still_refers_to_it(
         client = server._admin
     # If it lived on with a request pending, Python could not exit.
     with pytest.raises(RuntimeError, match="closed"):
-        client.list_topics(timeout=PATIENCE_S)
+        client.list_topics(timeout=TIMEOUT_S)
 
 
 def test_logins_and_tls_work_with_few_rights_and_their_failures_are_named(source, tmp_path):

@@ -49,7 +49,7 @@ class Side:
 
 
 @pytest.fixture(scope="module")
-def sides(patient_nodes):
+def sides(long_node_timeouts):
     def side():
         ring = stack.enter_context(LocalRing(1, replication=1, durability="none"))
         address = ring.nodes[0].address("kafka")
@@ -73,7 +73,7 @@ def unfinished(target):
     return topic
 
 
-def agrees_impatiently(*urls):
+def agrees_with_short_timeouts(*urls):
     """Run a copy that gives up a request after a moment, and the command after three seconds."""
     options = kafka_server._client_options
     hasty = {"socket.timeout.ms": 500, "api.version.request.timeout.ms": 500}
@@ -114,7 +114,7 @@ def test_no_broken_request_makes_a_copy_agree_with_a_difference(
         topic = unfinished(target) if is_continued else f"copy-{next(_names)}"
         urls = source.url("t"), target.url(topic)
         breaker.arm(fault, number)
-        has_agreed = agrees_impatiently(*urls)
+        has_agreed = agrees_with_short_timeouts(*urls)
         breaker.fault = None
         if not has_agreed:
             copy(*urls)

@@ -59,7 +59,7 @@ def up(tmp_path_factory):
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch):
+def long_tolerance(monkeypatch):
     """Let a busy machine delay a write, and so its expiries."""
     monkeypatch.setattr(cql_compare, "EXPIRY_TOLERANCE_S", 200)
 

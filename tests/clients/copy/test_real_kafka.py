@@ -8,7 +8,7 @@ import pytest
 
 from tests.clients.copy.kit import jvm, kafka_data, processes
 from tests.clients.copy.kit.command import copy, findings
-from tests.clients.copy.kit.kafka_data import DAY_MS, PATIENCE_S, Cluster
+from tests.clients.copy.kit.kafka_data import DAY_MS, TIMEOUT_S, Cluster
 from tests.clients.copy.kit.processes import run_copy
 from tests.kit.kafka import Wire, checked
 from tests.kit.kafka_groups import Member
@@ -73,13 +73,13 @@ def test_what_cannot_move_is_named(kafka, ring):
     kafka.send("old", [b"new", old])  # Kafka keeps a segment as long as its newest record.
     kafka.create("open")
     producer = kafka.producer({"transactional.id": "open", "transaction.timeout.ms": 600_000})
-    producer.init_transactions(PATIENCE_S)
+    producer.init_transactions(TIMEOUT_S)
     producer.begin_transaction()
     producer.produce("open", b"uncommitted", partition=0)
-    producer.flush(PATIENCE_S)
+    producer.flush(TIMEOUT_S)
 
     large, transaction = findings(copy(kafka.url(), ring.url(), exits=1), "not copied")
-    producer.abort_transaction(PATIENCE_S)
+    producer.abort_transaction(TIMEOUT_S)
     assert re.match("topic large: partition 0 is incomplete: .*too large", large)
     assert transaction == "topic open: partition 0 has an open transaction at the source"
     assert ring.end("large") == 1

@@ -14,7 +14,7 @@ from examples.twissandra.site import Site, create_schema
 from examples.twissandra.tweets import EVERYBODY, Page, Tweets
 from tests.clients.kit import cql_survival
 from tests.clients.kit.cql_target import SECONDS_MAX
-from tests.process.kit.cql_client import patient_cluster
+from tests.process.kit.cql_client import long_timeout_cluster
 from tests.process.kit.up_process import UpProcess
 
 type Line = Callable[[str, str | None, int], Page]
@@ -40,7 +40,7 @@ def town(tmp_path: Path) -> Iterator[tuple[UpProcess, Tweets]]:
             consistency_level=ConsistencyLevel.QUORUM, request_timeout=SECONDS_MAX
         )
         points = [("127.0.0.1", started.port(node, "cql")) for node in range(3)]
-        with patient_cluster(
+        with long_timeout_cluster(
             points, execution_profiles={EXEC_PROFILE_DEFAULT: profile}
         ) as cluster:
             session = cluster.connect(wait_for_all_pools=True)

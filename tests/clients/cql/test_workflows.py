@@ -29,8 +29,8 @@ def test_gocql_1_7_keeps_100_workflows_while_each_node_is_killed(tmp_path: Path)
     install(["go", "build", "-mod=readonly", "-o", str(program), "."], FOLDER)
     with started(data, 3, "--own-addresses", "--protocols", "cql") as up:
         port = up.port(0, "cql")
-        patience = {"connect_timeout": SECONDS_MAX, "control_connection_timeout": SECONDS_MAX}
-        with Cluster(["127.0.0.1"], port, **patience) as cluster:
+        timeouts = {"connect_timeout": SECONDS_MAX, "control_connection_timeout": SECONDS_MAX}
+        with Cluster(["127.0.0.1"], port, **timeouts) as cluster:
             session = cluster.connect()
             for statement in SCHEMA:
                 session.execute(statement, timeout=SECONDS_MAX)

@@ -9,7 +9,7 @@ from tests.kit import aws
 
 
 @pytest.fixture(scope="session")
-def aws_ring(patient_nodes):
+def aws_ring(long_node_timeouts):
     with testing.cluster(3) as ring:
         yield ring
 

@@ -16,7 +16,7 @@ from cassandra.cluster import Cluster
 from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.clients.kit.every_port import PATIENCE_S
+from tests.clients.kit.every_port import TIMEOUT_S
 
 PAUSE_S = 0.5
 PARTITIONS = 6
@@ -132,10 +132,10 @@ def cql_probes(stack, access):
     )
     session = stack.enter_context(cluster).connect(wait_for_all_pools=True)
     copies = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
-    session.execute(f"CREATE KEYSPACE shop WITH replication = {copies}", timeout=PATIENCE_S)
+    session.execute(f"CREATE KEYSPACE shop WITH replication = {copies}", timeout=TIMEOUT_S)
     for table in ("plain", "claims"):
         text = f"CREATE TABLE shop.{table} (k int PRIMARY KEY, v int)"
-        session.execute(text, timeout=PATIENCE_S)
+        session.execute(text, timeout=TIMEOUT_S)
 
     def probe(kind, name, text):
         statement = session.prepare(text)
@@ -197,11 +197,11 @@ class KafkaClients:
         servers = ",".join(f"{host}:{access.port('kafka')}" for host in access.hosts)
         options = access.kafka(access.hosts[0]) | {"bootstrap.servers": servers, "log_level": 0}
         admin = AdminClient(options)
-        admin.create_topics([NewTopic("orders", PARTITIONS)])["orders"].result(PATIENCE_S)
+        admin.create_topics([NewTopic("orders", PARTITIONS)])["orders"].result(TIMEOUT_S)
         new_producer = partial(Producer, options | {"enable.idempotence": True})
         producer = new_producer()
         self._transactional = Producer(options | {"transactional.id": "orders"})
-        self._transactional.init_transactions(PATIENCE_S)
+        self._transactional.init_transactions(TIMEOUT_S)
         reading = {"auto.offset.reset": "earliest", "enable.auto.commit": False}
         consumer = Consumer(options | reading | {"group.id": "readers"})
         self._consumer = stack.enter_context(closing(consumer))
@@ -219,7 +219,7 @@ class KafkaClients:
         producer.produce(
             "orders", value, key, number % PARTITIONS, lambda error, _: outcomes.append(error)
         )
-        producer.flush(PATIENCE_S)
+        producer.flush(TIMEOUT_S)
         assert outcomes == [None], outcomes
         self._acknowledged.append(key)
 

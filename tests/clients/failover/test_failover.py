@@ -25,7 +25,7 @@ from tests.clients.kit.every_port import Access
 from tests.process.kit.evidence import IS_LONG, tell
 from tests.process.kit.init_machine import APPLICATION, PASSWORD, USER, InitMachine, succeed
 from tests.process.kit.live_ring import own_offset
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 pytestmark = pytest.mark.haproxy
 
@@ -70,7 +70,7 @@ class Ring(NamedTuple):
     def leader_of_new_topic(self, topic):
         admin = AdminClient(self.access.kafka(HOSTS[0]))
         admin.create_topics([NewTopic(topic, 1)])[topic].result()
-        found = admin.list_topics(topic, PATIENCE_MS / 1000)
+        found = admin.list_topics(topic, TIMEOUT_MS / 1000)
         return found.brokers[found.topics[topic].partitions[0].leader].host
 
 
@@ -98,7 +98,7 @@ class Application(NamedTuple):
                 f"{self.folder.name} owes {owed}: {(self.folder / 'log').read_text()[-3000:]}"
             )
 
-        wait_until(condition, within_ms=PATIENCE_MS, showing=report)
+        wait_until(condition, within_ms=TIMEOUT_MS, showing=report)
 
 
 @pytest.fixture(scope="module", params=list(GROUPS) if IS_LONG else ["python"])

@@ -109,7 +109,7 @@ class Stage:
         for each in self.probes:
             each.is_over.set()
         for each in self.probes:
-            each.join(probes.PATIENCE_S)
+            each.join(probes.TIMEOUT_S)
 
     def wait_until_served(self):
         now_s = time.monotonic()

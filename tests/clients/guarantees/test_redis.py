@@ -14,7 +14,7 @@ from redis import ResponseError
 from anel.limits import CLOCK_DRIFT_MS_MAX
 from tests.clients.guarantees.redis_nodes import Nodes, new_key, spaced
 from tests.clients.guarantees.threads import meanwhile, together
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 
 @pytest.fixture
@@ -298,7 +298,7 @@ def test_no_key_expires_in_the_middle_of_a_script(nodes):
         while before:
             before, after = nodes[node + 1](f'EVAL "{script}" 4 {spaced(keys)}')
             assert after == before
-            assert now_ms() < deadline_ms + PATIENCE_MS, "the keys never expire"
+            assert now_ms() < deadline_ms + TIMEOUT_MS, "the keys never expire"
 
 
 def test_every_node_finds_a_script_that_one_has_loaded_or_run(nodes):

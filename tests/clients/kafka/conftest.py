@@ -12,7 +12,7 @@ MEMBERS = Path(__file__).parent / "members"
 
 
 @pytest.fixture(scope="module")
-def ring(patient_nodes):
+def ring(long_node_timeouts):
     with LocalRing(3, durability="none") as started:
         yield started
 

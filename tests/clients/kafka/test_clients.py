@@ -13,7 +13,7 @@ from confluent_kafka import admin
 
 from anel.doors.kafka.logs import batches
 from tests.clients.kit.installing import needs_java
-from tests.kit.kafka import PATIENCE_S, kcat
+from tests.kit.kafka import TIMEOUT_S, kcat
 from tests.process.kit.waiting import wait_until
 
 VALUES = [b"value %d " % number * 20 for number in range(200)]
@@ -35,7 +35,7 @@ def produce_with_confluent(bootstrap, topic, items, **settings):
     producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, **settings})
     for key, value in items:
         producer.produce(topic, value, key, on_delivery=lambda error, _: failures.append(error))
-    assert producer.flush(PATIENCE_S) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert failures == [None] * len(items)
 
 
@@ -47,7 +47,7 @@ def consume_with_confluent(bootstrap, topic):
         consumer.assign(
             [confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)]
         )
-        while (message := consumer.poll(PATIENCE_S)).error() is None:
+        while (message := consumer.poll(TIMEOUT_S)).error() is None:
             found.append((message.key(), message.value()))
     assert message.error().code() == confluent_kafka.KafkaError._PARTITION_EOF
     return found
@@ -75,7 +75,7 @@ def test_java_reads_its_own_batches_and_those_that_compaction_has_packed(
 ):
     def java(action):
         command = [*java_compression, action, bootstrap, topic, codec]
-        return subprocess.check_output(command, text=True, timeout=4 * PATIENCE_S).split()
+        return subprocess.check_output(command, text=True, timeout=4 * TIMEOUT_S).split()
 
     topic = wire.create(cleanup_policy="compact")
     java("produce")  # 200 values of 50 keys; the last 50 fill several blocks of LZ4.
@@ -93,7 +93,7 @@ def test_confluent_kafka_administers_topics(bootstrap):
     client = admin.AdminClient({"bootstrap.servers": bootstrap})
 
     def result(futures):
-        return next(iter(futures.values())).result(PATIENCE_S)
+        return next(iter(futures.values())).result(TIMEOUT_S)
 
     result(
         client.create_topics(
@@ -114,9 +114,9 @@ def test_confluent_kafka_administers_topics(bootstrap):
     ]
     described = result(client.describe_topics(confluent_kafka.TopicCollection(["managed"])))
     assert len(described.partitions) == 5
-    assert len(client.describe_cluster().result(PATIENCE_S).nodes) == 3
+    assert len(client.describe_cluster().result(TIMEOUT_S).nodes) == 3
     result(client.delete_topics(["managed"]))
-    assert "managed" not in client.list_topics(timeout=PATIENCE_S).topics
+    assert "managed" not in client.list_topics(timeout=TIMEOUT_S).topics
 
 
 def test_kafka_python_produces_consumes_and_seeks_by_time(bootstrap):
@@ -129,7 +129,7 @@ def test_kafka_python_produces_consumes_and_seeks_by_time(bootstrap):
             producer.send("timed", value, timestamp_ms=10 * n + 10)
             for n, value in enumerate(VALUES)
         ]
-        assert [each.get(PATIENCE_S).offset for each in sent] == list(range(len(VALUES)))
+        assert [each.get(TIMEOUT_S).offset for each in sent] == list(range(len(VALUES)))
     partition = kafka.TopicPartition("timed", 0)
     with closing(kafka.KafkaConsumer(bootstrap_servers=bootstrap)) as consumer:
         consumer.assign([partition])
@@ -155,4 +155,4 @@ def test_aiokafka_produces_and_consumes(bootstrap, wire, codec):
         ) as consumer:
             return [(await consumer.getone()).value for _ in VALUES]
 
-    assert sorted(asyncio.run(asyncio.wait_for(run(), PATIENCE_S))) == sorted(VALUES)
+    assert sorted(asyncio.run(asyncio.wait_for(run(), TIMEOUT_S))) == sorted(VALUES)

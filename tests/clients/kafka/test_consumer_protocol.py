@@ -18,7 +18,7 @@ from confluent_kafka.admin import AdminClient
 from anel.doors.kafka.apis.topics import CREATE_PARTITIONS
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis
-from tests.kit.kafka import PATIENCE_S, Wire, checked, patiently
+from tests.kit.kafka import TIMEOUT_S, Wire, checked, with_retries
 from tests.kit.kafka_groups import Consumer, Member, Producer
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.kills import kill_and_return
@@ -99,9 +99,9 @@ def test_librdkafkas_admin_tells_the_two_types_of_groups_apart(wire, bootstrap):
     checked(Member(wire, "old").commit(topic, 0))
     admin = AdminClient({"bootstrap.servers": bootstrap})
     for kind, wanted in ((types.CONSUMER, "new"), (types.CLASSIC, "old")):
-        listed = admin.list_consumer_groups(types={kind}).result(PATIENCE_S).valid
+        listed = admin.list_consumer_groups(types={kind}).result(TIMEOUT_S).valid
         assert {each.group_id for each in listed} & {"new", "old"} == {wanted}
-        described = admin.describe_consumer_groups([wanted])[wanted].result(PATIENCE_S)
+        described = admin.describe_consumer_groups([wanted])[wanted].result(TIMEOUT_S)
         assert described.type == kind
         for member in described.members:
             assert len(member.target_assignment.topic_partitions) == 2
@@ -124,7 +124,7 @@ class Fleet:
 
     def ask(self, request):
         with Wire(self._addresses[0]) as wire:
-            return patiently(lambda: request(wire))
+            return with_retries(lambda: request(wire))
 
     def start(self, program, action):
         name = f"{action}-{next(self._numbers)}"
@@ -139,7 +139,7 @@ class Fleet:
     def stop(self, name, how=signal.SIGTERM):
         process = self.running.pop(name)
         process.send_signal(how)
-        assert process.wait(PATIENCE_S) == (0 if how == signal.SIGTERM else -how)
+        assert process.wait(TIMEOUT_S) == (0 if how == signal.SIGTERM else -how)
 
     def settle(self, *, without=None):
         """Produce until the members have equal shares, and have read everything."""
@@ -157,7 +157,7 @@ class Fleet:
         wait_until(
             is_shared, within_ms=180_000, showing=lambda: list(map(self.held, self.running))
         )
-        assert self._producer.flush(PATIENCE_S) == 0
+        assert self._producer.flush(TIMEOUT_S) == 0
         wait_until(lambda: len(set(self.read())) == self.sent)
 
     def events(self, name):

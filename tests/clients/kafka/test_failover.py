@@ -16,7 +16,7 @@ import pytest
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.groups.apis import FIND_COORDINATOR
 from anel.testing.local_ring import LocalRing
-from tests.kit.kafka import Wire, patiently
+from tests.kit.kafka import Wire, with_retries
 from tests.process.kit.waiting import wait_until
 
 MEMBER = Path(__file__).parent / "members" / "python_member.py"
@@ -45,7 +45,7 @@ class Relay:
 
     def feed(self, value):
         for index in self.partitions:
-            patiently(lambda: [self._wire.append(self.topic, value, index=index)])  # noqa: B023
+            with_retries(lambda: [self._wire.append(self.topic, value, index=index)])  # noqa: B023
 
     def has_copied_all(self):
         """Return whether the copy is complete, and its last transaction has ended."""
@@ -58,7 +58,7 @@ class Relay:
         )
 
     def _values(self, topic, index):
-        return patiently(lambda: [[each.value for each in self._wire.read(topic, index)]])
+        return with_retries(lambda: [[each.value for each in self._wire.read(topic, index)]])
 
     def _coordinator(self, name):
         return self._wire.ask(FIND_COORDINATOR, 3, key=name)["node_id"]

@@ -18,7 +18,7 @@ from tests.kit.kafka import Wire
 from tests.kit.queues import Queue
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_S = 60
+TIMEOUT_S = 60
 
 
 @pytest.fixture
@@ -67,23 +67,23 @@ def test_an_idempotent_producer_gets_through_timeouts_in_order(anel_kafka, after
         producer.produce(
             anel_kafka.create_topic("orders") if value == b"0" else "orders", value
         )
-    assert producer.flush(PATIENCE_S) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert (values(anel_kafka), fault.met) == (sent, 2)
 
 
 def test_a_chosen_error_reaches_the_client_until_the_ring_is_healed(anel_kafka, producer):
     anel_kafka.fail("Produce", "MESSAGE_TOO_LARGE", times=None)
     with pytest.raises(MessageSizeTooLargeError):
-        producer.send("orders", b"1").get(PATIENCE_S)
+        producer.send("orders", b"1").get(TIMEOUT_S)
     anel_kafka.heal()
-    producer.send("orders", b"2", b"k", headers=[("h", b"v")]).get(PATIENCE_S)
+    producer.send("orders", b"2", b"k", headers=[("h", b"v")]).get(TIMEOUT_S)
     (record,) = anel_kafka.records("orders")
     assert (record.key, record.value, record.headers) == (b"k", b"2", [("h", b"v")])
 
 
 def test_advance_ends_the_retention(anel_kafka, producer):
     anel_kafka.create_topic("orders", settings={"retention.ms": 60_000})
-    producer.send("orders", b"1").get(PATIENCE_S)
+    producer.send("orders", b"1").get(TIMEOUT_S)
     assert values(anel_kafka) == [b"1"]
     anel_kafka.advance(3_600)
     assert values(anel_kafka) == []
@@ -110,7 +110,7 @@ def test_a_function_gets_lambdas_event_without_being_asked(anel_kafka, producer)
     sent = producer.send(
         "orders", b"hi", headers=headers, partition=1, timestamp_ms=1_900 * 10**6
     )
-    sent.get(PATIENCE_S)
+    sent.get(TIMEOUT_S)
     assert wait_until(lambda: function.events) == [
         {
             "eventSource": "SelfManagedKafka",
@@ -220,17 +220,17 @@ def test_a_function_sees_only_committed_transactions(anel_kafka):
     producer = Producer(
         {"bootstrap.servers": anel_kafka.bootstrap_servers, "transactional.id": "t"}
     )
-    producer.init_transactions(PATIENCE_S)
+    producer.init_transactions(TIMEOUT_S)
     for value, end in (
         (b"no", producer.abort_transaction),
         (b"yes", producer.commit_transaction),
     ):
         producer.begin_transaction()
         producer.produce("orders", value)
-        producer.flush(PATIENCE_S)
+        producer.flush(TIMEOUT_S)
         anel_kafka.settle()
         assert handled(function) == []
-        end(PATIENCE_S)
+        end(TIMEOUT_S)
     anel_kafka.settle()
     assert handled(function) == values(anel_kafka) == [b"yes"]
 

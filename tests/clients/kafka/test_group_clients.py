@@ -18,7 +18,7 @@ from tests.process.kit.waiting import wait_until
 
 MEMBERS = Path(__file__).parent / "members"
 PARTITIONS = 6
-PATIENCE_S = 120
+TIMEOUT_S = 120
 GO = ("franz-go", "sarama")
 CLIENTS = [
     *("kafka-python", "aiokafka", "confluent-kafka", "kcat"),
@@ -64,7 +64,7 @@ class Client:
             try:
                 yield
                 process.terminate()
-                assert process.wait(PATIENCE_S) == 0
+                assert process.wait(TIMEOUT_S) == 0
             finally:
                 process.kill()
 
@@ -73,7 +73,7 @@ class Client:
 
     def _run(self, command, values):
         lines = "".join(f"{value}\n" for value in values)
-        subprocess.run(command, input=lines, text=True, check=True, timeout=PATIENCE_S)
+        subprocess.run(command, input=lines, text=True, check=True, timeout=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("name", CLIENTS)

@@ -18,7 +18,7 @@ from anel.errors import Overloaded
 from anel.flow import Flow
 from anel.runtime.host.door_backend import DoorBackend
 from anel.testing.local_ring import LocalRing
-from tests.kit.kafka import Wire, checked, first_partition, patiently
+from tests.kit.kafka import Wire, checked, first_partition, with_retries
 from tests.kit.kafka_groups import Member
 from tests.process.kit.waiting import wait_until
 
@@ -181,7 +181,7 @@ def test_each_group_is_listed_by_its_coordinator_alone(ring, wire, monkeypatch):
 
 
 def test_each_node_lists_all_groups_for_a_while_after_a_node_went_or_came(
-    patient_nodes, monkeypatch
+    long_node_timeouts, monkeypatch
 ):
     def listed(nodes):
         found = []
@@ -201,7 +201,7 @@ def test_each_node_lists_all_groups_for_a_while_after_a_node_went_or_came(
             for node in ring.nodes[:2]:
                 node.server.node.membership.changed_ns = None
             change()
-            patiently(lambda: listed(ring.nodes[:2]) == sorted(2 * names))
+            with_retries(lambda: listed(ring.nodes[:2]) == sorted(2 * names))
         monkeypatch.setattr("anel.doors.kafka.cluster._SETTLING_MS", 0)
         assert listed(ring.nodes) == names
 

@@ -9,7 +9,7 @@ from anel.doors.kafka.errors import Code
 from anel.doors.kafka.logs import batches
 from anel.doors.kafka.topics import evaluator
 from anel.testing.local_ring import LocalRing
-from tests.kit.kafka import Wire, batch, checked, first_partition, on_partition, patiently
+from tests.kit.kafka import Wire, batch, checked, first_partition, on_partition, with_retries
 from tests.process.kit.waiting import wait_until
 
 TOPIC = "topic"
@@ -21,7 +21,7 @@ def ring():
     with LocalRing(3, durability="none") as started:
         with Wire(started.nodes[0].address("kafka")) as wire:
             wait_until(lambda: wire.describe(TOPIC, creates=True)["partitions"])
-            patiently(lambda: [wire.append(TOPIC, b"x", producer=(1, 0, 0))])
+            with_retries(lambda: [wire.append(TOPIC, b"x", producer=(1, 0, 0))])
         yield started
 
 
@@ -68,7 +68,7 @@ def test_a_position_is_valid_whichever_epoch_its_client_knows(ring, wire, change
 
     def ask(api, **fields):
         topics = on_partition(TOPIC, current_leader_epoch=known, **fields)
-        return patiently(lambda: checked(first_partition(wire.ask(api, topics=topics))))
+        return with_retries(lambda: checked(first_partition(wire.ask(api, topics=topics))))
 
     assert batches.header_of(ask(FETCH)["records"]).leader_epoch == 0
     for wanted in (0, known):

@@ -20,7 +20,7 @@ from anel.flow import Flow
 from anel.notices import Notice
 from anel.security.guests import Guest
 from anel.testing.local_ring import LocalRing
-from tests.kit.kafka import PATIENCE_S, Wire
+from tests.kit.kafka import TIMEOUT_S, Wire
 from tests.kit.notices import noticed
 from tests.process.kit.waiting import wait_until
 
@@ -42,7 +42,7 @@ def bootstrap(ring):
 @pytest.fixture
 def client(ring, bootstrap):
     with admin.AdminClient({"bootstrap.servers": bootstrap}) as made:
-        wait_until(lambda: len(made.list_topics(timeout=PATIENCE_S).brokers) == len(ring.nodes))
+        wait_until(lambda: len(made.list_topics(timeout=TIMEOUT_S).brokers) == len(ring.nodes))
         yield made
 
 
@@ -61,7 +61,7 @@ def given(ring):
 
 
 def result(futures):
-    return next(iter(futures.values())).result(PATIENCE_S)
+    return next(iter(futures.values())).result(TIMEOUT_S)
 
 
 def create(client, name, *, validate_only=False, **options):
@@ -77,14 +77,14 @@ def alter(client, topic, name, value):
 
 @pytest.mark.parametrize("name", ["__consumer_offsets", "__transaction_state"])
 def test_an_internal_topic_is_unknown_and_cannot_be_created(client, given, name):
-    assert client.list_topics("__own", PATIENCE_S).topics["__own"].error is None
+    assert client.list_topics("__own", TIMEOUT_S).topics["__own"].error is None
     assert given == set()
-    error = client.list_topics(name, PATIENCE_S).topics[name].error
+    error = client.list_topics(name, TIMEOUT_S).topics[name].error
     assert error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART
     assert given == {Notice.KAFKA_INTERNAL_TOPIC}
     with pytest.raises(KafkaException, match="is an internal topic of Kafka"):
         create(client, name)
-    assert name not in client.list_topics(timeout=PATIENCE_S).topics
+    assert name not in client.list_topics(timeout=TIMEOUT_S).topics
 
 
 def test_an_internal_topic_that_exists_is_served_and_can_be_deleted(wire, given, monkeypatch):
@@ -116,7 +116,7 @@ def test_more_copies_than_the_ring_keeps_are_refused(client):
         lambda: result(client.create_partitions([admin.NewPartitions("one", 2, [[0, 1]])])),
     ):
         assert refusal(ask) == KafkaError.INVALID_REPLICATION_FACTOR
-    topics = client.list_topics(timeout=PATIENCE_S).topics
+    topics = client.list_topics(timeout=TIMEOUT_S).topics
     assert {name: len(it.partitions) for name, it in topics.items()} == {"one": 1, "default": 1}
 
 
@@ -143,7 +143,7 @@ def test_a_declared_topic_gets_no_protection_that_the_ring_lacks(ring, wire):
             ended.set_result(raised.value.text)
 
         ring.call(partial(Flow, broker.backend, run))
-        assert "waits for 2 of the 3 copies" in ended.result(PATIENCE_S)
+        assert "waits for 2 of the 3 copies" in ended.result(TIMEOUT_S)
 
 
 def test_a_setting_that_asks_for_an_fsync(client, given):
@@ -189,7 +189,7 @@ def test_a_consumer_that_retention_by_size_has_overtaken(bootstrap, wire, given)
     with closing(Consumer(settings)) as consumer:
         for topic, notices in ((truncated, set()), (by_size, {Notice.KAFKA_RETENTION_BYTES})):
             consumer.assign([TopicPartition(topic, 0, 0)])
-            assert (consumer.poll(PATIENCE_S).value(), given) == (b"found", notices)
+            assert (consumer.poll(TIMEOUT_S).value(), given) == (b"found", notices)
 
 
 def test_a_topic_that_a_lowered_default_has_not_reached(ring, client, wire, given, monkeypatch):
@@ -201,9 +201,9 @@ def test_a_topic_that_a_lowered_default_has_not_reached(ring, client, wire, give
         catalog = node.server.listeners["kafka"].door.shared.topics
         monkeypatch.setattr(catalog, "_limits", _limits_of(Kafka(retention_ms=60_000)))
     for topic in (*unaffected, wire.create()):
-        client.list_topics(topic, PATIENCE_S)
+        client.list_topics(topic, TIMEOUT_S)
     assert given == set()
-    client.list_topics(older, PATIENCE_S)
+    client.list_topics(older, TIMEOUT_S)
     assert given == {Notice.KAFKA_OLDER_DEFAULTS}
 
 
@@ -227,4 +227,4 @@ def test_an_acl_is_refused_while_clients_need_no_login(ring, root, monkeypatch, 
     with pytest.raises(KafkaException, match=r"SECURITY_DISABLED.*no ACL binds"):
         grant("salaries")
     wanted = admin.AclBindingFilter("TOPIC", None, "ANY", None, None, "ANY", "ANY")
-    assert [each.name for each in root.describe_acls(wanted).result(PATIENCE_S)] == ["orders"]
+    assert [each.name for each in root.describe_acls(wanted).result(TIMEOUT_S)] == ["orders"]

@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, TopicPartition
 from anel.doors.kafka import session
 from anel.doors.kafka.apis import fetch
 from anel.testing import cluster
-from tests.kit.kafka import PATIENCE_S, Wire, records_in
+from tests.kit.kafka import TIMEOUT_S, Wire, records_in
 from tests.process.kit.waiting import wait_until
 
 VALUES = [b"%03d" % number for number in range(60)]
@@ -32,7 +32,7 @@ def test_a_consumer_reads_on_from_the_parts_into_the_rows(site):
     address = "{}:{}".format(*site[0].nodes[0].address("kafka"))
     consumer = Consumer({"bootstrap.servers": address, "group.id": "g"})
     consumer.assign([TopicPartition("long", 0, 5)])
-    read = consumer.consume(len(VALUES) - 5, PATIENCE_S)
+    read = consumer.consume(len(VALUES) - 5, TIMEOUT_S)
     consumer.close()
     assert [each.value() for each in read] == VALUES[5:]
 

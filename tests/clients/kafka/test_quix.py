@@ -20,7 +20,7 @@ from tests.process.kit.waiting import wait_until
 __test__ = IS_LONG
 HERE = Path(__file__).parent
 PARTITIONS, KEYS, EVENTS_PER_ROUND = 4, 10, 500
-PATIENCE_MS = 180_000
+TIMEOUT_MS = 180_000
 
 
 class Counters(ExitStack):
@@ -78,13 +78,13 @@ def test_every_event_is_counted_exactly_once(tmp_path):
             assert producer.flush() == 0
             wait_until(
                 lambda at=first: has_counted(at + 150, "read_uncommitted"),
-                within_ms=PATIENCE_MS,
+                within_ms=TIMEOUT_MS,
             )
             counters.running[0].kill()
             ring.kill(node)
-            wait_until(lambda at=end: has_counted(at, "read_committed"), within_ms=PATIENCE_MS)
+            wait_until(lambda at=end: has_counted(at, "read_committed"), within_ms=TIMEOUT_MS)
             ring.start(node)
-        wait_until(lambda: has_counted(end, "read_uncommitted"), within_ms=PATIENCE_MS)
+        wait_until(lambda: has_counted(end, "read_uncommitted"), within_ms=TIMEOUT_MS)
 
     committed = sorted((each["number"], each["count"]) for each in seen["read_committed"])
     assert committed == [(number, number // KEYS + 1) for number in range(end)]

@@ -15,7 +15,7 @@ from anel.doors.kafka.apis.inventory import (
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.topics.topic import SETTINGS
-from tests.kit.kafka import PATIENCE_S, batch, kcat
+from tests.kit.kafka import TIMEOUT_S, batch, kcat
 from tests.process.kit.waiting import wait_until
 
 
@@ -92,7 +92,7 @@ def test_librdkafka_finds_offsets_by_time(bootstrap, wire):
         confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "-"})
     ) as client:
         asked = confluent_kafka.TopicPartition(topic, 0, 1_500)
-        assert client.offsets_for_times([asked], PATIENCE_S)[0].offset == 1
+        assert client.offsets_for_times([asked], TIMEOUT_S)[0].offset == 1
 
 
 def test_records_can_be_deleted_up_to_the_middle_of_a_batch(wire):
@@ -122,6 +122,6 @@ def test_consumers_reach_the_end_of_a_log_that_ends_in_a_tombstone(bootstrap, wi
             values.extend(each.value for each in consumer.poll(100).get(partition, ()))
             return consumer.position(partition) == 3
 
-        wait_until(is_at_end, within_ms=1_000 * PATIENCE_S)
+        wait_until(is_at_end, within_ms=1_000 * TIMEOUT_S)
     assert values == [b"1", None]
     assert kcat(bootstrap, "-C", "-t", topic, "-e", "-Z") == "1\nNULL\n"

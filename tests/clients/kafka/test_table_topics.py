@@ -17,7 +17,7 @@ from anel.doors.kit.changes.relay import Relay
 from anel.notices import Notice
 from anel.testing.aws.local_aws import LocalAws
 from tests.kit import aws
-from tests.kit.kafka import PATIENCE_S, Wire, batch, checked, records_in
+from tests.kit.kafka import TIMEOUT_S, Wire, batch, checked, records_in
 from tests.kit.notices import noticed
 from tests.process.kit.waiting import wait_until
 
@@ -30,13 +30,13 @@ def cql(ring):
     profile = ExecutionProfile(
         RoundRobinPolicy(),
         consistency_level=ConsistencyLevel.QUORUM,
-        request_timeout=PATIENCE_S,
+        request_timeout=TIMEOUT_S,
     )
     with Cluster(
         [ring.nodes[0].address("cql")],
         execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-        connect_timeout=PATIENCE_S,
-        control_connection_timeout=PATIENCE_S,
+        connect_timeout=TIMEOUT_S,
+        control_connection_timeout=TIMEOUT_S,
         schema_metadata_enabled=False,
     ) as cluster:
         session = cluster.connect()
@@ -231,7 +231,7 @@ def test_a_group_reads_a_table_and_commits_its_offsets(db, bootstrap):
         consumer = confluent_kafka.Consumer(settings | {"auto.offset.reset": "earliest"})
         with closing(consumer):
             consumer.subscribe([f"table.dynamodb.{name}"])
-            value = json.loads(consumer.poll(PATIENCE_S).value())
+            value = json.loads(consumer.poll(TIMEOUT_S).value())
             assert (value["after"], value["source"]["table"]) == ({"p": key}, name)
 
 
@@ -239,7 +239,7 @@ def test_a_waiting_fetch_is_woken_by_a_write_through_another_node(db, other_wire
     name = aws.create_table(db, **stream())
     topic = f"table.dynamodb.{name}"
     wait_until(lambda: not other_wire.describe(topic)["error_code"])
-    waiting = other_wire.send_fetch(topic, 0, max_wait_ms=4 * PATIENCE_S * 1_000)
+    waiting = other_wire.send_fetch(topic, 0, max_wait_ms=4 * TIMEOUT_S * 1_000)
     db.put_item(TableName=name, Item={"p": {"S": "a"}})
     assert [record.offset for record in records_in(waiting()["records"])] == [0]
 

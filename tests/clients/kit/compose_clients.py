@@ -24,9 +24,9 @@ from cassandra.policies import DCAwareRoundRobinPolicy
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from anel.registry import base_ports
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
-PATIENCE_S = PATIENCE_MS // 1000
+TIMEOUT_S = TIMEOUT_MS // 1000
 VALUE = "one lamp"
 USER = "default"
 
@@ -43,7 +43,7 @@ class Clients(NamedTuple):
 
     def cql(self):
         profile = ExecutionProfile(
-            DCAwareRoundRobinPolicy("datacenter1"), request_timeout=PATIENCE_S
+            DCAwareRoundRobinPolicy("datacenter1"), request_timeout=TIMEOUT_S
         )
         return Cluster(
             [self.host],
@@ -51,8 +51,8 @@ class Clients(NamedTuple):
             protocol_version=5,
             auth_provider=PlainTextAuthProvider(USER, self.password),
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-            connect_timeout=PATIENCE_S,
-            control_connection_timeout=PATIENCE_S,
+            connect_timeout=TIMEOUT_S,
+            control_connection_timeout=TIMEOUT_S,
         )
 
     def aws(self, service):
@@ -103,7 +103,7 @@ class Clients(NamedTuple):
             sns.publish(TopicArn=topic["TopicArn"], Message=VALUE)
         outcomes, producer = [], Producer(self.kafka())
         producer.produce("events", VALUE, on_delivery=lambda error, _: outcomes.append(error))
-        producer.flush(PATIENCE_S)
+        producer.flush(TIMEOUT_S)
         assert outcomes == [None], outcomes
 
     def read(self):
@@ -126,7 +126,7 @@ class Clients(NamedTuple):
         group = {"group.id": os.urandom(8).hex(), "auto.offset.reset": "earliest"}
         with closing(Consumer(self.kafka() | group)) as consumer:
             consumer.subscribe(["events"])
-            assert consumer.poll(PATIENCE_S).value() == VALUE.encode()
+            assert consumer.poll(TIMEOUT_S).value() == VALUE.encode()
         assert self.status()
 
     def stream(self):
@@ -153,7 +153,7 @@ class Clients(NamedTuple):
         with self.cql() as cluster:
             query = "SELECT rpc_address, rpc_port FROM system.local WHERE key = 'local'"
             local = cluster.connect().execute(query).one()
-        (broker,) = Producer(self.kafka()).list_topics(timeout=PATIENCE_S).brokers.values()
+        (broker,) = Producer(self.kafka()).list_topics(timeout=TIMEOUT_S).brokers.values()
         return {
             "resp": (primary[0].decode(), primary[1]),
             "cql": tuple(local),
@@ -185,7 +185,7 @@ class Clients(NamedTuple):
 
 def fetch(url, headers=None):
     request = Request(url, headers=headers or {})
-    with build_opener(ProxyHandler({})).open(request, timeout=PATIENCE_S) as response:
+    with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
         return response.read()
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from anel.testing.local_ring import LocalRing
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 
 
 def cut_off(ring: LocalRing, index: int) -> None:
@@ -16,13 +16,13 @@ def cut_off(ring: LocalRing, index: int) -> None:
     pairs = [pair for other in others for pair in ((lone, other), (other, lone))]
     assert ring.until(
         lambda: not any(one.server.node.membership.is_alive(two.id) for one, two in pairs),
-        PATIENCE_S,
+        TIMEOUT_S,
     )
 
 
 def eventually(attempt: Callable[[], object], *errors: type[Exception]) -> None:
     """Repeat an attempt until it returns something true; it may raise the errors meanwhile."""
-    deadline_s = time.monotonic() + PATIENCE_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while True:
         try:
             if attempt():

@@ -22,9 +22,9 @@ from cassandra.policies import DCAwareRoundRobinPolicy
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from anel.registry import base_ports
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
-PATIENCE_S = PATIENCE_MS // 1000
+TIMEOUT_S = TIMEOUT_MS // 1000
 VALUE = "one lamp"
 
 
@@ -47,13 +47,13 @@ class Access(NamedTuple):
     def redis(self, host, kind=redis.Redis):
         login = {"username": self.user, "password": self.password}
         tls = {"ssl": True, "ssl_ca_certs": self.authority, "ssl_check_hostname": True}
-        return kind(host, self.port("resp"), socket_timeout=PATIENCE_S, **login, **tls)
+        return kind(host, self.port("resp"), socket_timeout=TIMEOUT_S, **login, **tls)
 
     def cql(self, host, datacenter="datacenter1"):
         profile = ExecutionProfile(
             DCAwareRoundRobinPolicy(datacenter),
             consistency_level=ConsistencyLevel.QUORUM,
-            request_timeout=PATIENCE_S,
+            request_timeout=TIMEOUT_S,
         )
         return Cluster(
             [host],
@@ -63,8 +63,8 @@ class Access(NamedTuple):
             ssl_context=self.tls(),
             ssl_options={"check_hostname": True},
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-            connect_timeout=PATIENCE_S,
-            control_connection_timeout=PATIENCE_S,
+            connect_timeout=TIMEOUT_S,
+            control_connection_timeout=TIMEOUT_S,
         )
 
     def aws(self, host, service):
@@ -89,7 +89,7 @@ class Access(NamedTuple):
         url = f"https://{host}:{self.port('http')}{path}"
         request = Request(url, body, {"Authorization": f"Basic {login}"}, method=method)
         opener = build_opener(ProxyHandler({}), HTTPSHandler(context=self.tls()))
-        with opener.open(request, timeout=PATIENCE_S) as response:
+        with opener.open(request, timeout=TIMEOUT_S) as response:
             return response.read()
 
 
@@ -120,7 +120,7 @@ def write(access):
     outcomes = []
     producer = Producer(access.kafka(host) | {"enable.idempotence": True})
     producer.produce("orders", VALUE, partition=0, on_delivery=lambda e, _: outcomes.append(e))
-    producer.flush(PATIENCE_S)
+    producer.flush(TIMEOUT_S)
     assert outcomes == [None], outcomes
     access.http(host, "/kv/notes/order", "PUT", VALUE.encode())
 
@@ -158,10 +158,10 @@ def _peek(sqs):
 
 def _first_record(access, host):
     with closing(Consumer(access.kafka(host) | {"group.id": "readers"})) as consumer:
-        brokers = consumer.list_topics(timeout=PATIENCE_S).brokers.values()
+        brokers = consumer.list_topics(timeout=TIMEOUT_S).brokers.values()
         assert {broker.host for broker in brokers} <= set(access.hosts)
         consumer.assign([TopicPartition("orders", 0, OFFSET_BEGINNING)])
-        (record,) = consumer.consume(1, PATIENCE_S)
+        (record,) = consumer.consume(1, TIMEOUT_S)
         assert record.error() is None, record.error()
         return record.value()
 

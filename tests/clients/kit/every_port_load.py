@@ -11,7 +11,7 @@ from cassandra.policies import RoundRobinPolicy
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from anel.env import address_text
-from tests.acceptance.clients import PATIENCE_S
+from tests.acceptance.clients import TIMEOUT_S
 from tests.acceptance.samples.aws import client as aws_client
 from tests.process.kit.waiting import wait_until
 
@@ -37,14 +37,14 @@ class Cql:
         profile = ExecutionProfile(
             RoundRobinPolicy(),
             consistency_level=ConsistencyLevel.QUORUM,
-            request_timeout=PATIENCE_S,
+            request_timeout=TIMEOUT_S,
         )
         self.cluster = Cluster(
             [clients.address("cql")],
             protocol_version=5,
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-            connect_timeout=PATIENCE_S,
-            control_connection_timeout=PATIENCE_S,
+            connect_timeout=TIMEOUT_S,
+            control_connection_timeout=TIMEOUT_S,
             topology_event_refresh_window=0.1,
         )
         clients.callback(self.cluster.shutdown)
@@ -112,15 +112,15 @@ class Kafka:
     def write(self, key):
         errors = []
         self.producer.produce(NAME, key, partition=0, on_delivery=lambda e, _: errors.append(e))
-        self.producer.flush(PATIENCE_S)
+        self.producer.flush(TIMEOUT_S)
         assert errors == [None], errors
 
     def read(self, _):
         log = TopicPartition(NAME, 0, OFFSET_BEGINNING)
         with closing(Consumer(self._config | {"group.id": NAME})) as consumer:
-            _, end = consumer.get_watermark_offsets(log, PATIENCE_S)
+            _, end = consumer.get_watermark_offsets(log, TIMEOUT_S)
             consumer.assign([log])
-            return {record.value().decode() for record in consumer.consume(end, PATIENCE_S)}
+            return {record.value().decode() for record in consumer.consume(end, TIMEOUT_S)}
 
 
 class Http:

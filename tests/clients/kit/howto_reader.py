@@ -13,7 +13,7 @@ from textwrap import dedent
 
 from anel.registry import base_ports
 from anel.testing.free_ports import HOST, FreePorts
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.up_process import UpProcess, environment
 from tests.process.kit.waiting import HANG_SECONDS
 from tools.source import ROOT
@@ -87,7 +87,7 @@ class Reader:
         self.ring = shared
         self.stack = stack
         self.own_ports: set[int] = set()
-        self.variables = environment() | PATIENT_NODES
+        self.variables = environment() | LONG_NODE_TIMEOUTS
         self.variables["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         self._languages = found
         self._scratch = folder
@@ -137,7 +137,7 @@ class Reader:
         options = [*command.split()[2:], "--port-offset", own_offset(NODES_MAX)]
         with contextlib.chdir(folder):
             up = UpProcess(
-                folder / "data", *options, variables=PATIENT_NODES | (variables or {})
+                folder / "data", *options, variables=LONG_NODE_TIMEOUTS | (variables or {})
             )
         self.ring = self.stack.enter_context(up)
 

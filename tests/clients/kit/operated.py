@@ -24,7 +24,7 @@ from anel.registry import base_ports
 from anel.runtime.net.reached import TELLING_DOORS
 from anel.supervisors.toml_text import toml_text
 from tests.clients.kit.redis_client import redis_client
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.scheduled_site import answered_status, expire_prune_leases
 from tests.process.kit.up_process import REAL, WITH_US, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
@@ -84,7 +84,7 @@ class Machine:
             self._process = subprocess.Popen(
                 [sys.executable, "-c", WITH_US + REAL, "node", *self._arguments],
                 cwd=self.etc,
-                env=environment() | PATIENT_NODES | own | variables,
+                env=environment() | LONG_NODE_TIMEOUTS | own | variables,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

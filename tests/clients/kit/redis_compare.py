@@ -26,7 +26,7 @@ from tests.clients.kit.redis_collections import GROUPS, TIMED, CollectionGenerat
 from tests.clients.kit.redis_fuzz import CONNECTIONS, SECOND, CommandGenerator, Said, is_brief
 from tests.clients.kit.redis_mistakes import mistaken, spread
 from tests.clients.kit.redis_server import RedisServer
-from tests.process.kit.waiting import PATIENCE_MS
+from tests.process.kit.waiting import TIMEOUT_MS
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 from tests.vectors.conversations import array, mask
@@ -69,7 +69,7 @@ class Connections:
 
     def __init__(self, addresses: list[Address]) -> None:
         self._sockets = [
-            socket.create_connection(addresses[at % len(addresses)], PATIENCE_MS / 1000)
+            socket.create_connection(addresses[at % len(addresses)], TIMEOUT_MS / 1000)
             for at in range(CONNECTIONS)
         ]
 

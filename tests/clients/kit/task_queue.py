@@ -19,18 +19,23 @@ from redis import Redis, RedisError
 from tests.clients.kit.redis_client import SECONDS_MAX
 from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.kills import kill_and_return
-from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, addresses, metric
+from tests.process.kit.live_ring import (
+    AS_USERS_HAVE_THEM,
+    LONG_NODE_TIMEOUTS,
+    addresses,
+    metric,
+)
 from tests.process.kit.up_process import UpProcess
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 TASKS = by_length(50, 10_000)
 KILLS = by_length(1, 10)
 SENDERS = by_length(1, 2)
-WITHIN_MS = by_length(3, 10) * PATIENCE_MS
+WITHIN_MS = by_length(3, 10) * TIMEOUT_MS
 # The long form runs on a quiet machine, with the libraries' and the nodes' own timeouts. On a busy
 # one redis-py would send a command again after 5 s, and Huey and Dramatiq would lose retries.
-PATIENCE = "" if IS_LONG else f"?socket_timeout={SECONDS_MAX}"
-NODES = AS_USERS_HAVE_THEM if IS_LONG else PATIENT_NODES
+TIMEOUT_QUERY = "" if IS_LONG else f"?socket_timeout={SECONDS_MAX}"
+NODES = AS_USERS_HAVE_THEM if IS_LONG else LONG_NODE_TIMEOUTS
 
 type Victim = Literal["leader", "home", "other"]
 
@@ -106,7 +111,7 @@ class TaskQueue:
         self._environment = os.environ | {
             "ANEL_TASKS": str(folder),
             "ANEL_URLS": " ".join(urls),
-            "ANEL_URL": urls[0] + PATIENCE,
+            "ANEL_URL": urls[0] + TIMEOUT_QUERY,
         }
 
     def __enter__(self) -> Self:

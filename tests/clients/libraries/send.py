@@ -8,7 +8,7 @@ import os
 import sys
 import time
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 PAUSE_S = int(os.environ.get("ANEL_SEND_PAUSE_MS", "0")) / 1000
 
 
@@ -17,7 +17,7 @@ def main(module: str, *numbers: int) -> None:
     send = importlib.import_module(module).send
     for number in range(*numbers):
         time.sleep(PAUSE_S)
-        until = time.monotonic() + PATIENCE_S
+        until = time.monotonic() + TIMEOUT_S
         while True:
             try:
                 send(number)

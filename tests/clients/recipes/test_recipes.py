@@ -30,7 +30,7 @@ from tests.clients.recipes.crowd import Crowd, Watch
 from tests.clients.recipes.flood import flooded
 from tests.kit.notices import logged_notices
 from tests.process.kit.evidence import tell
-from tests.process.kit.live_ring import PATIENT_NODES, addresses, is_at_rest, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, addresses, is_at_rest, started
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
 pytestmark = pytest.mark.redis_server
@@ -58,7 +58,7 @@ def reference():
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    folder, variables = tmp_path_factory.mktemp("recipes"), PATIENT_NODES
+    folder, variables = tmp_path_factory.mktemp("recipes"), LONG_NODE_TIMEOUTS
     if commit := os.environ.get("ANEL_COMMIT"):
         variables = variables | {"PYTHONPATH": str(sources(folder, commit))}
     with started(folder / "data", 3, variables=variables) as up:

@@ -85,7 +85,7 @@ def test_no_job_or_key_is_lost(tmp_path, tmp_path_factory, monkeypatch):
         with redis_at(life.ring, 0) as client:
             assert all(map(client.mset, batches()))
         ring = life.ring
-        ring.patience_ms += SIZE_BYTES // KIB  # A busy machine moves at least a MiB a second.
+        ring.timeout_ms += SIZE_BYTES // KIB  # A busy machine moves at least a MiB a second.
         queue = life.enter_context(
             TaskQueue(ring.up, tmp_path, [f"{bullmq} work"], f"{bullmq} send")
         )

@@ -10,12 +10,12 @@ from anel.programs.transactions import coordinator
 from anel.runtime.host.door_backend import DoorBackend
 from tests.clients.kit.redis_client import redis_client
 from tests.kit.notices import noticed
-from tests.process.kit.patience import TIMEOUT_MS
+from tests.process.kit.timeouts import TIMEOUT_MS
 from tests.process.kit.waiting import wait_until
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _patient_peers():
+def _long_peer_timeouts():
     """A peer that a busy machine delays must not seem silent, which adds or withholds a notice."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(door_calls, "TIMEOUT_MS", TIMEOUT_MS)

@@ -15,7 +15,7 @@ _numbers = count()
 
 
 @pytest.fixture(scope="module")
-def local(patient_nodes):
+def local(long_node_timeouts):
     with LocalAws(3) as started:
         yield started
 

@@ -9,7 +9,7 @@ from tests.kit import aws
 
 
 @pytest.fixture(scope="module")
-def local(patient_nodes):
+def local(long_node_timeouts):
     with LocalAws(3) as started:
         yield started
 

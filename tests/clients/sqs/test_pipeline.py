@@ -11,7 +11,7 @@ import pytest
 
 from examples.pipeline import handlers
 from examples.pipeline.shop import Shop
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.up_process import environment
 from tests.process.kit.waiting import HANG_SECONDS
 
@@ -45,7 +45,7 @@ def test_the_example_prints_what_its_page_shows():
     options = ["--nodes", "1", "--port-offset", own_offset(1)]
     done = subprocess.run(
         [sys.executable, "-m", "examples.pipeline", *options],
-        env=environment() | PATIENT_NODES,
+        env=environment() | LONG_NODE_TIMEOUTS,
         capture_output=True,
         text=True,
         check=False,

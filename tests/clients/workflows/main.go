@@ -23,7 +23,7 @@ const (
 	workflows, shards, workers, stepsOfARound = 100, 4, 10, 3
 	leaseRow, workflowRow, timerRow           = 0, 1, 2
 	where                                     = " WHERE shard = ? AND kind = ? AND workflow = ? AND task = ?"
-	patience                                  = 2 * time.Minute
+	waitMax                                   = 2 * time.Minute
 )
 
 // state is what a workflow's row holds.
@@ -51,7 +51,7 @@ func stateAt(workflow, version int) state {
 
 // insist repeats a call until it has no error.
 func insist(what string, call func() error) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitMax)
 	for err := call(); err != nil; err = call() {
 		if time.Now().After(deadline) {
 			log.Fatalf("%s: %v", what, err)

@@ -24,7 +24,7 @@ from cassandra.util import OrderedMap, SortedSet
 
 from anel.limits import CQL_BATCH_BYTES_MAX
 from tests.comparison.cql_model import COLUMNS, Partition
-from tests.comparison.modelled import PATIENCE_S, ModelledClient, compare_clients
+from tests.comparison.modelled import TIMEOUT_S, ModelledClient, compare_clients
 from tests.comparison.run import Disturbed, Run
 
 _PARTITIONS, _CS, _DS, _NUMBERS = range(6), range(-2, 6), ("", "a", "b"), range(6)
@@ -120,7 +120,7 @@ class Table(ModelledClient):
         profile = ExecutionProfile(
             RoundRobinPolicy(),
             retry_policy=FallthroughRetryPolicy(),
-            request_timeout=PATIENCE_S,
+            request_timeout=TIMEOUT_S,
             row_factory=tuple_factory,
         )
         addresses = [self.run.address("cql", node) for node in range(self.run.kind.nodes)]
@@ -129,9 +129,9 @@ class Table(ModelledClient):
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
             protocol_version=self.pick((3, 4, 5, 5)),
             compression=self.chance(0.5),
-            connect_timeout=PATIENCE_S,
-            control_connection_timeout=PATIENCE_S,
-            max_schema_agreement_wait=PATIENCE_S,
+            connect_timeout=TIMEOUT_S,
+            control_connection_timeout=TIMEOUT_S,
+            max_schema_agreement_wait=TIMEOUT_S,
             prepare_on_all_hosts=False,
             schema_metadata_enabled=False,
             token_metadata_enabled=False,

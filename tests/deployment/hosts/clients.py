@@ -25,7 +25,7 @@ from tests.process.kit.load import Promise
 
 KEYS = 50
 PAUSE_S = 0.005  # Some hundred requests a second in all: the machine has other things to do.
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 # Connections break with their node; else an error has a code of docs/reference/errors.md, or is
 # one of CQL's own for a ring that lacks replicas.
 DOCUMENTED = re.compile(
@@ -132,16 +132,16 @@ class Load:
             for number, (_, promises) in enumerate(self._workers):
                 ask = over_redis if number < self._count_redis else over_cql
                 for key, promise in promises.items():
-                    self._check(key, promise, _patiently(ask, key))
+                    self._check(key, promise, _read_with_retries(ask, key))
         print(f"{self.acknowledged} writes acknowledged; clients met {dict(self.errors)}")
         assert not self.wrong, self.wrong[:5]
         undocumented = [text for text in self.errors if not DOCUMENTED.search(text)]
         assert not undocumented, undocumented
 
 
-def _patiently(ask: Ask, key: str) -> bytes | None:
+def _read_with_retries(ask: Ask, key: str) -> bytes | None:
     """Read a key; on a busy machine a read may time out, and is tried again."""
-    until = time.monotonic() + PATIENCE_S
+    until = time.monotonic() + TIMEOUT_S
     while True:
         try:
             return ask(key, None)
@@ -159,7 +159,7 @@ def _over_redis(machine: Machine, access: Access) -> Ask:
         password=PASSWORD if access.has_password else None,
         ssl=access.authority is not None,
         ssl_ca_certs=str(access.authority) if access.authority else None,
-        socket_timeout=PATIENCE_S,
+        socket_timeout=TIMEOUT_S,
     )
 
     def ask(key: str, value: bytes | None) -> bytes | None:
@@ -173,7 +173,7 @@ def _cluster(machines: list[Machine], access: Access) -> Cluster:
     profile = ExecutionProfile(
         TokenAwarePolicy(DCAwareRoundRobinPolicy("datacenter1")),
         consistency_level=ConsistencyLevel.QUORUM,
-        request_timeout=PATIENCE_S,
+        request_timeout=TIMEOUT_S,
     )
     context = None
     if access.authority is not None:
@@ -185,7 +185,7 @@ def _cluster(machines: list[Machine], access: Access) -> Cluster:
         ssl_context=context,
         ssl_options={"check_hostname": True} if context else None,
         execution_profiles={EXEC_PROFILE_DEFAULT: profile},
-        connect_timeout=PATIENCE_S,
+        connect_timeout=TIMEOUT_S,
     )
 
 

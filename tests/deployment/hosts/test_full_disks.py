@@ -36,7 +36,7 @@ from tests.process.kit.waiting import wait_until
 CLIENTS = Path(__file__).parents[2] / "clients"
 DISKS_MIB = 170, 250, 250
 FULL, EXHAUSTED = 2, 3
-PATIENCE_MS = 180_000
+TIMEOUT_MS = 180_000
 CELERY_TASKS = range(2, 100, 10)  # None is retried: a retry is a new message, which is refused.
 BULLMQ_JOBS = range(100, 130)
 
@@ -159,7 +159,7 @@ def test_a_full_node_outlives_the_writes_that_it_still_takes(data, size_bytes):
         for _ in range(200 * MIB // size_bytes // 20):
             assert all(at_once([("LMOVE", "list", "list", "LEFT", "RIGHT")] * 20))
         assert all(at_once(("DEL", key) for key in keys))
-        wait_until(lambda: metric(up, 0, "anel_disk_bytes") < 32 * MIB, within_ms=PATIENCE_MS)
+        wait_until(lambda: metric(up, 0, "anel_disk_bytes") < 32 * MIB, within_ms=TIMEOUT_MS)
         wait_until(lambda: metric(up, 0, "anel_disk_level") < FULL)
         assert client.set("new", "value")
 
@@ -192,7 +192,7 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
             return [metric(up, node, "anel_disk_level") for node in range(3)]
 
         def command(*words):
-            return anel(*words, "--data", str(data), within_s=PATIENCE_MS / 1000)
+            return anel(*words, "--data", str(data), within_s=TIMEOUT_MS / 1000)
 
         ports = Notes(up, 1, stack)
         environment = os.environ | {
@@ -235,7 +235,7 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
             with running(work, tmp_path, environment):
                 wait_until(
                     lambda tasks=tasks: set(map(int, done.read_text().split())) >= set(tasks),
-                    within_ms=PATIENCE_MS // 3,
+                    within_ms=TIMEOUT_MS // 3,
                 )
                 wait_until(lambda: not ports.redis.exists("unacked", "bull:work:active"))
         backup = command("backup", "--target", str(tmp_path / "target"))
@@ -246,7 +246,7 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
         pids, kept = [up.pid(node) for node in range(3)], stored[::10]
         for number in sorted(set(stored) - set(kept)):
             assert ports.redis.delete(f"large{number}") == 1
-        wait_until(lambda: max(levels()) < FULL and is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: max(levels()) < FULL and is_at_rest(up), within_ms=TIMEOUT_MS)
         assert ports.write("note5") == []
         assert [up.pid(node) for node in range(3)] == pids
         tell(
@@ -264,4 +264,4 @@ def test_full_disks_refuse_growth_and_always_leave_a_way_out(data, queues, tmp_p
             assert client.delete(*(f"large{number}" for number in kept)) == len(kept)
         ports.check("note2", "note3", "note5")
         (data / "node2" / "other").unlink()
-        wait_until(lambda: max(levels()) < FULL and is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: max(levels()) < FULL and is_at_rest(up), within_ms=TIMEOUT_MS)

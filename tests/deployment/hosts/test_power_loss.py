@@ -19,7 +19,7 @@ from anel.limits import KIB
 from tests.deployment.hosts.network import run
 from tests.deployment.hosts.ports import Ports
 from tests.process.kit.evidence import tell
-from tests.process.kit.live_ring import PATIENT_NODES, all_are_up, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, all_are_up, own_offset
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
 
@@ -195,7 +195,7 @@ class Site:
         return set(self.data.glob("node*/store/**/*.sst"))
 
     def _start(self, *arguments):
-        up = UpProcess(self.data, *self._arguments, *arguments, variables=PATIENT_NODES)
+        up = UpProcess(self.data, *self._arguments, *arguments, variables=LONG_NODE_TIMEOUTS)
         self.up = self._stack.enter_context(up)
         wait_until(lambda: all_are_up(up))
 

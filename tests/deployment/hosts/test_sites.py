@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.clients.kit.every_port import PATIENCE_S, Access
+from tests.clients.kit.every_port import TIMEOUT_S, Access
 from tests.deployment.hosts.network import CLIENTS_HOST, address_of, cut, mend, name_of, network
 from tests.process.kit.init_machine import PASSWORD, USER, InitMachine, succeed
 from tests.process.kit.waiting import wait_until
@@ -102,11 +102,11 @@ class Ports:
         outcomes = []
         producer = Producer(self._access.kafka(writer) | {"enable.idempotence": True})
         producer.produce(value, value, partition=0, on_delivery=lambda e, _: outcomes.append(e))
-        producer.flush(PATIENCE_S)
+        producer.flush(TIMEOUT_S)
         assert outcomes == [None]
         with closing(Consumer(self._access.kafka(reader) | {"group.id": value})) as consumer:
             consumer.assign([TopicPartition(value, 0, OFFSET_BEGINNING)])
-            (record,) = consumer.consume(1, PATIENCE_S)
+            (record,) = consumer.consume(1, TIMEOUT_S)
             assert (record.error(), record.value()) == (None, value.encode())
 
     def _http(self, writer, reader, value):

@@ -15,7 +15,7 @@ from tests.deployment.hosts.network import address_of, name_of, network, run
 from tests.deployment.hosts.test_init import HOSTS, Site
 from tests.kit.targets import KEY
 from tests.process.kit.init_machine import PASSWORD, USER
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.up_process import REAL, WITH_US, environment
 from tests.process.kit.waiting import HANG_SECONDS
 
@@ -79,7 +79,7 @@ def test_a_twin_beside_its_parent_exchanges_no_packet_with_it(tmp_path):
         )
 
         run(*INSIDE, "nft", COUNTERS)
-        output = {"env": environment() | PATIENT_NODES, "text": True}
+        output = {"env": environment() | LONG_NODE_TIMEOUTS, "text": True}
         branch = as_twin("-c", REAL, "branch", twin, "--from", target, *encrypted)
         print(subprocess.check_output(branch, timeout=HANG_SECONDS, **output))
         up = as_twin("-c", WITH_US + REAL, "up", "--json", "--data", twin)

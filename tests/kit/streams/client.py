@@ -15,9 +15,7 @@ from tests.kit.streams.loop import MS
 from tests.kit.streams.network import Network
 from tests.kit.streams.speech import ClientReply, CqlSpeech, Heard, Speech
 
-PATIENCE_MS = (
-    12_000  # Longer than any request may take; a link that is half open never answers.
-)
+TIMEOUT_MS = 12_000  # Longer than any request may take; a link that is half open never answers.
 CONNECT_MS_MAX = 5_000
 QUESTIONS = 30_000
 
@@ -117,10 +115,10 @@ class StreamClient(asyncio.Protocol):
         self._say(self.speech.statement(number, text))
         return asked
 
-    def lose_patience(self) -> None:
+    def time_out(self) -> None:
         """Give a connection up on which a question has waited for too long."""
         oldest = next(iter(self._asked.values()), None)
-        if oldest is not None and self._loop.now_ns - oldest.began > PATIENCE_MS * MS:
+        if oldest is not None and self._loop.now_ns - oldest.began > TIMEOUT_MS * MS:
             self.unanswered += len(self._asked)
             self.disconnect()
 

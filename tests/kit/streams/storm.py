@@ -187,7 +187,7 @@ class StreamStorm:
     def _operate(self) -> None:
         options, random = self.options, self._random
         client = random.choice(list(self._doors))
-        client.lose_patience()
+        client.time_out()
         if not client.is_ready:
             self._connect(client, self._doors[client])
             return

@@ -13,7 +13,7 @@ from anel.limits import CLOCK_DRIFT_MS_MAX
 from tests.process.faults.test_damaged_folders import (
     AT_ONCE,
     IN_ORDER,
-    PATIENCE_MS,
+    TIMEOUT_MS,
     start_node,
     stop_node,
 )
@@ -85,7 +85,7 @@ def put_keys(up: UpProcess) -> None:
 def test_a_backup_comes_back_in_a_ring_of_another_size(tmp_path: Path) -> None:
     data, other = tmp_path / "data", tmp_path / "other"
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with driver(up, 0) as session:
             fill(session)
         put_keys(up)
@@ -98,7 +98,7 @@ def test_a_backup_comes_back_in_a_ring_of_another_size(tmp_path: Path) -> None:
     shutil.rmtree(tmp_path / "backup" / "node1")  # A quorum of the copies is enough.
     restore = ("restore", str(tmp_path / "backup"), "--data", str(other))
     with started(other, 2) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         done = anel(*restore, "--json")
         assert done.returncode == 0, done.stderr
         assert rows(up) == before
@@ -182,7 +182,7 @@ def test_keys_that_a_ring_could_not_serve_are_refused(tmp_path: Path) -> None:
 def test_an_old_store_put_back_is_refilled_and_never_served(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         put_keys(up)
         made = anel("backup", "--data", str(data), "--node", "1", "--to", str(tmp_path / "old"))
         assert made.returncode == 0, made.stderr
@@ -195,7 +195,7 @@ def test_an_old_store_put_back_is_refilled_and_never_served(tmp_path: Path) -> N
         live.mkdir()
         shutil.copytree(tmp_path / "old" / "node1" / "db", live / "db")
         start_node(up, 1)
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         log = (data / "node1" / "anel.log").read_text()
         assert "store damaged: the file synced is missing" in log
         with redis_client(up, 1) as door:
@@ -206,7 +206,7 @@ def test_an_old_store_put_back_is_refilled_and_never_served(tmp_path: Path) -> N
 def test_a_whole_folder_put_back_from_an_earlier_start_is_refilled(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         put_keys(up)
         for turn in range(2):
             stop_node(up, 1, IN_ORDER)
@@ -218,19 +218,19 @@ def test_a_whole_folder_put_back_from_an_earlier_start_is_refilled(tmp_path: Pat
             with redis_client(up, 0) as door:
                 door.set(b"plain", b"newer")
             start_node(up, 1)
-            wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+            wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         stop_node(up, 1, IN_ORDER)
         shutil.rmtree(data / "node1")
         shutil.copytree(tmp_path / "old", data / "node1")
         start_node(up, 1)
         log = data / "node1" / "anel.log"
         wait_until(lambda: "the data folder is an old copy" in log.read_text())
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         with redis_client(up, 1) as door:
             assert door.get(b"plain") == b"newer"
         stop_node(up, 1, IN_ORDER)
         start_node(up, 1)
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         assert log.read_text().count("store damaged") == 2  # Met, and set aside; not again.
 
 
@@ -241,7 +241,7 @@ def test_the_loss_of_an_only_copy_is_accepted_on_request(
     data = tmp_path / "data"
     names = [b"key:%d" % k for k in range(60)]
     with started(data, 2, "--replication", "1", "--redis-groups", "many") as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with redis_client(up, 0) as door:
             for name in names:
                 door.set(name, b"there")
@@ -258,7 +258,7 @@ def test_the_loss_of_an_only_copy_is_accepted_on_request(
             wait_until(lambda: anel(*begin).returncode == 0)
         wait_until(lambda: "accept the loss" in next_step(up, damaged))
         assert accept_loss(up, str(damaged)) == ""
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         with redis_client(up, damaged) as door:
             kept = door.mget(names)
             assert 0 < kept.count(b"there") < len(names)
@@ -290,11 +290,11 @@ def test_a_backup_is_one_instant_however_many_nodes_run(tmp_path: Path) -> None:
         return answer["is_instant"], len(answer["nodes"]), len(paused)
 
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         put_keys(up)
         assert back_up("all")[:2] == (True, 3)
         assert back_up("one", "--node", "0") == (False, 1, 0)
-        wait_until(lambda: not list(data.glob("node*/checkpoints/*")), within_ms=PATIENCE_MS)
+        wait_until(lambda: not list(data.glob("node*/checkpoints/*")), within_ms=TIMEOUT_MS)
         stop_node(up, 1, AT_ONCE)
         stop_node(up, 2, AT_ONCE)
         assert back_up("two are dead") == (True, 3, 1)

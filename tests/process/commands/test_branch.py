@@ -5,7 +5,7 @@ import shutil
 import stat
 from contextlib import ExitStack
 
-from tests.process.kit.live_ring import PATIENT_NODES, all_are_up, get, is_at_rest, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, all_are_up, get, is_at_rest, started
 from tests.process.kit.redis_client import redis_client
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
@@ -31,7 +31,7 @@ def test_a_twin_of_a_ring_that_has_lost_a_node_becomes_whole_and_outlives_its_pa
             client.set("both", "parent")
 
             twin = UpProcess(
-                folder, "--in-process", "--config", str(settings), variables=PATIENT_NODES
+                folder, "--in-process", "--config", str(settings), variables=LONG_NODE_TIMEOUTS
             )
             stack.enter_context(twin)
             with redis_client(twin, 1) as own:

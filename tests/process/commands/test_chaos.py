@@ -15,7 +15,7 @@ from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, is_at_rest, started
 from tests.process.kit.up_process import REAL, WITH_US, anel, environment
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_S = by_length(900, 3_600)
+TIMEOUT_S = by_length(900, 3_600)
 REST_MS = 120_000
 
 
@@ -51,7 +51,7 @@ def chaos(
         capture_output=True,
         text=True,
         check=False,
-        timeout=PATIENCE_S,
+        timeout=TIMEOUT_S,
     )
     assert ended.stdout, ended.stderr
     return ended, json.loads(ended.stdout)

@@ -12,7 +12,7 @@ from anel.cli.doctor.command import examine
 from tests.process.kit.node_process import NodeProcess, free_ports
 from tests.process.kit.redis_wire import ask
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ def test_systemd_hears_when_it_is_ready_and_when_it_stops(
     heard: list[bytes] = []
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"{tmp_path}/notify")
-        manager.settimeout(PATIENCE_SECONDS)
+        manager.settimeout(TIMEOUT_SECONDS)
         monkeypatch.setenv("NOTIFY_SOCKET", f"{tmp_path}/notify")
         with NodeProcess(tmp_path, internode=internode, arguments=[]) as node:
             while not heard or b"READY=1" not in heard[-1]:
@@ -68,7 +68,7 @@ def test_the_doctor_knows_a_running_node(tmp_path: Path, internode: int) -> None
 def test_a_second_signal_stops_at_once(tmp_path: Path, internode: int) -> None:
     with NodeProcess(tmp_path, internode=internode, arguments=[]) as node:
         address = node.address("resp")
-        with socket.create_connection(address, PATIENCE_SECONDS) as busy:
+        with socket.create_connection(address, TIMEOUT_SECONDS) as busy:
             # It takes no answers, so its commands stay under way.
             busy.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             ask(address, b"SET", b"big", b"x" * 4_000_000)

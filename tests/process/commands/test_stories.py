@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from examples import running
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.up_process import environment
 from tests.process.kit.waiting import HANG_SECONDS
 
@@ -27,7 +27,7 @@ def test_a_story_ends_well_and_leaves_no_file(module, nodes, ending, tmp_path):
     options = ["--port-offset", own_offset(nodes)] if nodes else []
     ended = subprocess.run(
         [sys.executable, "-m", f"examples.{module}", *options],
-        env=environment() | PATIENT_NODES | {"TMPDIR": str(tmp_path)},
+        env=environment() | LONG_NODE_TIMEOUTS | {"TMPDIR": str(tmp_path)},
         capture_output=True,
         text=True,
         timeout=3 * HANG_SECONDS,
@@ -39,7 +39,7 @@ def test_a_story_ends_well_and_leaves_no_file(module, nodes, ending, tmp_path):
 def test_ctrl_c_ends_a_story_quietly_and_leaves_no_file(tmp_path):
     with subprocess.Popen(
         [sys.executable, "-m", "examples.chapter.dht", "--port-offset", own_offset(5)],
-        env=environment() | PATIENT_NODES | {"TMPDIR": str(tmp_path)},
+        env=environment() | LONG_NODE_TIMEOUTS | {"TMPDIR": str(tmp_path)},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

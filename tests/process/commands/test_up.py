@@ -13,7 +13,7 @@ from tests.process.kit.live_ring import get, started
 from tests.process.kit.redis_wire import answers, ask
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 OK, X = b"+OK\r\n", b"$1\r\nx\r\n"
 
@@ -179,5 +179,5 @@ def test_the_status_page_is_served_where_the_table_says(data: Path) -> None:
     with UpProcess(data, "--nodes", "1") as up:
         page = f"http://127.0.0.1:{up.port(0, 'http')}/"
         assert page in up.output
-        with urllib.request.urlopen(page, timeout=PATIENCE_SECONDS) as answer:
+        with urllib.request.urlopen(page, timeout=TIMEOUT_SECONDS) as answer:
             assert b"<html" in answer.read(2000)

@@ -11,7 +11,7 @@ from unittest import mock
 
 from tests.clients.s3.kit.raw import send
 from tests.kit import aws
-from tests.process.kit.live_ring import PATIENT_NODES, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, started
 from tests.process.kit.up_process import UpProcess, anel
 
 ITEM = {"p": {"S": "k"}}
@@ -59,7 +59,7 @@ def test_with_passwords_a_request_needs_a_signature_and_its_role_a_permission(tm
         made = json.loads(role("add-key", name, "--json"))
         return made["access_key_id"], made["secret_access_key"]
 
-    with started(tmp_path / "data", 1, variables=PATIENT_NODES | variables) as up:
+    with started(tmp_path / "data", 1, variables=LONG_NODE_TIMEOUTS | variables) as up:
         root_key, ana_key = new_key("root", "--superuser"), new_key("ana")
         long_ago = datetime(2020, 1, 1, tzinfo=UTC)
         with (
@@ -94,7 +94,7 @@ def test_with_passwords_a_request_needs_a_signature_and_its_role_a_permission(tm
 
 
 def test_clients_reach_a_node_by_the_name_of_its_service(tmp_path):
-    variables = PATIENT_NODES | {"ANEL_HOST_NAMES": "Store,s3.example.org"}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_HOST_NAMES": "Store,s3.example.org"}
     with started(tmp_path / "data", 1, variables=variables) as up:
         port = up.port(0, "aws")
 

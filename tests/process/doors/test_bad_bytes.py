@@ -27,7 +27,7 @@ from anel.internode.messages import (
 )
 from tests.process.kit.node_process import NodeProcess, free_ports
 from tests.process.kit.redis_wire import ask
-from tests.process.kit.wire import PATIENCE_SECONDS, end_sending
+from tests.process.kit.wire import TIMEOUT_SECONDS, end_sending
 
 RESP_FRAMES = 40_000
 HTTP_FRAMES = 10_000
@@ -76,7 +76,7 @@ def mutate(chance: Random, frame: bytes) -> bytes:
 
 def throw(address: Address, pieces: list[bytes]) -> None:
     """Send pieces on one connection; the node may close it at any of them."""
-    with socket.create_connection(address, timeout=PATIENCE_SECONDS) as connection:
+    with socket.create_connection(address, timeout=TIMEOUT_SECONDS) as connection:
         with suppress(ConnectionError):
             connection.sendall(b"".join(pieces))
             end_sending(connection)

@@ -21,7 +21,7 @@ from tests.process.kit.cql_client import driver
 from tests.process.kit.cql_pipe import CqlPipe, execute
 from tests.process.kit.cql_rows import INSERT, load, make_table, number_of, resident_mib, row
 from tests.process.kit.evidence import IS_LONG, tell
-from tests.process.kit.kills import PATIENCE_MS
+from tests.process.kit.kills import TIMEOUT_MS
 from tests.process.kit.live_ring import (
     all_are_up,
     cql_address,
@@ -167,7 +167,7 @@ def test_every_row_comes_once_while_writes_go_on_and_memory_is_bounded(
     tmp_path: Path,
 ) -> None:
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             make_table(pipe)
         began = time.monotonic()

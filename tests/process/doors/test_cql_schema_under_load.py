@@ -19,7 +19,7 @@ from cassandra.cluster import Session
 from tests.process.kit.cql_client import driver
 from tests.process.kit.cql_pipe import ALL, Answer, CqlPipe, Request, execute, int4, query
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS
+from tests.process.kit.kills import TIMEOUT_MS
 from tests.process.kit.live_ring import all_are_up, cql_address, started
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
@@ -82,7 +82,7 @@ class Application(threading.Thread):
 
 def test_columns_come_and_go_under_load_and_no_client_sees_an_error(tmp_path: Path) -> None:
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(KEYSPACE.format("a"))
             pipe.run("CREATE TABLE a.t (k int PRIMARY KEY, v text, n int, gone0 text)")
@@ -95,7 +95,7 @@ def test_columns_come_and_go_under_load_and_no_client_sees_an_error(tmp_path: Pa
             if any(application.errors for application in applications):
                 break
             enough = [application.turns + 2 for application in applications]
-            wait_until(partial(have_gone_on, applications, enough), within_ms=PATIENCE_MS)
+            wait_until(partial(have_gone_on, applications, enough), within_ms=TIMEOUT_MS)
             change_began = time.monotonic()
             with CqlPipe(cql_address(up, change % NODES)) as pipe:
                 pipe.run(f"ALTER TABLE a.t ADD (new{change} int, gone{change + 1} text)")
@@ -150,7 +150,7 @@ class Creator(threading.Thread):
         """Work once all others are ready."""
         table = f"{self._name}.t"
         with CqlPipe(self._address) as pipe:
-            self._starts.wait(PATIENCE_MS / 1000)
+            self._starts.wait(TIMEOUT_MS / 1000)
             self._ask(pipe, query(KEYSPACE.format(self._name)))
             self._ask(pipe, query(f"CREATE TABLE IF NOT EXISTS {table} (k int PRIMARY KEY)"))
             insert = pipe.prepare(f"INSERT INTO {table} (k) VALUES (?)")
@@ -168,7 +168,7 @@ class Creator(threading.Thread):
 @pytest.fixture
 def ring(tmp_path: Path) -> Iterator[UpProcess]:
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         yield up
 
 

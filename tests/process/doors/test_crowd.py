@@ -13,7 +13,7 @@ from tests.process.kit.cql_pipe import CqlPipe, execute, int4, query
 from tests.process.kit.live_ring import cql_address, metric, started
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS, Wire
+from tests.process.kit.wire import TIMEOUT_SECONDS, Wire
 
 ROWS, ROW_BYTES = 20, 1 << 20
 READERS, STATEMENTS = 5, 200
@@ -54,7 +54,7 @@ def test_a_crowd_of_clumsy_clients_leaves_room_for_another(tmp_path: Path) -> No
             pipe = stack.enter_context(CqlPipe(cql_address(up, 0)))
             pipe.send([query("SELECT * FROM k.big")] * STATEMENTS)
         for _ in range(SENDERS):
-            client = stack.enter_context(socket.create_connection(redis, PATIENCE_SECONDS))
+            client = stack.enter_context(socket.create_connection(redis, TIMEOUT_SECONDS))
             threading.Thread(target=send_half, args=(client,), daemon=True).start()
         with Wire(redis) as wire:
             for number in range(10):

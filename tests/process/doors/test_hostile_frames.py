@@ -30,7 +30,7 @@ from tests.process.kit.wire import Wire, end_sending
 FRAMES = by_length(3_000, 100_000)
 THREADS = 3
 GROWTH_MIB_MAX = 64
-PATIENCE_S = 30.0  # After it a connection counts as hung.
+TIMEOUT_S = 30.0  # After it a connection counts as hung.
 SEED = int(os.environ.get("ANEL_SEED", "1"))
 
 Conversation = Callable[[Random, Iterator[bytes]], tuple[bytes, int]]
@@ -80,7 +80,7 @@ class Attack:
 
     def _connect_and_send(self, text: bytes) -> None:
         """Send and read to the end: the node closes once it has seen ours."""
-        connection = socket.create_connection(("127.0.0.1", self._port), PATIENCE_S)
+        connection = socket.create_connection(("127.0.0.1", self._port), TIMEOUT_S)
         with connection, suppress(ConnectionError):
             # It may close as soon as it has seen enough.
             connection.sendall(text)

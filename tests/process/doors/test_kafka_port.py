@@ -18,10 +18,15 @@ from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.metadata import METADATA
 from anel.doors.kafka.errors import Code, KafkaError
 from tests.kit import kafka_groups
-from tests.kit.kafka import PATIENCE_S, Wire, batch, kcat, patiently
+from tests.kit.kafka import TIMEOUT_S, Wire, batch, kcat, with_retries
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.kills import kill_and_return
-from tests.process.kit.live_ring import AS_USERS_HAVE_THEM, PATIENT_NODES, all_are_up, started
+from tests.process.kit.live_ring import (
+    AS_USERS_HAVE_THEM,
+    LONG_NODE_TIMEOUTS,
+    all_are_up,
+    started,
+)
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 
@@ -60,7 +65,7 @@ class TestWithPasswordsAndTls:
         (folder / "password").write_text("secret")
         certs.make_authority(folder / "certs")
         certs.make_certificate(folder / "certs", "node", ["127.0.0.1"], is_node=True)
-        variables = PATIENT_NODES | {
+        variables = LONG_NODE_TIMEOUTS | {
             "ANEL_PASSWORDS": "required",
             "ANEL_ENCRYPTION_KEYS": str(folder / "keys"),
             "ANEL_TLS_CERTIFICATE": str(folder / "certs/node.crt"),
@@ -101,7 +106,7 @@ class TestWithPasswordsAndTls:
             sasl_plain_username=name,
             sasl_plain_password=secret,
             auto_offset_reset="earliest",
-            consumer_timeout_ms=1_000 * PATIENCE_S,
+            consumer_timeout_ms=1_000 * TIMEOUT_S,
         )
         with closing(consumer):
             consumer.assign([kafka.TopicPartition("logins", 0)])
@@ -221,7 +226,7 @@ class Producer:
                 self._client.produce(topic, value, self.name, partition, self._delivered)
                 self.sent += 1
             self._client.poll(0)
-        assert self._client.flush(2 * PATIENCE_S) == 0
+        assert self._client.flush(2 * TIMEOUT_S) == 0
 
     def _delivered(self, error, message):
         if error is None:
@@ -238,7 +243,7 @@ def test_no_record_is_lost_doubled_or_reordered_while_nodes_are_killed(tmp_path)
         wait_until(lambda: all_are_up(up))
         bootstrap = ",".join("{}:{}".format(*address(up, node)) for node in range(NODES))
         with Wire(address(up)) as wire:
-            topic = patiently(lambda: wire.create(partitions=PARTITIONS))
+            topic = with_retries(lambda: wire.create(partitions=PARTITIONS))
         producers = [Producer(b"%d" % number, bootstrap) for number in range(PRODUCERS)]
 
         def wait_for_progress():
@@ -264,7 +269,9 @@ def test_no_record_is_lost_doubled_or_reordered_while_nodes_are_killed(tmp_path)
                     each.result()
         seconds = time.monotonic() - began
         with Wire(address(up)) as wire:
-            logs = patiently(lambda: [wire.read(topic, index) for index in range(PARTITIONS)])
+            logs = with_retries(
+                lambda: [wire.read(topic, index) for index in range(PARTITIONS)]
+            )
     tell(f"Kafka: {seconds:.0f} s, {kills} kills, {sum(map(len, logs))} records")
     stored = {
         (index, r.offset): (r.key, r.value) for index, log in enumerate(logs) for r in log

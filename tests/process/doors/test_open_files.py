@@ -14,7 +14,7 @@ from tests.process.kit.cql_pipe import _HEADER, STARTUP
 from tests.process.kit.live_ring import cql_address, started, text_at
 from tests.process.kit.node_process import NodeProcess, free_ports
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS, encode
+from tests.process.kit.wire import TIMEOUT_SECONDS, encode
 
 CLIENTS = 2_000
 REDIS_FULL = b"-ERR max number of clients reached\r\n"
@@ -34,7 +34,7 @@ def answers(address: tuple[str, int], question: bytes, clients: int) -> Counter[
     """Connect so many clients, then have each ask; count the answers."""
     with ExitStack() as stack:
         crowd = [
-            stack.enter_context(socket.create_connection(address, PATIENCE_SECONDS))
+            stack.enter_context(socket.create_connection(address, TIMEOUT_SECONDS))
             for _ in range(clients)
         ]
         return Counter(answer(client, question) for client in crowd)
@@ -81,7 +81,7 @@ def test_a_ring_outlives_more_clients_than_it_may_have_files(
         address = ("127.0.0.1", up.port(0))
         question = encode([b"SET", b"key", b"value"])
         crowd = [
-            stack.enter_context(socket.create_connection(address, PATIENCE_SECONDS))
+            stack.enter_context(socket.create_connection(address, TIMEOUT_SECONDS))
             for _ in range(CLIENTS)
         ]
         found = Counter(answer(client, question) for client in crowd)
@@ -89,10 +89,10 @@ def test_a_ring_outlives_more_clients_than_it_may_have_files(
             assert found == {b"+OK\r\n": CLIENTS}
         else:
             assert found == {b"+OK\r\n": 768, REDIS_FULL: CLIENTS - 768}
-            with socket.create_connection(cql_address(up, 0), PATIENCE_SECONDS) as client:
+            with socket.create_connection(cql_address(up, 0), TIMEOUT_SECONDS) as client:
                 assert b"too many client connections" in answer(client, CQL_HELLO)
             http = ("127.0.0.1", up.port(0, "http"))
-            with socket.create_connection(http, PATIENCE_SECONDS) as client:
+            with socket.create_connection(http, TIMEOUT_SECONDS) as client:
                 assert answer(client, b"").startswith(b"HTTP/1.1 503 ")
         stack.close()
         wait_until(lambda: text_at(up, 0, "/healthz"))

@@ -32,7 +32,7 @@ from tests.process.kit.waiting import wait_until
 
 SCALE = by_length(100, 1)
 KEYS, MEMBERS, SORTED = 100_000 // SCALE, 250_000 // SCALE, 160_000 // SCALE
-PATIENCE_S = 600
+TIMEOUT_S = 600
 REFUSAL = f"may change at most {GROUP_CHANGE_BYTES_MAX // SCALE} bytes"
 
 
@@ -40,7 +40,7 @@ class Ring:
     """A client of the last node, and a bystander who writes to database 0 through the first."""
 
     def __init__(self, doors, database, elections):
-        options = {"socket_timeout": PATIENCE_S, "retry": Retry(NoBackoff(), 0)}
+        options = {"socket_timeout": TIMEOUT_S, "retry": Retry(NoBackoff(), 0)}
         self.client = redis.Redis(*doors[-1], db=database, **options)
         self._bystander = redis.Redis(*doors[0], **options)
         self._elections = elections

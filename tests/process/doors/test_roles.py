@@ -12,12 +12,12 @@ from cassandra import AuthenticationFailed, Unauthorized
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import Cluster, NoHostAvailable, Session
 
-from tests.process.kit.live_ring import PATIENT_NODES, cql_address, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, cql_address, started
 from tests.process.kit.up_process import UpProcess, anel, is_running
 from tests.process.kit.waiting import wait_until
 
 SECONDS_MAX = 60.0
-REQUIRED = PATIENT_NODES | {"ANEL_PASSWORDS": "required"}
+REQUIRED = LONG_NODE_TIMEOUTS | {"ANEL_PASSWORDS": "required"}
 CQLSH = Path(sys.executable).with_name("cqlsh")
 
 

@@ -165,8 +165,8 @@ def test_redis_py_and_anels_own_client_reach_every_node(ring: Ring) -> None:
 
 def test_cassandra_driver_finds_all_nodes_through_the_peers_tables(ring: Ring) -> None:
     host, port = ring.addresses["strict"]["cql"]
-    patience = {"connect_timeout": HANG_SECONDS, "control_connection_timeout": HANG_SECONDS}
-    with Cluster([host], port=port, ssl_context=ring.context("app"), **patience) as cluster:
+    timeouts = {"connect_timeout": HANG_SECONDS, "control_connection_timeout": HANG_SECONDS}
+    with Cluster([host], port=port, ssl_context=ring.context("app"), **timeouts) as cluster:
         cluster.connect()
 
         def sees_all() -> bool:

@@ -13,7 +13,9 @@ from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.live_ring import started
 
 UPLOADS, SIZE = by_length(6, 50), by_length(4, 50) * 1_000_000
-PATIENT = Config(retries={"total_max_attempts": 10}, read_timeout=600, max_pool_connections=64)
+LONG_TIMEOUTS = Config(
+    retries={"total_max_attempts": 10}, read_timeout=600, max_pool_connections=64
+)
 
 
 def test_a_quiet_client_is_served_and_no_leader_is_lost(tmp_path):
@@ -22,7 +24,9 @@ def test_a_quiet_client_is_served_and_no_leader_is_lost(tmp_path):
         started(tmp_path / "data", 3) as up,
         closing(
             aws.connect(
-                f"http://127.0.0.1:{up.port(0, 'aws')}", "s3", config=aws.CONFIG.merge(PATIENT)
+                f"http://127.0.0.1:{up.port(0, 'aws')}",
+                "s3",
+                config=aws.CONFIG.merge(LONG_TIMEOUTS),
             )
         ) as s3,
         client_of(("127.0.0.1", up.port(1))) as quiet,

@@ -17,7 +17,7 @@ from tests.process.kit.waiting import wait_until
 
 ROUNDS = by_length(2, 8)
 WRITES = by_length(300, 2000)
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 
 
 def has_acknowledged(load: Load, count: int) -> bool:
@@ -33,18 +33,18 @@ def kill_all(up: UpProcess) -> None:
 def test_every_acknowledged_write_outlives_the_kill_of_all_nodes(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with Load(addresses(up)) as load:
             for _ in range(ROUNDS):
                 count = load.acknowledged + WRITES
-                wait_until(partial(has_acknowledged, load, count), within_ms=PATIENCE_MS)
+                wait_until(partial(has_acknowledged, load, count), within_ms=TIMEOUT_MS)
                 kill_all(up)
                 for node in range(3):
                     assert anel("start", str(node), "--data", str(data)).returncode == 0
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         count = max(load.read_back(node) for node in range(3))
         assert not load.wrong, load.wrong[:5]
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         load.read_back(0)
         assert not load.wrong, load.wrong[:5]
     records, leaves, rows = differences(data, 3)

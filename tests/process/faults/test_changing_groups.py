@@ -8,7 +8,7 @@ import anel
 from tests.process.faults.test_conditional import has_counted
 from tests.process.kit.cql_pipe import CqlPipe
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS, kill_and_return
+from tests.process.kit.kills import TIMEOUT_MS, kill_and_return
 from tests.process.kit.live_ring import addresses, all_are_up, cql_address, is_at_rest, started
 from tests.process.kit.rivals import (
     COUNTER,
@@ -36,7 +36,7 @@ def order(up: UpProcess, *words: str) -> None:
 
 def test_nodes_join_die_and_leave_and_each_count_happens_once(tmp_path: Path) -> None:
     with started(tmp_path / "data", NODES, "--redis-groups", "many") as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(KEYSPACE)
             pipe.run(TABLE)
@@ -48,7 +48,7 @@ def test_nodes_join_die_and_leave_and_each_count_happens_once(tmp_path: Path) ->
 
             def go_on() -> None:
                 counted = sum(client.counts.done for client in rivals.clients)
-                wait_until(partial(has_counted, rivals, counted + MORE), within_ms=PATIENCE_MS)
+                wait_until(partial(has_counted, rivals, counted + MORE), within_ms=TIMEOUT_MS)
 
             go_on()
             order(up, "add")

@@ -13,7 +13,7 @@ import pytest
 import anel
 from tests.process.kit.cql_pipe import CqlPipe
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS, kill_and_return, stand_still
+from tests.process.kit.kills import TIMEOUT_MS, kill_and_return, stand_still
 from tests.process.kit.live_ring import (
     addresses,
     all_are_up,
@@ -61,7 +61,7 @@ def has_done_everything(rivals: Rivals) -> bool:
 
 def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(tmp_path: Path) -> None:
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(KEYSPACE)
             pipe.run(TABLE)
@@ -73,9 +73,9 @@ def test_each_count_lock_and_first_put_happens_once_whoever_is_killed(tmp_path: 
             while time.monotonic() - began < SECONDS or kills < KILLS_MIN:
                 counted = sum(client.counts.done for client in rivals.clients)
                 more = partial(has_counted, rivals, counted + 50)
-                wait_until(more, within_ms=PATIENCE_MS)
+                wait_until(more, within_ms=TIMEOUT_MS)
                 kill_and_return(up, kills % NODES, by_command=kills % 2 == 1)
-                wait_until(partial(has_counted, rivals, counted + 100), within_ms=PATIENCE_MS)
+                wait_until(partial(has_counted, rivals, counted + 100), within_ms=TIMEOUT_MS)
                 stand_still(up, (kills + 1) % NODES)
                 kills += 1
             wait_until(partial(has_done_everything, rivals))

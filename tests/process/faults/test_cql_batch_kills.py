@@ -17,7 +17,7 @@ from random import Random
 
 from tests.process.kit.cql_pipe import ALL, ONE, CqlPipe, batch, execute, int4
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS
+from tests.process.kit.kills import TIMEOUT_MS
 from tests.process.kit.live_ring import (
     all_are_up,
     cql_address,
@@ -105,7 +105,7 @@ def test_every_batch_is_whole_or_absent_though_its_coordinator_was_killed(
     random = Random(SEED)
     is_stopped = threading.Event()
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(
                 "CREATE KEYSPACE p WITH replication = "
@@ -120,7 +120,7 @@ def test_every_batch_is_whole_or_absent_though_its_coordinator_was_killed(
         for writer in writers:
             writer.join()
         assert not any(writer.unexpected for writer in writers), writers[0].unexpected[:5]
-        wait_until(lambda: is_at_rest(up) and not batches_kept(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up) and not batches_kept(up), within_ms=TIMEOUT_MS)
         replayed = sum(metric(up, node, "anel_batches_replayed_total") for node in range(NODES))
         outcomes = {n: told for writer in writers for n, told in writer.outcomes.items()}
         judge(up, outcomes)
@@ -151,7 +151,7 @@ def kill_again_and_again(up: UpProcess, writers: list[Writer], random: Random) -
     """Kill node 0 at random moments while batches go through it."""
     for _ in range(KILLS):
         enough = written(writers) + 2 * WRITERS
-        wait_until(partial(has_written, writers, enough), within_ms=PATIENCE_MS)
+        wait_until(partial(has_written, writers, enough), within_ms=TIMEOUT_MS)
         time.sleep(random.random() * 0.3)
         up.signal(0, signal.SIGKILL)
         wait_until(lambda: not up.pid(0))

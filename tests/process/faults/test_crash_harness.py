@@ -34,7 +34,7 @@ from tests.process.kit import crash_writer
 from tests.process.kit.crash_writer import TABLE
 from tests.process.kit.evidence import by_length
 from tests.process.kit.power_loss import lose_power
-from tests.process.kit.waiting import PATIENCE_MS
+from tests.process.kit.waiting import TIMEOUT_MS
 
 KILLS = by_length(6, 50)
 LOSSES, DAMAGES = by_length(5, 20), by_length(2, 4)  # Of power, after each kill.
@@ -245,7 +245,7 @@ def test_a_full_disk_is_told_and_loses_nothing_acknowledged(home: Path) -> None:
     writer = subprocess.run(
         [sys.executable, crash_writer.__file__, *arguments],
         check=False,
-        timeout=PATIENCE_MS / 1000,
+        timeout=TIMEOUT_MS / 1000,
         capture_output=True,
     )
     promised = promises(home)

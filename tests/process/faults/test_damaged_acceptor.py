@@ -11,7 +11,7 @@ import redis
 
 from tests.process.faults.test_damaged_folders import (
     AT_ONCE,
-    PATIENCE_MS,
+    TIMEOUT_MS,
     cut_log,
     start_node,
     stop_node,
@@ -47,17 +47,17 @@ def is_served(up: UpProcess, node: int) -> bool:
 def test_a_damaged_node_is_refilled_and_votes_again(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         assert add_to_all(up, [0, 1, 2]) == [1] * len(COUNTERS)
         stop_node(up, DAMAGED, AT_ONCE)
         cut_log(data / f"node{DAMAGED}" / "store" / "live" / "db")
         start_node(up, DAMAGED)
         wait_until(
             lambda: is_at_rest(up) and metric(up, DAMAGED, "anel_store_recovering") == 0,
-            within_ms=PATIENCE_MS,
+            within_ms=TIMEOUT_MS,
         )
         stop_node(up, OTHER, signal.SIGKILL)  # Now nothing is decided without its vote.
-        wait_until(lambda: is_dead_for_all(up, OTHER), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_dead_for_all(up, OTHER), within_ms=TIMEOUT_MS)
         for node in (DAMAGED, WHOLE):
-            wait_until(partial(is_served, up, node), within_ms=PATIENCE_MS)
+            wait_until(partial(is_served, up, node), within_ms=TIMEOUT_MS)
         assert add_to_all(up, [DAMAGED, WHOLE]) == [2] * len(COUNTERS)

@@ -16,7 +16,7 @@ import pytest
 
 from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.live_ring import (
-    PATIENT_NODES,
+    LONG_NODE_TIMEOUTS,
     addresses,
     all_are_up,
     differences,
@@ -31,7 +31,7 @@ from tests.process.kit.wire import Refusal, Reply, Wire
 
 WRITES = 300
 STEP = by_length(30, 1)  # Between the keys that are read without a quorum: refusals take time.
-PATIENCE_MS = 120_000
+TIMEOUT_MS = 120_000
 DAMAGED, AWAY = 1, 2
 
 Harm = Callable[[Path], str]
@@ -118,8 +118,8 @@ def start_node(up: UpProcess, node: int) -> None:
 def fill(up: UpProcess, first: int) -> Load:
     """Have some hundred writes acknowledged, and every replica hold them."""
     with Load(addresses(up), first) as load:
-        wait_until(lambda: load.acknowledged >= WRITES, within_ms=PATIENCE_MS)
-    wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: load.acknowledged >= WRITES, within_ms=TIMEOUT_MS)
+    wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
     assert not load.wrong, load.wrong[:5]
     return load
 
@@ -160,7 +160,7 @@ def test_damage_is_named_never_served_and_refilled_from_the_others(tmp_path: Pat
     data = tmp_path / "data"
     where = ("--data", str(data))
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         log = data / f"node{DAMAGED}" / "anel.log"
         for turn, (number, harm) in enumerate(CASES):
             load = fill(up, 10 * turn)
@@ -169,7 +169,7 @@ def test_damage_is_named_never_served_and_refilled_from_the_others(tmp_path: Pat
             before = log.stat().st_size
             what = harm(data / f"node{DAMAGED}" / "store" / "live" / "db")
             start_node(up, DAMAGED)
-            damage = wait_until(partial(damage_found, up, load), within_ms=PATIENCE_MS)
+            damage = wait_until(partial(damage_found, up, load), within_ms=TIMEOUT_MS)
             wait_until(partial(_is_logged, log, "recovery waits for node", before))
             logged = log.read_text()[before:]
             assert "store damaged: " in logged
@@ -183,9 +183,9 @@ def test_damage_is_named_never_served_and_refilled_from_the_others(tmp_path: Pat
             assert all(refused), refused
             start_node(up, AWAY)
             read_all(up, load, DAMAGED)  # While it is refilled, others serve what it lacks.
-            wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+            wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
             assert not damage_told(up)
-            wait_until(partial(is_all_served, up, load), within_ms=PATIENCE_MS)
+            wait_until(partial(is_all_served, up, load), within_ms=TIMEOUT_MS)
             assert not load.wrong, load.wrong[:5]
             told = f"damage: {what}: told as {damage[:90]!r}"
             tell(f"{told}, {min(refused)} reads refused, refilled")
@@ -203,22 +203,22 @@ def test_at_one_a_damaged_node_answers_with_what_a_whole_one_holds(
     # At ONE a node asks itself first: what its own store lacks would be served as absent.
     keys = [b"k%d" % k for k in range(200)]
     served = refused = 0
-    variables = PATIENT_NODES | {"ANEL_RESP_CONSISTENCY": "ONE"}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_RESP_CONSISTENCY": "ONE"}
     with started(tmp_path / "data", 3, variables=variables) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with Wire(addresses(up)[0]) as wire:
             for key in keys:
                 assert wire.ask(b"SET", key, b"value of " + key) == b"OK"
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         with Wire(
             addresses(up)[0]
         ) as wire:  # A follower applies the last entry a moment later.
-            wait_until(lambda: wire.ask(b"GET", keys[-1]), within_ms=PATIENCE_MS)
+            wait_until(lambda: wire.ask(b"GET", keys[-1]), within_ms=TIMEOUT_MS)
         stop_node(up, DAMAGED, number)
         stop_node(up, AWAY, AT_ONCE)  # So that the refill cannot end.
         what = harm(up.data / f"node{DAMAGED}" / "store" / "live" / "db")
         start_node(up, DAMAGED)
-        deadline = time.monotonic() + PATIENCE_MS / 1000
+        deadline = time.monotonic() + TIMEOUT_MS / 1000
         while not (damage_told(up) and served >= len(keys)):
             assert time.monotonic() < deadline, (served, refused)
             for key in keys:

@@ -15,12 +15,12 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.process.kit.evidence import tell
-from tests.process.kit.kills import PATIENCE_MS, kill_and_return, stand_still
+from tests.process.kit.kills import TIMEOUT_MS, kill_and_return, stand_still
 from tests.process.kit.live_ring import addresses, all_are_up, started
 from tests.process.kit.redis_client import redis_client
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 NODES = 3
 KEYS = 8  # Each node leads some, most likely.
@@ -44,7 +44,7 @@ class Counting(threading.Thread):
     def run(self) -> None:
         """Count until told to stop."""
         retry = Retry(NoBackoff(), 0)
-        with redis.Redis(*self._address, socket_timeout=PATIENCE_SECONDS, retry=retry) as node:
+        with redis.Redis(*self._address, socket_timeout=TIMEOUT_SECONDS, retry=retry) as node:
             while not self._is_over.is_set():
                 with suppress(redis.RedisError):
                     self.unknown += 1
@@ -68,7 +68,7 @@ def test_no_count_is_lost_with_its_leader(
     tmp_path: Path, happens: Callable[[UpProcess, int], None]
 ) -> None:
     with started(tmp_path / "data", NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         doors = addresses(up)
         counted = dict.fromkeys((f"key{number}" for number in range(KEYS)), (0, 0))
         waits: list[float] = []
@@ -88,7 +88,7 @@ def test_no_count_is_lost_with_its_leader(
             wait_until(lambda: all(each.times[-1] > ended for each in clients))  # noqa: B023
             is_over.set()
             for client in clients:
-                client.join(PATIENCE_SECONDS)
+                client.join(TIMEOUT_SECONDS)
                 done, unknown = counted[client.name]
                 counted[client.name] = done + len(client.times), unknown + client.unknown
             waits.append(max(client.wait_after(began) for client in clients))

@@ -13,7 +13,13 @@ from anel.doors.cql.protocol import wire
 from anel.limits import PART_FILE_BYTES_MIN
 from tests.kit import aws
 from tests.process.kit.cql_connection import CqlConnection
-from tests.process.kit.live_ring import PATIENT_NODES, all_are_up, cql_address, get, started
+from tests.process.kit.live_ring import (
+    LONG_NODE_TIMEOUTS,
+    all_are_up,
+    cql_address,
+    get,
+    started,
+)
 from tests.process.kit.up_process import anel, environment
 from tests.process.kit.waiting import wait_until
 
@@ -136,7 +142,7 @@ def follow_the_advice(up, cql, db, redis):
 
 
 def test_three_nodes_serve_beside_odd_rows_also_after_a_restart(tmp_path):
-    variables = PATIENT_NODES | {
+    variables = LONG_NODE_TIMEOUTS | {
         "PYTHONPATH": f"{PLANTED}{os.pathsep}{environment()['PYTHONPATH']}",
         "ANEL_BUNDLES": "false",  # So transactions take locks.
     }

@@ -14,7 +14,7 @@ import pytest
 from tests.process.kit.cql_load import KEYSPACE, TABLE, CqlLoad
 from tests.process.kit.cql_pipe import ONE, CqlPipe
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS, Kill, kill_and_return
+from tests.process.kit.kills import TIMEOUT_MS, Kill, kill_and_return
 from tests.process.kit.live_ring import (
     addresses,
     all_are_up,
@@ -48,7 +48,7 @@ def change_keyspaces(up: UpProcess, node: int, name: str) -> None:
 
 def test_every_acknowledged_write_outlives_each_node_s_kill(tmp_path: Path) -> None:
     with started(tmp_path / "data", 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         with CqlPipe(cql_address(up, 0)) as pipe:
             pipe.run(KEYSPACE)
             pipe.run(TABLE)
@@ -95,7 +95,7 @@ def test_one_replica_of_three_serves_alone_and_none_ends_it_clearly(
     where = ("--data", str(data))
     writes = 0
     with started(data, 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         first_copy = ("--first-copy", "on") if mode == "first copy" else ()
         made = anel("keyspace", "create", "solo", "--replication", "3", *first_copy, *where)
         assert made.returncode == 0, made.stderr
@@ -106,7 +106,7 @@ def test_one_replica_of_three_serves_alone_and_none_ends_it_clearly(
             wait_until(lambda: is_at_rest(up), within_ms=REST_MS)
             for node in (0, 1):
                 up.signal(node, signal.SIGKILL)
-                wait_until(partial(is_dead_for_all, up, node), within_ms=PATIENCE_MS)
+                wait_until(partial(is_dead_for_all, up, node), within_ms=TIMEOUT_MS)
                 for k in range(50):
                     writes += 1
                     keep(last, f"after{k}", f"{node}")
@@ -151,7 +151,7 @@ def kept(pipe: CqlPipe, key: str) -> bytes | None:
 
 def test_at_quorum_one_replica_of_three_refuses_and_says_what_it_takes(tmp_path: Path) -> None:
     with started(tmp_path / "data", 3) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         for node in (0, 1):
             up.signal(node, signal.SIGKILL)
         with Wire(addresses(up)[2]) as wire:
@@ -160,7 +160,7 @@ def test_at_quorum_one_replica_of_three_refuses_and_says_what_it_takes(tmp_path:
                 reply = wire.ask(b"SET", b"k", b"x")
                 return reply if isinstance(reply, Refusal) and reply.code == "X2" else ""
 
-            text = wait_until(is_final, within_ms=PATIENCE_MS)
+            text = wait_until(is_final, within_ms=TIMEOUT_MS)
             assert text.startswith("NOREPLICAS ")
             assert "SERIAL needs 2 replicas but only 1 can be reached" in text
             assert "anel status" in text

@@ -10,9 +10,9 @@ import pytest
 import redis
 
 from anel.backup.losses import note_loss
-from tests.process.faults.test_damaged_folders import IN_ORDER, PATIENCE_MS, stop_node
+from tests.process.faults.test_damaged_folders import IN_ORDER, TIMEOUT_MS, stop_node
 from tests.process.kit.evidence import by_length
-from tests.process.kit.live_ring import PATIENT_NODES, is_at_rest, own_offset, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, is_at_rest, own_offset, started
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 
@@ -26,12 +26,12 @@ def client_of(up, node=0):
 def write(start, values):
     """Start the ring, set or delete some keys, and leave them in a table of their own."""
     with start() as up:
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         with client_of(up) as client, client.pipeline(transaction=False) as pipeline:
             for key, value in values.items():
                 pipeline.delete(key) if value is None else pipeline.set(key, value)
             pipeline.execute()
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         anel("down", "--data", str(up.data)).check_returncode()
     return values
 
@@ -55,7 +55,7 @@ def test_a_flipped_bit_on_every_node_loses_no_write_and_revives_no_row(tmp_path,
         Random(1),
     )
     options = ("--nodes", str(nodes), "--port-offset", own_offset(nodes))
-    start = partial(UpProcess, data, *options, variables=PATIENT_NODES)
+    start = partial(UpProcess, data, *options, variables=LONG_NODE_TIMEOUTS)
     values = write(start, {key: chance.randbytes(200) for key in KEYS})
     changed = {key: chance.randbytes(300) for key in KEYS[::3]} | dict.fromkeys(KEYS[1::3])
     values |= write(start, changed)
@@ -73,7 +73,7 @@ def test_a_flipped_bit_on_every_node_loses_no_write_and_revives_no_row(tmp_path,
                 in anel("status", "--data", str(data)).stdout.partition(" next ")[2]
             )
 
-        wait_until(advises_salvage, within_ms=PATIENCE_MS)
+        wait_until(advises_salvage, within_ms=TIMEOUT_MS)
         anel("down", "--data", str(data)).check_returncode()
 
     for node in range(nodes):
@@ -92,10 +92,10 @@ def test_a_damaged_node_is_refilled_after_its_ring_has_moved_to_other_ports(tmp_
         elsewhere = own_offset(3)
     (data / "node0/store/live/synced").unlink()
     with (
-        UpProcess(data, "--port-offset", elsewhere, variables=PATIENT_NODES) as up,
+        UpProcess(data, "--port-offset", elsewhere, variables=LONG_NODE_TIMEOUTS) as up,
         client_of(up) as client,
     ):
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         assert client.get("key") == b"value"
         assert "node 0 has set aside" in anel("status", "--data", str(data)).stdout
 
@@ -108,7 +108,7 @@ def test_the_last_whole_backup_stays_while_the_node_that_lost_data_is_away(tmp_p
         return json.loads(anel("backup", "--data", str(data), *options).stdout)
 
     with started(data, 3) as up:
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         whole = back_up()["name"]
         note_loss(data / "node2", "a loss was accepted", 0)
         assert back_up()["before_losses"] == [whole]

@@ -14,7 +14,7 @@ from tests.process.kit.up_process import UpProcess
 SECONDS_MAX = 60.0  # Far above what is needed: machines that test are slow and shared.
 
 # By default the driver gives up on a connection after two seconds, which a busy machine can exceed.
-patient_cluster = partial(
+long_timeout_cluster = partial(
     Cluster, connect_timeout=SECONDS_MAX, control_connection_timeout=SECONDS_MAX
 )
 
@@ -27,7 +27,7 @@ def driver(up: UpProcess, node: int) -> Iterator[Session]:
         retry_policy=FallthroughRetryPolicy(),
         consistency_level=ConsistencyLevel.QUORUM,
     )
-    cluster = patient_cluster(
+    cluster = long_timeout_cluster(
         [cql_address(up, node)], execution_profiles={EXEC_PROFILE_DEFAULT: profile}
     )
     try:

@@ -20,7 +20,7 @@ from tests.process.kit.load import (
     Trouble,
 )
 from tests.process.kit.up_process import UpProcess
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 KEYSPACE = (
     "CREATE KEYSPACE q WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
@@ -145,7 +145,7 @@ class CqlLoad:
     def __exit__(self, *_: object) -> None:
         self.is_stopped.set()
         for client in self.clients:
-            client.join(2 * PATIENCE_SECONDS)
+            client.join(2 * TIMEOUT_SECONDS)
 
     @property
     def acknowledged(self) -> int:

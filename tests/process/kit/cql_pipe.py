@@ -5,7 +5,7 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple, Self
 
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 STARTUP, QUERY, RESULT, PREPARE, EXECUTE, BATCH = 0x01, 0x07, 0x08, 0x09, 0x0A, 0x0D
 ONE, QUORUM, ALL = 1, 4, 5
@@ -71,7 +71,7 @@ class CqlPipe:
     """One connection."""
 
     def __init__(self, address: tuple[str, int]) -> None:
-        self._socket = socket.create_connection(address, timeout=PATIENCE_SECONDS)
+        self._socket = socket.create_connection(address, timeout=TIMEOUT_SECONDS)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._data = b""
         pair = _string("CQL_VERSION") + _string("3.0.0")

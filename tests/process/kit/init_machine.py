@@ -7,7 +7,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.up_process import REAL, WITH_US, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
@@ -30,7 +30,7 @@ class InitMachine:
     """
 
     def __init__(
-        self, files: Path, disk: Path, inside=(), variables=None, timeouts=PATIENT_NODES
+        self, files: Path, disk: Path, inside=(), variables=None, timeouts=LONG_NODE_TIMEOUTS
     ):
         self.files, self.disk = files, disk
         self.output = disk.with_name(f"{disk.name}.out")

@@ -9,7 +9,7 @@ from tests.process.kit.load import LOST, TIMED_OUT, Trouble
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_MS = 120_000  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_MS = 120_000  # Far above what is needed: machines that test are slow and shared.
 
 
 class Kill(NamedTuple):
@@ -36,11 +36,11 @@ def kill_and_return(up: UpProcess, node: int, *, by_command: bool) -> Kill:
         assert anel("kill", str(node), *where).returncode == 0
     else:
         up.signal(node, signal.SIGKILL)
-    wait_until(lambda: is_dead_for_all(up, node), within_ms=PATIENCE_MS)
+    wait_until(lambda: is_dead_for_all(up, node), within_ms=TIMEOUT_MS)
     dead = time.monotonic()
     back = anel("start", str(node), *where)
     assert back.returncode == 0, back.stderr
-    wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+    wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
     return Kill(node, killed, dead, time.monotonic())
 
 
@@ -51,4 +51,4 @@ def stand_still(up: UpProcess, node: int) -> None:
         time.sleep(1)
     finally:
         up.signal(node, signal.SIGCONT)
-    wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+    wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)

@@ -14,7 +14,7 @@ from tests.process.kit.node_process import free_ports
 
 NODES = 3
 DOORS = ("resp", "http", "cql", "aws", "kafka", "internode")
-PATIENT = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000\n"
+LONG_TIMEOUTS = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000\n"
 
 
 @contextmanager
@@ -41,7 +41,7 @@ def list_members(machines: Sequence[Machine], sites: int = 1) -> None:
         for number, each in enumerate(machines)
     )
     for machine, identity in zip(machines, identities, strict=True):
-        machine.configure(more=PATIENT + identity + members)
+        machine.configure(more=LONG_TIMEOUTS + identity + members)
 
 
 def start(machines: Sequence[Machine], release: Path) -> None:

@@ -18,11 +18,11 @@ from anel.supervisors.ports import first_taken
 from anel.system.files import lock, user_id
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 # On a busy machine an answer may take longer than the two seconds that a write has by default;
 # where clients must see no error but those of a kill, that is none.
-PATIENT_NODES = {
+LONG_NODE_TIMEOUTS = {
     "ANEL_LIMITS_READ_TIMEOUT_MS": "10000",
     "ANEL_LIMITS_WRITE_TIMEOUT_MS": "10000",
 }
@@ -42,7 +42,7 @@ def started(
     data: Path,
     nodes: int,
     *arguments: str,
-    variables: dict[str, str] = PATIENT_NODES,
+    variables: dict[str, str] = LONG_NODE_TIMEOUTS,
     files: str = "",
 ) -> UpProcess:
     """Start a ring on ports of its own."""
@@ -89,7 +89,7 @@ def get(up: UpProcess, node: int, path: str) -> Json:
 def text_at(up: UpProcess, node: int, path: str) -> str:
     """Read what a node's HTTP door has there; nothing when it does not answer."""
     address = ("127.0.0.1", up.port(node, "http"))
-    with closing(HTTPConnection(*address, timeout=PATIENCE_SECONDS)) as connection:
+    with closing(HTTPConnection(*address, timeout=TIMEOUT_SECONDS)) as connection:
         try:
             connection.request("GET", path)
             return connection.getresponse().read().decode()

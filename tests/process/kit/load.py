@@ -15,7 +15,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.process.kit.wire import PATIENCE_SECONDS, Refusal, Reply, Wire
+from tests.process.kit.wire import TIMEOUT_SECONDS, Refusal, Reply, Wire
 
 KEYS_PER_CLIENT = 120
 NOTHING_WAS_DONE = ("X2", "X3", "X4")
@@ -161,7 +161,7 @@ class RedisPy:
         self._client = redis.Redis(
             host=host,
             port=port,
-            socket_timeout=PATIENCE_SECONDS,
+            socket_timeout=TIMEOUT_SECONDS,
             retry=Retry(NoBackoff(), 0),
         )
         self._client.ping()
@@ -227,7 +227,7 @@ class Load:
         """Let every client end its request."""
         self.is_stopped.set()
         for client in self.clients:
-            client.join(2 * PATIENCE_SECONDS)
+            client.join(2 * TIMEOUT_SECONDS)
             assert not client.is_alive(), f"{client.name} hangs"
 
     @property

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Self
 
 from anel.testing.free_ports import FreePorts
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 SOURCES = Path(__file__).parents[3] / "src"
 SETTINGS = """\
@@ -106,4 +106,4 @@ class NodeProcess:
 
     def ended(self) -> int:
         """Wait for its end; give the exit code."""
-        return self.process.wait(PATIENCE_MS / 1000)
+        return self.process.wait(TIMEOUT_MS / 1000)

@@ -18,7 +18,7 @@ from http.client import HTTPException, HTTPSConnection
 from anel.runtime.identity import has_left
 from anel.testing.free_ports import FreePorts
 from tests.process.kit.init_machine import succeed
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.up_process import REAL, ROOT, WITH_US, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
@@ -155,7 +155,7 @@ class Pod:
         cluster = self._cluster
         return {
             **environment(),
-            **PATIENT_NODES,
+            **LONG_NODE_TIMEOUTS,
             **IMAGE,
             **{f"ANEL_LISTEN_{it.upper()}": f"{self.ip}:{cluster.ports[it]}" for it in DOORS},
             "ANEL_DATA": str(self.volume),

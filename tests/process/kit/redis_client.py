@@ -6,10 +6,10 @@ from redis.retry import Retry
 
 from tests.process.kit.live_ring import addresses
 from tests.process.kit.up_process import UpProcess
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 
 def redis_client(up: UpProcess, node: int) -> redis.Redis:
     """Make a client of one node."""
     host, port = addresses(up)[node]
-    return redis.Redis(host, port, socket_timeout=PATIENCE_SECONDS, retry=Retry(NoBackoff(), 0))
+    return redis.Redis(host, port, socket_timeout=TIMEOUT_SECONDS, retry=Retry(NoBackoff(), 0))

@@ -3,10 +3,10 @@
 import socket
 from contextlib import suppress
 
-from tests.process.kit.wire import PATIENCE_SECONDS
+from tests.process.kit.wire import TIMEOUT_SECONDS
 
 
-def ask(address: tuple[str, int], *words: bytes, within_s: float = PATIENCE_SECONDS) -> bytes:
+def ask(address: tuple[str, int], *words: bytes, within_s: float = TIMEOUT_SECONDS) -> bytes:
     """Send one command and give the first reply as it came."""
     command = b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words)
     with socket.create_connection(address, timeout=within_s) as connection:

@@ -21,7 +21,7 @@ from redis.retry import Retry
 import anel
 from anel.errors import AnelError, NotReady, Overloaded, Unavailable
 from tests.process.kit.cql_pipe import CqlPipe, query
-from tests.process.kit.wire import PATIENCE_SECONDS, Refusal
+from tests.process.kit.wire import TIMEOUT_SECONDS, Refusal
 
 LOCK, COUNTER = "rivals:lock", "rivals:count"
 KEYSPACE = (
@@ -30,7 +30,7 @@ KEYSPACE = (
 )
 TABLE = "CREATE TABLE rivals.counts (k int PRIMARY KEY, n counter)"
 COUNT = query("UPDATE rivals.counts SET n = n + 1 WHERE k = 1")
-LOCK_SECONDS = 2 * PATIENCE_SECONDS  # Longer than all that a holder may have to wait for.
+LOCK_SECONDS = 2 * TIMEOUT_SECONDS  # Longer than all that a holder may have to wait for.
 NOTHING_WAS_DONE = ("X2", "X3", "X4")
 PAUSE_SECONDS = 0.02
 
@@ -123,7 +123,7 @@ class Rival(threading.Thread):
         """Use one node until a connection to it is lost."""
         (host, port), cql = self._doors[node]
         redis_py = redis.Redis(
-            host, port, socket_timeout=PATIENCE_SECONDS, retry=Retry(NoBackoff(), 0)
+            host, port, socket_timeout=TIMEOUT_SECONDS, retry=Retry(NoBackoff(), 0)
         )
         with redis_py, CqlPipe(cql) as pipe, anel.Client(f"{host}:{port}") as ring:
             redis_py.ping()
@@ -215,7 +215,7 @@ def give_up(doors: Sequence[tuple[tuple[str, int], tuple[str, int]]], token: byt
         with (
             suppress(redis.RedisError),
             redis.Redis(
-                host, port, socket_timeout=PATIENCE_SECONDS, retry=Retry(NoBackoff(), 0)
+                host, port, socket_timeout=TIMEOUT_SECONDS, retry=Retry(NoBackoff(), 0)
             ) as other,
         ):
             lock = other.lock(LOCK, timeout=LOCK_SECONDS)
@@ -254,7 +254,7 @@ class Rivals:
     def __exit__(self, *_: object) -> None:
         self._is_over.set()
         for client in self.clients:
-            client.join(8 * PATIENCE_SECONDS)
+            client.join(8 * TIMEOUT_SECONDS)
             assert not client.is_alive(), f"{client.name} hangs"
             if client.error is not None:
                 raise client.error

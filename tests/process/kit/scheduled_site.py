@@ -19,7 +19,7 @@ from anel.registry import base_ports
 from anel.runtime.net.reached import TELLING_DOORS
 from tests.clients.kit.redis_client import redis_client
 from tests.kit import aws
-from tests.process.kit.live_ring import PATIENT_NODES, own_offset
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, own_offset
 from tests.process.kit.up_process import REAL, ROOT, WITH_US, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
@@ -87,7 +87,7 @@ class Site:
         self.target.mkdir(0o700)
         for path in (home, compiled, *home.iterdir()):
             os.chown(path, self.user, -1)
-        self.variables = PATIENT_NODES | {
+        self.variables = LONG_NODE_TIMEOUTS | {
             "PYTHONPYCACHEPREFIX": str(compiled),
             "HOME": str(home),
             "TMPDIR": str(home),

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from tests.process.kit.node_process import with_files
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 ROOT = Path(__file__).resolve().parents[3]
 REAL = "from anel.cli.main import main; main()"
@@ -36,7 +36,7 @@ def environment() -> dict[str, str]:
 def anel(
     *arguments: str,
     stand_in: bool = False,
-    within_s: float = PATIENCE_MS / 1000,
+    within_s: float = TIMEOUT_MS / 1000,
     **variables: str,
 ) -> subprocess.CompletedProcess[str]:
     """Run a command to its end."""
@@ -91,7 +91,7 @@ class UpProcess:
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
             with contextlib.suppress(subprocess.TimeoutExpired):
-                self.process.wait(PATIENCE_MS / 1000)
+                self.process.wait(TIMEOUT_MS / 1000)
             self.process.kill()
         self.process.wait()
         if error is not None:

@@ -4,14 +4,14 @@ import time
 from collections.abc import Callable
 
 STEP_SECONDS, STEP_SECONDS_MAX = 0.01, 0.25
-PATIENCE_MS = 120_000  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_MS = 120_000  # Far above what is needed: machines that test are slow and shared.
 HANG_SECONDS = 600.0  # A command that takes longer hangs; a whole run of pytest may be one.
 
 
 def wait_until[T](
     condition: Callable[[], T | None],
     *,
-    within_ms: int = PATIENCE_MS,
+    within_ms: int = TIMEOUT_MS,
     showing: Callable[[], object] | None = None,
 ) -> T:
     """Poll a condition and return its first true value, or fail with what `showing` returns."""

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Self
 
 type Reply = "bytes | int | Refusal | list[Reply] | None"
-PATIENCE_SECONDS = (
+TIMEOUT_SECONDS = (
     60.0  # Longer than any stretched timeout of the ring: a node must always answer.
 )
 
@@ -28,7 +28,7 @@ class Wire:
     """One connection."""
 
     def __init__(self, address: tuple[str, int]) -> None:
-        self._socket = socket.create_connection(address, timeout=PATIENCE_SECONDS)
+        self._socket = socket.create_connection(address, timeout=TIMEOUT_SECONDS)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._file = self._socket.makefile("rb")
 

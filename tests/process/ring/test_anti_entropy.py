@@ -13,7 +13,7 @@ from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.layout import place, string_row
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import ImmediateSyncer
-from tests.process.faults.test_damaged_folders import PATIENCE_MS, largest
+from tests.process.faults.test_damaged_folders import TIMEOUT_MS, largest
 from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.live_ring import all_are_up, differences, is_at_rest, metric, started
 from tests.process.kit.waiting import wait_until
@@ -51,7 +51,7 @@ def _broken(error: BaseException) -> None:
 def test_one_per_cent_on_one_node_only_moves_less_than_five_per_cent(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with started(data, NODES) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
     extra = range(ROWS, ROWS + ROWS // 100)
     size = sum(write(data, node, range(ROWS)) for node in range(NODES))
     write(data, 0, extra)
@@ -85,11 +85,11 @@ if IS_LONG:  # It takes as long as the scrub.
     ) -> None:
         data = tmp_path / "data"
         with started(data, NODES) as up:
-            wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+            wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         for node in range(NODES):
             write(data, node, range(SCRUBBED_ROWS))
         with started(data, NODES) as up:
-            wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+            wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
             period_s = metric(up, 1, "anel_scrub_period_seconds")
             table = largest(data / "node1" / "store" / "live" / "db", "*.sst")
             with table.open("r+b") as file:

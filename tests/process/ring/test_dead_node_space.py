@@ -14,7 +14,7 @@ from anel.limits import DISK_QUOTA_BYTES_MIN, MIB
 from tests.kit import aws
 from tests.process.kit.evidence import by_length
 from tests.process.kit.live_ring import (
-    PATIENT_NODES,
+    LONG_NODE_TIMEOUTS,
     addresses,
     get,
     is_at_rest,
@@ -25,7 +25,7 @@ from tests.process.kit.live_ring import (
 from tests.process.kit.up_process import UpProcess, anel
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_MS = 60_000
+TIMEOUT_MS = 60_000
 ROUNDS = by_length(1, 8)
 # Of each kind in a round. Together they make the nodes short of space, but not full.
 GARBAGE_MIB = 20
@@ -44,7 +44,7 @@ def is_freed(up: UpProcess, rounds: int) -> bool:
 
 def test_space_comes_back_without_a_dead_node_which_then_returns(tmp_path: Path) -> None:
     with (
-        started(tmp_path / "data", 3, variables=PATIENT_NODES | SETTINGS) as up,
+        started(tmp_path / "data", 3, variables=LONG_NODE_TIMEOUTS | SETTINGS) as up,
         Redis(*addresses(up)[0], socket_timeout=60) as redis,
         closing(aws.connect(f"http://127.0.0.1:{up.port(0, 'aws')}", "s3")) as s3,
     ):
@@ -61,11 +61,11 @@ def test_space_comes_back_without_a_dead_node_which_then_returns(tmp_path: Path)
                 redis.set(f"session:{turn}:{number}", os.urandom(MIB), px=100)
             for _ in range(GARBAGE_MIB):
                 s3.put_object(Bucket="files", Key="kept", Body=(body := os.urandom(MIB)))
-            wait_until(lambda: is_freed(up, turn + 1), within_ms=PATIENCE_MS)  # noqa: B023
+            wait_until(lambda: is_freed(up, turn + 1), within_ms=TIMEOUT_MS)  # noqa: B023
         assert metric(up, 0, "anel_nodes_passed") == 1
 
         assert anel("start", "2", "--data", str(up.data)).returncode == 0
-        wait_until(lambda: (get(up, 2, "/readyz") or {}).get("ready"), within_ms=PATIENCE_MS)
+        wait_until(lambda: (get(up, 2, "/readyz") or {}).get("ready"), within_ms=TIMEOUT_MS)
         assert (
             metric(up, 2, "anel_nodes_passed") == metric(up, 2, "anel_serial_rows_lacking") == 0
         )

@@ -17,16 +17,16 @@ from anel.limits import DISK_QUOTA_BYTES_MIN, MIB
 from anel.node.disk_space import Level
 from tests.kit import aws
 from tests.kit.kafka import Wire
-from tests.process.kit.live_ring import PATIENT_NODES, addresses, metric, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, addresses, metric, started
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
 
-PATIENCE_MS = 240_000
+TIMEOUT_MS = 240_000
 ITEMS = 50
 
 
 def test_writing_resumes_by_itself_after_deletions(tmp_path):
-    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
     with (
         started(tmp_path / "data", 1, variables=variables) as up,
         Redis(*addresses(up)[0], retry=None, socket_timeout=60) as client,
@@ -51,7 +51,7 @@ def test_writing_resumes_by_itself_after_deletions(tmp_path):
         assert client.eval("return redis.call('del', KEYS[1])", 1, "1") == 1
         assert client.strlen("0") == MIB
         assert client.delete(*client.keys())
-        wait_until(lambda: metric(up, 0, "anel_disk_level") < Level.FULL, within_ms=PATIENCE_MS)
+        wait_until(lambda: metric(up, 0, "anel_disk_level") < Level.FULL, within_ms=TIMEOUT_MS)
         assert client.set("new", "value")
 
 
@@ -61,7 +61,7 @@ def test_a_restore_that_cannot_fit_is_refused_before_it_writes(tmp_path):
         for key in range(100):
             client.set(key, os.urandom(MIB))
         assert anel("backup", "--data", str(up.data), "--to", backup).returncode == 0
-    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_DISK_QUOTA_BYTES": str(DISK_QUOTA_BYTES_MIN)}
     with started(tmp_path / "new", 1, variables=variables) as up:
         refused = anel("restore", backup, "--data", str(up.data))
         assert refused.returncode == 1
@@ -96,9 +96,9 @@ def test_a_deleted_table_queue_or_topic_leaves_none_of_its_data(tmp_path):
             before = metric(up, 0, "anel_purge_rounds_total")
             assert anel("reclaim", "--data", str(up.data)).returncode == 0
             wait_until(
-                lambda: metric(up, 0, "anel_purge_rounds_total") > before, within_ms=PATIENCE_MS
+                lambda: metric(up, 0, "anel_purge_rounds_total") > before, within_ms=TIMEOUT_MS
             )
             return metric(up, 0, "anel_rows")
 
         kept = 2 * ITEMS  # For a day, the stream has a record and a mark of each item.
-        wait_until(lambda: reclaim() < kept + ITEMS // 5, within_ms=PATIENCE_MS)
+        wait_until(lambda: reclaim() < kept + ITEMS // 5, within_ms=TIMEOUT_MS)

@@ -26,7 +26,7 @@ __test__ = IS_LONG
 NODES, QUOTA_MIB = 5, 200
 DEAD = NODES - 1  # The others are `range(DEAD)`.
 KEPT_MIB, EXPIRING_MIB = 40, 2 * NODES * QUOTA_MIB
-PATIENCE_MS = 300_000
+TIMEOUT_MS = 300_000
 
 
 def has_healed(up: UpProcess) -> bool:
@@ -58,13 +58,13 @@ def test_a_healed_ring_takes_twice_its_disks_in_values_that_expire(tmp_path: Pat
         wait_until(lambda: is_at_rest(up))
         up.signal(DEAD, signal.SIGKILL)
         killed_s = time.monotonic()
-        wait_until(lambda: has_healed(up), within_ms=1_000 * HEAL_AFTER_S + PATIENCE_MS)
+        wait_until(lambda: has_healed(up), within_ms=1_000 * HEAL_AFTER_S + TIMEOUT_MS)
         healed_s = time.monotonic()
         tell(f"the ring has healed {healed_s - killed_s:.0f} s after the kill")
 
         fullest = 0.0
         for number in range(EXPIRING_MIB):
-            wait_until(partial(is_taken, number), within_ms=PATIENCE_MS)
+            wait_until(partial(is_taken, number), within_ms=TIMEOUT_MS)
             if number % 20 == 0:
                 sizes = (metric(up, node, "anel_disk_bytes") for node in range(DEAD))
                 fullest = max(fullest, *sizes)

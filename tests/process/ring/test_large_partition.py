@@ -21,7 +21,7 @@ SIZE = by_length(48, 1_024) * MIB
 MISSED = GROUP_LOG_BYTES_MAX + by_length(2, 16) * MIB  # More than the Raft log keeps.
 AWAY_S = by_length(0, 60)
 BATCH = 256 * KIB
-PATIENCE_MS = 240_000
+TIMEOUT_MS = 240_000
 
 
 def test_a_node_catches_up_by_what_it_missed_and_retention_frees_all_disks(tmp_path):
@@ -38,7 +38,7 @@ def test_a_node_catches_up_by_what_it_missed_and_retention_frees_all_disks(tmp_p
 
         def fill(start, end):
             for number in range(start // BATCH, end // BATCH):
-                wait_until(lambda number=number: append(number), within_ms=PATIENCE_MS)
+                wait_until(lambda number=number: append(number), within_ms=TIMEOUT_MS)
 
         def total(name, nodes=(0, 1)):
             return sum(metric(up, node, name) for node in nodes)
@@ -47,19 +47,19 @@ def test_a_node_catches_up_by_what_it_missed_and_retention_frees_all_disks(tmp_p
             return [round(metric(up, node, "anel_disk_bytes") / MIB) for node in range(3)]
 
         fill(0, SIZE)
-        wait_until(lambda: not total("anel_debt_writes", range(3)), within_ms=PATIENCE_MS)
+        wait_until(lambda: not total("anel_debt_writes", range(3)), within_ms=TIMEOUT_MS)
         up.signal(2, signal.SIGKILL)
         killed = time.monotonic()
-        wait_until(lambda: is_dead_for_all(up, 2), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_dead_for_all(up, 2), within_ms=TIMEOUT_MS)
         fill(SIZE, SIZE + MISSED)
         time.sleep(max(0, killed + AWAY_S - time.monotonic()))
 
         before, began = total("anel_link_bytes_sent_total"), time.monotonic()
         assert total("anel_debt_writes")
         assert anel("start", "2", "--data", str(up.data)).returncode == 0
-        wait_until(lambda: not total("anel_debt_writes"), within_ms=PATIENCE_MS)
+        wait_until(lambda: not total("anel_debt_writes"), within_ms=TIMEOUT_MS)
         took_s = time.monotonic() - began
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         sent = total("anel_link_bytes_sent_total") - before
         tell(
             f"a log of {SIZE // MIB} MiB: a node missed {MISSED // MIB} MiB, had them after "
@@ -70,7 +70,7 @@ def test_a_node_catches_up_by_what_it_missed_and_retention_frees_all_disks(tmp_p
         full, began = disks(), time.monotonic()
         wire.configure(topic, retention_bytes=MIB)
         # What stays is RocksDB's commit log, and that of Raft.
-        wait_until(lambda: max(disks()) < 48, within_ms=PATIENCE_MS)
+        wait_until(lambda: max(disks()) < 48, within_ms=TIMEOUT_MS)
         tell(f"retention: from {full} to {disks()} MiB in {time.monotonic() - began:.0f} s")
         assert min(full) > SIZE // MIB
         end = 1 + (SIZE + MISSED) // BATCH

@@ -11,7 +11,7 @@ from pathlib import Path
 from random import Random
 
 from anel.limits import KIB, MIB
-from tests.kit.kafka import Wire, batch, checked, patiently, records_in
+from tests.kit.kafka import Wire, batch, checked, records_in, with_retries
 from tests.process.kit.evidence import by_length, tell
 from tests.process.kit.live_ring import get, is_at_rest, metric, started
 from tests.process.kit.up_process import anel
@@ -22,7 +22,7 @@ GIB = 1_024 * MIB
 BATCH = 256 * KIB
 IN_FLIGHT = 5  # As an idempotent producer has.
 RESIDENT_BYTES_MAX = 400e6
-PATIENCE_MS = 240_000 + 600_000 * SIZE // GIB
+TIMEOUT_MS = 240_000 + 600_000 * SIZE // GIB
 _NOISE = Random(1).randbytes(2 * BATCH)
 
 
@@ -44,7 +44,7 @@ def fill(wire, topic, numbers):
                 later()
             again, _ = [number, *(each for each, _ in waiting)], waiting.clear()
             for number in again:
-                answer = patiently(lambda number=number: checked(send(number)()))
+                answer = with_retries(lambda number=number: checked(send(number)()))
         assert answer["base_offset"] == number
 
     for number in numbers:
@@ -65,7 +65,7 @@ def test_every_record_of_a_long_log_outlasts_a_kill_and_a_replacement(tmp_path):
     with started(tmp_path / "data", 3) as up:
 
         def command(*words):
-            done = anel(*words, "--data", str(up.data), within_s=PATIENCE_MS / 1000)
+            done = anel(*words, "--data", str(up.data), within_s=TIMEOUT_MS / 1000)
             assert done.returncode == 0, done.stderr
 
         def at(node):
@@ -96,20 +96,20 @@ def test_every_record_of_a_long_log_outlasts_a_kill_and_a_replacement(tmp_path):
         tell(f"a log of {SIZE // MIB} MiB was written in {time.monotonic() - began:.0f} s")
 
         command("start", "2")
-        wait_until(lambda: is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: is_at_rest(up), within_ms=TIMEOUT_MS)
         read_bytes = of_process(up.pid(2), "io", "rchar")
         tell(f"after kill -9 a node read {read_bytes // MIB} MiB until it was in sync")
 
         kill(0)
         command("replace", "0")
-        wait_until(lambda: len(up.ring()["nodes"]) == 3, within_ms=PATIENCE_MS)
-        wait_until(lambda: all(map(is_whole, (1, 2, 3))), within_ms=PATIENCE_MS)
+        wait_until(lambda: len(up.ring()["nodes"]) == 3, within_ms=TIMEOUT_MS)
+        wait_until(lambda: all(map(is_whole, (1, 2, 3))), within_ms=TIMEOUT_MS)
         disks = [round(metric(up, at(node), "anel_disk_bytes") / MIB) for node in (1, 2, 3)]
         kill(1)  # What is left has been through a crash, or has come from the others.
         with Wire(("127.0.0.1", up.port(at(3), "kafka"))) as wire:
             offset = 0
             while offset < count:
-                fetched = patiently(lambda offset=offset: checked(wire.fetch(topic, offset)))
+                fetched = with_retries(lambda offset=offset: checked(wire.fetch(topic, offset)))
                 for record in records_in(fetched["records"]):
                     assert (record.offset, record.value) == (offset, value_of(offset))
                     offset += 1

@@ -13,7 +13,7 @@ from tests.deployment.hosts.machines import SOURCES, anel
 from tests.process.kit import up_process
 from tests.process.kit.counting import client_of
 from tests.process.kit.listed_ring import (
-    PATIENT,
+    LONG_TIMEOUTS,
     clients_of,
     is_at_rest,
     list_members,
@@ -73,7 +73,7 @@ def release_0_14(machines, tmp_path):
     """Start a ring of 0.14 whose first node has no seeds; return that release's sources."""
     old = sources(tmp_path, RELEASE_0_14)
     for number, machine in enumerate(machines):
-        machine.configure(seeds=tuple(machines[:number]), more=PATIENT)
+        machine.configure(seeds=tuple(machines[:number]), more=LONG_TIMEOUTS)
         start([machine], old)
     wait_until(lambda: all(map(is_at_rest, machines)))
     assert ask(machines[0], "SET", "key", "of 0.14")

@@ -7,7 +7,7 @@ from contextlib import ExitStack, suppress
 from urllib.request import ProxyHandler, build_opener
 
 from anel.runtime.identity import is_replaced, node_of
-from tests.process.kit.live_ring import PATIENT_NODES
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS
 from tests.process.kit.node_process import free_ports
 from tests.process.kit.up_process import REAL, anel, environment
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
@@ -43,7 +43,7 @@ class Machines(ExitStack):
         with (self.folder / f"db{number}.out").open("w") as out:
             process = subprocess.Popen(
                 [sys.executable, "-c", REAL, "node", "--config", settings, *options],
-                env=environment() | PATIENT_NODES | variables,
+                env=environment() | LONG_NODE_TIMEOUTS | variables,
                 cwd=self.folder,
                 stdout=out,
                 stderr=out,

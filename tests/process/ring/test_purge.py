@@ -10,8 +10,14 @@ from pathlib import Path
 
 from anel.storage.space import reserve
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.kills import PATIENCE_MS
-from tests.process.kit.live_ring import PATIENT_NODES, addresses, all_are_up, metric, started
+from tests.process.kit.kills import TIMEOUT_MS
+from tests.process.kit.live_ring import (
+    LONG_NODE_TIMEOUTS,
+    addresses,
+    all_are_up,
+    metric,
+    started,
+)
 from tests.process.kit.up_process import UpProcess
 from tests.process.kit.waiting import wait_until
 from tests.process.kit.wire import Wire
@@ -41,9 +47,9 @@ def are_gone(up: UpProcess, before: list[int]) -> bool:
 
 
 def test_disk_space_returns_after_everything_was_deleted_or_has_expired(tmp_path: Path) -> None:
-    variables = PATIENT_NODES | {"ANEL_PURGE_INTERVAL_S": "1"}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_PURGE_INTERVAL_S": "1"}
     with started(tmp_path / "data", 3, variables=variables) as up:
-        wait_until(lambda: all_are_up(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up), within_ms=TIMEOUT_MS)
         before = [disk_bytes(up, node) for node in range(3)]
         keys = [b"k%d" % number for number in range(MEGABYTES * 1_000_000 // VALUE_BYTES)]
         with Wire(addresses(up)[0]) as wire:

@@ -24,7 +24,7 @@ from tests.process.kit.driver_load import DriverLoad
 from tests.process.kit.evidence import IS_LONG, by_length, tell
 from tests.process.kit.live_ring import (
     AS_USERS_HAVE_THEM,
-    PATIENT_NODES,
+    LONG_NODE_TIMEOUTS,
     all_are_up,
     contents,
     get,
@@ -194,7 +194,7 @@ def test_a_ring_becomes_a_chain_and_two_nodes_leave_it_under_load(tmp_path: Path
 
 def test_a_node_that_loses_its_folder_is_restored_under_load(tmp_path: Path) -> None:
     # So many large rows at once are refused by nodes that let writes wait for long.
-    variables = AS_USERS_HAVE_THEM if IS_LONG else PATIENT_NODES
+    variables = AS_USERS_HAVE_THEM if IS_LONG else LONG_NODE_TIMEOUTS
     with started(tmp_path / "data", NODES, variables=variables) as up:
         load = load_on(up, LARGE_ROWS, row_bytes=LARGE_ROW_BYTES)
         with load:

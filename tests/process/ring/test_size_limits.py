@@ -17,7 +17,7 @@ from anel.limits import KIB, MIB
 from tests.kit import aws
 from tests.kit.kafka import Wire
 from tests.process.kit.evidence import by_length, tell
-from tests.process.kit.live_ring import PATIENT_NODES, addresses, get, metric, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, addresses, get, metric, started
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import wait_until
 
@@ -30,7 +30,7 @@ PAUSE_S = 0.1
 
 
 def test_a_cache_and_a_bucket_keep_to_their_limits_also_after_the_leader_is_killed(tmp_path):
-    variables = PATIENT_NODES | {"ANEL_DISK_QUOTA_BYTES": str(QUOTA)}
+    variables = LONG_NODE_TIMEOUTS | {"ANEL_DISK_QUOTA_BYTES": str(QUOTA)}
     with started(tmp_path / "data", 3, variables=variables) as up:
         wait_until(lambda: sum(metric(up, it, "anel_groups_led") > 0 for it in range(3)) == 1)
         leader = max(range(3), key=lambda node: metric(up, node, "anel_groups_led"))

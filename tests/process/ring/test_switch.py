@@ -21,7 +21,7 @@ from tests.process.kit.node_process import free_ports
 from tests.process.kit.waiting import wait_until
 
 NODES = 3
-PATIENT = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000"
+LONG_TIMEOUTS = "limits.read_timeout_ms = 20000\nlimits.write_timeout_ms = 20000"
 DOORS = ("resp", "http", "cql", "internode")
 
 
@@ -51,7 +51,7 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
         for number in range(NODES):
             machine = Machine(number, tmp_path, is_host=False, sources=old)
             machine.addresses = {door: ("127.0.0.1", ports.pop()) for door in DOORS}
-            machine.configure(seeds=tuple(ring), more=PATIENT)
+            machine.configure(seeds=tuple(ring), more=LONG_TIMEOUTS)
             machine.start()
             stack.callback(machine.lose)
             ring.append(machine)

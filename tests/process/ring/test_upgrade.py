@@ -20,7 +20,7 @@ import pytest
 from anel.system.files import user_id
 from tests.formats.make_ring import HERE, NODES
 from tests.process.kit.cql_client import driver
-from tests.process.kit.kills import PATIENCE_MS
+from tests.process.kit.kills import TIMEOUT_MS
 from tests.process.kit.live_ring import (
     addresses,
     all_are_up,
@@ -124,7 +124,7 @@ def restart(up: UpProcess, node: int) -> Restart:
     """Stop a node in order and start it; wait until it has all that it missed."""
     began = time.monotonic()
     pid = up.signal(node, signal.SIGTERM)
-    wait_until(lambda: not is_running(pid), within_ms=PATIENCE_MS)
+    wait_until(lambda: not is_running(pid), within_ms=TIMEOUT_MS)
     back = anel("start", str(node), "--data", str(up.data))
     assert back.returncode == 0, back.stderr
     ended = time.monotonic()
@@ -135,7 +135,7 @@ def restart(up: UpProcess, node: int) -> Restart:
 def settle(up: UpProcess) -> None:
     """Wait until all nodes are up for all, in sync, and no hint is left."""
     try:
-        wait_until(lambda: all_are_up(up) and is_at_rest(up), within_ms=PATIENCE_MS)
+        wait_until(lambda: all_are_up(up) and is_at_rest(up), within_ms=TIMEOUT_MS)
     except AssertionError as error:
         raise AssertionError(own_reports(up)) from error
 

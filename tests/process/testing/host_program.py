@@ -13,8 +13,8 @@ import psutil
 
 import anel.testing
 from anel.system import IS_WINDOWS
-from tests.process.kit.patience import patient_rings
 from tests.process.kit.redis_wire import ask
+from tests.process.kit.timeouts import long_timeouts
 
 
 def seen():
@@ -50,5 +50,5 @@ def main():
 
 
 if __name__ == "__main__":
-    with patient_rings():
+    with long_timeouts():
         main()

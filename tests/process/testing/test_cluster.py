@@ -14,7 +14,7 @@ import anel.testing
 from anel.errors import AlreadyExists, ConfigurationError
 from anel.testing.local_ring import LocalRing
 from tests.process.kit.redis_wire import answers, ask
-from tests.process.kit.waiting import PATIENCE_MS, wait_until
+from tests.process.kit.waiting import TIMEOUT_MS, wait_until
 
 OK, X, NONE = b"+OK\r\n", b"$1\r\nx\r\n", b"$-1\r\n"
 
@@ -138,7 +138,7 @@ def test_the_host_is_left_as_it_was(tmp_path: Path) -> None:
         capture_output=True,
         text=True,
         check=False,
-        timeout=4 * PATIENCE_MS / 1000,
+        timeout=4 * TIMEOUT_MS / 1000,
     )
     assert (ended.returncode, ended.stderr) == (0, "")
 
@@ -153,7 +153,7 @@ def test_rings_in_parallel_processes_never_collide() -> None:
         "            node.start()\n"
     )
     running = [subprocess.Popen([sys.executable, "-c", code]) for _ in range(3)]
-    assert [process.wait(PATIENCE_MS / 1000) for process in running] == [0, 0, 0]
+    assert [process.wait(TIMEOUT_MS / 1000) for process in running] == [0, 0, 0]
 
 
 def test_a_ring_that_cannot_start_leaves_nothing_behind() -> None:

@@ -7,7 +7,7 @@ from io import BytesIO
 from anel.doors.resp.protocol.reply import bulks
 
 MODES = ("", "NOLOOP", "OPTIN", "OPTOUT", "BCAST", "BCAST NOLOOP PREFIX k", "REDIRECT")
-_PATIENCE_S = 5
+_TIMEOUT_S = 5
 
 
 class Push(list):
@@ -74,7 +74,7 @@ class Link(asyncio.Protocol):
                 elif frame[0] == "invalidate":
                     self._on_invalidation(frame[1])
 
-    async def call(self, text, keep=lambda _: None, patience_s=_PATIENCE_S):
+    async def call(self, text, keep=lambda _: None, timeout_s=_TIMEOUT_S):
         """Send commands that semicolons separate, and return the last reply.
 
         `keep` gets that reply before any later invalidation is handled.
@@ -91,7 +91,7 @@ class Link(asyncio.Protocol):
 
         self._awaited += [replies.append] * (len(commands) - 1) + [take_last]
         self._transport.write(b"".join(bulks(each.encode().split()) for each in commands))
-        async with asyncio.timeout(patience_s):
+        async with asyncio.timeout(timeout_s):
             await answered.wait()
         if isinstance(replies[-1], ConnectionError):
             raise replies[-1]
@@ -153,7 +153,7 @@ class Cache:
                 elif missing:
                     await self._fetch(link, missing[0], read_of(missing[0]))
                 elif self._blocks:
-                    await link.call("BLPOP nothing 0", patience_s=None)
+                    await link.call("BLPOP nothing 0", timeout_s=None)
                 else:
                     await self._has_work.wait()
             except ConnectionError:  # It keeps its connection, and so its other values.

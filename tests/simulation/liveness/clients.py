@@ -11,7 +11,7 @@ from tests.kit.kafka import request_frame
 from tests.simulation.pairs.scenes import cql
 from tests.simulation.pairs.scenes.kafka import _APIS
 
-_PATIENCE_MS = 6_000
+_TIMEOUT_MS = 6_000
 
 
 class RequestError(Exception):
@@ -69,7 +69,7 @@ class Link(asyncio.Protocol):
         """
         began, error = self.run.now(), None
         try:
-            async with asyncio.timeout((wait + _PATIENCE_MS) / 1_000):
+            async with asyncio.timeout((wait + _TIMEOUT_MS) / 1_000):
                 await self.open()
                 self.transport.write(data)
                 for _ in range(count):

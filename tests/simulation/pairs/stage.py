@@ -13,7 +13,7 @@ from tests.kit.streams.loop import StreamLoop
 from tests.kit.streams.ring import StreamRing
 from tests.simulation.pairs.gate import Gate
 
-PATIENCE_MS = 8_000
+TIMEOUT_MS = 8_000
 TURN_NS = 50_000
 
 
@@ -102,7 +102,7 @@ class Stage(StreamRing):
         client = Client()
         address = self.address(node, self.door.name)
         task = self.loop.create_task(self.network.connect("client", address, lambda: client))
-        assert self.loop.run(PATIENCE_MS, task.done)
+        assert self.loop.run(TIMEOUT_MS, task.done)
         self.ask(*self.door.greeting, client=client)
         return client
 
@@ -118,5 +118,5 @@ class Stage(StreamRing):
         return replies[-1]
 
     def wait(self, client):
-        assert self.loop.run(PATIENCE_MS, client.is_done), f"no answer after {client.replies}"
+        assert self.loop.run(TIMEOUT_MS, client.is_done), f"no answer after {client.replies}"
         return client.replies

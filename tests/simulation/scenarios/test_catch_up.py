@@ -10,7 +10,7 @@ from tests.kit.streams.statements import Statements
 from tests.kit.streams.storm import create_table
 
 AT_ONCE_MS = 20
-PATIENCE_MS = 30_000
+TIMEOUT_MS = 30_000
 PAUSE_MS = HARMLESS_PAUSE_MS + 1
 WRITE = "INSERT INTO streams.kv (k, v) VALUES ('k', 'v')"
 
@@ -24,7 +24,7 @@ class Scene:
         create_table(ring)
         self.run, self.server = ring.loop.run, ring.servers[0]
         self._client = Statements(ring.network, "10.9.0.1", ring.address(0, "cql"))
-        assert self.is_done_within(PATIENCE_MS, self.write())
+        assert self.is_done_within(TIMEOUT_MS, self.write())
 
     def write(self):
         return self._client.ask(WRITE, ConsistencyLevel.ONE)
@@ -48,7 +48,7 @@ class Scene:
         for other in others:
             self.ring.network.cut(own, other)
             self.ring.network.cut(other, own)
-        assert self.run(PATIENCE_MS, lambda: len(self.server.node.membership.dead) == 2)
+        assert self.run(TIMEOUT_MS, lambda: len(self.server.node.membership.dead) == 2)
 
 
 @pytest.fixture
@@ -144,7 +144,7 @@ def test_a_node_waits_when_it_reaches_a_majority_again(scene):
     scene.cut_off()
     reads = scene.hold_up_reads()
     scene.ring.network.heal()
-    assert scene.run(PATIENCE_MS, lambda: bool(reads))
+    assert scene.run(TIMEOUT_MS, lambda: bool(reads))
     assert not scene.is_done_within(AT_ONCE_MS, scene.write())
 
 
@@ -153,7 +153,7 @@ def test_a_restarted_node_waits_for_the_log_before_it_has_links(scene):
         scene.ring.kill(index)
     scene.run(AT_ONCE_MS)
     scene.ring.start(0)
-    assert scene.run(PATIENCE_MS, lambda: scene.server.is_serving)
+    assert scene.run(TIMEOUT_MS, lambda: scene.server.is_serving)
     answer = scene.write()
     assert not scene.is_done_within(CATCH_UP_HOLD_MS_MAX // 4, answer)
     assert scene.is_done_within(CATCH_UP_HOLD_MS_MAX, answer)

@@ -24,7 +24,7 @@ from anel.simulation.groupings import Grouping, grouping_of
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.script import WHOLE, Fault, Kind, Script, Step
 from anel.simulation.storms.service_storm import ServiceStorm
-from anel.simulation.workloads.client_flows import PATIENCE_MS
+from anel.simulation.workloads.client_flows import TIMEOUT_MS
 from anel.simulation.workloads.conditional_collections import REFUSED
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.workloads.redis_logs import RedisClients
@@ -180,7 +180,7 @@ class FlushClients(RedisClients):
                 self._world.schedule(200 * MS, partial(watch, left_ms - 200))
 
         env.post(partial(self._cql.run, machine, text, answered.fire))
-        watch(PATIENCE_MS)
+        watch(TIMEOUT_MS)
         outcome = await answered
         if isinstance(outcome, Unavailable | NotReady | RequestRefused):
             return "refused", outcome

@@ -61,7 +61,7 @@ from tests.simulation.storms.healing_script import (
 )
 
 SITES_MS = ((0.0, 4.0, 12.0), (4.0, 0.0, 9.0), (12.0, 9.0, 0.0))  # One way.
-PATIENCE_MS = 120_000  # Longer than a rollback, and than the wait of a node that has flapped.
+TIMEOUT_MS = 120_000  # Longer than a rollback, and than the wait of a node that has flapped.
 PURGE_MS_MAX = 35_000  # One purge ends and the next takes effect, if nobody holds them up.
 VNODES_OF_NEWCOMERS = 2  # Idle groups would otherwise be most of a storm's cost.
 
@@ -393,7 +393,7 @@ class HealingStorm(ServiceStorm):
     def _await(self, what: str, holds: Callable[[], bool]) -> bool:
         """Run until the ring reaches a state; return False if it meets an obstacle instead."""
         is_hindered = self._now_and_then(lambda: bool(self.rules.obstacle()))
-        if not self._until(lambda: holds() or is_hindered(), PATIENCE_MS):
+        if not self._until(lambda: holds() or is_hindered(), TIMEOUT_MS):
             raise StuckError(f"{what}: {self._unrest()}")
         if not self.rules.obstacle():
             return True
@@ -558,7 +558,7 @@ class HealingStorm(ServiceStorm):
             ):
                 self._bring_back([self._random.choice(missed)])
             if self.rules.obstacle():  # Only nodes that are being replaced are away.
-                if not self._until(is_at_rest, PATIENCE_MS):
+                if not self._until(is_at_rest, TIMEOUT_MS):
                     raise StuckError(f"no rest: {self._unrest()}")
                 return
 
@@ -591,7 +591,7 @@ class HealingStorm(ServiceStorm):
                 return ["no backup succeeds"]
             return self._unrest() or unfinished(ring) or ring.differences()
 
-        if not self._until(lambda: not unfinished_work(), PATIENCE_MS, LOOK_MS):
+        if not self._until(lambda: not unfinished_work(), TIMEOUT_MS, LOOK_MS):
             raise StuckError(f"no rest in the calm: {unfinished_work()}")
 
     def _flaws(self) -> list[str]:
@@ -610,7 +610,7 @@ class HealingStorm(ServiceStorm):
             if node_of(each).malformed
         )
         if self.plan.purges and len(ring.living()) == len(self.rules.view.members):
-            if not self._await_purge("dropped_to", PATIENCE_MS):
+            if not self._await_purge("dropped_to", TIMEOUT_MS):
                 flaws.append("no purge ends although all members are back")
             self._counts["purges after healing"] += 1
             self.world.run(2_000)

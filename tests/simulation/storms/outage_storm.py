@@ -25,7 +25,7 @@ from anel.simulation.ring import Machine
 from anel.simulation.world import SimEnv
 from anel.storage.store import Record
 from tests.simulation.storms.healing_script import weighted
-from tests.simulation.storms.healing_storm import PATIENCE_MS, SITES_MS, StuckError, node_of
+from tests.simulation.storms.healing_storm import SITES_MS, TIMEOUT_MS, StuckError, node_of
 from tests.simulation.storms.outage_checkers import COUNTER, Counters
 from tests.simulation.storms.passing_script import PassingScript, passing_script
 from tests.simulation.storms.passing_storm import PassingStorm, is_dropping
@@ -321,7 +321,7 @@ class OutageStorm(PassingStorm):
             self._until(lambda: not self.rules.view.passed, 4_000)
             self._hold_up()
         self._wanted_us = 0
-        if not self._until(self._serves_all_keys, PATIENCE_MS, 1_000):
+        if not self._until(self._serves_all_keys, TIMEOUT_MS, 1_000):
             raise StuckError(f"some keys are not served with all nodes back: {self._waits()}")
 
     def _serves_all_keys(self) -> bool:

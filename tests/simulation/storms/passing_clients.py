@@ -19,7 +19,7 @@ from anel.doors.cql.call import Outcome, Rows
 from anel.errors import AnelError
 from anel.flow import Signal
 from anel.simulation.ring import Machine, SimulatedRing
-from anel.simulation.workloads.client_flows import PATIENCE_MS
+from anel.simulation.workloads.client_flows import TIMEOUT_MS
 from anel.simulation.workloads.cql_clients import KEYSPACE, CqlClients, decode_rows
 from anel.simulation.workloads.redis_logs import RedisClients
 from anel.simulation.world import MS
@@ -120,7 +120,7 @@ class ItemClients(RedisClients):
         self, machine: Machine, text: str, level: ConsistencyLevel | None = None
     ) -> Signal[Outcome]:
         answered: Signal[Outcome] = Signal()
-        self._world.schedule(PATIENCE_MS * MS, lambda: answered.fire(AnelError("no answer")))
+        self._world.schedule(TIMEOUT_MS * MS, lambda: answered.fire(AnelError("no answer")))
         if machine.serves and machine.env is not None:
             machine.env.post(lambda: self._cql.run(machine, text, answered.fire, level=level))
         return answered

@@ -32,7 +32,7 @@ from anel.storage.store import Record
 from anel.storage.summary import after
 from tests.simulation.storms.healing_clients import LASTING, bytes_on
 from tests.simulation.storms.healing_storm import (
-    PATIENCE_MS,
+    TIMEOUT_MS,
     BackedUpBank,
     HealingStorm,
     StuckError,
@@ -138,7 +138,7 @@ class PassingStorm(HealingStorm):
         assert lasting is not None
         self._lasting = lasting.id
         self._tables.append(table.id)
-        self._until(self.ring.has_one_schema, PATIENCE_MS)
+        self._until(self.ring.has_one_schema, TIMEOUT_MS)
         self._write_items(FIRST_ITEMS)
         self.world.weather = weather
         self._watch()
@@ -158,7 +158,7 @@ class PassingStorm(HealingStorm):
         return [each for each in self.ring.living() if each not in self._away]
 
     def _reach(self, what: str, holds: Callable[[], object], every_ms: int = 100) -> None:
-        if not self._until(holds, PATIENCE_MS, every_ms):
+        if not self._until(holds, TIMEOUT_MS, every_ms):
             raise StuckError(f"{what}: {self._waits()}")
 
     def _waits(self) -> list[str]:
@@ -388,10 +388,10 @@ class PassingStorm(HealingStorm):
             self._wanted_us = inf
         if stay is Stay.PROPOSAL:
             passings = [node_of(each).passing for each in self._here()]
-            self._step(PATIENCE_MS, lambda: any(each._is_proposing for each in passings))
+            self._step(TIMEOUT_MS, lambda: any(each._is_proposing for each in passings))
             return
         if stay is Stay.MARK:
-            self._step(PATIENCE_MS, partial(self._is_passed, victim))
+            self._step(TIMEOUT_MS, partial(self._is_passed, victim))
             return
         self._reach("no mark", partial(self._is_passed, victim))
         self._back_up_soon(0.3, 5_000)
@@ -413,7 +413,7 @@ class PassingStorm(HealingStorm):
 
     def _grow_history(self) -> None:
         goal = self.items.counts["items"] + (GROWTH - 1) * FIRST_ITEMS - LIVE
-        for _ in range(PATIENCE_MS // 600):
+        for _ in range(TIMEOUT_MS // 600):
             if self.items.counts["items"] >= goal:
                 break
             self._write_items(6)

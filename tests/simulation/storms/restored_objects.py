@@ -23,7 +23,7 @@ from anel.flow import Signal
 from anel.simulation.doors import backend_of
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.workloads.aws_sdk import Sdk
-from anel.simulation.workloads.client_flows import PATIENCE_MS, TRIES_MAX, Try
+from anel.simulation.workloads.client_flows import TIMEOUT_MS, TRIES_MAX, Try
 from anel.simulation.workloads.kafka_clients import Producer, Recorder
 from anel.simulation.workloads.kafka_wire import batch_of, consume, error_in
 from anel.simulation.workloads.redis_logs import RedisClients
@@ -74,7 +74,7 @@ class Clients:
         store = ObjectStore(backend_of(node), self._random.randbytes)
         ended: Signal[Any] = Signal()
         timeout = partial(ended.fire, RequestFailed("no answer"))
-        self.ring.world.schedule(PATIENCE_MS * MS, timeout)
+        self.ring.world.schedule(TIMEOUT_MS * MS, timeout)
         spawn(partial(request, store), ended.fire, store.backend)
         if isinstance(outcome := await ended, AnelError):
             raise RefusedError(str(outcome))

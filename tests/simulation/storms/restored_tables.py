@@ -15,7 +15,7 @@ from tests.simulation.storms.restored_objects import Clients, RefusedError
 type Key = tuple[int, int]  # A partition key and a clustering key.
 type Contents = dict[Key, str]
 
-_PATIENCE_MS = 6_000  # Longer than a statement takes on a node that stays up.
+_TIMEOUT_MS = 6_000  # Longer than a statement takes on a node that stays up.
 
 
 class UserTable(ABC):
@@ -96,7 +96,7 @@ class PlainTable(UserTable):
             raise RefusedError("all nodes are down")
         ended: Signal[Outcome] = Signal()
         timeout = ring.world.schedule(
-            _PATIENCE_MS * MS, partial(ended.fire, RequestFailed("no answer"))
+            _TIMEOUT_MS * MS, partial(ended.fire, RequestFailed("no answer"))
         )
         self._cql.run(self._random.choice(living), text, ended.fire)
         outcome = await ended

@@ -41,7 +41,7 @@ from anel.simulation.scripted import DDL_MS_MAX
 from anel.simulation.storm import Verdict
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.aws_sdk import Sdk
-from anel.simulation.workloads.client_flows import PATIENCE_MS, Try
+from anel.simulation.workloads.client_flows import TIMEOUT_MS, Try
 from anel.simulation.workloads.conditional_collections import REFUSED
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.workloads.redis_logs import Connection, RedisClients
@@ -251,7 +251,7 @@ class WideClients(RedisClients):
     ) -> Awaitable[Any]:
         answered: Signal[Any] = Signal()
         machine, silence = self._ring.machines[through], AnelError("no answer")
-        self._world.schedule(PATIENCE_MS * MS * machine.serves, partial(answered.fire, silence))
+        self._world.schedule(TIMEOUT_MS * MS * machine.serves, partial(answered.fire, silence))
         if machine.serves and machine.env is not None:
             machine.env.post(partial(self._cql.run, machine, text, answered.fire, level=level))
         return answered

@@ -51,12 +51,12 @@ ROWS = 1_200
 
 
 class Ring(Contact):
-    """A real ring of one node, which takes `patience` batches of rows and is then gone."""
+    """A real ring of one node, which takes `batches_left` batches of rows and is then gone."""
 
     def __init__(self, local):
         super().__init__(["{}:{}".format(*local.nodes[0].address("http"))], "")
         self._local = local
-        self.patience = 1 << 30
+        self.batches_left = 1 << 30
         self.puts = 0
 
     def rows(self):
@@ -73,25 +73,25 @@ class Ring(Contact):
     def restores(self):
         return self.get("/status")["restores"]
 
-    def interrupt(self, backup, patience, **changed):
-        self.patience = patience
+    def interrupt(self, backup, batches_left, **changed):
+        self.batches_left = batches_left
         with pytest.raises(Unavailable):
             restore(self, options(backup, **changed), as_json=True)
-        self.patience = 1 << 30
+        self.batches_left = 1 << 30
 
 
 @pytest.fixture
 def ring(monkeypatch):
     send = RestoreLink.put
 
-    def put_patiently(link, table, records, **part):
-        if not ring.patience:
+    def put_until_gone(link, table, records, **part):
+        if not ring.batches_left:
             raise Unavailable(ConsistencyLevel.QUORUM, 2, 1)
-        ring.patience -= 1
+        ring.batches_left -= 1
         ring.puts += 1
         return send(link, table, records, **part)
 
-    monkeypatch.setattr(RestoreLink, "put", put_patiently)
+    monkeypatch.setattr(RestoreLink, "put", put_until_gone)
     monkeypatch.setattr(library, "_SAVE_MS", -1_000)  # After each batch.
     with cluster(1, store="memory", replication=1) as local:
         ring = Ring(local)

@@ -1,12 +1,12 @@
 """Under test: anel.chaos.seen: what clients saw, in figures."""
 
-from anel.chaos.seen import Patient, Seen
+from anel.chaos.seen import ClientRecord, Seen
 from anel.limits import NS_PER_MS
 
 
 def test_unavailability_lasts_from_the_first_failure_to_the_next_answer() -> None:
     seen = Seen()
-    one, other = Patient(seen), Patient(seen)
+    one, other = ClientRecord(seen), ClientRecord(seen)
     one.answered(0, 5 * NS_PER_MS)
     one.failed(10 * NS_PER_MS, "cut off")
     other.answered(20 * NS_PER_MS, 21 * NS_PER_MS)  # Another client's luck does not help.

@@ -73,9 +73,9 @@ def serve() -> Iterator[Serve]:
 
 
 @pytest.fixture(autouse=True)
-def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+def long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Wait for the answers of this process, however long it is held up."""
-    monkeypatch.setattr(under_test, "PATIENCE_SECONDS", 60.0)
+    monkeypatch.setattr(under_test, "TIMEOUT_SECONDS", 60.0)
 
 
 def folder_of(path: Path, *addresses: str) -> DataFolder:
@@ -196,7 +196,7 @@ def test_what_is_no_http_door_is_named_without_its_bytes() -> None:
 
 
 def test_a_ring_that_is_slow_is_not_said_to_need_a_start(tmp_path, monkeypatch):
-    monkeypatch.setattr("anel.cli.contact.PATIENCE_SECONDS", 0.05)
+    monkeypatch.setattr("anel.cli.contact.TIMEOUT_SECONDS", 0.05)
     with socket.create_server(("127.0.0.1", 0)) as mute:
         folder = folder_of(tmp_path, f"127.0.0.1:{mute.getsockname()[1]}")
         with pytest.raises(NoAnswer, match="may be overloaded") as raised:

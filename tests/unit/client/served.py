@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from tests.unit.doors.resp.fake_node import FakeConnection, FakeNode, open_door
 
 Serve = Callable[[socket.socket], None]
-PATIENCE_S = 60  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_S = 60  # Far above what is needed: machines that test are slow and shared.
 NOBODY = "127.0.0.1:1"  # Nothing listens there; nobody is given this port as a free one.
 
 
@@ -26,7 +26,7 @@ def listening(serve: Serve) -> Iterator[str]:
                     connection, _ = listener.accept()
                 except TimeoutError:
                     continue
-                connection.settimeout(PATIENCE_S)
+                connection.settimeout(TIMEOUT_S)
                 threads.append(threading.Thread(target=serving, args=(connection,)))
                 threads[-1].start()
             for thread in threads:

@@ -24,7 +24,7 @@ from anel.errors import (
 )
 from tests.unit.client.served import (
     NOBODY,
-    PATIENCE_S,
+    TIMEOUT_S,
     answers,
     answers_once,
     hangs_up,
@@ -36,12 +36,12 @@ type Made = bytes | None
 type Call = Callable[..., Made]
 """Makes one call of a client of its own: contacts, the call's name, its arguments."""
 
-PATIENCE_MS = 1_000 * PATIENCE_S
+TIMEOUT_MS = 1_000 * TIMEOUT_S
 LOADING = b"-LOADING X4: this node is starting\r\n"
 
 
 def plainly(
-    contacts: list[str], name: str, *words: object, timeout_ms: int = PATIENCE_MS
+    contacts: list[str], name: str, *words: object, timeout_ms: int = TIMEOUT_MS
 ) -> Made:
     with Client(*contacts, timeout_ms=timeout_ms) as ring:
         made: Made = getattr(ring, name)(*words)
@@ -49,7 +49,7 @@ def plainly(
 
 
 def in_a_loop(
-    contacts: list[str], name: str, *words: object, timeout_ms: int = PATIENCE_MS
+    contacts: list[str], name: str, *words: object, timeout_ms: int = TIMEOUT_MS
 ) -> Made:
     async def make() -> Made:
         async with AsyncClient(*contacts, timeout_ms=timeout_ms) as ring:
@@ -273,7 +273,7 @@ def test_nor_is_one_that_was_reset(call: Call) -> None:
         connection.recv(65_536)
         connection.sendall(b"$1\r\nv\r\n")
         if not restarts.is_set():
-            restarts.wait(PATIENCE_S)
+            restarts.wait(TIMEOUT_S)
             # Nothing lingers: as of a machine that does not know the connection any more.
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
@@ -297,7 +297,7 @@ def test_nor_is_one_that_was_reset(call: Call) -> None:
         if call is plainly:
             assert in_a_thread(address) == b"v"
         else:
-            assert asyncio.run(asyncio.wait_for(in_tasks(address), PATIENCE_S)) == b"v"
+            assert asyncio.run(asyncio.wait_for(in_tasks(address), TIMEOUT_S)) == b"v"
 
 
 def test_of_many_first_puts_one_wins() -> None:

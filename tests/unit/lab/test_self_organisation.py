@@ -104,7 +104,7 @@ def test_mended_every_run_becomes_exact(seed: int, loss: float) -> None:
         assert tuple(sorted(player.kept[member].neighbours())) == TORUS.neighbours(member)
 
 
-def test_patience_ends_a_run_that_gains_nothing() -> None:
+def test_the_limit_on_cycles_ends_a_run_that_gains_nothing() -> None:
     members = list(TORUS.positions())
     player = Player(TORUS, members, as_printed(), Random(1))
     assert not player.play(1_000, quiet_max=10)

@@ -5,7 +5,7 @@ import pytest
 from anel.data.replication import simple
 from anel.errors import AnelError, NotReady
 from anel.flow import pause
-from anel.metadata.ring_changes import PATIENCE_NS
+from anel.metadata.ring_changes import DEAD_RECEIVER_TIMEOUT_NS
 from anel.repair.range_transfer import RangeTransfer
 from anel.ring.ring_view import RingView
 from tests.kit.ring import WholeRing, hold_up_changes
@@ -13,7 +13,7 @@ from tests.kit.ring import WholeRing, hold_up_changes
 pytestmark = pytest.mark.sim
 
 DEAD_MS = (
-    PATIENCE_NS // 1_000_000 + 10_000
+    DEAD_RECEIVER_TIMEOUT_NS // 1_000_000 + 10_000
 )  # Longer than a newcomer that is dead is waited for.
 
 
@@ -125,7 +125,10 @@ def test_a_long_join_beside_a_dead_member_is_not_given_up(monkeypatch):
     town, merge_all = WholeRing(5), RangeTransfer._merge_all
 
     async def take_long(self, *arguments):
-        if self._env is town.ring.machines[5].env and town.world.now_ns < 2 * PATIENCE_NS:
+        if (
+            self._env is town.ring.machines[5].env
+            and town.world.now_ns < 2 * DEAD_RECEIVER_TIMEOUT_NS
+        ):
             await pause(self._env, 5_000)
         return await merge_all(self, *arguments)
 

@@ -7,7 +7,7 @@ import pytest
 from anel.config import NodeConfig
 from anel.runtime.loop import new_event_loop
 from anel.runtime.process import NodeProcess
-from tests.unit.runtime.world import PATIENCE_S, until
+from tests.unit.runtime.world import TIMEOUT_S, until
 
 
 @pytest.mark.parametrize("is_damage", [True, False])
@@ -30,7 +30,7 @@ def test_damage_that_a_callback_meets_starts_the_node_over_and_a_bug_ends_it(
 
     async def story() -> None:
         await server.start()
-        await server.serving(PATIENCE_S)
+        await server.serving(TIMEOUT_S)
         first = server.node
         loop.call_soon(meet_it)
         if is_damage:

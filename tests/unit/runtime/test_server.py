@@ -27,10 +27,10 @@ from anel.runtime.server import NodeServer
 from anel.storage.rocks import RocksStore
 from anel.storage.syncer import Done
 from anel.testing.free_ports import HOST, FreePorts
-from tests.unit.runtime.world import PATIENCE_S, until
+from tests.unit.runtime.world import TIMEOUT_S, until
 
 # Disks that others use stall for longer than the two seconds that nodes usually wait.
-PATIENT = Limits(write_timeout_ms=30_000, read_timeout_ms=30_000)
+LONG_TIMEOUTS = Limits(write_timeout_ms=30_000, read_timeout_ms=30_000)
 
 
 class Ring:
@@ -64,14 +64,14 @@ class Ring:
                     "http": "127.0.0.1:0",
                     "internode": member.address,
                 },
-                limits=PATIENT,
+                limits=LONG_TIMEOUTS,
             )
             server = NodeServer(config, self.loop, store=store, on_fatal=self.failures.append)
             self.servers.append(server)
         for server in self.servers:
             await server.start()
         for server in self.servers:
-            await server.serving(PATIENCE_S)
+            await server.serving(TIMEOUT_S)
 
     async def stop(self) -> None:
         for server in self.servers:
@@ -99,7 +99,7 @@ class Redis:
         reader, writer = await asyncio.open_connection(*self._address)
         request = f"*{len(words)}\r\n" + "".join(f"${len(w)}\r\n{w}\r\n" for w in words)
         writer.write(request.encode())
-        reply = await asyncio.wait_for(reader.readline(), PATIENCE_S)
+        reply = await asyncio.wait_for(reader.readline(), TIMEOUT_S)
         if reply[:1] == b"$" and reply != b"$-1\r\n":
             reply = await reader.readline()
         writer.close()
@@ -165,7 +165,7 @@ def test_what_was_acknowledged_outlives_a_kill_of_all(ring: Ring) -> None:
         for server in ring.servers:
             await server.start()
         for server in ring.servers:
-            await server.serving(PATIENCE_S)
+            await server.serving(TIMEOUT_S)
         assert [server.addresses for server in ring.servers] == addresses
         reply = b"-"
         while reply[:1] == b"-":  # The nodes have to find each other again.
@@ -181,7 +181,7 @@ def test_a_drained_node_finishes_and_goes(ring: Ring) -> None:
         await ring.start(1, "memory")
         server = ring.servers[0]
         assert await Redis(server)("SET", "key", "1") == b"+OK"
-        assert await server.drain(PATIENCE_S)
+        assert await server.drain(TIMEOUT_S)
         with pytest.raises(ConnectionRefusedError):
             await Redis(server)("PING")
         server.stop()
@@ -200,7 +200,7 @@ def test_a_node_is_ready_once_it_was_compared_with_the_others(
             first = ring.servers[0]
             assert await http(first, "/livez") == b'{"live":true}'
             assert b"X4" in await http(first, "/readyz")
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while await http(first, "/readyz") != b'{"ready":true}':
                 await asyncio.sleep(0.05)
         ring.servers[1].kill()
@@ -221,7 +221,7 @@ def test_a_node_that_waits_for_its_ring_says_so(ring: Ring) -> None:
         late = NodeServer(config, ring.loop, store="memory")
         await late.start()
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 while "http" not in late.listeners:
                     await asyncio.sleep(0.05)
             assert await http(late, "/livez") == b'{"live":true}'
@@ -237,10 +237,12 @@ def test_a_newcomer_that_has_the_schema_but_no_ring_meets_no_internal_error(
 ):
     async def story() -> None:
         listen = {"resp": "off", "http": "127.0.0.1:0", "internode": "127.0.0.1:0"}
-        config = NodeConfig(data=str(ring.folder), place="db1", listen=listen, limits=PATIENT)
+        config = NodeConfig(
+            data=str(ring.folder), place="db1", listen=listen, limits=LONG_TIMEOUTS
+        )
         ring.servers.append(first := NodeServer(config, ring.loop, store="memory"))
         await first.start()
-        await first.serving(PATIENCE_S)
+        await first.serving(TIMEOUT_S)
         sweepers = []
         monkeypatch.setattr(Sweeper, "start", lambda sweeper: sweepers.append(sweeper))
         config = replace(config, seeds=["{}:{}".format(*first.addresses["internode"])])
@@ -322,7 +324,7 @@ def test_damage_met_while_a_node_starts_is_set_aside_at_once(
 
         monkeypatch.setattr(RocksStore, "read_state", rotten)
         await server.start()
-        await server.serving(PATIENCE_S)
+        await server.serving(TIMEOUT_S)
         assert server.node.store.recovering
         assert "block checksum mismatch" in server.node.store.damage
 
@@ -341,7 +343,7 @@ def test_a_member_that_comes_back_with_an_empty_disk_is_refilled_before_it_count
         for _ in range(starts - 1):
             server.stop()
             await server.start()
-            await server.serving(PATIENCE_S)
+            await server.serving(TIMEOUT_S)
         assert await Redis(ring.servers[0])("SET", "key", "1") == b"+OK"
         own = server.node.membership.own
         server.node.membership.update(hints=5)  # It has lived longer than a start takes.
@@ -369,7 +371,7 @@ def test_a_store_is_kept_though_its_node_forgot_how_often_it_has_started(
         """Start nodes, and wait until those that run know this life of node 1."""
         for number in numbers:
             await ring.servers[number].start()
-            await ring.servers[number].serving(PATIENCE_S)
+            await ring.servers[number].serving(TIMEOUT_S)
         own = ring.servers[1].node.membership.own
         others = [server.node for server in ring.servers if server.is_running]
         known = [node.membership.endpoint(own.node) for node in others]
@@ -381,7 +383,7 @@ def test_a_store_is_kept_though_its_node_forgot_how_often_it_has_started(
         for _ in range(2):
             server.stop()
             await server.start()
-            await server.serving(PATIENCE_S)
+            await server.serving(TIMEOUT_S)
         server.stop()
         (ring.folder / "node1" / "node.json").unlink()  # As is advised where it is damaged.
         ring.servers[2].kill()
@@ -437,7 +439,7 @@ def test_a_node_that_restarted_is_ready_once_clients_can_have_returned(
     ring: Ring, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def until(answer: bytes) -> None:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             while answer not in await http(ring.servers[0], "/readyz"):
                 await asyncio.sleep(0.05)
 
@@ -446,7 +448,7 @@ def test_a_node_that_restarted_is_ready_once_clients_can_have_returned(
         ring.servers[0].kill()
         monkeypatch.setattr(readiness, "CLIENTS_RETURN_MS", 3_600_000)
         await ring.servers[0].start()
-        await ring.servers[0].serving(PATIENCE_S)
+        await ring.servers[0].serving(TIMEOUT_S)
         await until(b"clients are reconnecting")
         monkeypatch.setattr(readiness, "CLIENTS_RETURN_MS", 0)
         await until(b'{"ready":true}')

@@ -14,7 +14,7 @@ from anel.runtime.net.sockets import address_of, bind
 from anel.runtime.net.transport import Transport
 
 WALL_US = 10**15
-PATIENCE_S = 60.0  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_S = 60.0  # Far above what is needed: machines that test are slow and shared.
 
 
 class FakeClock:
@@ -92,7 +92,7 @@ type MakePeer = Callable[..., Awaitable[Peer]]
 async def until(condition: Callable[[], object]) -> None:
     """Wait for something that must happen soon."""
     loop = asyncio.get_running_loop()
-    deadline = loop.time() + PATIENCE_S
+    deadline = loop.time() + TIMEOUT_S
     while not condition():
         assert loop.time() < deadline, "it did not happen in time"
         await asyncio.sleep(0.001)

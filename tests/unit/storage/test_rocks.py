@@ -22,7 +22,7 @@ from anel.storage.upkeep import CHECKPOINT_BULK_BYTES
 from tests.kit.systems import counts_bytes_read, file_size_limit, limits_file_size
 from tests.unit.storage.rows import END, TABLE, key_of, numbers_in, open_store, put
 
-PATIENCE_S = 120.0  # Far above what is needed: machines that test are slow and shared.
+TIMEOUT_S = 120.0  # Far above what is needed: machines that test are slow and shared.
 
 
 def test_a_write_that_would_stall_the_loop_is_refused(tmp_path: Path) -> None:
@@ -80,7 +80,7 @@ def test_a_disk_without_room_for_a_table_fails_the_next_sync_too(
 
     def write_until_refused() -> None:
         nonlocal applied
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < until_s:
             with suppress(Overloaded):
                 store.apply(put(applied, chance.randbytes(20_000)))
@@ -161,7 +161,7 @@ def test_large_values_that_are_overwritten_take_little_disk(tmp_path: Path) -> N
     for stamp in range(40):
         store.apply(put(1, random.randbytes(MIB), stamp + 1))
         store.database.flush()
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while sum(map(size_of, tmp_path.rglob("*.blob"))) > 8 * MIB:
         assert time.monotonic() < deadline
         store.work(0)
@@ -180,7 +180,7 @@ def test_large_values_beside_overwritten_ones_are_moved(tmp_path: Path) -> None:
             if number % 10 == 9:
                 store.database.flush()  # A slow disk would have later writes refused.
     store.database.compact_range(None, None)  # Nothing is left for a compaction to do.
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while sum(map(size_of, tmp_path.rglob("*.blob"))) > 11 * MIB:
         assert time.monotonic() < deadline
         store.work(0)
@@ -199,7 +199,7 @@ def test_the_space_of_large_values_is_won_back(tmp_path: Path) -> None:
     store.truncate(TABLE)
     store.database.flush()
     store.reclaim(TABLE)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while list(tmp_path.rglob("*.blob")):  # RocksDB removes files a little later.
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -224,7 +224,7 @@ def test_the_space_that_programs_have_freed_comes_back_without_more_writes(
     store.database.compact_range(None, None)
     gone = row.encode([row.tombstone(b"v", 2, 2)])
     store.write_rows({key: (store.get(key), gone) for key in keys[:-4]}, ())
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while (
         sum(size_of(each) for kind in ("*.blob", "*.sst") for each in tmp_path.rglob(kind))
         > 4 * MIB
@@ -324,7 +324,7 @@ def test_the_space_of_removed_large_values_beside_live_ones_is_won_back(tmp_path
     store.truncate(TABLE)
     store.database.flush()
     store.reclaim(TABLE)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     while sum(map(size_of, tmp_path.rglob("*.blob"))) > 35 * MIB:
         assert time.monotonic() < deadline
         store.work(0)

@@ -58,6 +58,6 @@ def test_the_ring_of_a_deleted_folder_is_waited_for_but_not_for_ever(
         orphans.await_deleted_ring(DataFolder(str(tmp_path / "other")))
         assert not pauses
         orphans.await_deleted_ring(folder)
-        assert len(pauses) == 5 if ends else sum(pauses) >= orphans.PATIENCE_SECONDS
+        assert len(pauses) == 5 if ends else sum(pauses) >= orphans.TIMEOUT_SECONDS
     finally:
         ports.release()

@@ -18,7 +18,7 @@ _FOR_S3 = "AWS4-HMAC-SHA256 Credential=any/20000101/us-east-1/s3/aws4_request"
 class AwsLink(Link):
     """A connection to an AWS port of a ring without passwords."""
 
-    patience_s = 20.0  # A transaction may wait for locks.
+    timeout_s = 20.0  # A transaction may wait for locks.
 
     async def call(self, target: str, request: Json, expected: Collection[str] = ()) -> Json:
         """Try once, and return the response, or the document of an `expected` error.

@@ -40,7 +40,7 @@ class _Broker(Link):
         tags = b"\0" * (version >= api.flexible)
         header = _HEADER.pack(api.key, version, 0, 0)
         frame = b"".join((header, tags, *api.request.encode(version, request)))
-        async with self._exchange(self.patience_s + waits_s) as (reader, writer):
+        async with self._exchange(self.timeout_s + waits_s) as (reader, writer):
             writer.write(len(frame).to_bytes(4) + frame)
             answer = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
         return api.response.decode(version, answer, 4 + len(tags))

@@ -35,7 +35,7 @@ class Link:
         home: The index in `doors` of the node to connect to first.
     """
 
-    patience_s = 10.0  # Longer than a node's own timeout, so that its error arrives.
+    timeout_s = 10.0  # Longer than a node's own timeout, so that its error arrives.
 
     def __init__(self, doors: Sequence[Address], home: int = 0) -> None:
         self._doors = doors
@@ -55,16 +55,16 @@ class Link:
             streams[1].close()
 
     @asynccontextmanager
-    async def _exchange(self, patience_s: float | None = None) -> AsyncIterator[Streams]:
+    async def _exchange(self, timeout_s: float | None = None) -> AsyncIterator[Streams]:
         """Lend the connection for one request, and move to the next node if that fails."""
-        patience_s = patience_s or self.patience_s
+        timeout_s = timeout_s or self.timeout_s
         if self._is_due_home and not self._holds_state:
             self._is_due_home = False
             if self.place != self._home:
                 self.close()
                 self.place = self._home
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(timeout_s):
                 if self._streams is None:
                     self._streams = await asyncio.open_connection(*self._doors[self.place])
                     await self._greet(self._streams)
@@ -77,9 +77,7 @@ class Link:
             if isinstance(error, ConnectionRefusedError):
                 raise Failed("no connection", is_nothing_done=True) from error
             is_late = isinstance(error, TimeoutError)
-            raise Failed(
-                f"no answer in {patience_s:.0f} s" if is_late else "cut off"
-            ) from error
+            raise Failed(f"no answer in {timeout_s:.0f} s" if is_late else "cut off") from error
 
     async def _greet(self, streams: Streams) -> None:
         """Perform the protocol's handshake on a new connection."""

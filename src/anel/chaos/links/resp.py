@@ -13,7 +13,7 @@ _NOTHING_DONE = ("NOREPLICAS X2", "LOADING X4", "ERR X3")
 class RespLink(Link):
     """A connection to a Redis port."""
 
-    patience_s = 20.0  # A transaction may wait for locks.
+    timeout_s = 20.0  # A transaction may wait for locks.
 
     async def run(self, *commands: Sequence[object]) -> Any:
         """Send commands at once, and return the reply to the last one, with strings decoded."""

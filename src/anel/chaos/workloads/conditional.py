@@ -24,7 +24,7 @@ from anel.simulation.checkers.sequential import (
 CLIENTS = 6
 SHARERS = 3
 REQUESTS_PER_KEY = 60
-PATIENCE_MS = 10_000
+TIMEOUT_MS = 10_000
 _NOTHING_DONE = (Unavailable, NotReady, Overloaded, RequestRefused, NoNodeAnswers)
 
 
@@ -45,7 +45,7 @@ class _Contacts:
             self._known = known = list(self._doors)
             ordered = [*known[self._first :], *known[: self._first]]
             contacts = [f"{host}:{port}" for host, port in ordered]
-            self.client = AsyncClient(*contacts, timeout_ms=PATIENCE_MS)
+            self.client = AsyncClient(*contacts, timeout_ms=TIMEOUT_MS)
         return self.client
 
 

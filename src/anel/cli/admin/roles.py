@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from anel.cli.contact import CHANGE_PATIENCE_SECONDS, Contact, refusal_of
+from anel.cli.contact import CHANGE_TIMEOUT_SECONDS, Contact, refusal_of
 from anel.cli.credentials import check_readable
 from anel.cli.failures import NoAnswer
 from anel.cli.screen import emit, table_text
@@ -64,7 +64,7 @@ def ask_node(
     line = json.dumps(order).encode()
     for path in sockets:
         try:
-            answer = json.loads(ask(path, line, CHANGE_PATIENCE_SECONDS))
+            answer = json.loads(ask(path, line, CHANGE_TIMEOUT_SECONDS))
         except ConnectionRefusedError, FileNotFoundError:
             continue  # A stale socket of a node that was killed.
         except (OSError, ValueError) as error:

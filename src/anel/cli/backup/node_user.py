@@ -12,7 +12,7 @@ from pathlib import Path
 
 from anel.backup.targets.foreign_folder import owners_of_backups
 from anel.backup.targets.progress import tell
-from anel.cli.contact import PATIENCE_SECONDS, Contact, connection_to, headers_for, tls_context
+from anel.cli.contact import TIMEOUT_SECONDS, Contact, connection_to, headers_for, tls_context
 from anel.cli.credentials import CREDENTIALS
 from anel.cli.failures import CommandFailed
 from anel.storage.layout.file_names import STORE
@@ -52,7 +52,7 @@ def _sender_at(address: str) -> int | None:
     """Return the user of this machine who answers at an address, and so sees all that it sends."""
     if tls_context(address) is not None:  # A tunnel would own the port, and see nothing.
         return None
-    with closing(connection_to(address, PATIENCE_SECONDS)) as connection:
+    with closing(connection_to(address, TIMEOUT_SECONDS)) as connection:
         try:
             connection.request("GET", "/status", headers=headers_for(address))
             connection.getresponse().read()  # Only an accepted connection has its owner.

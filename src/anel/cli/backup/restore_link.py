@@ -21,7 +21,7 @@ from anel.errors import NoSpace, OverLimit, RequestFailed
 from anel.limits import MIB
 
 # Long enough for a node to restart. After that, the user can resume the restore.
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 _ANSWER_S = 30.0
 _PAUSE_S = 0.2
 _PAUSE_S_MAX = 3.0
@@ -84,10 +84,10 @@ class RestoreLink(Link):
 
         Raises:
             RequestRefused: The ring rejected the request permanently.
-            RequestFailed, NoAnswer: The request kept failing for `PATIENCE_S`.
+            RequestFailed, NoAnswer: The request kept failing for `TIMEOUT_S`.
         """
         self._pace(len(body) * 3 // 4)  # Rows travel in base64.
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + TIMEOUT_S
         pause_s = _PAUSE_S
         while True:
             try:

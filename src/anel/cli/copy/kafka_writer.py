@@ -45,25 +45,25 @@ class Writer:
                 raise
 
         try:
-            return self._server.patiently(init)
+            return self._server.with_retries(init)
         except KafkaException as error:
             self._report.note(
                 f"the target refuses the transactional id {CLIENT_ID} ({reason_of(error)}), so a "
                 "batch that a stalled proxy or broker holds may be stored after a later run"
             )
             self._name = None
-            return self._server.patiently(init)
+            return self._server.with_retries(init)
 
     def fence(self, topic: str, partitions: int) -> None:
         """Show the partitions a new epoch, by aborting an empty transaction in them."""
         _ = self._producer  # The first attempt shows whether the name is refused.
         if self._name is None:
             return
-        patiently, wire = self._server.patiently, self._wire
+        with_retries, wire = self._server.with_retries, self._wire
         for first in range(0, partitions, KAFKA_TRANSACTION_PARTITIONS_MAX):
             some = range(first, partitions)[:KAFKA_TRANSACTION_PARTITIONS_MAX]
-            patiently(partial(wire.begin_transaction, self._name, topic, some))
-            self._producer = patiently(partial(wire.init_producer, self._name))
+            with_retries(partial(wire.begin_transaction, self._name, topic, some))
+            self._producer = with_retries(partial(wire.init_producer, self._name))
 
     def append(self, topic: str, partition: int, originals: Iterable[Record]) -> int:
         """Return the number of records, once all are stored. An error leaves only a prefix."""
@@ -79,7 +79,7 @@ class Writer:
                 )
                 if len(batch := records.pack(header, group)) > RECORD_BYTES_MAX:
                     raise refusal("a record is too large")  # A broker would only hang up.
-                self._server.patiently(
+                self._server.with_retries(
                     partial(self._wire.produce, topic, partition, batch), topic
                 )
                 count += len(group)

@@ -14,7 +14,7 @@ from anel.cli.credentials import CREDENTIALS
 from anel.cli.failures import CommandFailed, NoAnswer
 from anel.limits import MIB
 
-_PATIENCE_S = 60.0  # For one response or block; disks may be busy.
+_TIMEOUT_S = 60.0  # For one response or block; disks may be busy.
 _PART = ".part"  # The suffix of an incomplete download.
 _RETRIED = (429, 500, 503, 504)
 
@@ -165,7 +165,7 @@ class RingFiles:
             address = self._addresses[0]  # Another thread may rotate the list meanwhile.
             if isinstance(body, _Hashing):
                 body.rewind()
-            connection = connection_to(address, _PATIENCE_S)
+            connection = connection_to(address, _TIMEOUT_S)
             try:
                 login = headers_for(address)
                 del login["Content-Type"]

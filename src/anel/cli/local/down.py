@@ -16,7 +16,7 @@ from anel.supervisors.data_folder import DataFolder
 from anel.supervisors.failures import NoRing, NothingRuns
 
 # How long to retry an `anel up` that does not accept commands.
-PATIENCE_SECONDS, STEP_SECONDS = 10.0, 0.05
+TIMEOUT_SECONDS, STEP_SECONDS = 10.0, 0.05
 SLOW_SECONDS = 5.0
 SLOW_TEXT = (
     "the nodes are still stopping; acknowledged writes are safe, a busy machine takes longer"
@@ -59,7 +59,7 @@ def _stop(folder: DataFolder) -> str:
 
 
 def _stopped(folder: DataFolder) -> str:
-    until_s = time.monotonic() + PATIENCE_SECONDS
+    until_s = time.monotonic() + TIMEOUT_SECONDS
     while True:
         try:
             tell(folder, {"do": "stop"})

@@ -202,7 +202,7 @@ class LoggedBatch:
             self._request = services.requests.start(self, timeout_ms)
             for _ in range(self._wanted):
                 self._ask_next()
-            services.patience.add(self._pass_over_late)
+            services.holder_timeouts.add(self._pass_over_late)
         self._check_kept()
 
     def _pass_over_late(self) -> None:

@@ -48,7 +48,7 @@ from anel.limits import (
 from anel.storage.store import Store
 
 # Asking more nodes early would add load just when searches queue up.
-_SEARCH_PATIENCE_MS = 1_000
+_SEARCH_HEDGE_MS = 1_000
 
 
 class RingWideReads:
@@ -61,7 +61,7 @@ class RingWideReads:
             MessageType.READ_VIEW, self._serve_view, Share[SortedPage], SPECULATE_MS
         )
         self._search = Method(
-            MessageType.READ_NEAREST, self._serve_search, Share[Neighbours], _SEARCH_PATIENCE_MS
+            MessageType.READ_NEAREST, self._serve_search, Share[Neighbours], _SEARCH_HEDGE_MS
         )
 
     def read_view(

@@ -57,13 +57,13 @@ class Method(NamedTuple):
     Attributes:
         serve: Answers such a question on this node.
         share: The `Share` type of its replies.
-        patience_ms: How long the first nodes may take before the others are asked too.
+        hedge_ms: How long the first nodes may take before the others are asked too.
     """
 
     message: MessageType
     serve: Callable[[Question[Any], Callable[[Share[Any]], None]], None]
     share: type
-    patience_ms: int
+    hedge_ms: int
 
 
 class _Span(NamedTuple):
@@ -268,7 +268,7 @@ class Survey[A]:
         ask(self._fewest())
         if not is_settled:
             timers = (
-                env.set_timer(method.patience_ms, lambda: ask(hopeful)),
+                env.set_timer(method.hedge_ms, lambda: ask(hopeful)),
                 env.set_timer(timeout_ms, settle),
             )
             await settled

@@ -36,11 +36,11 @@ from anel.limits import (
     ADMISSION_CREDIT_MAX,
     ADMISSION_INTERVAL_MS,
     ADMISSION_OVERDUE_MS,
-    ADMISSION_PATIENCE_MS,
     ADMISSION_PAUSE_MS,
     ADMISSION_STANDING_MS,
     ADMISSION_STUCK_MS,
     ADMISSION_TARGET_MS,
+    ADMISSION_TIMEOUT_MS,
     ADMISSION_WINDOW_MIN,
     NS_PER_MS,
 )
@@ -138,7 +138,7 @@ class Admission:
     """The window and the fair queue of one kind of requests, on all connections of a door.
 
     Args:
-        patience_ms: After so long a wait, a request's client is likely to give up.
+        timeout_ms: After so long a wait, a request's client is likely to give up.
         refuses: Whether such a late request is refused. Otherwise it waits on, in a second queue
             that gets a fifth of the turns, so that most answers go to clients that still listen.
 
@@ -149,11 +149,11 @@ class Admission:
     """
 
     def __init__(
-        self, clock: Clock, patience_ms: int = ADMISSION_PATIENCE_MS, *, refuses: bool
+        self, clock: Clock, timeout_ms: int = ADMISSION_TIMEOUT_MS, *, refuses: bool
     ) -> None:
         self._clock = clock
         self._window = ADMISSION_WINDOW_MIN
-        self._patience_ns = patience_ms * NS_PER_MS
+        self._timeout_ns = timeout_ms * NS_PER_MS
         self._refuses = refuses
         self._young, self._old = Cohort(), Cohort()
         self._aged_ns = self._measured_ns = self._standing_ns = 0
@@ -279,7 +279,7 @@ class Admission:
         return now_ns - self._standing_ns >= ADMISSION_STANDING_MS * NS_PER_MS
 
     def _is_late(self, sender: Sender, now_ns: int) -> bool:
-        return now_ns - sender.since_ns >= self._patience_ns
+        return now_ns - sender.since_ns >= self._timeout_ns
 
     def _dismiss_late(self, now_ns: int) -> None:
         late = [each for each in self._queue if self._is_late(each.sender, now_ns)]

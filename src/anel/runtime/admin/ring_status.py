@@ -24,7 +24,7 @@ from anel.runtime.net.local_socket import STATUS_ORDERS, ask_on_loop
 
 # Every node works out its whole status for an answer, and the ring's size makes each longer.
 _KEPT_MS_MIN, _KEPT_MS_PER_NODE = 2_000, 250
-_PATIENCE_S = 2.0  # As long as a command waits for a node.
+_TIMEOUT_S = 2.0  # As long as a command waits for a node.
 
 type _Answers = dict[str, Report | None]
 
@@ -105,7 +105,7 @@ class RingStatus:
             path = self._ring_folder / f"node{process['node']}" / OPERATOR_SOCKET
             with suppress(OSError, msgspec.DecodeError):  # The node counts as silent.
                 answer = msgspec.json.decode(
-                    await ask_on_loop(path, STATUS_ORDERS["/status"], _PATIENCE_S)
+                    await ask_on_loop(path, STATUS_ORDERS["/status"], _TIMEOUT_S)
                 )
                 if answer.get("node") == process["node_id"]:
                     answers[process["node_id"]] = answer

@@ -10,7 +10,7 @@ from anel.runtime.loop import new_event_loop
 from anel.system import clocks
 from anel.system.open_files import make_room_for_rings
 
-PATIENCE_SECONDS = 60.0  # A longer step is taken to hang.
+TIMEOUT_SECONDS = 60.0  # A longer step is taken to hang.
 LOOK_SECONDS = 0.05
 
 
@@ -30,7 +30,7 @@ class LoopThread:
         # With the caller's context, the loop might drop an object of the caller and finalize it.
         future = Context().run(asyncio.run_coroutine_threadsafe, steps, self.loop)
         try:
-            return future.result(PATIENCE_SECONDS + longer_by_s)
+            return future.result(TIMEOUT_SECONDS + longer_by_s)
         except TimeoutError:
             future.cancel()
             raise
@@ -59,7 +59,7 @@ class LoopThread:
     def close(self) -> None:
         """End the thread and its loop."""
         self.loop.call_soon_threadsafe(self.loop.stop)
-        self._thread.join(PATIENCE_SECONDS)
+        self._thread.join(TIMEOUT_SECONDS)
 
     def _run(self) -> None:
         try:

@@ -19,7 +19,7 @@ from anel.internode.handshake import (
 from anel.runtime.net.certificates import NODE_NAME, read_credentials
 from anel.runtime.net.peer_user import check_listening_user
 
-PATIENCE_S = 3.0
+TIMEOUT_S = 3.0
 
 
 async def ask_hello(
@@ -43,7 +43,7 @@ async def ask_hello(
     question = QUESTION if asker is None else replace(QUESTION, node_id=asker)
     checks_user = config.passwords == "required" and not only_reports
     try:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(TIMEOUT_S):
             greeting = await _greeting_at(config, address, question, checks_user=checks_user)
     except TimeoutError:
         raise TimeoutError("timed out") from None

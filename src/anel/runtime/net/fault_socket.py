@@ -17,7 +17,7 @@ from anel.runtime.net.faults import Faults, FaultyServer, read_faults
 from anel.system import sockets
 
 NAME = "faults.sock"
-PATIENCE_S = 5.0
+TIMEOUT_S = 5.0
 
 
 async def take_faults(
@@ -50,6 +50,6 @@ def tell_faults(folder: Path, faults: Faults) -> None:
     Raises:
         OSError: The node is not running, does not reply, or rejects the faults.
     """
-    answer = sockets.ask(folder / NAME, msgspec.json.encode(faults), PATIENCE_S)
+    answer = sockets.ask(folder / NAME, msgspec.json.encode(faults), TIMEOUT_S)
     if answer != b"ok":
         raise OSError(f"the node refuses the faults: {answer.decode() or 'no answer'}")

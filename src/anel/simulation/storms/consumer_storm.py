@@ -119,7 +119,7 @@ class ConsumerStorm(KafkaStorm):
         count = len(self._partitions)
         last = Consumer(
             self.recorder,
-            self._patient.tries,
+            self._retrying_client.tries,
             READERS,
             self.owners,
             partitions=count,

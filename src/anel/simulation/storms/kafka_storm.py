@@ -69,7 +69,7 @@ class KafkaStorm(ServiceStorm):
         super().__init__(script, **setup)
         self.recorder = Recorder(self.ring)
         self.wire, self.history = self.recorder.wire, self.recorder.history
-        self._patient = Client(self.recorder, lambda: [Try()] * TRIES_MAX)
+        self._retrying_client = Client(self.recorder, lambda: [Try()] * TRIES_MAX)
         self._partitions = range(script.options.keys)
         self.topic_settings: dict[str, str] = {}
         if script.seed % 4 == 3:
@@ -81,8 +81,8 @@ class KafkaStorm(ServiceStorm):
         settings = [{"name": name, "value": text} for name, text in self.topic_settings.items()]
         topics = [{"name": name, "settings": settings, **shape} for name in (SOURCE, COPIES)]
         request = {"topics": topics}
-        call = self._patient.begin(CREATE_TOPICS, f"{SOURCE} {COPIES}")
-        self.wire.wait(partial(self._patient.send, call, CREATE_TOPICS, request))
+        call = self._retrying_client.begin(CREATE_TOPICS, f"{SOURCE} {COPIES}")
+        self.wire.wait(partial(self._retrying_client.send, call, CREATE_TOPICS, request))
         self.world.run(DDL_MS_MAX, self.ring.has_one_schema)
 
     # ------------------------------------------------------------------ the storm
@@ -232,7 +232,7 @@ class KafkaStorm(ServiceStorm):
     async def _remains(self) -> Remains:
         """Read all logs and offsets; raise `RefusedError` while a transaction is open."""
         offsets = {
-            (group, partition): await self._patient.committed(group, partition)
+            (group, partition): await self._retrying_client.committed(group, partition)
             for group in (COPIERS, READERS)
             for partition in self._partitions
         }
@@ -247,7 +247,9 @@ class KafkaStorm(ServiceStorm):
         found: Records = {}
         offset = 0
         while True:
-            read, bounds = await self._patient.fetch(log, offset, is_committed=is_committed)
+            read, bounds = await self._retrying_client.fetch(
+                log, offset, is_committed=is_committed
+            )
             if bounds["last_stable_offset"] < bounds["high_watermark"]:
                 raise RefusedError(f"{log} is stable up to {bounds['last_stable_offset']}")
             found, offset = found | read.records, read.end

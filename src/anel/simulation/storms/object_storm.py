@@ -43,7 +43,7 @@ from anel.simulation.script import Kind, Script
 from anel.simulation.scripted import DDL_MS_MAX, Setup
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.storms.service_storm import ServiceStorm
-from anel.simulation.workloads.client_flows import PATIENCE_MS, TRIES_MAX, ClientFlows
+from anel.simulation.workloads.client_flows import TIMEOUT_MS, TRIES_MAX, ClientFlows
 from anel.simulation.world import MS
 
 BUCKET = "storm"
@@ -138,7 +138,7 @@ class ObjectStorm(ServiceStorm):
             return RequestFailed("the node is down")
         store = _store_at(machine)
         self._reclaimers[reclaimer_of(store.parts)] = None
-        self.world.schedule(PATIENCE_MS * MS, partial(ended.fire, RequestFailed("no answer")))
+        self.world.schedule(TIMEOUT_MS * MS, partial(ended.fire, RequestFailed("no answer")))
         spawn(partial(request, store), ended.fire, store.backend)
         outcome = await ended
         if isinstance(outcome, InternalError):

@@ -10,7 +10,7 @@ from anel.flow import Flow, Signal
 from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import MS
 
-PATIENCE_MS = 20_000  # Longer than any request takes.
+TIMEOUT_MS = 20_000  # Longer than any request takes.
 TRIES_MAX = 6
 TIMEOUTS_MS = (30, 400, 3_000, 3_000, 3_000, 6_000)  # After a short one, tries overlap.
 LATE = 0.05  # The share of tries that take up to LATE_MS_MAX to reach their node.
@@ -28,7 +28,7 @@ class Try(NamedTuple):
     """
 
     through: int | None = None
-    timeout_ms: float = PATIENCE_MS
+    timeout_ms: float = TIMEOUT_MS
     delay_ms: float = 0.0
 
 
@@ -76,7 +76,7 @@ class ClientFlows:
 
         self.start(run)
         while not results:  # Every try has a timeout.
-            self._world.run(PATIENCE_MS, lambda: bool(results))
+            self._world.run(TIMEOUT_MS, lambda: bool(results))
         return results[0]
 
     async def sleep(self, delay_ms: float) -> None:

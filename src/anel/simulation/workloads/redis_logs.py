@@ -22,7 +22,7 @@ from anel.runtime.host.languages import teach_scripts
 from anel.simulation.checkers.appends import Request, check_appends
 from anel.simulation.checkers.bank import Result
 from anel.simulation.ring import SimulatedRing
-from anel.simulation.workloads.client_flows import PATIENCE_MS, ClientFlows, Try
+from anel.simulation.workloads.client_flows import TIMEOUT_MS, ClientFlows, Try
 from anel.simulation.workloads.conditional_actions import RELEASE
 from anel.simulation.workloads.conditional_collections import REFUSED, TURN, DoorCalls
 from anel.simulation.world import MS
@@ -72,7 +72,7 @@ class Connection:
         words = ([str(word).encode() for word in command] for command in commands)
         if self._session is not None and self._env is not None:
             self._env.post(partial(self._session.receive, b"".join(map(bulks, words))))
-        self._watch(answered, self._world.now_ns + PATIENCE_MS * MS)
+        self._watch(answered, self._world.now_ns + TIMEOUT_MS * MS)
         return answered
 
     def _watch(self, answered: Signal[Any], deadline_ns: int) -> None:

@@ -67,7 +67,5 @@ class PipelineClients(LogClients):
 
     async def audit(self) -> list[str]:
         late, self._unanswered = self._unanswered, []
-        self._take_replies(
-            late
-        )  # A node may have gone on after its client's patience had ended.
+        self._take_replies(late)  # A node may have gone on after its client had timed out.
         return await super().audit()

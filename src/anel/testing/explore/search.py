@@ -19,7 +19,7 @@ from anel.testing.explore.trial import Request, Trial
 UNKNOWN_SITES = 3
 REPLAY_TIMEOUT_S = 120.0  # A replay has no clean run to go by.
 _CONFIRMATIONS_MAX = 2
-_PATIENCE_S = 20.0
+_TIMEOUT_S = 20.0
 _SLOWDOWN_MAX = 10
 
 
@@ -104,7 +104,7 @@ class Settings(NamedTuple):
 
     def timeout_after(self, clean_s: float) -> float:
         """Return when a run counts as hung, given how long one without faults takes."""
-        return self.timeout_s or _PATIENCE_S + _SLOWDOWN_MAX * clean_s
+        return self.timeout_s or _TIMEOUT_S + _SLOWDOWN_MAX * clean_s
 
 
 class Finding(NamedTuple):

@@ -36,7 +36,7 @@ from anel.testing.races.search import Race, Searched, pairs_of, search
 from anel.testing.races.stored import Stores
 
 _REPLAY = re.compile(rf"{RACE}\w+:[1-9][0-9]*(\+\w+:[1-9][0-9]*)?")
-_PATIENCE_S = 10.0
+_TIMEOUT_S = 10.0
 _SLOWDOWN_MAX = 10
 
 
@@ -85,7 +85,7 @@ class Racer:
         with self._hooked(self._discovery, ()):
             yield
         usual_s = monotonic() - started_s
-        default_s = 0 if is_debugged(self._config) else _PATIENCE_S + _SLOWDOWN_MAX * usual_s
+        default_s = 0 if is_debugged(self._config) else _TIMEOUT_S + _SLOWDOWN_MAX * usual_s
         self._timeout_s = self._config.option.anel_timeout or default_s or inf
 
     def replay(self, item: pytest.Item, text: str) -> Reports:

@@ -97,8 +97,8 @@ class Turns:
                     unstarted.pop(turn)(turn)
                 if not self.changed.wait(_TICK_S) and self._is_overlapping:
                     self._silent_ticks += 1
-                    patience = _BLOCKED_TICKS if turn.in_flight else _SILENT_TICKS
-                    if self._silent_ticks > patience + 2 * usual_s / _TICK_S:
+                    ticks_max = _BLOCKED_TICKS if turn.in_flight else _SILENT_TICKS
+                    if self._silent_ticks > ticks_max + 2 * usual_s / _TICK_S:
                         self._pass(self._turn)
             return all(side.result is not None for side in sides)
 

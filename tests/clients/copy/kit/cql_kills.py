@@ -6,7 +6,7 @@ import sys
 from tests.process.kit.up_process import REAL, environment
 
 # A busy machine may delay a write, and so its expiries.
-_PATIENT = "import anel.cli.copy.cql_compare as c; c.EXPIRY_TOLERANCE_S = 200;"
+_LONG_TOLERANCE = "import anel.cli.copy.cql_compare as c; c.EXPIRY_TOLERANCE_S = 200;"
 # The run kills itself as it sends its tenth batch for a table, with the others still in flight.
 _KILLING = """
 import itertools, os, signal
@@ -21,7 +21,7 @@ Writer._flush = flush_and_die
 
 
 def start(source, target, prelude=""):
-    command = [sys.executable, "-c", prelude + _PATIENT + REAL, "copy", source, target]
+    command = [sys.executable, "-c", prelude + _LONG_TOLERANCE + REAL, "copy", source, target]
     return subprocess.Popen(command, env=environment())
 
 

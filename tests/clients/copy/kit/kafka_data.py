@@ -29,7 +29,7 @@ from tests.clients.copy.kit.peers import SECRET
 from tests.process.kit.waiting import wait_until
 
 DAY_MS = 86_400_000
-PATIENCE_S = 120
+TIMEOUT_S = 120
 SETTINGS = {  # Each that a copy keeps, with a value that is nobody's default.
     "cleanup.policy": "compact,delete",
     "retention.ms": str(90 * DAY_MS),
@@ -46,7 +46,7 @@ SETTINGS = {  # Each that a copy keeps, with a value that is nobody's default.
 
 def _result(answers):
     (answer,) = answers.values()
-    return answer.result(PATIENCE_S)
+    return answer.result(TIMEOUT_S)
 
 
 class Cluster:
@@ -88,7 +88,7 @@ class Cluster:
         # If the library asks for offsets before Kafka lists the topic, it keeps finding no leader.
         wait_until(lambda: topic in self.topics())
         wait_until(lambda: all(self.end(topic, each) == 0 for each in range(partitions)))
-        self._producer.list_topics(topic, PATIENCE_S)
+        self._producer.list_topics(topic, TIMEOUT_S)
 
     def delete(self, topic):
         _result(self.admin.delete_topics([topic]))
@@ -113,7 +113,7 @@ class Cluster:
         for each in records:
             arguments = each if isinstance(each, dict) else {"value": each}
             self._producer.produce(topic, partition=partition, **arguments)
-        assert not self._producer.flush(PATIENCE_S)
+        assert not self._producer.flush(TIMEOUT_S)
         assert not self._errors
 
     def trim(self, topic, offset):
@@ -130,7 +130,7 @@ class Cluster:
         wait_until(is_stored)
 
     def topics(self):
-        listed = self.admin.list_topics(timeout=PATIENCE_S).topics
+        listed = self.admin.list_topics(timeout=TIMEOUT_S).topics
         return {
             name: len(topic.partitions)
             for name, topic in listed.items()
@@ -138,7 +138,7 @@ class Cluster:
         }
 
     def leader_port(self, topic):
-        listed = self.admin.list_topics(topic, PATIENCE_S)
+        listed = self.admin.list_topics(topic, TIMEOUT_S)
         return listed.brokers[listed.topics[topic].partitions[0].leader].port
 
     def end(self, topic, partition=0):
@@ -155,7 +155,7 @@ class Cluster:
 
     def positions(self, topic):
         found = defaultdict(dict)
-        for group in self.admin.list_consumer_groups().result(PATIENCE_S).valid:
+        for group in self.admin.list_consumer_groups().result(TIMEOUT_S).valid:
             if not group.group_id:  # A test leaves one, which the library cannot name.
                 continue
             request = ConsumerGroupTopicPartitions(group.group_id)
@@ -172,9 +172,9 @@ class Cluster:
         options |= {"enable.partition.eof": True, "fetch.queue.backoff.ms": 10}
         found = []
         with closing(Consumer(self.options | options)) as consumer:
-            consumer.list_topics(topic, PATIENCE_S)
+            consumer.list_topics(topic, TIMEOUT_S)
             consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
-            while not (record := consumer.poll(PATIENCE_S)).error():
+            while not (record := consumer.poll(TIMEOUT_S)).error():
                 value, rest = record.value(), (record.headers(), record.timestamp()[1])
                 digest = blake2b(repr(rest).encode() + (value or b""), digest_size=8).digest()
                 found.append((record.offset(), record.key(), value is None, digest))
@@ -239,14 +239,14 @@ def fill(cluster):
 def _fill_transactions(cluster):
     cluster.create("transactions")
     producer = cluster.producer({"transactional.id": "filler"})
-    producer.init_transactions(PATIENCE_S)
-    producer.list_topics("transactions", PATIENCE_S)
+    producer.init_transactions(TIMEOUT_S)
+    producer.list_topics("transactions", TIMEOUT_S)
     for number in range(6):  # Each has five records and a marker. Every other one is aborted.
         producer.begin_transaction()
         for each in range(5):
             producer.produce("transactions", f"{number} {each}", partition=0)
-        producer.flush(PATIENCE_S)
-        (producer.abort_transaction if number % 2 else producer.commit_transaction)(PATIENCE_S)
+        producer.flush(TIMEOUT_S)
+        (producer.abort_transaction if number % 2 else producer.commit_transaction)(TIMEOUT_S)
     wait_until(lambda: cluster.end("transactions") == 36)
     for group, offset in {
         "connect-sink": 14,

@@ -13,7 +13,7 @@ import psutil
 
 from anel.cli.admin import certs
 from tests.clients.copy.kit.peers import SECRET
-from tests.process.kit.live_ring import PATIENT_NODES, started
+from tests.process.kit.live_ring import LONG_NODE_TIMEOUTS, started
 from tests.process.kit.up_process import anel
 from tests.process.kit.waiting import HANG_SECONDS
 
@@ -23,7 +23,7 @@ SUPERUSER = "root"
 @contextmanager
 def ring(folder, *, is_secured=False, nodes=3):
     """Yield a ring. A secured one has `SUPERUSER` with `SECRET`, and TLS by `authority(up)`."""
-    variables = dict(PATIENT_NODES)
+    variables = dict(LONG_NODE_TIMEOUTS)
     if is_secured:
         (folder / "keys").write_bytes(base64.b64encode(os.urandom(32)))
         (folder / "password").write_text(SECRET)

@@ -84,11 +84,11 @@ def deltalake():
     uri, options = f"s3://{BUCKET}/table", {"AWS_ENDPOINT_URL": URL, "AWS_ALLOW_HTTP": "true"}
 
     def append(numbers):
-        patient = CommitProperties(max_commit_retries=100)
+        retrying = CommitProperties(max_commit_retries=100)
         for number in numbers:
             rows = pa.table({"n": [number]})
             write_deltalake(
-                uri, rows, mode="append", storage_options=options, commit_properties=patient
+                uri, rows, mode="append", storage_options=options, commit_properties=retrying
             )
 
     append([0])

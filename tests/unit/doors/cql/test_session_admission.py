@@ -4,7 +4,7 @@ from anel.doors.cql.call import VOID
 from anel.doors.cql.protocol import wire
 from anel.limits import (
     ADMISSION_OVERDUE_MS,
-    ADMISSION_PATIENCE_MS,
+    ADMISSION_TIMEOUT_MS,
     ADMISSION_WINDOW_MIN,
     CQL_REQUESTS_PER_SLICE,
 )
@@ -53,7 +53,7 @@ def test_statements_whose_client_has_left_meanwhile_are_dropped(planned, client)
 def test_late_statements_are_refused_undone_and_the_heartbeat_is_answered(planned, client):
     plan = flood(planned, client)
     started = len(plan.calls)
-    client.node.clock_ns += ADMISSION_PATIENCE_MS * 1_000_000
+    client.node.clock_ns += ADMISSION_TIMEOUT_MS * 1_000_000
     client.node.timers.pop()()
     while client.node.posted:
         client.node.run_posted()

@@ -6,9 +6,9 @@ import pytest
 
 from anel.doors.kit.admission import Admission, Ruling, Sender
 from anel.limits import (
-    ADMISSION_PATIENCE_MS,
     ADMISSION_STUCK_MS,
     ADMISSION_TARGET_MS,
+    ADMISSION_TIMEOUT_MS,
     ADMISSION_WINDOW_MIN,
 )
 from tests.kit.manual_clock import ManualClock
@@ -142,10 +142,10 @@ def test_requests_that_wait_for_something_else_stop_counting():
     assert not door.admission.waiting
 
 
-def test_a_door_that_refuses_does_so_only_after_its_patience():
+def test_a_door_that_refuses_does_so_only_after_its_timeout():
     door = Door(refuses=True)
     door.flood(1_000, cost=16)
-    door.serve(1_000, ADMISSION_PATIENCE_MS - 100)
+    door.serve(1_000, ADMISSION_TIMEOUT_MS - 100)
     assert not door.refused
     door.serve(1_000, 300)
     assert door.refused > 500
@@ -158,7 +158,7 @@ def test_a_door_that_never_refuses_answers_most_in_time_and_everyone_at_last():
             for each in range(25):
                 door.send(Sender(f"10.0.0.1:{second}{port}{each}"), 16)
             door.serve(2_000, 100)
-    in_time = [each < ADMISSION_PATIENCE_MS + 1_000 for each in door.waits_ms[-1_000:]]
+    in_time = [each < ADMISSION_TIMEOUT_MS + 1_000 for each in door.waits_ms[-1_000:]]
     assert sum(in_time) >= 750
     door.serve(2_000, 21_000)
     assert (len(door.waits_ms), door.refused) == (5_000, 0)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from anel.coordinator.services import PATIENCE_MS, SPECULATE_MS
+from anel.coordinator.services import HOLDER_TIMEOUT_MS, SPECULATE_MS
 from anel.data.consistency import ConsistencyLevel
 from anel.errors import (
     ClientsFailure,
@@ -123,4 +123,4 @@ def test_a_read_at_one_leaves_the_own_disk_before_its_hang_is_noticed():
     ring.write(through=1)
     value, took_ms = timed_get(ring, ONE, through=0)
     assert value == b"v2"
-    assert took_ms < PATIENCE_MS + 2 * SPECULATE_MS
+    assert took_ms < HOLDER_TIMEOUT_MS + 2 * SPECULATE_MS

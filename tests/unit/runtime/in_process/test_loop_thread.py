@@ -5,7 +5,7 @@ from concurrent.futures import Future
 
 import pytest
 
-from anel.runtime.in_process.loop_thread import PATIENCE_SECONDS, LoopThread
+from anel.runtime.in_process.loop_thread import TIMEOUT_SECONDS, LoopThread
 
 
 @pytest.fixture
@@ -18,13 +18,13 @@ def thread() -> Iterator[LoopThread]:
 def test_a_wait_longer_than_a_step_may_take_ends_with_an_answer(
     thread: LoopThread, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    patience: list[float | None] = []
+    timeouts: list[float | None] = []
     result = Future.result
 
     def noted(future: Future[bool], timeout: float | None = None) -> bool:
-        patience.append(timeout)
+        timeouts.append(timeout)
         return result(future, timeout)
 
     monkeypatch.setattr(Future, "result", noted)
     assert not thread.until(lambda: False, 0.01)
-    assert patience == [PATIENCE_SECONDS + 0.01]
+    assert timeouts == [TIMEOUT_SECONDS + 0.01]

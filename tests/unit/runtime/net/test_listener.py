@@ -18,7 +18,7 @@ from anel.runtime.net.tls_link import Guard
 from anel.security.roles import ANYONE, NOBODY
 from anel.system import IS_LINUX
 from anel.system.sockets import has_peer_closed
-from tests.unit.runtime.world import PATIENCE_S, until
+from tests.unit.runtime.world import TIMEOUT_S, until
 
 
 class Echo:
@@ -166,7 +166,7 @@ def test_held_input_and_its_end_are_passed_on_in_their_order(loop, door):
         assert session.received == b""
         for resume in tuple(away.waiting):
             resume()  # The node has paused again meanwhile.
-        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two"
+        assert await asyncio.wait_for(reader.read(), TIMEOUT_S) == b"one two"
 
     loop.run_until_complete(scenario())
 
@@ -199,12 +199,12 @@ def test_withheld_replies_leave_in_their_order_before_the_connection_ends(loop, 
             await until(lambda: session.connection._has_ended)
         else:
             session.connection.hang_up()
-            draining = loop.create_task(door.listener.drain(PATIENCE_S))
+            draining = loop.create_task(door.listener.drain(TIMEOUT_S))
         assert door.listener.traffic.output_bytes == 0
         assert list(door.listener.unanswered()) == [(NOBODY, session.connection)]
         for resume in door.listener.gate.waiting:
             resume()
-        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b"one two three"
+        assert await asyncio.wait_for(reader.read(), TIMEOUT_S) == b"one two three"
         assert end != "drain" or await draining
 
     loop.run_until_complete(scenario())
@@ -214,7 +214,7 @@ def test_withheld_replies_leave_in_their_order_before_the_connection_ends(loop, 
 def test_no_reply_is_withheld_from_a_client_without_a_role(loop, door, login):
     async def scenario():
         reader, _, _ = await withheld(door, login, b"one")
-        assert await asyncio.wait_for(reader.readexactly(3), PATIENCE_S) == b"one"
+        assert await asyncio.wait_for(reader.readexactly(3), TIMEOUT_S) == b"one"
 
     loop.run_until_complete(scenario())
 
@@ -225,7 +225,7 @@ def test_an_expelled_client_gets_no_withheld_reply(loop, door):
         door.listener.expel(lambda _: AnelError("dropped"))
         for resume in door.listener.gate.waiting:
             resume()
-        assert await asyncio.wait_for(reader.read(), PATIENCE_S) == b""
+        assert await asyncio.wait_for(reader.read(), TIMEOUT_S) == b""
 
     loop.run_until_complete(scenario())
 
@@ -671,7 +671,7 @@ def test_draining_lets_requests_end_and_refuses_new_clients(
         idle, busy = await door.call(), await door.call()
         await until(lambda: len(door.sessions) == 2)
         door.sessions[1].is_idle = False
-        draining = loop.create_task(door.listener.drain(PATIENCE_S))
+        draining = loop.create_task(door.listener.drain(TIMEOUT_S))
         assert await idle[0].read() == b""
         with pytest.raises(ConnectionRefusedError):
             await door.call()

@@ -6,7 +6,7 @@ import pytest
 
 from anel.runtime.net import local_socket
 from anel.system.sockets import HAS_UNIX_SOCKETS, short_path, unix_socket
-from tests.unit.runtime.world import PATIENCE_S, until
+from tests.unit.runtime.world import TIMEOUT_S, until
 
 pytestmark = pytest.mark.only_if(HAS_UNIX_SOCKETS, reason="this system has no Unix sockets")
 
@@ -20,7 +20,7 @@ def connect(path):
 
 
 async def next_bytes(client):
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         try:
             return await asyncio.get_running_loop().sock_recv(client, 100)
         except ConnectionResetError:

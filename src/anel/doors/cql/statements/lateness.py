@@ -14,14 +14,14 @@ Source: CORRECTNESS 13; docs/design/late-requests.md#what-each-door-does.
 from anel.doors.cql.call import Call
 from anel.doors.cql.catalog import Catalog
 from anel.errors import Late
-from anel.limits import ADMISSION_PATIENCE_MS, CATCH_UP_HOLD_MS_MAX, NS_PER_MS
+from anel.limits import ADMISSION_TIMEOUT_MS, CATCH_UP_HOLD_MS_MAX, NS_PER_MS
 from anel.request_context import RequestContext
 
 # Increments overwrite nothing, and no driver can repeat one whose outcome is unknown; Go's repeats
 # none at all. So they go on for this long, which leaves a write's timeout before drivers give up.
 INCREMENT_AGE_MS_MAX = 7_000
 # So long after a pause, its input has waited for the log and for its turn.
-_DRAINED_MS = CATCH_UP_HOLD_MS_MAX + ADMISSION_PATIENCE_MS
+_DRAINED_MS = CATCH_UP_HOLD_MS_MAX + ADMISSION_TIMEOUT_MS
 
 
 class Incrementer:

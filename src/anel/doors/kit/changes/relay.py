@@ -25,7 +25,7 @@ from anel.programs.program import Language, Program
 _WAIT_MS = 500  # Long enough for the append, unless the shard's leader is being replaced.
 _DUE_ROWS = Index(DUE_INDEX_ID, "of due rows", "")
 _OLDEST = SortedRange(b"", b"", 32, is_fenced=True)  # They are relayed one after another.
-_PATIENCE_NS = 2_000_000_000  # No client gives up so soon.
+_TIMEOUT_NS = 2_000_000_000  # No client gives up so soon.
 _LOCKS_MS = 20  # A transaction whose coordinator lives takes about this long.
 
 
@@ -122,7 +122,7 @@ async def relay_all(ring: Ring, table: Table) -> None:
         RequestFailed: Some are left.
     """
     backend = ring.backend
-    deadline_ns = backend.now_ns() + _PATIENCE_NS
+    deadline_ns = backend.now_ns() + _TIMEOUT_NS
     while True:
         page = await ring.read_sorted(table, _DUE_ROWS, _OLDEST)
         if not page.rows and page.resume is None:

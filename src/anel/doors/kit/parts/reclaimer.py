@@ -49,7 +49,7 @@ from anel.storage.space.waiting import Waiting
 
 _CALLS = "downloads"  # Between nodes: never change.
 _PAUSE_MS = 100  # Before each round, so that one question serves many requests.
-_PATIENCE_MS = 30_000  # For downloads to end. A longer one soon renews its lease anyway.
+_TIMEOUT_MS = 30_000  # For downloads to end. A longer one soon renews its lease anyway.
 _USUAL_WAIT_NS = 2_000_000_000  # The status mentions only a longer one.
 _WAITING_MAX = 50_000  # Versions: all those of the largest object, in 8 MB.
 _ASKED_MAX = 1_000  # Versions in one round: a question of 18 KB.
@@ -140,7 +140,7 @@ class Reclaimer(JobRecord):
             del self._waiting[version]
             if version in unread:
                 continue
-            if may_delete and ages_ns[version] < _PATIENCE_MS * 1_000_000:
+            if may_delete and ages_ns[version] < _TIMEOUT_MS * 1_000_000:
                 self._waiting[version] = at_ns
             else:
                 kept.append(version)

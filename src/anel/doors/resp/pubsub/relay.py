@@ -25,7 +25,7 @@ from anel.limits import MIB
 
 _CALLS = "message relay"
 _RETRY_MS = 20  # An election then delays a message by little more than its own length.
-_PATIENCE_NS = 5_000_000_000  # A quiet group notices a silent leader after two seconds.
+_TIMEOUT_NS = 5_000_000_000  # A quiet group notices a silent leader after two seconds.
 # A leader may wait for a silent node twice: to take over, and for the message itself.
 _TIMEOUTS_PER_ATTEMPT = 3
 # A large batch takes two more round trips to change lanes (`door_order`). A larger one than this
@@ -81,7 +81,7 @@ class Relay:
         self._failures = 0
         self._has_timer = self._has_batch = False
         # After one wait in vain, others get a single attempt until a leader answers, or till then.
-        self._impatient_until_ns = 0
+        self._no_wait_until_ns = 0
         # Each stands for a command or a check of an expiry, whose number is bounded.
         self._queue: deque[tuple[Item, Callable[[int], None]]] = deque()
         calls.answerers[_CALLS] = self
@@ -152,7 +152,7 @@ class Relay:
             return
         if counts is not None:
             del self._pending[id_]
-            self._impatient_until_ns = 0
+            self._no_wait_until_ns = 0
             pending.done(counts)
         elif node == pending.node:
             self._fail_attempt(pending)
@@ -181,8 +181,8 @@ class Relay:
             if not is_deposed and now_ns - pending.sent_ns < timeout_ns:
                 return
             self._fail_attempt(pending)
-        if now_ns - pending.since_ns > _PATIENCE_NS or now_ns < self._impatient_until_ns:
-            self._impatient_until_ns = now_ns + _PATIENCE_NS
+        if now_ns - pending.since_ns > _TIMEOUT_NS or now_ns < self._no_wait_until_ns:
+            self._no_wait_until_ns = now_ns + _TIMEOUT_NS
         elif leader.has_majority() and leader.has_one_group():
             self._attempt(pending, now_ns)
             return

@@ -18,7 +18,7 @@ from anel.lab.overlay.organiser import Manner, as_printed
 from anel.lab.overlay.selection import Closest, PerDirection
 from anel.lab.overlay.shapes import Torus
 
-PATIENCE = 40  # Cycles: four times what the repaired protocol takes.
+CYCLES_MAX = 40  # Cycles: four times what the repaired protocol takes.
 
 
 def report_printed(bench: Bench) -> None:
@@ -77,7 +77,7 @@ def report_mended(bench: Bench) -> None:
                 conditions=Conditions(has_oracle=has_oracle),
             )  # fmt: skip
             share = [100 * player.missing()]
-            for _ in range(PATIENCE):
+            for _ in range(CYCLES_MAX):
                 player.cycle()
                 share.append(100 * player.missing())
                 if not player.wrong:
@@ -86,8 +86,10 @@ def report_mended(bench: Bench) -> None:
                     break
             missing.append(share[-1])
             if seed == 0:
-                whole = share + [share[-1]] * (PATIENCE + 1 - len(share))
-                curves.append(Curve(name, tuple(map(float, range(PATIENCE + 1))), tuple(whole)))
+                whole = share + [share[-1]] * (CYCLES_MAX + 1 - len(share))
+                curves.append(
+                    Curve(name, tuple(map(float, range(CYCLES_MAX + 1))), tuple(whole))
+                )
         rows.append(
             (
                 name,
@@ -96,7 +98,12 @@ def report_mended(bench: Bench) -> None:
                 round(estimate(missing).mean, 2),
             )
         )
-    columns = ("protocol", f"exact within {PATIENCE} cycles", "cycles", "links missing then, %")
+    columns = (
+        "protocol",
+        f"exact within {CYCLES_MAX} cycles",
+        "cycles",
+        "links missing then, %",
+    )
     bench.report.table(f"One repair after the other: {shape.name}", columns, tuple(rows))
     title = f"{shape.name}: links missing"
     bench.report.plot("torus-mended", title, "cycle", "%", tuple(curves))

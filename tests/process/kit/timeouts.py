@@ -14,7 +14,7 @@ TIMEOUT_MS = 9_000  # Less than any client has here, until a busy machine stretc
 
 
 @contextmanager
-def patient_rings() -> Iterator[None]:
+def long_timeouts() -> Iterator[None]:
     """Let nodes wait longer than two seconds: as long may a shared disk stand still."""
     limits = Limits(write_timeout_ms=TIMEOUT_MS, read_timeout_ms=TIMEOUT_MS)
     with pytest.MonkeyPatch.context() as patch:

@@ -97,8 +97,8 @@ class Visit:
         return Outcome.GIVEN_UP if is_promised else Outcome.UNANSWERED
 
 
-class ImpatienceStorm(DeadlineStorm):
-    """A run whose clogs outlast the patience of its clients."""
+class GivingUpStorm(DeadlineStorm):
+    """A run whose clogs outlast the timeouts of its clients."""
 
     clog_ms = (3_000, 13_000)
 
@@ -139,10 +139,10 @@ class ImpatienceStorm(DeadlineStorm):
         }
 
 
-def impatience_storm(seed):
+def giving_up_storm(seed):
     """Set up a seed's storm, some of whose faults outlast the clients' ten seconds."""
     random = Random(seed ^ 0x9A71E)
-    script = ImpatienceStorm.draw_script(
+    script = GivingUpStorm.draw_script(
         seed, nodes=random.choice((3, 3, 3, 5)), faults=(Fault.CLOCKS, Fault.NETWORK)
     )
     nodes = range(script.options.nodes)
@@ -153,6 +153,6 @@ def impatience_storm(seed):
         amounts_ms = (-2_000, -400, 400) if kind is Kind.CLOCK_JUMP else (2_200, 6_000, 11_000)
         steps.append(Step(at_ms, kind, len(steps), victim, others, random.choice(amounts_ms)))
     options = replace(script.options, skew_ms=random.choice((0, 450, 450)))
-    return ImpatienceStorm(
+    return GivingUpStorm(
         replace(script, options=options, steps=tuple(steps), duration_ms=DURATION_MS)
     )
