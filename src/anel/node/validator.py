@@ -3,6 +3,9 @@
 The token map says where rows belong. The nodes' reports say whether the Raft groups hold them there
 (`anel.node.group_watch`).
 
+The built-in keyspaces need no quorum in each datacenter: with one copy in each site no change could
+end while a node is dead, and no door writes at LOCAL_QUORUM.
+
 Source: CORRECTNESS 32 and 33; docs/design/health.md#healing and
 docs/design/health.md#passing-a-dead-node.
 """

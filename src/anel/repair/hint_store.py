@@ -11,6 +11,9 @@ replica holds the mutation durably. Hints beyond the limit per node are dropped,
 Names sort in replay order: class 0 first, and then by age. Hints only speed up convergence;
 anti-entropy repairs the writes whose hints were lost to the limit or with a disk.
 
+No deletion frees the bytes in a hint, so the parts of objects, files and logs get only a share of a
+dead node's limit.
+
 Source: Dynamo (SOSP 2007), section 4.6; CORRECTNESS 5.
 """
 

@@ -1,4 +1,8 @@
-"""A set of chunks on the local disk, since a target may have more of them than fit in memory."""
+"""A set of chunks on the local disk, since a target may have more of them than fit in memory.
+
+A Bloom filter would free less as the target grows, and a pass for each range of digests would read
+every entry each time.
+"""
 
 import sqlite3
 from collections.abc import Iterable, Iterator

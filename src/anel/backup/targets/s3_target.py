@@ -1,4 +1,9 @@
-"""A target in a bucket of S3, or of any server with its protocol. It needs the extra `s3`."""
+"""A target in a bucket of S3, or of any server with its protocol. It needs the extra `s3`.
+
+A failed request is repeated for a fixed time, and not a number of times, since botocore's pauses
+change between its releases. With its timeouts, that time must stay below what is left of a prune's
+lease when it begins a deletion.
+"""
 
 import time
 from base64 import b64encode

@@ -1,5 +1,8 @@
 """Finds the user who runs a node, and lets root's commands act as that user in the node's folder.
 
+Without a node's folder, the kernel tells who owns the other end of the connection. That user sees
+all of the backup anyway, unless it travels in TLS, and then root keeps its files.
+
 Source: docs/design/backups.md#running-as-root.
 """
 

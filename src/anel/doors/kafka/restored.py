@@ -4,6 +4,9 @@ An exact restore brings them as they were. Otherwise the ring may have offsets a
 a later or another history. A topic then gets a new id, to which none of those refer, and its open
 transactions are aborted. A group comes without members, and its offsets come with their topics.
 
+The new id keeps the first half of the old one, so that a group whose offset is void can start at
+the first record.
+
 Source: docs/design/backups.md#restoring-objects.
 """
 

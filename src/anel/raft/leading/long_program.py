@@ -19,6 +19,10 @@ whose earlier attempts were spoiled (`anel.raft.leading.slow_programs`).
 A write among values that keep expiring also runs here (`anel.raft.leading.expiry_waits`). It judges
 them all at one time, and holds its partitions until every clock has passed that time.
 
+Safety does not rest on that estimate: an entry whose stamp has been passed is never appended.
+Keeping the first stamp would change every follower, because truncations and purges take an entry's
+stamp for that of its rows.
+
 Source: CORRECTNESS 16, 18 and 23; docs/design/transactions.md#long-programs and
 docs/design/raft.md#waits-for-expiry.
 """

@@ -3,6 +3,10 @@
 The ring applies each item of a role only once, so what an operator has revoked or dropped stays
 so. The role `RECORD` lists the applied items. An item and its record are one entry of the ring's
 log, so neither a crash nor another node can come between them.
+
+A new ring may have applied its declaration before it is restored, so `anel restore --roles` gives a
+declared role its former id. The record vouches only for a role that has come with it. It marks any
+other name for good: that of a role which was there before, and that of a dropped one.
 """
 
 import shlex

@@ -1,4 +1,9 @@
-"""Collects what a search has found in all tests, so that each bug is told in full only once."""
+"""Collects what a search has found in all tests, so that each bug is told in full only once.
+
+Two findings are one bug if a similar fault strikes the same line, for the same callers or the same
+target. An `except` block that crashes is one bug, whichever request has failed, and so is a call
+that fails when it is made again.
+"""
 
 from collections import Counter
 from collections.abc import Iterator

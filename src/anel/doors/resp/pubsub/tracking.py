@@ -4,6 +4,9 @@ In the default modes, the node remembers which clients have read a key until it 
 invalidation for it. In BCAST mode, a client gets invalidations for all keys that match its
 prefixes and that its user may read.
 
+A writer with NOLOOP stays a reader of its key, since the node does not know whether its script read
+the key before or after writing it.
+
 Source: redis-server 7.0.15.
 """
 

@@ -10,6 +10,10 @@ does four things for the hosts that are known to use Sentinel:
 - When it is cut off from its ring or begins to send its clients away, it closes their connections.
 - Just after it was listed as a replica to one of them, it confirms that in ROLE and INFO.
 
+After -READONLY several libraries ask again, whereas -NOREPLICAS would end a worker of Celery.
+Predis and ioredis try again without end unless a listed replica calls itself one. The node does so
+only briefly, because another client on that host may refuse to write to a replica.
+
 Source: Redis's "Sentinel client spec", and docs/design/redis-commands.md#sentinel-clients.
 """
 
