@@ -1,9 +1,9 @@
 """Builds the manual as a searchable site in build/site/html, with Zensical.
 
-The pages are written to be read in the repository, so they are first copied and adapted. The
-navigation follows the tables of the index pages. Links to other files lead to the address in
-`ANEL_SOURCE_URL`, such as https://github.com/OWNER/anel/blob/main; without it they become plain text.
-A broken link fails the build.
+The pages are written to be read in the repository, so they are first copied and adapted, and the
+lab's are generated. The navigation follows the tables and lists of the index pages. Links to other
+files lead to the address in `ANEL_SOURCE_URL`, such as https://github.com/OWNER/anel/blob/main;
+without it they become plain text. A broken link fails the build.
 """
 
 import json
@@ -16,12 +16,13 @@ from pathlib import Path
 
 from markdown_it import MarkdownIt
 
+from tools.lab_pages import lab_pages
 from tools.source import ROOT
 
 CODE_OR_LINK = re.compile(
     r"```.*?```|`[^`\n]*`|!?\[((?:`[^`\n]*`|[^\[\]`])*)\]\(([^)\s]+)\)", re.DOTALL
 )
-HEADING_OR_ROW = re.compile(r"^##+ (.+)|^\| \[([^]]+)\]\(([^)#]+)\)", re.MULTILINE)
+HEADING_OR_ROW = re.compile(r"^##+ (.+)|^[|-] \[([^]]+)\]\(([^)#:]+)\)", re.MULTILINE)
 INDEXES = {
     "Manual": "README.md",
     "Test tools": "testing/README.md",
@@ -67,7 +68,7 @@ def places_of(root: Path) -> dict[Path, str]:
     return places | {root / file: place for file, place in OUTSIDE_DOCS.items()}
 
 
-def relinked(page: Path, places: dict[Path, str], root: Path) -> str:
+def relinked(page: Path, markdown: str, places: dict[Path, str], root: Path) -> str:
     """Return a page's text with the links that it needs in the site."""
 
     def replace(found: re.Match[str]) -> str:
@@ -76,7 +77,7 @@ def relinked(page: Path, places: dict[Path, str], root: Path) -> str:
             return found[0]
         path, mark, anchor = link.partition("#")
         target = (page.parent / path).resolve()
-        if not target.exists():
+        if target not in places and not target.exists():
             raise SystemExit(f"{page.relative_to(root)}: the link {link} is broken")
         if target in places:
             path = os.path.relpath(places[target], Path(places[page]).parent)
@@ -86,7 +87,7 @@ def relinked(page: Path, places: dict[Path, str], root: Path) -> str:
             return text
         return f"{found[0].removesuffix(f'({link})')}({path}{mark}{anchor})"
 
-    return CODE_OR_LINK.sub(replace, page.read_text("utf-8"))
+    return CODE_OR_LINK.sub(replace, markdown)
 
 
 def respaced(text: str) -> str:
@@ -106,7 +107,7 @@ def respaced(text: str) -> str:
 
 
 def navigation(pages: Path) -> Navigation:
-    """Return a tab for each index page, with a section for each of its tables."""
+    """Return a tab for each index page, with a section for each of its tables or lists."""
     tabs: Navigation = []
     listed = set(INDEXES.values())
     for tab, index in INDEXES.items():
@@ -122,23 +123,28 @@ def navigation(pages: Path) -> Navigation:
     return tabs
 
 
-def build(root: Path, folder: Path) -> int:
-    """Build a checkout's site into `folder/html`, and return the generator's exit code."""
+def build(root: Path, folder: Path, generated: dict[Path, str]) -> int:
+    """Build a checkout's site into `folder/html`, and return the generator's exit code.
+
+    `generated` has pages by their paths below `docs`, which add to the files there or replace them.
+    """
     if folder.exists():
         shutil.rmtree(folder)
     places, pages = places_of(root), folder / "pages"
+    places |= {file: file.relative_to(root / "docs").as_posix() for file in generated}
     for file, place in places.items():
         (pages / place).parent.mkdir(parents=True, exist_ok=True)
         if file.suffix != ".md":
             shutil.copyfile(file, pages / place)
             continue
-        text = respaced(relinked(file, places, root))
+        markdown = generated.get(file) or file.read_text("utf-8")
+        text = respaced(relinked(file, markdown, places, root))
         (pages / place).write_text(text, "utf-8")
     (folder / "mkdocs.yml").write_text(json.dumps(SETTINGS | {"nav": navigation(pages)}))
     return subprocess.call([sys.executable, "-m", "zensical", "build", "--strict"], cwd=folder)
 
 
 if __name__ == "__main__":
-    if code := build(ROOT, ROOT / "build/site"):
+    if code := build(ROOT, ROOT / "build/site", lab_pages()):
         sys.exit(code)
     sys.stdout.write("To read it: python3 -m http.server -b 127.0.0.1 -d build/site/html\n")

@@ -30,6 +30,7 @@ POLL_S = 0.2
 LINES_SHOWN = 30
 ACTIVATE = ". .venv/bin/activate"
 QUICK_START = "docs/quick-start.md"
+EXAMPLES = "examples/README.md"
 FIRST_PAGES = ("README.md", QUICK_START)
 # A newcomer may have only git, make and Python.
 UNCOMMON = re.compile(r"micromamba|uvx?|(redis|valkey)-.*|go|node|nodejs|np[mx]|curl|traefik")
@@ -62,9 +63,7 @@ class Rule(NamedTuple):
 OPEN = r"is open: (http\S+)"
 RULES = {
     # Servers.
-    "make run( ARGS=--faults)?": Rule(
-        "make run ARGS='--faults --port-offset={offset}'", "Ctrl-C here", stays=True
-    ),
+    "make run": Rule("make run ARGS=--port-offset={offset}", "Ctrl-C here", stays=True),
     "anel seed": Rule("anel seed --listen 127.0.0.1:0", "seeding at"),
     "make example NAME=(cart|twissandra)": Rule(r"\g<0> ARGS=--port=0", OPEN),
     "make shop-up": Rule(ready=OPEN),
@@ -120,9 +119,11 @@ def plan() -> Iterator[tuple[str, list[str]]]:
     """Yield each page with its commands."""
     seen: set[str] = set()
     for page in pages():
-        # The README's examples run again, beside the ring that its first command has started.
-        elsewhere = {each for each in seen if page != "README.md" or "make example" not in each}
-        found = commands((ROOT / page).read_text("utf-8"), elsewhere)
+        found = commands((ROOT / page).read_text("utf-8"), seen)
+        if page == "README.md":
+            # Its reader goes on to the examples, beside the ring that its first command has started.
+            listed = commands((ROOT / EXAMPLES).read_text("utf-8"), set(found))
+            found += [each for each in listed if each.startswith("make example ")]
         seen.update(found)
         yield page, found
 

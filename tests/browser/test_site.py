@@ -10,6 +10,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from tools import site
+from tools.lab_pages import lab_pages
 from tools.source import ROOT
 
 STRUCTURE = re.compile(r"<(li|ol|ul|td|pre|h2|strong|em|img)[ >]")
@@ -18,7 +19,7 @@ STRUCTURE = re.compile(r"<(li|ol|ul|td|pre|h2|strong|em|img)[ >]")
 @pytest.fixture(scope="module")
 def html(tmp_path_factory):
     folder = tmp_path_factory.mktemp("site")
-    assert site.build(ROOT, folder) == 0
+    assert site.build(ROOT, folder, lab_pages()) == 0
     return folder / "html"
 
 
@@ -32,9 +33,11 @@ def address(html):
 
 
 def test_every_page_has_the_lists_tables_and_blocks_that_it_has_in_the_repository(html):
-    for file, place in site.places_of(ROOT).items():
+    generated = lab_pages()
+    places = site.places_of(ROOT) | {file: f"course/lab/{file.name}" for file in generated}
+    for file, place in places.items():
         if file.suffix == ".md":
-            meant = MarkdownIt().enable("table").render(file.read_text())
+            meant = MarkdownIt().enable("table").render(generated.get(file) or file.read_text())
             built = (html / re.sub(r"(README)?\.md$", "", place) / "index.html").read_text()
             shown = built[built.index("<article") : built.index("</article")]
             assert Counter(STRUCTURE.findall(shown)) == Counter(STRUCTURE.findall(meant)), place
@@ -58,7 +61,7 @@ def test_a_broken_link_fails_the_build(tmp_path):
 
     def build_with(link):
         (tmp_path / "docs/README.md").write_text(f"# Title\n\n[a link]({link})\n")
-        return site.build(tmp_path, tmp_path / "site")
+        return site.build(tmp_path, tmp_path / "site", {})
 
     assert build_with("../CHANGELOG.md#title") == 0
     assert build_with("../CHANGELOG.md#missing") != 0

@@ -1,49 +1,41 @@
-"""Under test: docs/course/lab: pages of experiments that are there, with the prose they have now."""
+"""Under test: the lab's page in docs/course, and the pages that the site generates beside it."""
 
 import re
-from pathlib import Path
 
-import pytest
-
-from anel.cli.lab.lab_page import INDEX_BEGIN, INDEX_END, prose
+from anel.cli.lab.lab_page import prose
 from anel.lab import catalogue
+from tests.docs.test_links import broken
+from tools.lab_pages import LAB, lab_pages
 
-LAB = Path(__file__).resolve().parents[2] / "docs/course/lab"
-PAGES = sorted(page.stem for page in LAB.glob("*.md") if page.stem != "README")
-
-
-@pytest.mark.parametrize("name", PAGES)
-def test_a_page_is_of_an_experiment_and_says_what_it_says(name: str) -> None:
-    text = (LAB / f"{name}.md").read_text()
-    again = f"make it again: anel lab {name} --docs docs/course/lab"
-    for part in prose(catalogue.load(name)):
-        assert part in text, again
+INDEX = LAB / "README.md"
 
 
-@pytest.mark.parametrize("name", PAGES)
-def test_no_page_shows_a_promise_that_does_not_hold(name: str) -> None:
-    text = (LAB / f"{name}.md").read_text()
-    assert "DOES NOT HOLD" not in text
-    assert "--quick\n" not in text, "a page is made by a full run"
+def test_every_experiment_has_a_page_with_its_prose_and_its_command() -> None:
+    pages = lab_pages()
+    for name in catalogue.NAMES:
+        text = pages[LAB / f"{name}.md"]
+        assert all(part in text for part in prose(catalogue.load(name)))
+        assert f"anel lab {name} --docs" in text
 
 
-@pytest.mark.parametrize("name", PAGES)
-def test_a_page_has_its_pictures(name: str) -> None:
-    pictures = re.findall(r"!\[.*\]\((.+)\)", (LAB / f"{name}.md").read_text())
-    assert pictures
-    for picture in pictures:
-        assert picture.startswith(name)
-        assert (LAB / picture).exists()
+def test_the_index_links_the_pages_in_the_chapters_order() -> None:
+    linked = re.findall(r"^- \[.+\]\((.+)\.md\): ", lab_pages()[INDEX], re.MULTILINE)
+    assert linked == list(catalogue.NAMES)
 
 
-def test_the_index_links_pages_in_the_chapters_order() -> None:
-    text = (LAB / "README.md").read_text()
-    written = text.partition(INDEX_BEGIN)[2].partition(INDEX_END)[0]
-    linked = re.findall(r"\]\((.+)\.md\)", written)
-    assert len(linked) > 10
-    assert linked == [name for name in catalogue.NAMES if name in linked]
+def test_every_link_of_a_generated_page_leads_somewhere() -> None:
+    pages = lab_pages()
+    for page, text in pages.items():
+        assert [link for link in broken(page, text) if LAB / link not in pages] == [], page
 
 
-def test_the_commands_of_the_readme_name_experiments() -> None:
-    named = re.findall(r"anel lab ([a-z][a-z-]+)", (LAB / "README.md").read_text())
-    assert set(named) <= {*catalogue.NAMES, "list", "all"}
+def test_the_commands_and_the_table_name_experiments() -> None:
+    text = INDEX.read_text("utf-8")
+    assert set(re.findall(r"anel lab ([a-z][a-z-]+)", text)) <= {
+        *catalogue.NAMES,
+        "list",
+        "all",
+    }
+    tabulated = re.findall(r"^\| `(.+?)` \|", text, re.MULTILINE)
+    assert tabulated
+    assert set(tabulated) <= set(catalogue.NAMES)

@@ -62,7 +62,7 @@ NOT_RUN = [
     ("find-races", "", "tests/process/testing/races runs it"),
     (".*", "make run$", "tools/try_readmes.py runs it"),
     (".*", "pip install ", "the tests install the pinned versions instead"),
-    (".*", r"\s*(struck|problem|warning|Ring anel\S*|table) ", "it is output"),
+    (".*", r"\s*(good:|problem|warning|Ring anel\S*|table) ", "it is output"),
     (".*", "systemctl ", "it needs root and systemd"),
     ("kubernetes", "", "it needs a cluster: tests/deployment/kubernetes"),
     (
@@ -104,7 +104,6 @@ NOT_RUN = [
         ".* old-node-2|anel remove 0 2$|anel accept-loss 2",
         "it needs a passed node whose peers have all lost their data",
     ),
-    ("recover-lost-nodes", "anel up --faults$", "the sentence only names that kind of ring"),
     ("move-in-and-out", r"\[sync_reader", "it needs RedisShake, which conda-forge lacks"),
     ("run-task-queues", "celery ", "tests/clients/redis/test_libraries.py runs such workers"),
     (

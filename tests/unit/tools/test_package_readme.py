@@ -27,7 +27,7 @@ def test_links_and_pictures_point_at_the_tag_of_the_release():
     assert relative_links(text) == []
     assert f"[Apache-2.0]({REPOSITORY}/blob/{tag}/LICENSE)" in text
     assert f"]({REPOSITORY}/blob/{tag}/README.md#speed)" in text
-    assert f"]({REPOSITORY}/raw/{tag}/docs/request-paths.svg)" in text
+    assert f"]({REPOSITORY}/raw/{tag}/docs/console/overview.png)" in text
 
 
 def test_without_an_address_links_become_text():

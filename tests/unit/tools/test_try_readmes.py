@@ -31,6 +31,13 @@ def test_a_session_has_its_commands_after_a_dollar() -> None:
     assert commands("```console\n$ anel get k\nv\n```\n", set()) == ["anel get k"]
 
 
+def test_the_chapters_examples_are_tried_beside_the_readmes_ring() -> None:
+    names = "dht chord overlays dynamo cassandra pipeline swarm ledger shop queues orders"
+    tried = dict(plan())["README.md"]
+    assert tried[0] == "make run"
+    assert {f"make example NAME={name}" for name in names.split()} <= set(tried)
+
+
 @pytest.mark.parametrize("pattern", RULES)
 def test_a_rule_is_about_a_command_of_some_page(pattern: str) -> None:
     assert any(re.fullmatch(pattern, command) for command in ALL)

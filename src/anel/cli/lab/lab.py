@@ -164,8 +164,5 @@ def _write(
         files += [lab_plot.draw(plot, folder) for plot in findings.plots]
     if options.docs is not None:
         files.append(lab_page.write(experiment, bench, findings, options.docs))
-        known = map(catalogue.load, catalogue.names())
-        if (index := lab_page.write_index(known, options.docs)) is not None:
-            files.append(index)
     for file in files:
         click.echo(f"wrote {file}", err=True)

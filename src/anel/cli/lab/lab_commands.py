@@ -24,7 +24,7 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
     "--docs",
     type=FOLDER,
     metavar="DIR",
-    help="Folder for a report page with plots, as in docs/course/lab.",
+    help="Folder for a report page with plots.",
 )
 def lab(
     *,

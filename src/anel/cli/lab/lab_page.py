@@ -1,18 +1,15 @@
-"""Generates an experiment's page for docs/course/lab: question, setup, tables, plots and answer.
+"""Generates an experiment's page: question, setup, tables, plots and answer.
 
 The prose comes from the experiment's docstring and `Experiment.answer`; everything else comes
-from a run. `prose` returns the parts that need no run, so that a test can detect a stale page.
+from a run. `prose` returns the parts that need no run, which the manual's site shows.
 """
 
-from collections.abc import Iterable
 from inspect import cleandoc
 from pathlib import Path
 
 from anel.lab.experiment import Bench, Comparison, Experiment, Findings, Item, Plot, Table
 from anel.lab.wording import cell_text, estimate_text, verdict_text
 
-INDEX_BEGIN = "<!-- index: written by anel lab --docs -->"
-INDEX_END = "<!-- end of index -->"
 ROWS_MAX = 60  # A page is for reading; --csv has the rest.
 
 
@@ -22,32 +19,6 @@ def write(experiment: Experiment, bench: Bench, findings: Findings, folder: Path
     file = folder / f"{experiment.name}.md"
     file.write_text(page(experiment, bench, findings), encoding="utf-8")
     return file
-
-
-def write_index(experiments: Iterable[Experiment], folder: Path) -> Path | None:
-    """Write the list of pages between the two markers in a folder's README.
-
-    Returns:
-        The README's path, or None if it or its markers are missing.
-    """
-    file = folder / "README.md"
-    text = file.read_text(encoding="utf-8") if file.exists() else ""
-    before, begin, rest = text.partition(INDEX_BEGIN)
-    _, end, after = rest.partition(INDEX_END)
-    if not end:
-        return None
-    file.write_text(before + begin + index(experiments, folder) + end + after, encoding="utf-8")
-    return file
-
-
-def index(experiments: Iterable[Experiment], folder: Path) -> str:
-    """List experiments, each with a link to its page where the folder has one."""
-    lines = ["", "| experiment | what it asks |", "|---|---|"]
-    for each in experiments:
-        has_page = (folder / f"{each.name}.md").exists()
-        name = f"[{each.name}]({each.name}.md)" if has_page else each.name
-        lines.append(_row((name, each.question)))
-    return "\n".join([*lines, ""])
 
 
 def prose(experiment: Experiment) -> list[str]:

@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from anel.cli.commands import cli
 from anel.cli.failures import CommandFailed
 from anel.cli.lab import lab, lab_plot
-from anel.cli.lab.lab_page import INDEX_BEGIN, INDEX_END, ROWS_MAX, page, prose, write_index
+from anel.cli.lab.lab_page import ROWS_MAX, page, prose
 from anel.lab import catalogue
 from anel.lab.experiment import (
     Bench,
@@ -131,20 +131,6 @@ def test_a_page_omits_details_unless_they_fail() -> None:
     assert "Plotted" not in text
     assert "tabulated" not in text
     assert "| broken | 1 | 2 | DOES NOT HOLD | paper |" in text
-
-
-def test_the_index_of_a_folder_lists_what_has_a_page(tmp_path: Path) -> None:
-    assert write_index([TRIAL], tmp_path) is None
-    (tmp_path / "README.md").write_text(f"before\n{INDEX_BEGIN}\nold\n{INDEX_END}\nafter\n")
-    assert write_index([TRIAL], tmp_path) is not None
-    assert "| trial | Does it? |" in (tmp_path / "README.md").read_text()
-    (tmp_path / "trial.md").write_text("")
-    write_index([TRIAL], tmp_path)
-    text = (tmp_path / "README.md").read_text()
-    assert "| [trial](trial.md) | Does it? |" in text
-    assert "old" not in text
-    assert text.startswith("before\n")
-    assert text.endswith("\nafter\n")
 
 
 def test_without_matplotlib_it_says_how_to_get_it(monkeypatch: pytest.MonkeyPatch) -> None:
