@@ -165,7 +165,7 @@ def test_too_many_matches_are_refused_only_while_they_exist(removal, monkeypatch
 
 def test_a_script_that_reads_too_much_for_its_leader_is_refused_at_once(monkeypatch):
     ring = Ring()
-    monkeypatch.setattr("anel.programs.rows.GROUP_READ_BYTES_MAX", 100)
+    monkeypatch.setattr("anel.programs.rows.RESP_NAMED_BYTES_MAX", 100)
     text = "for _, key in ipairs(redis.call('KEYS', '*')) do redis.call('DEL', key) end"
     assert "too large to run as one atomic step" in str(ring.ask(1, ["EVAL", text, 0]))
     assert ring.ask(1, "DBSIZE") == "20"

@@ -1,15 +1,23 @@
-"""A small Redis hash, whose fields are *packed* into its head row.
+r"""A small Redis hash, whose fields are *packed* into its head row.
 
 ::
 
     value of the head = life(8) first(8) length(8) fields
     fields            = a MessagePack map, in the order of the fields' places
+    cell \0patch      = crc(4) [length, {place: [field, value]}] in MessagePack
+
+A request that changes thousands of hashes writes a *patch* for most of them, since their whole
+values would not fit into one log entry. A patch holds all differences from the `value` cell with
+that CRC, and is void once that cell is written again.
 
 Any other hash has no `fields` there, and two rows for each field (`anel.doors.resp.element_rows`).
 A hash that has these rows is never packed again in the same life.
 
 Source: docs/design/redis.md#small-hashes.
 """
+
+from collections.abc import Iterable
+from zlib import crc32
 
 import msgspec
 
@@ -18,14 +26,16 @@ from anel.data.clustering import encode_bytes
 from anel.data.redis_rows import PLACE, TYPE, VALUE, life_of
 from anel.errors import CorruptData
 
+PATCH = b"\0patch"  # On disk since format 10.
 # On disk since format 7: never change them.
 _HASH = b"\4"
-_FIELDS_AT = 24
+_LENGTH_AT, _FIELDS_AT = 16, 24
 _FIRST_PLACE = 0x8080808080808080
 _NO_ELEMENT = b"\0\0"
 
 pack_fields = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(dict[bytes, bytes]).decode
+_decode_patch = msgspec.msgpack.Decoder(tuple[int, dict[int, tuple[bytes, bytes]]]).decode
 
 
 def unpack_fields(packed: bytes) -> dict[bytes, bytes]:
@@ -35,8 +45,47 @@ def unpack_fields(packed: bytes) -> dict[bytes, bytes]:
         raise CorruptData("a key's row was overwritten through CQL: delete the key") from error
 
 
+def patch_of(stored: bytes, changed: bytes) -> bytes | None:
+    """Return the patch between two values of a head; None unless both are packed and of one life."""
+    if stored[:_LENGTH_AT] != changed[:_LENGTH_AT]:
+        return None
+    try:
+        before, after = (list(_decode(each[_FIELDS_AT:]).items()) for each in (stored, changed))
+    except msgspec.DecodeError:
+        return None
+    places = {at: item for at, item in enumerate(after) if before[at : at + 1] != [item]}
+    return crc32(stored).to_bytes(4) + pack_fields((len(after), places))
+
+
+def patched(value: row.Entry, patch: row.Entry | None) -> bytes:
+    """Return the value of a head, with its patch applied unless that is void."""
+    if patch is None or patch.timestamp <= value.timestamp:
+        return value.value
+    if not patch.value.startswith(crc32(value.value).to_bytes(4)):
+        return value.value  # A salvage has found only an older version of the value.
+    length, places = _decode_patch(patch.value[4:])
+    items = dict(enumerate(unpack_fields(value.value[_FIELDS_AT:]).items())) | places
+    fields = dict(items[place] for place in range(length))
+    return value.value[:_LENGTH_AT] + length.to_bytes(8) + pack_fields(fields)
+
+
+def without_patch(entries: Iterable[row.Entry]) -> list[row.Entry]:
+    """Return a row's entries, with any patch merged into the value."""
+    kept, patch = [], None
+    for entry in entries:
+        if entry.name == PATCH:  # It sorts before the value.
+            patch = entry
+        elif patch is not None and entry.name == VALUE:
+            kept.append(entry._replace(value=patched(entry, patch)))
+        else:
+            kept.append(entry)
+    return kept
+
+
 def split_head(raw: bytes) -> tuple[bytes, dict[bytes, bytes]]:
     """Return a row of `redis.data` without its packed fields, and those fields."""
+    if row.may_have_cell(raw, PATCH):
+        raw = row.encode(without_patch(row.decode(raw)))
     if b"\0\0\0\1" + _HASH not in raw:  # The type with its size. Most rows need no decoding.
         return raw, {}
     entries = row.decode(raw)

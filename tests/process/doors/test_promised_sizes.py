@@ -33,6 +33,7 @@ from tests.process.kit.waiting import wait_until
 SCALE = by_length(100, 1)
 KEYS, MEMBERS, SORTED = 100_000 // SCALE, 250_000 // SCALE, 160_000 // SCALE
 TIMEOUT_S = 600
+HASHES = 50_000 // SCALE  # Of 128 fields in 3,968 bytes, which are the largest packed ones.
 REFUSAL = f"may change at most {GROUP_CHANGE_BYTES_MAX // SCALE} bytes"
 
 
@@ -147,3 +148,17 @@ def test_a_list_is_searched_and_its_elements_are_moved(ring):
     assert ring.run("LPOS", client.lpos, "list", last) == length - 1
     assert ring.run("LREM", client.lrem, "list", 1, inner) == 1
     assert client.lpos("list", last, rank=-1) == length - 2
+
+
+def test_a_script_changes_a_field_in_each_of_many_large_packed_hashes(ring):
+    client, fields = ring.client, {b"%04d" % number: b"x" * 22 for number in range(128)}
+    for first in range(0, HASHES, 100):
+        pipeline = client.pipeline(transaction=False)
+        for number in range(first, first + 100):
+            pipeline.hset(f"job:{number}", mapping=fields | {b"0000": b"x" * 147})
+        pipeline.execute()
+    script = "for n = 0, ARGV[1] - 1 do redis.call('HSET', 'job:' .. n, '0077', n) end return 1"
+    assert ring.run("a script", client.eval, script, 0, HASHES) == 1
+    for number in (0, HASHES // 2, HASHES - 1):
+        changed = {b"0000": b"x" * 147, b"0077": b"%d" % number}
+        assert client.hgetall(f"job:{number}") == fields | changed

@@ -1,5 +1,6 @@
 """A small hash is one row, and Redis, CQL and restores treat it like a hash with a row per field."""
 
+from itertools import chain
 from random import Random
 
 import pytest
@@ -7,9 +8,10 @@ import pytest
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.packed_hashes import split_head
+from anel.data.packed_hashes import PATCH, split_head
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
+from anel.doors.resp.programs import key_view
 from anel.doors.resp.programs.types import hashes
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
@@ -19,7 +21,9 @@ from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
 
 SELECT = "SELECT key, element, type, value FROM redis.data"
 OF_TAG = f"{SELECT} WHERE tag = 0x74"
-MANY = [f"f{number // 2}" for number in range(80)]  # Fields and values, too many to be packed.
+MANY = [f"f{number // 2}" for number in range(260)]  # Fields and values, too many to be packed.
+
+LONG = "x" * 200  # A patch is written only if it is shorter than its hash.
 
 
 class Ring(Doors):
@@ -56,7 +60,7 @@ class Ring(Doors):
 
     def fill(self):
         for command in (
-            "HSET {t}a z 1 y 2 gone 3 x 4 \0 5",
+            f"HSET {{t}}a z 1 y {LONG} gone 3 x 4 \0 5",
             "HDEL {t}a gone",
             "SET {t}b text",
             ["HSET", "{t}c", *MANY],
@@ -78,6 +82,14 @@ class Ring(Doors):
         return restore(backup, plan_for("backup", link.wall_ms())._replace(merge=True), link)
 
 
+@pytest.fixture(params=["whole", "patched"])
+def writing(request, monkeypatch):
+    """Write changed hashes whole, or as the patches of a request that changes thousands."""
+    if request.param == "patched":
+        monkeypatch.setattr(key_view, "_WHOLE_HASHES_SHARE", 1 << 40)
+    return request.param
+
+
 def without_lives(rows):
     return [
         it | {"element": it["element"][8:], "value": it["value"][8 * (it["type"] == b"\4") :]}
@@ -86,7 +98,7 @@ def without_lives(rows):
 
 
 @pytest.mark.parametrize(
-    "growth", [MANY, ["large", "x" * 2_000], ["c", "x" * 600, "d", "x" * 600]]
+    "growth", [MANY, ["large", "x" * 4_000], ["c", "x" * 2_000, "d", "x" * 2_000]]
 )
 def test_a_hash_is_one_row_until_it_outgrows_that_and_a_cursor_goes_on(growth):
     ring = Ring()
@@ -110,13 +122,16 @@ def test_a_hash_with_rows_keeps_them():
     assert ring.ask(0, "HGETALL old") == ["a", "1", "b", "2"]
 
 
-def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch):
+def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch, writing):
     monkeypatch.setattr(hashes, "_PACKED_FIELDS_MAX", 5)
     packing, plain, random = Ring(), Ring(packs=False), Random(1)
     forms = (
         *(
             "HSET K F 1 F 2",
             "HSET K F 3",
+            f"HSET K F {LONG}",
+            "EXPIRE K 100000",
+            "PERSIST K",
             "HDEL K F F",
             "HINCRBY K F 1",
             "HSETNX K F 4",
@@ -138,9 +153,31 @@ def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch):
         ]
         replies = [ring.ask(0, "MULTI", *commands, "EXEC") for ring in (packing, plain)]
         assert repr(replies[0]) == repr(replies[1]), commands
+    assert any(PATCH in raw for raw in packing.stored()) == (writing == "patched")
 
 
-def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages():
+@pytest.mark.parametrize("database", [0, 1])
+def test_a_request_changes_more_packed_hashes_than_it_could_write_whole(monkeypatch, database):
+    ring = Ring()
+    client, keys = ring.connect(1, database), [f"h{number}" for number in range(20)]
+    fields = {f"f{number}": "x" * 23 for number in range(128)}
+    for key in keys:
+        ring.ask(client, ["HSET", key, *chain.from_iterable(fields.items())])
+    assert len(ring.packed()) == len(keys)
+    monkeypatch.setattr(key_view, "GROUP_CHANGE_BYTES_MAX", 20_000)
+    monkeypatch.setattr("anel.programs.rows.GROUP_READ_BYTES_MAX", 20_000)
+    for number in range(40):  # Together, their changes would not fit either.
+        fields[field := f"f{number}"] = value = f"{number:023}"
+        changes = [f"HSET {key} {field} {value}" for key in keys]
+        expiries = [f"EXPIRE {key} {number + 1}000" for key in keys]
+        replies = ring.ask(client, "MULTI", *changes, *expiries, "EXEC")
+        assert replies == ["0"] * len(keys) + ["1"] * len(keys)
+    for key in keys:
+        assert ring.ask(client, f"HGETALL {key}") == list(chain.from_iterable(fields.items()))
+        assert int(ring.ask(client, f"TTL {key}")) > 39_000
+
+
+def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages(writing):
     ring, plain = Ring().fill(), Ring(packs=False).fill()
     assert (len(ring.packed()), plain.packed()) == (4, [])
     for text in (
@@ -177,9 +214,9 @@ def test_cql_finds_each_field_once_if_the_hash_gets_rows_during_the_read(monkeyp
     assert len(ring.select(f"{OF_TAG} AND key = 0x74 AND element > 0x")) == 2 + len(MANY)
 
 
-def test_a_restore_writes_packed_hashes():
+def test_a_restore_writes_packed_hashes(writing):
     source, ring = Ring().fill(), Ring()
-    source.world.run(200)
+    assert any(PATCH in raw for raw in source.stored()) == (writing == "patched")
     assert min(ring.restore(source).tables["redis.data"].values()) >= 0
     assert ring.packed() == source.packed()
     for key in ("{t}a", "{t}c", "{t}d\0", "other"):

@@ -26,6 +26,7 @@ from anel.data.mutation import (
     merge_record,
     suffix_in,
 )
+from anel.data.packed_hashes import without_patch
 from anel.data.redis_rows import is_plain_string
 from anel.data.row import Entry
 from anel.data.row_expiry import may_end
@@ -177,7 +178,7 @@ def _live(
     if table.row_expiry is None:
         found = row.live_entries(entries, now_ms, covered_to)
     else:
-        found = table.row_expiry.resolved(entries, now_ms, covered_to)
+        found = table.row_expiry.resolved(without_patch(entries), now_ms, covered_to)
     return [
         entry._replace(timestamp=_STAMP, issued=_STAMP if entry.issued else 0)
         for entry in found
