@@ -145,7 +145,7 @@ def compare_clients(run: Run, kind: type[ModelledClient], pipelines: int) -> int
             client.perform(client.create())
         clients[-1].play(pipelines // 10)
         # A new ring waits for a minute before its first purge, unless that time is shrunk.
-        purges = run.random.random() < 0.5 and not run.threshold("repair.purging:CALM_US")
+        purges = run.random.random() < 0.5 and not run.threshold("repair.purging:SETTLE_US")
         with ThreadPoolExecutor(2) as threads:
             for number in range(_ROUNDS):
                 if purges and number == _ROUNDS - 2:

@@ -31,7 +31,7 @@ from anel.limits import LOG_READ_MAX
 from anel.metadata import log_program
 from anel.metadata.log_program import LogOutcome, LogRequest, LogResult
 from anel.simulation.ring import Parts
-from anel.simulation.world import CALM, MS, Weather, uncollected
+from anel.simulation.world import MS, NO_FAULTS, Weather, uncollected
 from tests.kit.ring import WAIT_MS, WholeRing
 
 MARK = 99  # The kind of the clients' entries.
@@ -210,7 +210,7 @@ class WatchedLog(WholeRing):
         """End all trouble, append at every node, and return the complaints."""
         self.heal()
         self.world.heal()
-        self.world.weather = CALM
+        self.world.weather = NO_FAULTS
         self.deliver()
         for machine in self.ring.present:
             if machine.node is None:
@@ -295,7 +295,7 @@ class Storm:
     """
 
     troubles: tuple[Callable[[AcceptorStorm], None], ...]
-    weather: Weather = CALM
+    weather: Weather = NO_FAULTS
     loss: float = 0.0
     sync_ms: float = 4.0
     every_ms: int = 100

@@ -34,7 +34,7 @@ from anel.simulation.workloads.conditional_clients import (
     Partition,
     Workload,
 )
-from anel.simulation.world import CALM, MS, Weather, World, uncollected
+from anel.simulation.world import MS, NO_FAULTS, Weather, World, uncollected
 from anel.storage.summary import after
 from tests.kit.links import Links
 from tests.kit.ring import WholeRing
@@ -316,10 +316,10 @@ class DamageStorm(WholeRing):
         self._owed = self._sound(self.ring.present)
         for number in random.sample(self._owed, min(len(self._owed), random.choice((0, 0, 3)))):
             self._flows.start(partial(self._read, number))
-        self.world.weather = random.choice((CALM, CALM, LOSSY))
+        self.world.weather = random.choice((NO_FAULTS, NO_FAULTS, LOSSY))
         self._change(change)
         self._reach("the change does not end", self._is_stable)
-        self.world.weather = CALM
+        self.world.weather = NO_FAULTS
         self._reach("errors do not pass", lambda: not self._failing)
         self._settle()
         self._check_copies()

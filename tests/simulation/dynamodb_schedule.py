@@ -71,7 +71,7 @@ class Gate:
 class Schedule(DynamoDbPurgeStorm):
     """Three nodes in good weather, on which `story` runs. Nothing is purged unless it says so."""
 
-    calm_ms_max = 10_000
+    liveness_ms_max = 10_000
 
     def __init__(self, story, copies=3):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())

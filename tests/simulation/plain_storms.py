@@ -96,6 +96,6 @@ def judge_each_refill(run: Scripted) -> None:
             if recovering.get(machine.index) and not is_recovering:
                 promises.judge(machine.node, f"node {machine.index} was refilled")
             recovering[machine.index] = is_recovering
-            machine.node.anti_entropy.only_sweeps = not (is_whole and run.calm_ns)
+            machine.node.anti_entropy.only_sweeps = not (is_whole and run.liveness_ns)
 
     run.world.schedule(LOOK_MS * MS, look)

@@ -91,7 +91,7 @@ def test_who_went_on_without_its_disk_is_no_old_copy_when_others_return() -> Non
     nodes = [town.node(number) for number in (0, 1)]
     town.world.run(7_000)
     for node in nodes:
-        node.purging.interval_s, node.purging.calm_us = 1, 0
+        node.purging.interval_s, node.purging.settle_us = 1, 0
     assert town.world.run(WAIT_MS, lambda: all(node.purging.rounds for node in nodes))
     lose(town, 1)
     town.ring.lose_disk(0)

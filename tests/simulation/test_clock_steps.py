@@ -120,7 +120,7 @@ class SteppedRing(WholeRing):
     def purge(self):
         for machine in self.ring.living():
             machine.node.purging.interval_s = 1
-            machine.node.purging.calm_us = 0
+            machine.node.purging.settle_us = 0
 
     def loses_expiring_row(self, step):
         self.clients.write(self.ring.machines[0], b"lock", QUORUM, ttl_ms=HOUR_MS)

@@ -74,7 +74,7 @@ class LeftBatches(BatchStorm):
     def _change_disks(self):
         pass
 
-    def _calm(self):
+    def _play_liveness_phase(self):
         with pytest.MonkeyPatch.context() as patch:
             self._hold_back(patch)
             for machine in 3 * self.ring.machines:
@@ -83,7 +83,7 @@ class LeftBatches(BatchStorm):
             self.free_bytes[self.ring.machines[0].settings.node] = 0
             self.ring.machines[0].node.disk_space.look()
         self.world.run(10_000)
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def _hold_back(self, patch):
         patch.setattr(LoggedBatch, "_write", lambda _: None)

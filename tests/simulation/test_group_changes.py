@@ -95,7 +95,7 @@ def test_a_node_leaves_groups_of_which_a_member_lost_its_disk() -> None:
     town.becomes(1, 2, 3, 4)
 
 
-def test_the_calm_waits_for_an_alter_keyspace_that_is_not_decided_yet() -> None:
+def test_the_liveness_phase_waits_for_an_alter_keyspace_that_is_not_decided_yet() -> None:
     """Until the ring's log has decided it, the ring looks healed."""
 
     class Watched(ScriptedConditional):

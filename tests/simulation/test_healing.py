@@ -177,7 +177,7 @@ def test_the_purge_waits_for_a_node_that_is_out_until_it_is_removed():
     town.ring.crash(4)
     town.has_out(4)
     for machine in town.ring.living():
-        machine.node.purging.interval_s, machine.node.purging.calm_us = 1, 0
+        machine.node.purging.interval_s, machine.node.purging.settle_us = 1, 0
     purging = town.first.purging
     assert town.world.run(WAIT_MS, lambda: short(town.ids[4]) in purging.waiting_for)
     assert not purging.rounds
@@ -380,7 +380,7 @@ def test_an_old_copy_of_the_disk_of_a_node_that_is_out_brings_no_deleted_row_bac
     def purge():
         rounds = [node.purging.rounds for node in nodes]
         for node in nodes:
-            node.purging.interval_s, node.purging.calm_us = 1, 0
+            node.purging.interval_s, node.purging.settle_us = 1, 0
         assert town.world.run(
             WAIT_MS,
             lambda: all(a.purging.rounds >= b + 2 for a, b in zip(nodes, rounds, strict=True)),

@@ -57,7 +57,7 @@ def is_caught(sign, *troubles):
 
 
 def test_a_healing_that_is_judged_only_at_its_start_is_caught(monkeypatch):
-    monkeypatch.setattr(storms, "CALM_MS", 30_000)
+    monkeypatch.setattr(storms, "LIVENESS_MS", 30_000)
     monkeypatch.setattr(HealingWatch, "beat", lambda _: None)
     assert is_caught("healing does not end", (Moment.GOING_OUT, Trouble.LARGE_PARTITION))
 

@@ -19,7 +19,7 @@ from anel.simulation.script import Kind, Step, draw_step, with_changes
 from anel.simulation.storms.conditional_script import ConditionalScript, draw_conditional_script
 from anel.simulation.storms.conditional_storm import ScriptedConditional, any_scripted
 from anel.simulation.workloads.conditional_clients import Request, Result, Workload
-from anel.simulation.world import CALM, Weather
+from anel.simulation.world import NO_FAULTS, Weather
 
 SEEDS = 1
 MEMBERSHIP_SEEDS = (1, 2, 3)
@@ -48,7 +48,7 @@ class Storm:
     """
 
     kinds: tuple[Kind, ...]
-    weather: Weather = CALM
+    weather: Weather = NO_FAULTS
     workloads: tuple[Workload, ...] = (Workload.COUNT,)
     every_ms: int = 100
     home: float = 0.5

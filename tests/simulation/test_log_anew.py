@@ -13,7 +13,7 @@ from anel.errors import AnelError, InvalidRequest, LogUnavailable, NotReady
 from anel.metadata.log_recovery import LEAP, LogRecovery
 from anel.node.node import Node
 from anel.simulation.ring import Parts
-from anel.simulation.world import CALM, Weather
+from anel.simulation.world import NO_FAULTS, Weather
 from tests.kit.ring import WholeRing
 from tests.process.kit.evidence import by_length
 
@@ -235,7 +235,7 @@ def storm(seed: int) -> tuple[int, AnelError | None]:
             town.ring.crash(number)
             town.ring.start(number)
     town.world.run(WAIT_MS)
-    town.world.weather = CALM
+    town.world.weather = NO_FAULTS
     town.world.run(WAIT_MS)
     last = town.begun(0)
     assert last is None or "works" in str(last)

@@ -13,7 +13,7 @@ from anel.node import healing_watch, validator
 from anel.node.health.verdict import State
 from anel.node.passed_node import PassedNode
 from anel.repair.purging import Phase
-from anel.simulation.world import CALM
+from anel.simulation.world import NO_FAULTS
 from tests.process.kit.evidence import by_length
 from tests.simulation.seeds import seeds
 from tests.simulation.storms.healing_storm import node_of
@@ -41,7 +41,7 @@ class Story(OutageStorm):
         super().__init__(
             replace(
                 script,
-                options=replace(script.options, nodes=nodes, weather=CALM, skew_ms=0),
+                options=replace(script.options, nodes=nodes, weather=NO_FAULTS, skew_ms=0),
                 plot=plot,
                 is_chain=False,
                 group_layout="per-set",

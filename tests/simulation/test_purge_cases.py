@@ -20,7 +20,7 @@ from anel.raft.write_batch import WriteBatch
 from anel.repair import leaves
 from anel.repair.batch_log import pack_batch
 from anel.repair.purge_bounds import PurgeBounds
-from anel.repair.purging import CALM_US, Phase, Purging
+from anel.repair.purging import SETTLE_US, Phase, Purging
 from anel.simulation.ring import COLUMN, SimulatedRing, suffix_of, table_of
 from anel.simulation.world import World
 from anel.storage.sorted_map import SortedMap
@@ -84,7 +84,7 @@ class Case:
         self.begin_purge()
         before = self.instant()
         # The first purge of a ring waits for a minute of calm.
-        done = self.world.run(CALM_US // 1000 + ROUND_MS, lambda: self.instant() > before)
+        done = self.world.run(SETTLE_US // 1000 + ROUND_MS, lambda: self.instant() > before)
         self.ring.purge_interval_s = 0
         for machine in self.machines:
             if machine.node is not None:

@@ -123,7 +123,7 @@ def purge_comes_while_a_list_is_prolonged(ring):
         ring.node(index).sweeper.stop()
     ring.world.run(7_000)  # A purge lags by five seconds.
     for index in range(3):
-        ring.node(index).purging.calm_us, ring.node(index).purging.interval_s = 0, 1
+        ring.node(index).purging.settle_us, ring.node(index).purging.interval_s = 0, 1
     ring.world.run(20_000)
     finish.open()
     assert ring.ask(1, "LRANGE a 0 -1") == ["x", "y", "z"]

@@ -49,7 +49,7 @@ def contents(storm):
 
 @cache
 def backup_and_contents():
-    storm = RestoreStorm.calm_ring(1, 0)
+    storm = RestoreStorm.faultless_ring(1, 0)
     table = PlainTable(storm.users)
     for each in (*storm.subjects, table):
         storm.users.sdk.wait(each.create)

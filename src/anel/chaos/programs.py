@@ -14,7 +14,7 @@ from anel.testing.programs.running import Place, Services
 
 WARM_S = 1.0  # Before the first fault, so that a program that exits by itself is noticed.
 LOAD_S = 10.0
-CALM_S = 1.0
+SETTLE_S = 1.0
 JUDGE_S = 120.0
 LOOK_S = 0.2
 LINES_SHOWN = 20
@@ -108,7 +108,7 @@ class ProgramsRun:
             except AnelError as error:
                 self.complaints.append(error.text)
                 return
-            await asyncio.sleep(CALM_S)
+            await asyncio.sleep(SETTLE_S)
             if load is not None and (ended := load.ended()):
                 said = "\n".join(load.last_lines(LINES_SHOWN))
                 self.complaints.append(f"load {ended}:\n{said}")

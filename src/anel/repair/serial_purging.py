@@ -56,7 +56,7 @@ class SerialPurging(Purging):
         )
         self._bounds = services.bounds.serial
         self._whole = whole
-        self.calm_us = 0  # Marking a node changes the epoch, and disks may be full by then.
+        self.settle_us = 0  # Marking a node changes the epoch, and disks may be full by then.
         whole.when_learnt.append(self._learn)
 
     def load(self) -> None:

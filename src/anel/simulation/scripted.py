@@ -24,13 +24,13 @@ from anel.simulation.storm import Storm, Verdict
 from anel.simulation.storms.cql_storm import CqlStorm
 from anel.simulation.storms.purge_storm import Purged
 from anel.simulation.workloads.changing import Changing
-from anel.simulation.world import CALM, MS, uncollected
+from anel.simulation.world import MS, NO_FAULTS, uncollected
 
 DDL_MS_MAX = 20_000
 RETRY_MS = 1_000
 RESTART_MS = 50
 # Between sites 162 ms apart, about three ranges move per second.
-CHANGING_CALM_MS_MAX = 900_000
+CHANGING_LIVENESS_MS_MAX = 900_000
 QUIET_MS = 15_000  # Longer than the timeout of any request.
 type Progress = Callable[[float], None]
 
@@ -53,7 +53,7 @@ class Scripted(Storm):
     Attributes:
         played: Descriptions of the faults and ring changes, each with its virtual time in ns.
         began_ns: When the storm began.
-        calm_ns: When the storm ended; 0 until then.
+        liveness_ns: When the storm ended; 0 until then.
     """
 
     quiet_ms = QUIET_MS
@@ -71,7 +71,7 @@ class Scripted(Storm):
         self.played: list[tuple[int, str]] = []
         self._progress = progress or (lambda _: None)
         self.began_ns = 0
-        self.calm_ns = 0
+        self.liveness_ns = 0
         self.ring.routing = script.routing
         self._changing = Changing(
             self.ring,
@@ -115,7 +115,7 @@ class Scripted(Storm):
         return [places[index % len(places)] for index in range(self.options.nodes)]
 
     def run(self) -> Verdict:
-        """Play the script and the calm, then check; a node's exception becomes a complaint."""
+        """Play the script and the liveness phase, then check. A node's exception is a complaint."""
         with uncollected():
             try:
                 return self._run()
@@ -154,7 +154,7 @@ class Scripted(Storm):
         world.weather = options.weather
         self.began_ns = world.now_ns
         if self.script.changes:
-            self.calm_ms_max = CHANGING_CALM_MS_MAX
+            self.liveness_ms_max = CHANGING_LIVENESS_MS_MAX
             self._changing.start()
             self.clients.promises = Promises(self.ring)
         for step in self.script.steps:
@@ -162,7 +162,7 @@ class Scripted(Storm):
             self._progress(step.at_ms / self.script.duration_ms)
             self._play(step)
         world.run(self.script.duration_ms - (world.now_ns - self.began_ns) / MS)
-        healed_ms = self._calm()
+        healed_ms = self._play_liveness_phase()
         return self._judge(healed_ms)
 
     def _use_first_copy(self) -> None:
@@ -371,26 +371,26 @@ class Scripted(Storm):
             ms = step.ms * self._random.uniform(1, 1.5)
             self._later(ms, partial(self.ring.skew, machine.index, 0))
 
-    # ------------------------------------------------------------------ the calm
+    # -------------------------------------------------------- the liveness phase
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         world, ring = self.world, self.ring
         self._is_storm = False
-        self.calm_ns = world.now_ns
+        self.liveness_ns = world.now_ns
         world.heal()
-        world.weather = CALM
+        world.weather = NO_FAULTS
         for machine in ring.present:
             machine.sync_ms = 0.0
             machine.store.is_full = False
             machine.store.fail_syncs = None
             machine.store.fail_reads(is_down=False)
             if machine.store.has_refused:
-                ring.crash(machine.index)  # The calm starts it again.
+                ring.crash(machine.index)  # The liveness phase starts it again.
             if machine.env is not None:
                 machine.env.slow(0)
             if machine.store.is_rotten:  # A scrub would find the damage eventually; do it now.
                 machine.store.rot_log()
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def _may_start(self, machine: Machine) -> bool:
         return machine.index not in self._changing.doomed

@@ -1,6 +1,6 @@
-"""One seeded run: a phase with faults (the storm), then one without (the calm).
+"""One seeded run: a phase with faults (the storm), then one without (the liveness phase).
 
-The guarantees must hold during the storm, and the ring must recover fully during the calm.
+The guarantees must hold during the storm, and the ring must recover fully during the liveness phase.
 Options are drawn from the seed and can be printed, which helps to explain a failing seed.
 """
 
@@ -15,9 +15,9 @@ from anel.simulation.checkers.inspection import asked, disagreements, oversized,
 from anel.simulation.groupings import LOCKS, Grouping
 from anel.simulation.ring import PLAIN, Machine, Parts, SimulatedRing
 from anel.simulation.workloads.clients import Clients
-from anel.simulation.world import CALM, MS, Weather, World
+from anel.simulation.world import MS, NO_FAULTS, Weather, World
 
-CALM_MS_MAX = 120_000  # Enough for hints, failure detection and anti-entropy to have run.
+LIVENESS_MS_MAX = 120_000  # Enough for hints, failure detection and anti-entropy to have run.
 SETTLE_MS = 500
 LONGEST_WAIT_MS = 12_000  # Every request must have ended after this time.
 REST_MS = 3_000  # The last part of that wait, in which nodes must send few requests.
@@ -139,7 +139,7 @@ class Storm:
     """
 
     step_ms_max = STEP_MS_MAX
-    calm_ms_max = CALM_MS_MAX
+    liveness_ms_max = LIVENESS_MS_MAX
 
     def __init__(
         self,
@@ -173,7 +173,7 @@ class Storm:
         return LOCKS
 
     def run(self) -> Verdict:
-        """Play the storm and then the calm, and check the results."""
+        """Play the storm and then the liveness phase, and check the results."""
         options, ring, world = self.options, self.ring, self.world
         for machine in ring.machines:
             skew_us = options.skew_ms * 1000
@@ -185,7 +185,7 @@ class Storm:
             self._client()
             self._trouble()
             world.run(self._random.random() * self.step_ms_max)
-        healed_ms = self._calm()
+        healed_ms = self._play_liveness_phase()
         return self._judge(healed_ms)
 
     def _ring_view(self) -> RingView | None:
@@ -276,24 +276,24 @@ class Storm:
             if both:
                 self.world.cut(other, one)
 
-    # ------------------------------------------------------------------ the calm
+    # -------------------------------------------------------- the liveness phase
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         world, ring = self.world, self.ring
         self._is_storm = False
         world.heal()
-        world.weather = CALM
+        world.weather = NO_FAULTS
         for machine in ring.present:
             ring.skew(machine.index, 0)
             if machine.node is None and self._may_start(machine):
                 ring.start(machine.index)
         began = world.now_ns
         world.run(SETTLE_MS)
-        world.run(self.calm_ms_max, self._now_and_then(self._is_healed))
+        world.run(self.liveness_ms_max, self._now_and_then(self._is_healed))
         return (world.now_ns - began) / MS
 
     def _may_start(self, machine: Machine) -> bool:
-        """Return whether a crashed machine is restarted in the calm."""
+        """Return whether a crashed machine is restarted in the liveness phase."""
         return True
 
     def _now_and_then(self, holds: Callable[[], bool]) -> Callable[[], bool]:

@@ -31,9 +31,11 @@ def transcript(run: Scripted, verdict: Verdict) -> str:
     keys = complained_of(verdict)
     events = [*run.played, *_clients(run, keys)]
     events.append((run.began_ns, "the storm begins"))
-    if run.calm_ns:
-        events.append((run.calm_ns, "the calm begins: all faults end, and every node runs"))
-        end_ns = run.calm_ns + int(verdict.healed_ms * MS)
+    if run.liveness_ns:
+        events.append(
+            (run.liveness_ns, "the liveness phase begins: all faults end, and every node runs")
+        )
+        end_ns = run.liveness_ns + int(verdict.healed_ms * MS)
         events.append((end_ns, f"after {verdict.healed_ms:.1f} ms the state is:"))
     events.sort(key=lambda event: event[0])
     lines = [f"{at_ns / MS:10.1f} ms  {words}" for at_ns, words in events]

@@ -44,7 +44,7 @@ def warnings_of(session, statement, *values):
 
 def test_a_set_without_room_for_its_deletions_gives_a_notice_at_the_purge():
     def purge_often(purging):
-        purging.calm_us, purging.interval_s = 0, 1
+        purging.settle_us, purging.interval_s = 0, 1
 
     with testing.cluster(1) as ring, cql_session(ring) as session, noticed(ring) as given:
         replication = {"class": "SimpleStrategy", "replication_factor": 1}

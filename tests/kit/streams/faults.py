@@ -43,7 +43,7 @@ class StreamWeather:
     window_bytes: int = 64 * 1024
 
 
-STREAM_CALM = StreamWeather()
+NO_STREAM_FAULTS = StreamWeather()
 
 
 class ChunkFate(NamedTuple):

@@ -18,7 +18,7 @@ from tests.kit.streams.loop import MS
 from tests.kit.streams.processor import Processor
 from tests.kit.streams.ring import StreamRing, throttled
 from tests.kit.streams.speech import CqlSpeech, RespSpeech
-from tests.kit.streams.storm import CALM_MS_MAX, LOOK_NS, create_table
+from tests.kit.streams.storm import LIVENESS_MS_MAX, LOOK_NS, create_table
 
 SPEECHES = {"resp": RespSpeech, "cql": CqlSpeech}
 NODES = 3
@@ -103,7 +103,7 @@ class FloodStorm:
             self._client(self._random.choice(options.doors), number % options.nodes, self.flood)
             for number in range(options.connections)
         ]
-        ring.loop.run(CALM_MS_MAX, lambda: all(each.is_ready for each in self._clients))
+        ring.loop.run(LIVENESS_MS_MAX, lambda: all(each.is_ready for each in self._clients))
         for _ in range(WARM_UP_KEYS):
             self._write(quiet["resp"], b"warm%d" % len(self.quiet.writes), self.quiet)
         ring.loop.run(SETTLE_MS)
@@ -118,7 +118,7 @@ class FloodStorm:
         if not options.kills:
             complaints += self._judge_service(self._elections() - elections)
         ring.network.processors.clear()
-        if not self._calm_until(ring.is_healed):
+        if not self._run_until(ring.is_healed):
             complaints.append("the ring did not heal")
         complaints += HistoryChecker(self.quiet).reads() + ring.complaints()
         return complaints + [line for each in self._clients for line in each.complaints]
@@ -156,10 +156,10 @@ class FloodStorm:
         def is_drained() -> bool:
             return not any(each.under_way for each in self._clients)
 
-        return self._calm_until(is_drained)
+        return self._run_until(is_drained)
 
-    def _calm_until(self, holds: Callable[[], bool]) -> bool:
-        self.ring.loop.run(CALM_MS_MAX, throttled(self.ring.loop, holds, LOOK_NS))
+    def _run_until(self, holds: Callable[[], bool]) -> bool:
+        self.ring.loop.run(LIVENESS_MS_MAX, throttled(self.ring.loop, holds, LOOK_NS))
         return holds()
 
     def _elections(self) -> int:

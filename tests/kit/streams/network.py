@@ -17,7 +17,7 @@ from zlib import crc32
 from anel.env import Address
 from anel.errors import ConfigurationError
 from tests.kit.streams.connection import Endpoint
-from tests.kit.streams.faults import STREAM_CALM, Fates, StreamWeather
+from tests.kit.streams.faults import NO_STREAM_FAULTS, Fates, StreamWeather
 from tests.kit.streams.loop import MS, StreamLoop
 from tests.kit.streams.processor import Processor
 
@@ -172,7 +172,7 @@ class Network:
     def __init__(self, loop: StreamLoop, seed: int) -> None:
         self.loop = loop
         self.seed = seed
-        self.weather: StreamWeather = STREAM_CALM
+        self.weather: StreamWeather = NO_STREAM_FAULTS
         self.digest = 0
         self.bytes_delivered = 0
         self.complaints: list[str] = []

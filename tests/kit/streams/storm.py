@@ -1,8 +1,8 @@
-"""One seeded run of whole node processes: clients over TCP, a storm, a calm, a judgement.
+"""One seeded run of whole node processes: clients over TCP, a storm, a liveness phase, a judgement.
 
 The storm breaks, delays, cuts up and half-opens connections, kills processes, takes machines'
-power, isolates nodes one way or both, and has clients that do not read. In the calm everything
-must heal, and every question must be answered. What clients saw is judged by
+power, isolates nodes one way or both, and has clients that do not read. In the liveness phase
+everything must heal, and every question must be answered. What clients saw is judged by
 `history.HistoryChecker`: SET and INSERT, GET and SELECT alike are at QUORUM.
 """
 
@@ -14,12 +14,12 @@ from random import Random
 from anel.simulation.checkers.history import NEVER, History, HistoryChecker
 from anel.simulation.world import EPOCH_US
 from tests.kit.streams.client import StreamClient
-from tests.kit.streams.faults import STREAM_CALM, StreamWeather
+from tests.kit.streams.faults import NO_STREAM_FAULTS, StreamWeather
 from tests.kit.streams.loop import MS
 from tests.kit.streams.ring import StreamRing, throttled
 from tests.kit.streams.speech import CREATE, CqlSpeech, RespSpeech
 
-CALM_MS_MAX = 120_000
+LIVENESS_MS_MAX = 120_000
 SETTLE_MS = 500
 ANSWER_MS_MAX = 15_000
 LOOK_NS = 250 * MS
@@ -142,7 +142,7 @@ class StreamStorm:
                 self._doors[client] = door
 
     def run(self) -> StreamVerdict:
-        """Play the storm, then the calm, and judge."""
+        """Play the storm, then the liveness phase, and judge."""
         has_collector = gc.isenabled()
         gc.disable()  # Else finalisers run whenever the collector happens to find something.
         try:
@@ -152,7 +152,7 @@ class StreamStorm:
                 self._operate()
                 self._trouble()
                 self.ring.loop.run(self._random.random() * self.options.step_ms_max)
-            healed_ms = self._calm()
+            healed_ms = self._play_liveness_phase()
             return self._judge(healed_ms)
         finally:
             self.ring.close()
@@ -274,20 +274,20 @@ class StreamStorm:
             if way > 0.25:
                 self.ring.network.cut(other, one)
 
-    # The calm.
+    # The liveness phase.
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         ring, loop = self.ring, self.ring.loop
         self._is_storm = False
         ring.network.heal()
-        ring.network.weather = STREAM_CALM
+        ring.network.weather = NO_STREAM_FAULTS
         for machine in ring.machines:
             machine.skew_us = 0
         for index in list(self._down):
             self._start(index)
         began = loop.now_ns
         loop.run(SETTLE_MS)
-        loop.run(CALM_MS_MAX, throttled(loop, ring.is_healed, LOOK_NS))
+        loop.run(LIVENESS_MS_MAX, throttled(loop, ring.is_healed, LOOK_NS))
         return (loop.now_ns - began) / MS
 
     def _judge(self, healed_ms: float) -> StreamVerdict:

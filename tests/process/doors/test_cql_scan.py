@@ -144,7 +144,7 @@ def scan_all(up: UpProcess) -> Counter[int]:
     return sum(counters, Counter())
 
 
-def scan_until_calm(up: UpProcess, watch: Watch) -> list[Counter[int]]:
+def scan_until_settled(up: UpProcess, watch: Watch) -> list[Counter[int]]:
     """Scan until a scan went by in which no node was suspected; give what each has found.
 
     This needs a quiet machine, so only the long form asks for it.
@@ -180,7 +180,7 @@ def test_every_row_comes_once_while_writes_go_on_and_memory_is_bounded(
         for thread in others:
             thread.start()
         began = time.monotonic()
-        scans = scan_until_calm(up, watch) if IS_LONG else [scan_all(up)]
+        scans = scan_until_settled(up, watch) if IS_LONG else [scan_all(up)]
         scanned_s = time.monotonic() - began
         for thread in others:
             thread.is_stopped.set()

@@ -274,7 +274,7 @@ def test_a_purge_frees_the_pieces_of_a_string_that_has_ended(ending, rows_left):
     ring.world.run(100)
     wish = ring.wish()
     for index in range(3):
-        ring.node(index).purging.calm_us = 0
+        ring.node(index).purging.settle_us = 0
         ring.node(index).disk_space.wanted_purge = wish
     ring.until(lambda: all(ring.rows(index) == rows_left + pieces for index in range(3)))
     assert ring.ask(0, "MGET kept large").count("\0" * 300_000 + "x") == 1

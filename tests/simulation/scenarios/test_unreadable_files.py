@@ -128,7 +128,7 @@ def test_a_lone_node_goes_on_when_the_removal_of_deleted_data_meets_a_bad_sector
     if job == "disk_space":
         node.disk_space.start()
     else:
-        node.purging.calm_us = 0
+        node.purging.settle_us = 0
         node.disk_space.reclaim()
     assert keeps_running(town)
     assert "keeps its store" in getattr(node, job).last_error

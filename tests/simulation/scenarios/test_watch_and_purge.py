@@ -16,7 +16,7 @@ def purge(ring: PassingRing) -> None:
     """Purge all that has been deleted so far from the first two nodes."""
     wish = ring.wish()
     for index in range(2):
-        ring.node(index).purging.calm_us = 0
+        ring.node(index).purging.settle_us = 0
         ring.node(index).disk_space.wanted_purge = wish
     ring.until(lambda: ring.rows(0) == ring.rows(1) == 2)
 
@@ -135,7 +135,7 @@ def test_a_watch_just_after_a_purge_holds_even_if_timestamps_lead_the_clocks() -
     bounds = [ring.node(index).replica.bounds for index in range(3)]
     wish = ring.wish()
     for index in range(3):
-        ring.node(index).purging.calm_us = 0
+        ring.node(index).purging.settle_us = 0
         ring.node(index).disk_space.wanted_purge = wish
     ring.until(lambda: all(each.fence > each.purged for each in bounds))
     assert ring.ask(1, "WATCH lock", *TRANSACTION) == ["OK"]

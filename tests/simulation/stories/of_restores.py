@@ -105,7 +105,7 @@ class Site(WholeRing):
 
         assert not is_empty()
         for node in nodes:
-            node.purging.calm_us, node.purging.interval_s = 0, 1
+            node.purging.settle_us, node.purging.interval_s = 0, 1
         assert self.world.run(WAIT_MS, is_empty)
 
 

@@ -183,7 +183,7 @@ class BackedUp(ServiceStorm):
 
     def _judge_backup(self) -> list[str]:
         if self.backup is None:
-            return ["no backup succeeded, not even in the calm"]
+            return ["no backup succeeded, not even in the liveness phase"]
         restored = self._restored(self.backup)
         found = [*restored.judge_restored(self), *restored.ring.complaints]
         return [f"restored: {complaint}" for complaint in found]
@@ -217,7 +217,7 @@ class BackedUp(ServiceStorm):
         return replace(request, result=result, ended_ns=inf)
 
     def counts(self) -> dict[str, int]:
-        in_storm = self.backup is not None and self.backup_ended_ns < self.calm_ns
+        in_storm = self.backup is not None and self.backup_ended_ns < self.liveness_ns
         own = super().counts()
         return {key: own[key] for key in ("writes", "reads", "refused")} | {
             **self._figures,

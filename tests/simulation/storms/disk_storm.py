@@ -44,7 +44,7 @@ class FillingDisks(Scripted):
         self.ring.preparations.append(self._prepare)
 
     def _prepare(self, node: Node) -> None:
-        node.purging.calm_us = 0
+        node.purging.settle_us = 0
         free_bytes = partial(self.free_bytes.get, node.settings.node, max(SPACES))
         node.store.free_bytes = free_bytes  # type: ignore[method-assign]
         self._nodes.append(node)
@@ -63,9 +63,9 @@ class FillingDisks(Scripted):
         if machine.node is not None and machine.serves and random.random() < 0.5:
             self.world.schedule(0, machine.node.disk_space.reclaim, machine.env)
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         self.free_bytes.clear()
-        return super()._calm()
+        return super()._play_liveness_phase()
 
 
 class BatchStorm(FillingDisks, ScriptedCql):

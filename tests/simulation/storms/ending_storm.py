@@ -2,9 +2,9 @@
 
 ::
 
-    troubles  ->  a node dies  ->  troubles  ->  calm  ->  it returns  ->  troubles  ->  calm
+    faults -> a node dies -> faults -> liveness phase -> it returns -> faults -> liveness phase
 
-A calm lasts ten minutes, or until the ring is at rest. `ending_rules` then judges it. No
+A liveness phase lasts ten minutes, or until the ring is at rest. `ending_rules` then judges it. No
 acknowledged write may be lost.
 
 `python -m tools.soak endings --seeds 100` plays many.
@@ -35,7 +35,7 @@ from tests.simulation.storms.healing_clients import QUORUM, RowClients
 from tests.simulation.storms.healing_storm import node_of
 
 HEAL_AFTER_S = 3
-CALM_MS = 600_000
+LIVENESS_MS = 600_000
 QUIET_MS = 3_000  # Without a new view, before the ring counts as being at rest.
 DOUBT_MS = 11_000  # The same after a rollback: a node keeps its judgement for ten seconds.
 GOSSIP_MS = 8_000  # Until all nodes know how much each holds.
@@ -97,7 +97,7 @@ class EndingStorm(ServiceStorm):
             return LARGE_DISK if size is None else max(0, size - node.store.disk_bytes())
 
         node.store.free_bytes = free_bytes  # type: ignore[method-assign]
-        node.purging.calm_us = 0
+        node.purging.settle_us = 0
         node.joining._newcomer = node.newcomer = node.newcomer._replace(vnodes=1)
 
     def _place_in_sites(self) -> None:
@@ -228,7 +228,7 @@ class EndingStorm(ServiceStorm):
         for_ms = self._random.choice((8_000, 86_400_000))
         answers: list[object] = []
         node_of(self._any()).healing.suspend(self.ring.now_ms() + for_ms, answers.append)
-        if for_ms < CALM_MS:
+        if for_ms < LIVENESS_MS:
             self._busy_until_ns = self.world.now_ns + (for_ms + DOUBT_MS) * MS
         self._until(lambda: answers, DDL_MS_MAX)
 
@@ -257,7 +257,7 @@ class EndingStorm(ServiceStorm):
             machine.is_gone = False
             self.ring.start(machine.index)
 
-    # ------------------------------------------------------------------ the calm
+    # -------------------------------------------------------- the liveness phase
 
     def _is_waiting_to_join(self, machine: Machine) -> bool:
         return machine.node is not None and not (machine.serves or machine.node.refused)
@@ -287,13 +287,13 @@ class EndingStorm(ServiceStorm):
                 return False
         return True
 
-    def _calm_down(self) -> None:
+    def _let_recover(self) -> None:
         """Let the ring come to rest, and complain about what is still under way."""
-        self._until(self._is_at_rest, CALM_MS, 500)
+        self._until(self._is_at_rest, LIVENESS_MS, 500)
         if not self.rules.can_decide():
-            self._counts["calms not judged"] += 1
+            self._counts["liveness phases not judged"] += 1
             return
-        self._counts["calms judged"] += 1
+        self._counts["liveness phases judged"] += 1
         self._check_rest()
 
     def _check_rest(self) -> None:
@@ -323,12 +323,12 @@ class EndingStorm(ServiceStorm):
         return {node.settings.node for node in nodes if node.replica.room.is_exhausted}
 
     def _into_healing(self) -> None:
-        self._until(lambda: is_healing(self.rules.view) or self._is_at_rest(), CALM_MS, 50)
+        self._until(lambda: is_healing(self.rules.view) or self._is_at_rest(), LIVENESS_MS, 50)
 
     def _play_loss(self) -> None:
         rules = self.rules
         if self._trouble_at(Moment.BEFORE):
-            self._calm_down()
+            self._let_recover()
         self.world.run(GOSSIP_MS if self._disks else 1_000)
         victim = self._any()
         lost = victim.settings.node
@@ -340,17 +340,17 @@ class EndingStorm(ServiceStorm):
         # A node that has found room by itself has removed the forecast's reason.
         is_lone &= True in forecasts or exhausted <= self._exhausted()
         is_lone &= not self._trouble_at(Moment.GOING_OUT)
-        self._calm_down()
+        self._let_recover()
         if is_lone:
             self.ring.complaints += rules.false_forecast(lost, forecasts)
         if self._trouble_at(Moment.OUT):
-            self._calm_down()
+            self._let_recover()
 
     def _play_return(self) -> None:
         self._bring_back()
         self._into_healing()
         self._trouble_at(Moment.COMING_IN)
-        self._calm_down()
+        self._let_recover()
         if self._dead or self.rules.view.change is not None:
             return
         out = [it for it in self.ring.machines if it.settings.node in self.rules.view.out]
@@ -366,7 +366,7 @@ class EndingStorm(ServiceStorm):
         if self.plan.returns and not ring.complaints:
             self._play_return()
         if self.plan.waits_in_full:
-            self.world.run(CALM_MS)
+            self.world.run(LIVENESS_MS)
             if self.rules.can_decide():
                 self._check_rest()
         if not self._newcomers and not ring.complaints:
@@ -400,7 +400,7 @@ class EndingStorm(ServiceStorm):
                 for node in nodes
             )
 
-        if not self._until(is_whole, CALM_MS, 500):
+        if not self._until(is_whole, LIVENESS_MS, 500):
             return [f"the mended ring is not whole: {self.rules.view.change}"]
         return [*self.rows.judge(self._any(), b""), *self.logs.wait(self.logs.audit)]
 

@@ -5,7 +5,7 @@ Each field is written once, with a short life, and perhaps renewed. Clients read
 - A field that a client has seen as expired never returns, and none ends much before its time.
 - The length of a hash is the number of its fields.
 - Two clients never hold the same field as a lock.
-- After the calm, no store has an expired field.
+- After the liveness phase, no store has an expired field.
 """
 
 from collections import Counter
@@ -165,10 +165,10 @@ class FieldStorm(ServiceStorm):
             machine.env.post(partial(_campaign, machine.node.groups))
         self.fields.start(partial(self.fields.visit, self._random))
 
-    def _calm(self) -> float:
-        # The calm sets the clocks right. Setting one back would revive what has just expired.
+    def _play_liveness_phase(self) -> float:
+        # The liveness phase sets the clocks right. Setting one back would revive what has just expired.
         self.world.run(2_000, lambda: self.fields.is_idle)
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def _is_at_rest(self) -> bool:
         return self.fields.is_idle and not self._unswept()

@@ -165,7 +165,7 @@ class GraceStorm(ScriptedCqlPurges):
         is_done = self.world.run(PURGED_MS_MAX, self._now_and_then(has_begun))
         self._let_purge(0)
         is_done = is_done and self.world.run(PURGED_MS_MAX, self._now_and_then(has_ended))
-        return [] if is_done else ["no purge ended after the calm"]
+        return [] if is_done else ["no purge ended after the liveness phase"]
 
     def _end_grace(self) -> list[str]:
         """Lower a grace that would outlast the run, since in the end nothing deleted may be left."""

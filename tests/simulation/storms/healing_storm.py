@@ -36,7 +36,7 @@ from anel.simulation.storm import LOOK_MS, Verdict
 from anel.simulation.storms.redis_storm import unfinished
 from anel.simulation.storms.service_storm import ServiceStorm
 from anel.simulation.workloads.redis_logs import LogClients, open_scripts
-from anel.simulation.world import CALM, MS
+from anel.simulation.world import MS, NO_FAULTS
 from tests.simulation.storms.backup_storm import BackedUpTransfers
 from tests.simulation.storms.healing_clients import (
     LASTING,
@@ -170,7 +170,7 @@ class HealingStorm(ServiceStorm):
         }
 
     def _prepare(self, node: Node) -> None:
-        node.purging.calm_us = 0
+        node.purging.settle_us = 0
         node.newcomer = node.newcomer._replace(vnodes=VNODES_OF_NEWCOMERS)
         node.joining._newcomer = node.newcomer
 
@@ -581,8 +581,8 @@ class HealingStorm(ServiceStorm):
     def _end_clients(self) -> None:
         ring, bank = self.ring, self.bank
         self._is_storm = bank._is_storm = False
-        self.world.weather = CALM
-        self.calm_ns = bank.calm_ns = self.world.now_ns
+        self.world.weather = NO_FAULTS
+        self.liveness_ns = bank.liveness_ns = self.world.now_ns
 
         def unfinished_work() -> list[str]:
             if not (self.logs.is_idle and bank.bank.is_idle and self._serves_nobody()):
@@ -592,7 +592,7 @@ class HealingStorm(ServiceStorm):
             return self._unrest() or unfinished(ring) or ring.differences()
 
         if not self._until(lambda: not unfinished_work(), TIMEOUT_MS, LOOK_MS):
-            raise StuckError(f"no rest in the calm: {unfinished_work()}")
+            raise StuckError(f"no rest in the liveness phase: {unfinished_work()}")
 
     def _flaws(self) -> list[str]:
         ring, bank = self.ring, self.bank

@@ -104,11 +104,11 @@ class HealthStorm(ScriptedCql):
         else:
             self.cql.run(machine, text, done)
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         for machine in self.ring.machines:
             self.ring.mend_disk(machine.index)
         self.world.schedule(HEALED_MS * MS, self._judge_verdicts)
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def _judge_verdicts(self) -> None:
         self.verdicts.look()
@@ -116,7 +116,7 @@ class HealthStorm(ScriptedCql):
 
     def _judge(self, healed_ms: float) -> Verdict:
         verdict = super()._judge(healed_ms)
-        self.world.run(max(0, HEALED_MS + 1 - (self.world.now_ns - self.calm_ns) / MS))
+        self.world.run(max(0, HEALED_MS + 1 - (self.world.now_ns - self.liveness_ns) / MS))
         verdict.complaints += self._wrong_verdicts
         return verdict
 

@@ -335,7 +335,7 @@ class OutageStorm(PassingStorm):
     def _end_clients(self) -> None:
         super()._end_clients()
         if not self._serves_all_keys():
-            self.ring.complaints.append("some keys are not served in the calm")
+            self.ring.complaints.append("some keys are not served in the liveness phase")
 
     def _last_purge_us(self) -> int:
         return super()._last_purge_us() if self._random.random() < 0.1 else 0  # It takes long.

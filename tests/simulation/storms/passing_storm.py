@@ -26,7 +26,7 @@ from anel.ring.ring_view import RingView
 from anel.simulation.ring import Machine
 from anel.simulation.storm import LOOK_MS
 from anel.simulation.workloads.cql_clients import KEYSPACE
-from anel.simulation.world import CALM, EPOCH_US, MS
+from anel.simulation.world import EPOCH_US, MS, NO_FAULTS
 from anel.storage.memory import MemoryStore
 from anel.storage.store import Record
 from anel.storage.summary import after
@@ -130,7 +130,7 @@ class PassingStorm(HealingStorm):
     def _begin(self) -> None:
         weather = self.options.weather
         super()._begin()
-        self.world.weather = CALM
+        self.world.weather = NO_FAULTS
         self.items.wait(self.items.create)
         schema = node_of(self.ring.machines[0]).schema
         table, lasting = schema.table(KEYSPACE, TABLE), schema.table(KEYSPACE, LASTING)

@@ -69,12 +69,12 @@ class PurgeStorm(Purged):
         if self.loses_disks and is_whole and self._random.random() < DISK_LOSS:
             self.ring.lose_disk(self._random.randrange(len(self.ring.machines)))
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         self.is_lazy = False
         for machine in self.ring.machines:
             if machine.node is not None:
                 machine.node.anti_entropy.only_sweeps = False
-        return super()._calm()
+        return super()._play_liveness_phase()
 
 
 class MissedDeletion(PurgeStorm):
@@ -101,7 +101,7 @@ class MissedDeletion(PurgeStorm):
         assert world.run(
             PURGED_MS_MAX, lambda: all(it.dropped_to > deleted_us for it in bounds)
         )
-        return self._judge(self._calm())
+        return self._judge(self._play_liveness_phase())
 
     def _write_each(self, level: ConsistencyLevel, *, delete: bool) -> None:
         for key in self.keys[:3]:

@@ -67,7 +67,7 @@ class OperatorStorm(ServiceStorm):
         self._is_operating = False
 
     @classmethod
-    def calm_ring(cls, seed: int, now_ns: int) -> Self:
+    def faultless_ring(cls, seed: int, now_ns: int) -> Self:
         """Return a storm that is never run, whose ring serves to make backups."""
         script = cls.draw_script(seed, nodes=3, faults=())
         storm = cls(replace(script, options=replace(script.options, replication=3)))

@@ -8,8 +8,9 @@
 
 Restores are interrupted at any request, overtaken by another one, and discarded. Their requests are
 repeated and arrive late, while nodes fail and clients create, write and delete the same objects.
-After the calm one more restore runs to its end. Each object must then exist, hold the tokens of one
-history followed by those that clients added, have that history's offsets, and take a further token.
+After the liveness phase one more restore runs to its end. Each object must then exist, hold the
+tokens of one history followed by those that clients added, have that history's offsets, and take a
+further token.
 
 Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
@@ -225,7 +226,7 @@ class RestoreStorm(OperatorStorm):
 def _judge_report(
     subject: Subject, tokens: list[str], wanted: list[str], report: Report
 ) -> Iterator[str]:
-    """Compare what a restore in the calm says of an object with the tokens that it holds."""
+    """Compare what a restore in the liveness phase says of an object with the tokens that it holds."""
     names = [name for each in report.left_out for name in each["names"]]
     is_named = any(subject.name in name.replace("/0", "").split() for name in names)
     own = (each for each in report.findings if each.noun != "transactional id")
@@ -242,7 +243,7 @@ def _judge_report(
 def backups() -> tuple[Backup, Backup, Backup]:
     """Return the backups of the histories base, left and right, which all storms share."""
 
-    first = RestoreStorm.calm_ring(1, 0)
+    first = RestoreStorm.faultless_ring(1, 0)
     for each in first.subjects:
         first.users.sdk.wait(each.create)
     first.world.run(DDL_MS_MAX, first.ring.has_one_schema)
@@ -251,7 +252,7 @@ def backups() -> tuple[Backup, Backup, Backup]:
     base = first.back_up("base")
     first.write("right", 4, first.subjects)
     right = first.back_up("right")
-    second = RestoreStorm.calm_ring(2, right.taken_ns)
+    second = RestoreStorm.faultless_ring(2, right.taken_ns)
     second.go_on_from(base)
     second.write("left", 2, second.subjects)
     topic = next(each for each in second.subjects if isinstance(each, Topic))

@@ -47,7 +47,7 @@ _AGE_MS = 20_000  # Of the backups.
 _PURGE_MS_MAX = 30_000
 _TRIES_MAX = 20  # Of a client's request, while faults last.
 _BACKUPS_MAX = 2
-_CALM_RESTORES = 2
+_FINAL_RESTORES = 2
 
 
 class Backup(NamedTuple):
@@ -177,7 +177,7 @@ class TableRestoreStorm(OperatorStorm):
             return node.replica.bounds.purged >= wanted_us
 
         for node in nodes:
-            node.purging.calm_us, node.purging.interval_s = 0, 1
+            node.purging.settle_us, node.purging.interval_s = 0, 1
         is_done = self._now_and_then(lambda: all(map(is_purged, nodes)))
         self.figures["purges"] += self.world.run(_PURGE_MS_MAX, is_done)
         for node in nodes:
@@ -279,7 +279,7 @@ class TableRestoreStorm(OperatorStorm):
     def judge_history(self, checker: HistoryChecker) -> list[str]:
         del checker  # Nobody uses the ring's own plain table.
         known = len(self.ring.complaints)
-        for _ in range(_CALM_RESTORES):
+        for _ in range(_FINAL_RESTORES):
             self._make_mistakes()
             self._restore(SimulatedLink(self.ring, self.chance), ("merge", "undelete"))
         complaints = self.discard_all(self.link)
@@ -329,5 +329,5 @@ def _is_final(error: RefusedError) -> bool:
 @cache
 def backups() -> tuple[Backup, Backup]:
     """Return the two backups, which all storms share."""
-    left = TableRestoreStorm.calm_ring(1, 0).fill("left")
-    return left, TableRestoreStorm.calm_ring(2, left.taken_ns).fill("right")
+    left = TableRestoreStorm.faultless_ring(1, 0).fill("left")
+    return left, TableRestoreStorm.faultless_ring(2, left.taken_ns).fill("right")

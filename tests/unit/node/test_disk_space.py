@@ -46,7 +46,7 @@ class Disks:
         self.parts = Parts(prepare=self._prepare)
 
     def _prepare(self, node):
-        node.purging.calm_us = 0
+        node.purging.settle_us = 0
         node.store.free_bytes = partial(self.free.get, node.settings.node, PLENTY)
 
     def leave_free(self, ring, *sizes):

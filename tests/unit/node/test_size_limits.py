@@ -324,7 +324,7 @@ def small_disks(node):
         rows = store.page(REDIS_TABLE_ID, after(REDIS_TABLE_ID), 10_000, 1 << 30).records
         return sum(len(key) + len(raw) for key, raw in rows)
 
-    node.purging.calm_us, node.purging.interval_s = 0, 3_600
+    node.purging.settle_us, node.purging.interval_s = 0, 3_600
     store.disk_bytes = used_bytes
     store.free_bytes = lambda: DISK_HEADROOM_BYTES + 5 * LIMIT - used_bytes()
 

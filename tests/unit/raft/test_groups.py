@@ -278,7 +278,7 @@ def test_what_was_deleted_leaves_every_disk() -> None:
     assert town.ring.machines[0].store.summary(table.id).rows == 1
     for index in range(3):
         town.node(index).purging.interval_s = 1
-        town.node(index).purging.calm_us = 0
+        town.node(index).purging.settle_us = 0
     stores = [machine.store for machine in town.ring.machines]
     assert town.world.run(60_000, lambda: not any(s.summary(table.id).rows for s in stores))
     assert town.run(2, b"set", tag, b"2", b"nx") == b"+OK\r\n"

@@ -573,7 +573,7 @@ def test_a_table_at_rest_is_compared_in_shares_unless_it_changes_or_is_swept(mon
         ring.run(10 * SECOND, lambda: bool(asked))
         return asked[0]
 
-    def calm_down():
+    def go_quiet():
         ring.run(60 * SECOND)
         assert next_turn() < LEAVES / 16
 
@@ -581,16 +581,16 @@ def test_a_table_at_rest_is_compared_in_shares_unless_it_changes_or_is_swept(mon
     ring = RepairRing(2)
     one, two = ring.nodes
     one.anti_entropy.start()
-    calm_down()
+    go_quiet()
     one.write(put(b"own", b"v", 1))
     assert next_turn() == LEAVES
-    calm_down()
+    go_quiet()
     one.anti_entropy.begin_sweep()
     assert next_turn() == LEAVES
     ring.run(10 * SECOND, lambda: not one.anti_entropy.unswept(lambda _: True))
-    calm_down()
+    go_quiet()
     two.write(put(b"unannounced", b"v", 2))  # This peer starts no comparison.
-    ring.run((anti_entropy.CALM_SHARES + 3) * anti_entropy.ROUND_MS, ring.equal)
+    ring.run((anti_entropy.QUIET_SHARES + 3) * anti_entropy.ROUND_MS, ring.equal)
     assert ring.equal()
 
 

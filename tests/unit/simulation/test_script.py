@@ -53,7 +53,7 @@ def test_what_is_given_is_not_drawn() -> None:
     assert {step.kind for step in script.steps} <= {Kind.CLIENT, *TROUBLE[Fault.CRASHES]}
 
 
-def test_a_calm_has_clients_only_and_clocks_that_agree() -> None:
+def test_a_script_without_faults_has_clients_only_and_clocks_that_agree() -> None:
     for seed in SEEDS:
         script = draw_script(seed, faults=())
         assert {step.kind for step in script.steps} == {Kind.CLIENT}

@@ -1,4 +1,4 @@
-"""Steps do what they say, end by themselves, and the calm takes back what they left."""
+"""Steps do what they say, end by themselves, and the liveness phase takes back what they left."""
 
 import logging
 from collections.abc import Iterator
@@ -46,9 +46,9 @@ class Watched(Scripted):
         if step.kind is not Kind.CLIENT:
             self.world.schedule(100 * MS, lambda: setattr(self, "during", self.state()))
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         self.after = self.state()
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def state(self) -> str:
         machine = self.ring.machines[1]
@@ -145,7 +145,7 @@ def test_a_quorum_of_one_is_complained_of(monkeypatch: pytest.MonkeyPatch) -> No
 
 def test_what_a_node_raises_is_a_complaint_that_says_where() -> None:
     class Breaks(Scripted):
-        def _calm(self) -> float:
+        def _play_liveness_phase(self) -> float:
             raise DiskFailed("no more")
 
     verdict = Breaks(BASE).run()

@@ -38,12 +38,14 @@ def test_every_line_has_its_time_and_they_are_in_order(
     assert times == sorted(times)
 
 
-def test_trouble_clients_and_calm_are_told(played: tuple[Scripted, Verdict]) -> None:
+def test_faults_clients_and_the_liveness_phase_are_told(
+    played: tuple[Scripted, Verdict],
+) -> None:
     told = transcript(*played)
     assert "the storm begins" in told
     assert "  node 1 is killed, and starts again after 400 ms" in told
     assert "  node 1 starts" in told
-    assert "the calm begins" in told
+    assert "the liveness phase begins" in told
     run, verdict = played
     assert told.count(": acknowledged after ") == verdict.acknowledged
     # What one scan saw of all keys is one line.

@@ -127,7 +127,7 @@ def check_bank(
 
 def _check_money(requests: Sequence[Request], final: Mapping[Key, State]) -> Iterator[str]:
     """Check the total balance: all accounts start absent, and every transfer sums to zero."""
-    views = {"the tables after the calm": final} | {
+    views = {"the tables after the liveness phase": final} | {
         f"request {each.number}": each.seen
         for each in requests
         if each.operation == "TransactGetItems" and len(each.seen) == len(final)

@@ -8,7 +8,7 @@ guarantees are checked for a plain (last-write-wins) table that is written and r
     monotonic reads       a later read sees no write that lies wholly before one seen earlier
     exact expiry          a value with a time to live is visible until it expires by the
                           coordinator's clock, and never afterwards
-    no lost write         after the calm, replicas hold nothing older than an acknowledged write
+    no lost write         at the end, replicas hold nothing older than an acknowledged write
 
 "Older" refers to real time: write A is older than B if A ended before B began. Writes whose
 outcome is unknown never end. At ONE and in first-copy mode only the first and the last
@@ -101,7 +101,7 @@ class HistoryChecker:
         return complaints
 
     def final(self, held: dict[bytes, bytes | None], now_ms: int) -> list[str]:
-        """Return complaints about the values that replicas hold after the calm."""
+        """Return complaints about the values that replicas hold after the liveness phase."""
         complaints = []
         for key in self._by_key:
             last = Read(key, held.get(key), NEVER - 1, NEVER, now_ms, now_ms)

@@ -1,4 +1,4 @@
-"""Checks idle nodes after the calm: their memory must not grow with the work they have done.
+"""Checks idle nodes after the liveness phase: their memory must not grow with the work they have done.
 
     sizes(node)                the size of every list, dict, deque and set of a node, by path
     oversized(ring)            collections that are too large for an idle node
@@ -70,7 +70,7 @@ BOUNDED = {
     "known_ranges": "by KNOWN_RANGES_MAX",
     "view": "by members of the ring",
     "compared": "by tables and members",
-    "calm": "by tables and members",
+    "quiet": "by tables and members",
     "swept": "by tables and members",
     "pulled": "by tables and members",
     "ledger": "of a partition, by members",
@@ -157,12 +157,10 @@ def oversized(ring: SimulatedRing) -> list[str]:
     bound = ALLOWANCE + len(ring.present)
     events, events_max = ring.world.waiting, EVENTS_PER_NODE * len(ring.present)
     complaints = (
-        [f"{events} timers wait after calm, more than {events_max}"]
-        if events > events_max
-        else []
+        [f"{events} timers wait at rest, more than {events_max}"] if events > events_max else []
     )
     return complaints + [
-        f"node {machine.index} keeps {size} in {path} after calm, more than {most}"
+        f"node {machine.index} keeps {size} in {path} at rest, more than {most}"
         for machine in ring.living()
         if machine.node is not None
         for path, size in sizes(machine.node).items()
@@ -236,7 +234,7 @@ def toiling(ring: SimulatedRing, before: dict[int, int], ms: int) -> list[str]:
     """
     most = QUESTIONS_PER_S * ms / 1000 + len(ring.present) * ms / ROUND_MS
     return [
-        f"node {index} began {following - before[index]} requests within {ms} ms of calm"
+        f"node {index} began {following - before[index]} requests within {ms} ms of rest"
         for index, following in asked(ring).items()
         if following - before[index] > most
     ]

@@ -81,7 +81,7 @@ class LayoutChecker:
                 return
 
     def judge_voters(self) -> list[str]:
-        """Return a complaint if, after the calm, two voters of the ring log share a machine."""
+        """Return a complaint if, at the end, two voters of the ring log share a machine."""
         node = self._ring.living()[0].node
         assert node is not None
         position, machine_of = node.log.position, self._machine_of(node.ring.view)

@@ -1,1 +1,1 @@
-"""Storms: a workload, random faults from a seed, a calm, and a verdict."""
+"""Storms: a workload, random faults from a seed, a liveness phase, and a verdict."""

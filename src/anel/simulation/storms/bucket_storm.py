@@ -2,7 +2,7 @@
 
 Clients read keys, and write with or without the context that they have read. Values are
 identified by their content, never by their dots, which only the product assigns. These rules
-are checked through every node after the calm, and again after the purges::
+are checked through every node after the liveness phase, and again after the purges::
 
     an acknowledged value           is present, unless a write's context included it
     a value in a write's context    is absent, once that write was acknowledged

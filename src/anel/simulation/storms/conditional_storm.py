@@ -210,7 +210,7 @@ class ScriptedConditional(Scripted):
             wait_ms = SCANS_MS_MAX if has_scans else ANSWER_MS_MAX
             self.world.run(wait_ms, lambda: not self._unanswered())
             complaints += [
-                f"key {r.partition.tag!r}: after the calm, {r.action} through node "
+                f"key {r.partition.tag!r}: after the liveness phase, {r.action} through node "
                 f"{r.through}: {'answered late' if r.result is Result.ANSWER else r.result.value}"
                 for r in now
                 if r.result is not Result.ANSWER

@@ -1,7 +1,7 @@
 """Storms over Kafka consumer groups whose members mix the classic and KIP-848 protocols.
 
 The groups and their checks are those of `kafka_storm`. Members come, stall, vanish and restart,
-so that a group changes its protocol in both directions. After the calm a new member must get
+so that a group changes its protocol in both directions. After the liveness phase a new member must get
 all partitions: none may stay with a member that is gone.
 
 Source: CORRECTNESS 27.

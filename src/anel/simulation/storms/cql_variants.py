@@ -302,7 +302,7 @@ def _value(outcome: Outcome) -> bytes | None:
 
 
 def read_at_all(storm: CqlStorm, machine: Machine, statement: str) -> Outcome | None:
-    """Run one SELECT at ALL after the calm, and wait for its result."""
+    """Run one SELECT at ALL after the liveness phase, and wait for its result."""
     answers: list[Outcome] = []
     storm.cql.run(machine, statement, answers.append, level=ConsistencyLevel.ALL)
     storm.world.run(HELD_MS_MAX, lambda: bool(answers))

@@ -1,6 +1,6 @@
 """Storms over DynamoDB: a bank whose transfers conflict, are retried, and lose their nodes.
 
-The calm lasts until no lock, committed record or outbox is left on any disk. Then the tables,
+The liveness phase lasts until no lock, committed record or outbox is left on any disk. Then the tables,
 indexes and streams are read and checked against the history (`checkers.bank`).
 
 Source: CORRECTNESS 19; docs/design/transactions.md#sorted-indexes-and-due-rows,
@@ -88,7 +88,7 @@ class DynamoDbStorm(ServiceStorm, bank.Customers[Try]):
     def _unfinished(self) -> list[str]:
         """List the locks, committed records and outboxes in the stores of the running nodes."""
         return [
-            f"node {machine.index} keeps {work} in {keyspace.name}.{table.name} after the calm"
+            f"node {machine.index} keeps {work} in {keyspace.name}.{table.name} after the liveness phase"
             for machine in self.ring.present
             if machine.node is not None and not machine.store.found_corrupt
             for keyspace in machine.node.schema.keyspaces()

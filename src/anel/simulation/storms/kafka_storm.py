@@ -5,10 +5,10 @@
     idempotent producers, transactions --> events --+--> the group "readers" commits offsets
                                                     +--> the group "copiers" --> copies
 
-The copiers write their copies and their offsets in one transaction. After the calm nobody uses any
-transactional id again, and yet every transaction must end. Then the history is checked against all
-logs and offsets (`checkers.kafka`). With every fourth seed the topics have tiny segments, so
-their batches move into parts all the time.
+The copiers write their copies and their offsets in one transaction. After the liveness phase nobody
+uses any transactional id again, and yet every transaction must end. Then the history is checked
+against all logs and offsets (`checkers.kafka`). With every fourth seed the topics have tiny
+segments, so their batches move into parts all the time.
 
 Source: CORRECTNESS 27.
 """
@@ -257,7 +257,9 @@ class KafkaStorm(ServiceStorm):
                 return found
 
     def counts(self) -> dict[str, int]:
-        calls = [call for call in self.recorder.calls if not 0 < self.calm_ns < call.began_ns]
+        calls = [
+            call for call in self.recorder.calls if not 0 < self.liveness_ns < call.began_ns
+        ]
         done = Counter(call.api for call in calls if call.fate is Fate.DONE)
         fates = Counter(each.fate for each in self.history.transactions)
         commits = self.history.commits

@@ -2,8 +2,9 @@
 
 Every write has an ETag of its own. The history of each key must be linearizable, and a listing
 counts as a read of every key. A read must give the bytes of its ETag. A download that outlasts its
-object must end whole, unless its lease has lapsed or its node was taken for dead. After the calm
-every object must have all its parts, and the reclaimers or the sweeper must have deleted all others.
+object must end whole, unless its lease has lapsed or its node was taken for dead. After the
+liveness phase every object must have all its parts, and the reclaimers or the sweeper must have
+deleted all others.
 
 Source: CORRECTNESS 29.
 """

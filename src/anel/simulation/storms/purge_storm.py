@@ -1,6 +1,6 @@
 """Storms with many deletions and frequent purges: deleted data must never come back.
 
-Purges pause until the checks after the calm are done, because a purge would repair the
+Purges pause until the checks after the liveness phase are done, because a purge would repair the
 differences that the checks look for. Afterwards, all deleted data must disappear from every
 disk.
 """
@@ -28,7 +28,7 @@ class Purged(Storm):
 
     def __init__(self, *args: Any, **named: Any) -> None:
         def prepare(node: Node) -> None:
-            node.purging.calm_us = 0
+            node.purging.settle_us = 0
 
         super().__init__(*args, **named)
         self.ring.preparations.append(prepare)
@@ -36,9 +36,9 @@ class Purged(Storm):
         self.rounds = 0
         self.removed = 0
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         self._let_purge(0)
-        return super()._calm()
+        return super()._play_liveness_phase()
 
     def _judge(self, healed_ms: float) -> Verdict:
         verdict = super()._judge(healed_ms)

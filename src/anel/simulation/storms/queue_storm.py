@@ -7,8 +7,8 @@
     news.fifo --+--> steps.fifo -> steps-dead.fifo
                 +--> copies.fifo
 
-After the calm all queues are emptied, and the history is checked (`checkers.queues`). Functions
-run beside all this, on a stream and a queue of their own (`workloads.functions`).
+After the liveness phase all queues are emptied, and the history is checked (`checkers.queues`).
+Functions run beside all this, on a stream and a queue of their own (`workloads.functions`).
 
 Source: docs/design/aws.md#queues.
 """
@@ -251,7 +251,7 @@ class QueueStorm(ServiceStorm, QueueClients[Try]):
         return any(task["Status"] == "RUNNING" for task in tasks["Results"])
 
     def counts(self) -> dict[str, int]:
-        calls = [call for call in self.calls if not 0 < self.calm_ns < call.began_ns]
+        calls = [call for call in self.calls if not 0 < self.liveness_ns < call.began_ns]
         done = Counter(call.operation for call in calls if call.is_done)
         deliveries = self.history.deliveries
         return {

@@ -1,7 +1,7 @@
 """Storms over Redis's spread database: pipelines, MULTI, WATCH, LMOVE and scripts on several tags.
 
-The calm lasts until no lock or committed record is left on any disk. Then all logs are read and
-checked against the history (`checkers.appends`).
+The liveness phase lasts until no lock or committed record is left on any disk. Then all logs are
+read and checked against the history (`checkers.appends`).
 
 Source: CORRECTNESS 19; docs/design/transactions.md#transactions-with-locks,
 docs/design/redis-commands.md#keys-of-several-hash-tags and
@@ -89,7 +89,7 @@ def unfinished(ring: SimulatedRing) -> list[str]:
     """List the locks and committed records of Redis's keys in the stores of the running nodes."""
     table = REDIS_TABLE_ID
     return [
-        f"node {machine.index} keeps a lock or a committed record after the calm"
+        f"node {machine.index} keeps a lock or a committed record after the liveness phase"
         for machine in ring.present
         if machine.node is not None and not machine.store.found_corrupt
         for key, value in machine.store.page(table, after(table), _ALL, _ALL).records

@@ -40,7 +40,7 @@ class _SearchStorm(CqlStorm):
 
 
 class IndexStorm(_SearchStorm):
-    """Reads through indexes; after the calm, every index must match its node's rows."""
+    """Reads through indexes; after the liveness phase, every index must match its node's rows."""
 
     def _created(self) -> list[str]:
         return [*super()._created(), *INDEXES]

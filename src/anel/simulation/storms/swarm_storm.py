@@ -1,7 +1,7 @@
 """Swarm storms: the clients of several other storms share one ring (`swarm_script`).
 
 Each workload is a separate storm that is given the swarm's ring. The swarm plays the faults and
-the calm, and the workloads supply their tables, clients and checkers.
+the liveness phase, and the workloads supply their tables, clients and checkers.
 """
 
 from collections import Counter
@@ -158,10 +158,10 @@ class SwarmStorm(ServiceStorm):
 
     # ------------------------------------------------------------------ afterwards
 
-    def _calm(self) -> float:
+    def _play_liveness_phase(self) -> float:
         for workload in self.workloads.values():
-            workload.calm_ns = self.world.now_ns
-        return super()._calm()
+            workload.liveness_ns = self.world.now_ns
+        return super()._play_liveness_phase()
 
     def _is_at_rest(self) -> bool:
         return all(workload._is_at_rest() for workload in self.workloads.values())
@@ -193,17 +193,20 @@ class SwarmStorm(ServiceStorm):
 
 
 class SwarmPurgeStorm(Purged, SwarmStorm):
-    """A swarm run with purges, the last of which runs between the calm and the checkers.
+    """A swarm run with purges, the last of which runs between the liveness phase and the checkers.
 
-    The calm has already compared the replicas, and the checkers see the data after that purge.
+    The liveness phase has already compared the replicas, and the checkers see the data after that
+    purge.
     """
 
     def judge_history(self, checker: HistoryChecker) -> list[str]:
         nodes = [machine.node for machine in self.ring.living() if machine.node is not None]
-        calm_us = (self.ring.now_ms() - (self.world.now_ns - self.calm_ns) // 1_000_000) * 1000
+        liveness_us = (
+            self.ring.now_ms() - (self.world.now_ns - self.liveness_ns) // 1_000_000
+        ) * 1000
 
         def has_passed() -> bool:
-            return all(node.replica.bounds.dropped_to >= calm_us for node in nodes)
+            return all(node.replica.bounds.dropped_to >= liveness_us for node in nodes)
 
         self._let_purge(1)
         is_purged = self.world.run(PURGED_MS_MAX, self._now_and_then(has_passed))

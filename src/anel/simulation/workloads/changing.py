@@ -8,8 +8,8 @@
     place     ALTER KEYSPACE switches between replication by datacenter and simple replication
     convert   the token layout switches between a chain and vnodes; not retried if refused
 
-A request is repeated through any running node until it has taken effect, also during the calm.
-Only one machine is permanently dead at a time, because losing two could destroy acknowledged
+A request is repeated through any running node until it has taken effect, also during the liveness
+phase. Only one machine is permanently dead at a time, because losing two could destroy acknowledged
 data.
 """
 

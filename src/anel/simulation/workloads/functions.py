@@ -97,7 +97,7 @@ class FunctionWorkload:
         self._drained: list[Runner] = []  # Kept, or the collector would close their flows.
         self.owners: list[int] = []
         self._is_running = False
-        self._jobs = self._calm_ns = 0
+        self._jobs = self._liveness_ns = 0
 
     def begin(self) -> None:
         """Create the table and the queue, and start the functions."""
@@ -142,9 +142,9 @@ class FunctionWorkload:
     def is_at_rest(self) -> bool:
         """Let the functions catch up, then drain them; return whether they have finished."""
         now_ns = self._ring.world.now_ns
-        self._calm_ns = self._calm_ns or now_ns
+        self._liveness_ns = self._liveness_ns or now_ns
         self.failure_rate = 0
-        is_late = now_ns - self._calm_ns > CATCH_UP_MS_MAX * MS
+        is_late = now_ns - self._liveness_ns > CATCH_UP_MS_MAX * MS
         if self._is_running and (is_late or not self._missing(self._acknowledged)):
             self._is_running = False
             for env, runner in self.runners.items():

@@ -275,7 +275,7 @@ class LogClients(RedisClients):
     # ------------------------------------------------------------------ afterwards
 
     async def audit(self) -> list[str]:
-        """Read all logs after the calm, and return the violations."""
+        """Read all logs after the liveness phase, and return the violations."""
         connection = await self.connect(Random(0))
         reads = [*map(read_of, [*self._logs, _SUPPLY, _SHORT_LIVED]), ("LLEN", _SHORT_LIVED)]
         reply = await connection.send(("MULTI",), *reads, ("EXEC",))

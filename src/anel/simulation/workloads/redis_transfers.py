@@ -111,7 +111,7 @@ class TransferClients(RedisClients):
         )
 
     async def audit(self) -> list[str]:
-        """Read all accounts and receipts after the calm, and return the violations."""
+        """Read all accounts and receipts after the liveness phase, and return the violations."""
         transfers = [each for each in self.requests if each.is_transfer]
         connection = await self.connect(Random(0))
         reply = await connection.send(

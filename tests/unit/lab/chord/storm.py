@@ -1,4 +1,4 @@
-"""A Chord ring in a storm: joins, leaves, deaths, loss and cuts; then a calm."""
+"""A Chord ring in a storm: joins, leaves, deaths, loss and cuts; then a liveness phase."""
 
 from itertools import pairwise
 from random import Random
@@ -6,7 +6,7 @@ from random import Random
 from anel.lab.chord.core import Settings
 from anel.lab.chord.machine import ChordMachine
 from anel.lab.experiments.chord.chord_world import ChordRing, contact_of, flaws
-from anel.simulation.world import CALM, MS, Weather, World
+from anel.simulation.world import MS, NO_FAULTS, Weather, World
 
 BRISK = Settings(
     bits=16,
@@ -17,17 +17,17 @@ BRISK = Settings(
     attempts=3,
     door_rounds=4,
 )
-CALM_ROUNDS = 60
+SETTLE_ROUNDS = 60
 RENEWED_MS = 5_000  # Two rounds, and time-outs.
 
 
-def calm(ring: ChordRing) -> int:
-    """Let the ring settle; how many seconds it took, CALM_ROUNDS when it did not."""
-    for done in range(CALM_ROUNDS):
+def settle(ring: ChordRing) -> int:
+    """Let the ring settle; how many seconds it took, SETTLE_ROUNDS when it did not."""
+    for done in range(SETTLE_ROUNDS):
         if not flaws(ring):
             return done
         ring.world.run(1_000)
-    return CALM_ROUNDS
+    return SETTLE_ROUNDS
 
 
 class Storm:
@@ -61,7 +61,7 @@ class Storm:
         self._gone_ns: list[int] = []
 
     def play(self, steps: int) -> int:
-        """Play so many steps, then the calm; how long that took."""
+        """Play so many steps, then the liveness phase; how long that took."""
         random, ring = self._random, self.ring
         nodes = random.sample(range(1 << 16), 12)
         self._door = nodes[0]
@@ -74,8 +74,8 @@ class Storm:
             self.world.run(random.randint(20, 900))
             self.wrong += one_ordered_ring(ring)
         self.world.heal()
-        self.world.weather = CALM
-        return calm(ring)
+        self.world.weather = NO_FAULTS
+        return settle(ring)
 
     def _disturb(self) -> None:
         random, members = self._random, list(self.ring.members())

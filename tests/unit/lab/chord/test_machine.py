@@ -25,7 +25,7 @@ from tests.unit.lab.chord.golden import (
     PATHS_BEYOND,
     SIZE,
 )
-from tests.unit.lab.chord.storm import BRISK, CALM_ROUNDS, Storm, calm, one_ordered_ring
+from tests.unit.lab.chord.storm import BRISK, SETTLE_ROUNDS, Storm, one_ordered_ring, settle
 
 FIGURE = Settings(bits=BITS, successors=3, period_min_ms=500, period_max_ms=1_500)
 
@@ -94,7 +94,7 @@ def test_a_ring_grows_from_one_node_to_the_figures_tables() -> None:
     for node in (1, 28, 4, 20, 9, 11, 21, 18):
         ring.join(node, (14,))
         ring.world.run(500)
-    assert calm(ring) < CALM_ROUNDS
+    assert settle(ring) < SETTLE_ROUNDS
     assert ring.members() == NODES
     assert [ring.machines[28].core.known.finger(entry) for entry in range(1, 6)] == [
         contact_of(node) for node in (1, 1, 1, 4, 14)
@@ -164,7 +164,7 @@ def test_keys_whose_handing_over_is_lost_stay_where_they_are() -> None:
     assert ring.machines[9].core.held == {5: b"five"}
     assert not ring.machines[7].is_member
     ring.machines[9].core.env.send = original  # type: ignore[method-assign]
-    assert calm(ring) < CALM_ROUNDS
+    assert settle(ring) < SETTLE_ROUNDS
     ring.world.run(3_000)
     assert ring.machines[7].core.held == {5: b"five"}
 
@@ -188,7 +188,7 @@ def test_who_dies_without_a_word_costs_a_time_out_and_no_answer() -> None:
     ring.world.run(2_000)
     assert found[0].owner == contact_of(1)
     assert found[0].timeouts >= 1
-    assert calm(ring) < CALM_ROUNDS
+    assert settle(ring) < SETTLE_ROUNDS
 
 
 def test_two_nodes_cannot_have_one_identifier() -> None:
@@ -217,7 +217,7 @@ def test_a_node_falsely_suspected_comes_back() -> None:
         contact_of(14) not in ring.machines[node].core.known.successors for node in (9, 11)
     )
     ring.world.heal()
-    assert calm(ring) < CALM_ROUNDS
+    assert settle(ring) < SETTLE_ROUNDS
 
 
 def test_a_ring_cut_in_two_halves_becomes_one_again() -> None:
@@ -231,19 +231,19 @@ def test_a_ring_cut_in_two_halves_becomes_one_again() -> None:
     ring.world.run(6_000)
     assert one_ordered_ring(ring)[0].startswith("2 rings")
     ring.world.heal()
-    assert calm(ring) < CALM_ROUNDS
+    assert settle(ring) < SETTLE_ROUNDS
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_a_storm_without_loss_leaves_one_ordered_ring_throughout(seed: int) -> None:
     storm = Storm(seed, drop=0)
-    assert storm.play(30) < CALM_ROUNDS
+    assert storm.play(30) < SETTLE_ROUNDS
     assert not storm.wrong
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_after_a_storm_with_loss_the_ring_is_ideal_again(seed: int) -> None:
-    assert Storm(seed, drop=0.1).play(30) < CALM_ROUNDS
+    assert Storm(seed, drop=0.1).play(30) < SETTLE_ROUNDS
 
 
 def test_look_ups_after_a_storm_are_right() -> None:

@@ -7,7 +7,7 @@ from tests.unit.runtime.admin.test_purges import DEAD, Ring
 def test_deleted_rows_are_followed_until_they_are_gone(shown):
     ring = Ring()
     node = ring.node(0)
-    node.purging.interval_s, node.purging.calm_us = 3_600, 0
+    node.purging.interval_s, node.purging.settle_us = 3_600, 0
     ring.waste()
     assert ring.world.run(100_000, lambda: node.disk_space.own.reclaimable_bytes > 1e6)
     text = shown(ring)

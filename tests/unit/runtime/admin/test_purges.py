@@ -67,7 +67,7 @@ def test_plain_garbage_waits_and_gets_no_node_passed(shown):
     assert ring.measured("anel_purge_waiting_bytes")[""] == pytest.approx(2e6, rel=0.05)
     assert ring.measured("anel_disk_reclaimable_bytes")[""] < MIB
     ring.ring.start(DEAD)
-    ring.node(0).purging.calm_us = 0
+    ring.node(0).purging.settle_us = 0
     ring.until(lambda: ring.node(0).purging.removed_bytes > MIB)
 
 

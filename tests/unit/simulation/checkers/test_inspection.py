@@ -1,4 +1,4 @@
-"""What is left over after calm is seen wherever it lies; a ring at rest has nothing."""
+"""What is left over after the liveness phase is seen wherever it lies; a ring at rest has nothing."""
 
 from collections.abc import Iterator
 

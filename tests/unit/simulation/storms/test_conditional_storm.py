@@ -60,7 +60,7 @@ def test_a_request_that_is_never_answered_is_complained_of() -> None:
         node.groups.run = lambda *_: True  # type: ignore[method-assign]
 
     run = any_scripted(calm(Workload.COUNT), parts=Parts(prepare=silence))
-    assert "after the calm" in " ".join(run.run().complaints)
+    assert "after the liveness phase" in " ".join(run.run().complaints)
 
 
 def test_what_a_node_raises_is_a_complaint_with_counts() -> None:

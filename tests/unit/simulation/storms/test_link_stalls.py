@@ -8,10 +8,10 @@ from anel.simulation.storms.conditional_storm import ScriptedConditional
 from anel.simulation.storms.link_stalls import STALLS, with_link_stalls
 from anel.simulation.workloads.conditional_clients import Workload
 
-CALM = draw_conditional_script(
+FAULTLESS = draw_conditional_script(
     2, duration_ms=500, faults=(), workloads=(Workload.COUNT,), copies=3
 )
-STALLED = with_link_stalls(CALM, CALM.partitions[0].tag)
+STALLED = with_link_stalls(FAULTLESS, FAULTLESS.partitions[0].tag)
 
 
 def has_stalls(script: Script) -> bool:
@@ -19,7 +19,7 @@ def has_stalls(script: Script) -> bool:
 
 
 def test_what_was_drawn_before_stays() -> None:
-    assert [step for step in STALLED.steps if step in CALM.steps] == list(CALM.steps)
+    assert [step for step in STALLED.steps if step in FAULTLESS.steps] == list(FAULTLESS.steps)
     assert len({step.number for step in STALLED.steps}) == len(STALLED.steps)
     assert STALLED.steps[-1].at_ms < STALLED.duration_ms
 

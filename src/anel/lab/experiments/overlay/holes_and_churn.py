@@ -145,7 +145,7 @@ def _churned(
     Return the cells of its table row, and the percentage of nodes with correct neighbours in
     each period of churn.
     """
-    calm = network.periods_until_exact(PERIODS_MAX)
+    settled = network.periods_until_exact(PERIODS_MAX)
     right = []
     for _ in range(periods):
         _replace(network, rate, random)
@@ -156,7 +156,7 @@ def _churned(
     steady = right[len(right) // 2 :]
     made, dropped = network.connections()
     cells = (
-        calm,
+        settled,
         round(sum(steady) / len(steady), 1),
         round(100 * alone, 1),
         round(hops, 1),

@@ -20,7 +20,7 @@ from anel.lab.overlay.unstructured import LINKS_WANTED, Joining
 
 CYCLON = SamplingSize(view=LINKS_WANTED, shuffle=LINKS_WANTED - 1)
 NEWCOMERS_A_CYCLE = 10
-CALM_CYCLES = 20
+SETTLED_CYCLES = 20
 CYCLON_NAME = "shuffled for ever: Cyclon"
 
 
@@ -116,10 +116,10 @@ def _shuffled(bench: Bench, size: int) -> dict[int, dict[int, None]]:
     """Grow a network with Cyclon, each new node knowing one other, and return its links."""
     random = bench.random("shuffled", size)
     views: dict[int, SampleView] = {0: SampleView(0, CYCLON)}
-    calm = cycle = 0
-    while calm < CALM_CYCLES:
+    settled = cycle = 0
+    while settled < SETTLED_CYCLES:
         cycle += 1
-        calm += len(views) == size
+        settled += len(views) == size
         for newcomer in range(len(views), min(size, len(views) + NEWCOMERS_A_CYCLE)):
             view = SampleView(newcomer, CYCLON)
             view.merge([(random.randrange(newcomer), cycle)], [])
