@@ -16,8 +16,8 @@ class Guard(NamedTuple):
     test: str
 
 
-def _story(name: str) -> str:
-    return f"tests/simulation/test_stories.py::test_a_story_ends_well[quiet-{name}]"
+def _scenario(name: str) -> str:
+    return f"tests/simulation/test_bug_scenarios.py::test_a_scenario_ends_well[quiet-{name}]"
 
 
 def _missed_entries(name: str) -> str:
@@ -34,7 +34,7 @@ PROMISES = {
         Guard(
             "A replica answers after its fsync.",
             "storage/commit.py",
-            _story("the_power_fails_while_two_disks_hang"),
+            _scenario("the_power_fails_while_two_disks_hang"),
         ),
         Guard(
             "A coordinator waits for as many replicas as the level asks for.",
@@ -49,7 +49,7 @@ PROMISES = {
         Guard(
             "A member of a Raft group counts an entry after its fsync.",
             "raft/write_batch.py",
-            _story("the_power_fails_before_any_member_has_synced_a_write"),
+            _scenario("the_power_fails_before_any_member_has_synced_a_write"),
         ),
         Guard(
             "A single node answers after its fsync.",
@@ -62,12 +62,12 @@ PROMISES = {
         Guard(
             "A hint keeps the write that a replica has missed.",
             "repair/hint_store.py",
-            _story("the_only_replica_is_down_during_a_write_at_any"),
+            _scenario("the_only_replica_is_down_during_a_write_at_any"),
         ),
         Guard(
             "A read repairs the replicas that it has asked.",
             "coordinator/read_repair.py",
-            _story("the_only_replica_with_a_write_dies_after_it_was_read"),
+            _scenario("the_only_replica_with_a_write_dies_after_it_was_read"),
         ),
         Guard(
             "Anti-entropy exchanges the rows in which replicas differ.",
@@ -138,7 +138,7 @@ PROMISES = {
         Guard(
             "A log refuses a batch that has overtaken another.",
             "doors/kafka/logs/log.py",
-            "tests/simulation/test_kafka_bugs.py::test_a_story_ends_well[batch_overtakes_another]",
+            "tests/simulation/test_kafka_bugs.py::test_a_scenario_ends_well[batch_overtakes_another]",
         ),
         Guard(
             "A batch is acknowledged after its commit, whatever `acks` says.",
@@ -157,7 +157,7 @@ PROMISES = {
         Guard(
             "A condition sees every write that its group has ordered before it.",
             "raft/evaluation.py",
-            _story("a_row_is_inserted_while_the_quorum_read_of_another_insert_is_under_way"),
+            _scenario("a_row_is_inserted_while_the_quorum_read_of_another_insert_is_under_way"),
         ),
         Guard(
             "A Raft group orders the increments of a counter.",
@@ -211,7 +211,7 @@ PROMISES = {
         Guard(
             "A node that has lost its store counts for no quorum until it is refilled.",
             "repair/refill.py",
-            _story("a_disk_is_lost_with_writes_that_one_other_replica_has"),
+            _scenario("a_disk_is_lost_with_writes_that_one_other_replica_has"),
         ),
         Guard(
             "A salvage copies the rows that can still be read.",

@@ -2,7 +2,7 @@
 
     python -m tests.of_part PART [OPTIONS OF PYTEST]
 
-These are the package's unit tests, the stories whose files import it, and the guards of the
+These are the package's unit tests, the scenarios whose files import it, and the guards of the
 README's promises whose mechanisms are in it.
 """
 
@@ -12,10 +12,10 @@ import subprocess
 import sys
 
 from tests.guards import GUARDS
-from tests.simulation.stories.all_bugs import BUGS
+from tests.simulation.scenarios.bugs.all_bugs import BUGS
 from tools.source import ROOT
 
-_STORIES = "tests/simulation/test_stories.py"
+_SCENARIOS = "tests/simulation/test_bug_scenarios.py"
 
 
 def parts() -> list[str]:
@@ -31,9 +31,11 @@ def choose(part: str) -> list[str]:
     imports_part = re.compile(rf"^from anel\.{part.replace('/', '[.]')}\b", re.MULTILINE)
     others = [guard.test for guard in GUARDS if guard.source.startswith(f"{part}/")]
     for bug in BUGS.values():
-        if imports_part.search(inspect.getsource(sys.modules[bug.story.__module__])):
-            others.append(f"{_STORIES}::test_a_story_ends_well[quiet-{bug.story.__name__}]")
-            others.append(f"{_STORIES}::test_a_story_fails_with_its_bug[quiet-{bug.name}]")
+        if imports_part.search(inspect.getsource(sys.modules[bug.scenario.__module__])):
+            others.append(
+                f"{_SCENARIOS}::test_a_scenario_ends_well[quiet-{bug.scenario.__name__}]"
+            )
+            others.append(f"{_SCENARIOS}::test_a_scenario_fails_with_its_bug[quiet-{bug.name}]")
     return [folder, *sorted({test for test in others if not test.startswith(f"{folder}/")})]
 
 

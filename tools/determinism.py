@@ -294,7 +294,7 @@ def complaints(source: Source) -> list[Complaint]:
 
 def main() -> int:
     """Print every complaint about the tree; return 1 if there is any."""
-    simulated = sources("src", "tests/simulation/storms", "tests/simulation/stories")
+    simulated = sources("src", "tests/simulation/storms", "tests/simulation/scenarios/bugs")
     found = [complaint for source in simulated for complaint in complaints(source)]
     sys.stdout.writelines(f"{complaint}\n" for complaint in found)
     return 1 if found else 0

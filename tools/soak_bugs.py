@@ -1,10 +1,10 @@
-"""Plant each bug that has a story, and say how often its storm catches it by chance.
+"""Plant each bug that has a scenario, and say how often its storm catches it by chance.
 
     python -m tools.soak_bugs                          100 seeds of each bug: over an hour of CPU
     python -m tools.soak_bugs short_read --seeds 500   more of one
     python -m tools.soak_bugs --first 1000             other seeds
 
-The stories in tests/simulation/stories guard these bugs. The rates measure the storms: if one
+The scenarios in tests/simulation/scenarios/bugs guard these bugs. The rates measure the storms: if one
 falls from release to release, the storms have become worse at finding bugs of that kind.
 """
 
@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.simulation.stories.all_bugs import BUGS
+from tests.simulation.scenarios.bugs.all_bugs import BUGS
 from tools.soak import CPU_S_MAX, commit, prepare
 
 SEEDS = 100  # Many of the bugs are caught by fewer than one seed in ten.
@@ -74,7 +74,7 @@ def rates(names: Sequence[str], seeds: range, processes: int) -> Iterator[Rate]:
 
 
 def main() -> None:
-    """Print the rates, and last how many of the bugs only their stories catch."""
+    """Print the rates, and last how many of the bugs only their scenarios catch."""
     parser = argparse.ArgumentParser(prog="python -m tools.soak_bugs", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("bugs", nargs="*", metavar="BUG", help="default: all of them")

@@ -22,7 +22,7 @@ Weights = Mapping[Callable[[], Action], float]
 TIMEOUT_S = 60  # Far above what is needed: machines that test are slow and shared.
 _ROUNDS = 4
 _DEPTHS = (1, 1, 2, 4, 12, 30)
-_STORY_REQUESTS = 12
+_SCENARIO_REQUESTS = 12
 _SHOWN_CHARS = 700
 
 
@@ -36,7 +36,7 @@ class ModelledClient(ExitStack):
         super().__init__()
         self.run, self.name, self.random = run, name, random.Random(seed)
         self.answers = 0
-        self._story: deque[tuple[int, Any]] = deque(maxlen=_STORY_REQUESTS)
+        self._scenario: deque[tuple[int, Any]] = deque(maxlen=_SCENARIO_REQUESTS)
         self._latest: dict[str, Any] = {}
 
     def create(self) -> Action:
@@ -78,7 +78,7 @@ class ModelledClient(ExitStack):
                 node, sent, waiting = self.random.randrange(self.run.kind.nodes), waiting, []
                 responses = self.exchange(node, [request for _, request in sent])
                 for (action, request), response in zip(sent, responses, strict=True):
-                    self._story.append((node, request))
+                    self._scenario.append((node, request))
                     self.answers += 1
                     if (following := _resume(action, response)) is not None:
                         assert action is actions[-1], "only the last action may be long"
@@ -98,8 +98,8 @@ class ModelledClient(ExitStack):
             raise self.difference(f"{what}, but the ring answered {_shown(found)}")
 
     def difference(self, what: str) -> Difference:
-        story = [f"to node {node}: {_shown(request)}" for node, request in self._story]
-        return Difference(f"{self.name}: {what}", story)
+        scenario = [f"to node {node}: {_shown(request)}" for node, request in self._scenario]
+        return Difference(f"{self.name}: {what}", scenario)
 
     def polling(self, what: str) -> Iterator[None]:
         """Pace a loop that waits for work which the ring does in the background."""

@@ -26,11 +26,11 @@ class Difference(Exception):  # noqa: N818 - It is a verdict.
 
     Args:
         what: The request and both answers.
-        story: The few requests before it that explain it, the oldest first.
+        scenario: The few requests before it that explain it, the oldest first.
     """
 
-    def __init__(self, what: str, story: Iterable[str] = ()) -> None:
-        super().__init__("\n".join([*story, what]))
+    def __init__(self, what: str, scenario: Iterable[str] = ()) -> None:
+        super().__init__("\n".join([*scenario, what]))
 
 
 class Disturbed(Exception):  # noqa: N818 - It is a verdict.

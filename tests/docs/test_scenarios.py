@@ -1,4 +1,4 @@
-"""Under test: the page on conflicts names every story that is played."""
+"""Under test: the page on conflicts names every scenario that is played."""
 
 from pathlib import Path
 

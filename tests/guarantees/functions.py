@@ -32,7 +32,7 @@ SECTIONS = (
                 "A discarded batch is reported to the destination for failures.",
                 _guide("services-dynamodb-errors"),
                 test="tests/simulation/test_function_bugs.py::"
-                "test_a_hard_story_ends_well[failed_batches_are_given_up]",
+                "test_a_hard_scenario_ends_well[failed_batches_are_given_up]",
                 is_confirmed=False,
             ),
             Guarantee(

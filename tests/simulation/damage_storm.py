@@ -65,7 +65,7 @@ class Change(Enum):
 
 
 class Plan(NamedTuple):
-    """What a seed draws first; a story sets it.
+    """What a seed draws first; a scenario sets it.
 
     Attributes:
         has_lone_keyspace: There is a keyspace of one copy, so no refill ends by itself.

@@ -69,21 +69,21 @@ class Gate:
 
 
 class Schedule(DynamoDbPurgeStorm):
-    """Three nodes in good weather, on which `story` runs. Nothing is purged unless it says so."""
+    """Three nodes in good weather, on which `scenario` runs. Nothing is purged unless it says so."""
 
     liveness_ms_max = 10_000
 
-    def __init__(self, story, copies=3):
+    def __init__(self, scenario, copies=3):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, keys=6, replication=copies)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
         self.ring.purge_interval_s = 0
-        self._story = story
+        self._scenario = scenario
 
     def _client(self):
         self.sdk.wait(partial(self.write, self._warm_up(), [Try(0)] * 3))
         self.wait(500)
-        self._story(self)
+        self._scenario(self)
 
     def _warm_up(self):
         """Return a transfer that starts the groups of all tables, and is cancelled."""

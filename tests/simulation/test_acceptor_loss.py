@@ -1,6 +1,6 @@
 """Voters of the ring's log that lose their disks vote again, and the log forgets no entry.
 
-Random storms seldom meet the races that the way back must survive; `stories/of_lost_acceptors.py`
+Random storms seldom meet the races that the way back must survive; `scenarios/of_lost_acceptors.py`
 does. The refill of the states of tables is in tests/unit/paxos/test_acceptor_refill.py.
 """
 

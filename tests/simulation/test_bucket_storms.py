@@ -13,7 +13,7 @@ import pytest
 from anel.doors.http.buckets.buckets import Buckets
 from anel.doors.http.buckets.context import NOTHING
 from tests.process.kit.evidence import by_length
-from tests.simulation.stories.of_buckets import bucket_storm, storm
+from tests.simulation.scenarios.bugs.of_buckets import bucket_storm, storm
 
 SEEDS = 12
 PARTS = 4

@@ -84,9 +84,9 @@ def test_a_restarted_node_announces_its_first_write(monkeypatch, is_peer_cut_off
     monkeypatch.setattr("anel.node.door_calls.DoorCalls.peer_returned", lambda *_: None)
     ring = CacheStorm(1)
     ring.start_all()
-    story = ring.loop.create_task(first_write_after_a_restart(ring, is_peer_cut_off))
-    ring.loop.run(20_000, story.done)
-    heard, waited_ms = story.result()
+    scenario = ring.loop.create_task(first_write_after_a_restart(ring, is_peer_cut_off))
+    ring.loop.run(20_000, scenario.done)
+    heard, waited_ms = scenario.result()
     assert heard[0] == "first"
     assert waited_ms < 250 + GREETING_MS_MAX * is_peer_cut_off
     ring.close()
@@ -119,9 +119,9 @@ def test_a_cache_hears_of_a_write_that_arrives_after_its_nodes_restart(monkeypat
     monkeypatch.setattr(Endpoint, "abort", Endpoint.close)  # The kernel delivers what was sent.
     ring = CacheStorm(1)
     ring.start_all()
-    story = ring.loop.create_task(write_that_outlives_its_node(ring))
-    ring.loop.run(20_000, story.done)
-    story.result()
+    scenario = ring.loop.create_task(write_that_outlives_its_node(ring))
+    ring.loop.run(20_000, scenario.done)
+    scenario.result()
     ring.close()
 
 

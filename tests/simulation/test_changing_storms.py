@@ -15,7 +15,7 @@ from anel.simulation.script import Script, draw_script, with_changes, with_purge
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.process.kit.evidence import by_length
-from tests.simulation.stories import of_ring_changes
+from tests.simulation.scenarios.bugs import of_ring_changes
 from tests.simulation.test_one_copy_storms import with_one_copy
 from tools.soak_courses import COURSES
 
@@ -56,7 +56,7 @@ KINDS: dict[str, Callable[[int], Script]] = {
     "purged conditional": purged_conditional,
 }
 # Faults under which a ring has shown a bug; the interleaving may differ
-# (docs/design/simulation.md#stories).
+# (docs/design/simulation.md#scenarios).
 REGRESSIONS = {
     ("cql", 24): "two former owners kept in step, and each found the other busy for ever",
     ("cql", 12): "who was to replace a dead node was given up, and the dead one stayed",

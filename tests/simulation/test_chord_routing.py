@@ -13,7 +13,7 @@ import pytest
 from anel.simulation.script import Script, draw_script, with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
-from tests.simulation.stories.of_chord_routing import a_range_is_used_in_another_epoch
+from tests.simulation.scenarios.bugs.of_chord_routing import a_range_is_used_in_another_epoch
 
 NODES = 8
 SEEDS = 2  # Of each kind.

@@ -7,7 +7,7 @@ from anel.programs.transactions.steps import Commit, Finish, TakeLock
 from anel.simulation.storms.redis_storm import unfinished
 from anel.simulation.workloads.client_flows import Try
 from tests.kit.redis_doors import SpreadDoors
-from tests.simulation import kafka_story, test_queue_bugs
+from tests.simulation import kafka_scenario, test_queue_bugs
 from tests.simulation.test_index_gaps import quiet  # noqa: F401 - A fixture.
 
 DAY_US = 86_400_000_000
@@ -51,24 +51,24 @@ def test_live_transactions_keep_their_locks_while_timestamps_lead():
 
 
 async def producer_vanishes(run):
-    await run.write(run.producer("id"), kafka_story.FIRST)
+    await run.write(run.producer("id"), kafka_scenario.FIRST)
 
 
 async def node_dies_before_the_markers(run):
     producer = run.producer("id")
-    await run.write(producer, kafka_story.FIRST, kafka_story.SECOND)
+    await run.write(producer, kafka_scenario.FIRST, kafka_scenario.SECOND)
     run.die_before("close_in_log")
     run.tries = [Try(0, timeout_ms=200)]
     await producer.end_transaction(commits=True)
 
 
-@pytest.mark.parametrize("story", [producer_vanishes, node_dies_before_the_markers])
-def test_an_abandoned_kafka_transaction_ends(story, monkeypatch):
+@pytest.mark.parametrize("scenario", [producer_vanishes, node_dies_before_the_markers])
+def test_an_abandoned_kafka_transaction_ends(scenario, monkeypatch):
     async def while_ahead(run):
         set_clocks(run.ring, DAY_US)
-        await story(run)
+        await scenario(run)
 
-    assert kafka_story.Story(while_ahead, monkeypatch).run().complaints == []
+    assert kafka_scenario.Scenario(while_ahead, monkeypatch).run().complaints == []
 
 
 def test_a_dead_letter_whose_mover_died_arrives(monkeypatch):
@@ -78,4 +78,4 @@ def test_a_dead_letter_whose_mover_died_arrives(monkeypatch):
         run.die_before(commands.Send)
         await run.receive("orders", 1, 0, [Try(0, timeout_ms=200)])
 
-    assert test_queue_bugs.Story(while_ahead, monkeypatch).run().complaints == []
+    assert test_queue_bugs.Scenario(while_ahead, monkeypatch).run().complaints == []

@@ -1,6 +1,6 @@
 """Groups that mix Kafka's two protocols give no partition to two members (CORRECTNESS 26, 27).
 
-`python -m tools.soak consumers --seeds 500` plays more storms. Each story is a hard schedule, which
+`python -m tools.soak consumers --seeds 500` plays more storms. Each scenario is a hard schedule, which
 must end well as the code is, and badly with each of its bugs.
 """
 
@@ -23,7 +23,7 @@ from anel.simulation.storms.kafka_storm import READERS
 from anel.simulation.workloads.client_flows import Try
 from anel.simulation.workloads.kafka_clients import RefusedError
 from anel.simulation.workloads.kafka_consumers import ClassicConsumer, Consumer
-from tests.simulation.kafka_story import SECOND, Story
+from tests.simulation.kafka_scenario import SECOND, Scenario
 from tests.simulation.test_kafka_bugs import name_of, wrap
 from tools.soak_courses import COURSES
 
@@ -38,7 +38,7 @@ def test_storms_keep_every_promise_while_members_of_both_protocols_come_and_go()
     assert counts["confirmations"] > counts["offsets"] > 0
 
 
-class Mixed(Story, ConsumerStorm):
+class Mixed(Scenario, ConsumerStorm):
     def owner(self, kind=Consumer, group=READERS, rebalance_ms=500):
         options = {"partitions": 2, "rebalance_ms": rebalance_ms}
         member = kind(self.recorder, lambda: self.tries, group, self.owners, **options)
@@ -193,12 +193,14 @@ BUGS = [
 ]
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_story_ends_well(story, monkeypatch):
-    assert Mixed(story, monkeypatch).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_scenario_ends_well(scenario, monkeypatch):
+    assert Mixed(scenario, monkeypatch).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "plant", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, plant, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "plant", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, plant, complaint, monkeypatch):
     plant(monkeypatch)
-    assert complaint in "\n".join(Mixed(story, monkeypatch).run().complaints)
+    assert complaint in "\n".join(Mixed(scenario, monkeypatch).run().complaints)

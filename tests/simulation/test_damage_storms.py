@@ -20,7 +20,7 @@ from tests.simulation.seeds import seeds
 pytestmark = pytest.mark.sim
 
 FOUND_BUGS = (328,)  # A node whose store had failed admitted a newcomer with its old view.
-TRIES = 6  # Most seeds of a story catch its bug, and the test ends with the first that does.
+TRIES = 6  # Most seeds of a scenario catch its bug, and the test ends with the first that does.
 
 
 @pytest.mark.parametrize("seed", [*seeds(10), *FOUND_BUGS])
@@ -66,7 +66,7 @@ def a_leaver_waits_for_no_disk(patch):
     patch.setattr(lost_parts, "may_pass", lambda _: False)
 
 
-STORIES = {
+SCENARIOS = {
     "leave": (Plan(), stubs_are_taken_for_proof, "last sound copies"),
     "fewer copies": (
         Plan(episodes=((Damage.ROT, Change.COPIES),)),
@@ -107,9 +107,9 @@ STORIES = {
 }
 
 
-@pytest.mark.parametrize("story", STORIES)
-def test_a_story_passes_and_catches_its_planted_bug(story, monkeypatch):
-    plan, plant, complaint = STORIES[story]
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_a_scenario_passes_and_catches_its_planted_bug(scenario, monkeypatch):
+    plan, plant, complaint = SCENARIOS[scenario]
     with monkeypatch.context() as patch:
         plant(patch)
         caught = (it for it in range(TRIES) if complaint in str(DamageStorm(it, plan).run()))

@@ -26,7 +26,7 @@ from tests.simulation.storms.disk_storm import (
 from tests.simulation.test_object_storms import (
     ALWAYS,
     A,
-    Story,
+    Scenario,
     copies_renew_nothing,
     object_is_renamed_past_every_scan,
 )
@@ -36,10 +36,10 @@ pytestmark = pytest.mark.sim
 SEEDS = (0, 1, 2, 44)  # In the last, a leader whose store is damaged refuses a write.
 
 
-class DiskStory(Story, DiskStorm):
-    def __init__(self, story):
-        super().__init__(story)
-        self.script = replace(self.script, duration_ms=12_000)  # It outlasts every story.
+class DiskScenario(Scenario, DiskStorm):
+    def __init__(self, scenario):
+        super().__init__(scenario)
+        self.script = replace(self.script, duration_ms=12_000)  # It outlasts every scenario.
 
     def _change_disks(self):
         pass
@@ -136,7 +136,7 @@ def deletions_count_as_growth(patch):
 
 
 @pytest.mark.parametrize(
-    ("story", "bug", "complaint"),
+    ("scenario", "bug", "complaint"),
     [
         (object_is_deleted_during_its_download, copies_renew_nothing, "a download of"),
         (object_is_renamed_past_every_scan, copies_renew_nothing, "has lost bytes"),
@@ -144,7 +144,7 @@ def deletions_count_as_growth(patch):
     ],
     ids=["download", "rename", "deletion"],
 )
-def test_a_hard_story_ends_badly_only_with_its_bug(story, bug, complaint, monkeypatch):
-    assert DiskStory(story).run().complaints == []
+def test_a_hard_scenario_ends_badly_only_with_its_bug(scenario, bug, complaint, monkeypatch):
+    assert DiskScenario(scenario).run().complaints == []
     bug(monkeypatch)
-    assert complaint in "\n".join(DiskStory(story).run().complaints)
+    assert complaint in "\n".join(DiskScenario(scenario).run().complaints)

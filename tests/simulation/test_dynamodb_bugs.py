@@ -1,6 +1,6 @@
 """Bugs in transactions, tokens and streams are caught by the bank's checker (CORRECTNESS 26).
 
-Each story is a schedule that is hard for the protocol. It must end well as the code is, and badly
+Each scenario is a schedule that is hard for the protocol. It must end well as the code is, and badly
 with each of its planted bugs.
 """
 
@@ -43,7 +43,7 @@ LAPSE_MS = LEASE_MS + 500  # The sweeper has acted by then.
 RECORD_GONE_MS = 62_000
 UNKNOWN = OutcomeUnknown(coordinator._SERIAL, 1, 0)
 
-# ---------------------------------------------------------------------- stories
+# ---------------------------------------------------------------------- scenarios
 
 
 def write_meets_lock(run):
@@ -272,12 +272,12 @@ def node_returns_with_an_empty_disk(run):
 BUGS = {}
 
 
-def caught(*stories_and_words):
-    """Register a bug with the stories that expose it, and words of the checker's complaint."""
+def caught(*scenarios_and_words):
+    """Register a bug with the scenarios that expose it, and words of the checker's complaint."""
 
     def register(plant):
-        *stories, words = stories_and_words
-        BUGS.update({(plant, story): words for story in stories})
+        *scenarios, words = scenarios_and_words
+        BUGS.update({(plant, scenario): words for scenario in scenarios})
         return plant
 
     return register
@@ -544,22 +544,24 @@ def lease_is_not_renewed(patch):
 # ---------------------------------------------------------------------- tests
 
 
-def complaints_of(story):
-    copies = 1 if story is commit_is_lost_with_its_only_copy else 3
-    return Schedule(story, copies).run().complaints
+def complaints_of(scenario):
+    copies = 1 if scenario is commit_is_lost_with_its_only_copy else 3
+    return Schedule(scenario, copies).run().complaints
 
 
 def name_of(function):
     return function.__name__
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for _, story in BUGS), ids=name_of)
-def test_a_hard_schedule_keeps_every_promise(story):
-    assert complaints_of(story) == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for _, scenario in BUGS), ids=name_of
+)
+def test_a_hard_schedule_keeps_every_promise(scenario):
+    assert complaints_of(scenario) == []
 
 
-@pytest.mark.parametrize(("plant", "story"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(monkeypatch, plant, story):
+@pytest.mark.parametrize(("plant", "scenario"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(monkeypatch, plant, scenario):
     plant(monkeypatch)
-    complaints = complaints_of(story)
-    assert any(BUGS[plant, story] in each for each in complaints), complaints
+    complaints = complaints_of(scenario)
+    assert any(BUGS[plant, scenario] in each for each in complaints), complaints

@@ -55,7 +55,7 @@ def test_the_storm_of_deletions_notices_outboxes_that_are_not_relayed(monkeypatc
     assert any("lacks" in it for seed in range(20) for it in DeletionStorm(seed).run())
 
 
-class Story(StreamRing):
+class Scenario(StreamRing):
     """A ring with one table of each kind."""
 
     def __init__(self, nodes=3, copies=3):
@@ -103,51 +103,55 @@ class Story(StreamRing):
 
 
 def a_coordinator_returns():
-    story = Story()
-    story.leave(AWAY)
-    story.enable_all()
-    assert all(table.is_enabled for table in story.tables)
-    story.keep_from_leading(AWAY)
-    story.come_back()
-    assert story.write_all(AWAY) == 16
-    assert not story.is_aware(AWAY)
-    return story
+    scenario = Scenario()
+    scenario.leave(AWAY)
+    scenario.enable_all()
+    assert all(table.is_enabled for table in scenario.tables)
+    scenario.keep_from_leading(AWAY)
+    scenario.come_back()
+    assert scenario.write_all(AWAY) == 16
+    assert not scenario.is_aware(AWAY)
+    return scenario
 
 
 def a_node_that_returns_is_elected():
-    story = Story()
-    story.leave(AWAY)
-    story.enable_all()
-    story.come_back()
-    members = [it for it in story.node(AWAY).groups.members.values() if it.log.ownership.owned]
-    story.world.run(WAIT_MS, lambda: any(it.lead for it in members))
-    assert not story.is_aware(AWAY)
-    story.write_all(AWAY)
-    return story
+    scenario = Scenario()
+    scenario.leave(AWAY)
+    scenario.enable_all()
+    scenario.come_back()
+    members = [
+        it for it in scenario.node(AWAY).groups.members.values() if it.log.ownership.owned
+    ]
+    scenario.world.run(WAIT_MS, lambda: any(it.lead for it in members))
+    assert not scenario.is_aware(AWAY)
+    scenario.write_all(AWAY)
+    return scenario
 
 
 def a_whole_group_is_cut_off():
-    story = Story(copies=1)
-    story.leave(AWAY)
-    story.enable_all()
-    assert story.write_all(AWAY)
-    return story
+    scenario = Scenario(copies=1)
+    scenario.leave(AWAY)
+    scenario.enable_all()
+    assert scenario.write_all(AWAY)
+    return scenario
 
 
 def ranges_move_to_a_node_that_has_not_heard():
-    story = Story(copies=1)
-    story.delays = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
-    story.start_enabler(new := story.ring.add())
-    assert story.world.run(WAIT_MS, lambda: story.delayed and story.ring.machines[new].serves)
-    story.world.run(2_000)
-    story.deaf = {new}
-    story.enable_all()
-    assert all(table.is_enabled for table in story.tables)
-    story.deliver()
-    story.world.run(3_000)
-    assert not story.is_aware(new)
-    story.write_all(new, 32)
-    return story
+    scenario = Scenario(copies=1)
+    scenario.delays = lambda _, __, message: message[0] == MessageType.GROUP_OPEN
+    scenario.start_enabler(new := scenario.ring.add())
+    assert scenario.world.run(
+        WAIT_MS, lambda: scenario.delayed and scenario.ring.machines[new].serves
+    )
+    scenario.world.run(2_000)
+    scenario.deaf = {new}
+    scenario.enable_all()
+    assert all(table.is_enabled for table in scenario.tables)
+    scenario.deliver()
+    scenario.world.run(3_000)
+    assert not scenario.is_aware(new)
+    scenario.write_all(new, 32)
+    return scenario
 
 
 def trust_the_payload(patch):
@@ -167,7 +171,7 @@ def open_with_any_schema(patch):
     patch.setattr(Member, "shares_schema", lambda *_: True)
 
 
-STORIES = {
+SCENARIOS = {
     a_coordinator_returns: trust_the_payload,
     a_node_that_returns_is_elected: lead_without_asking,
     a_whole_group_is_cut_off: skip_the_fence,
@@ -175,12 +179,12 @@ STORIES = {
 }
 
 
-@pytest.mark.parametrize("play", STORIES)
+@pytest.mark.parametrize("play", SCENARIOS)
 def test_no_write_misses_its_stream(play):
     assert play().complaints() == []
 
 
-@pytest.mark.parametrize(("play", "plant"), STORIES.items())
+@pytest.mark.parametrize(("play", "plant"), SCENARIOS.items())
 def test_a_planted_bug_is_caught(play, plant, monkeypatch):
     plant(monkeypatch)
     lacking = {it.split()[3] for it in play().complaints() if " lacks " in it}
@@ -188,63 +192,69 @@ def test_a_planted_bug_is_caught(play, plant, monkeypatch):
 
 
 def test_a_stream_is_enabling_while_keys_have_no_leader_and_then_ends_that_by_itself():
-    story = Story(copies=1)
-    story.leave(AWAY)
-    story.enable_all()
-    items, rows = story.tables
-    assert story.sdk.wait(partial(story.status, items, 1)) == "ENABLING"
-    described = story.sdk.wait(partial(story.aws, 1, "DescribeTable", TableName=items.name))
+    scenario = Scenario(copies=1)
+    scenario.leave(AWAY)
+    scenario.enable_all()
+    items, rows = scenario.tables
+    assert scenario.sdk.wait(partial(scenario.status, items, 1)) == "ENABLING"
+    described = scenario.sdk.wait(
+        partial(scenario.aws, 1, "DescribeTable", TableName=items.name)
+    )
     assert described["Table"]["TableStatus"] == "UPDATING"
-    (stream,) = streams_of(story.stored(rows))
-    refusal = story.sdk.wait(partial(story.cql, 1, ALTER))
+    (stream,) = streams_of(scenario.stored(rows))
+    refusal = scenario.sdk.wait(partial(scenario.cql, 1, ALTER))
     assert isinstance(refusal, Overloaded)
     assert "is not on yet: some keys of the table have no leader" in refusal.text
-    assert not any(streamed(story.stored(table)) for table in story.tables)
-    story.deaf = set()
-    story.come_back()
-    assert story.world.run(
-        WAIT_MS, lambda: all(streamed(story.stored(it, 1)) for it in story.tables)
+    assert not any(streamed(scenario.stored(table)) for table in scenario.tables)
+    scenario.deaf = set()
+    scenario.come_back()
+    assert scenario.world.run(
+        WAIT_MS, lambda: all(streamed(scenario.stored(it, 1)) for it in scenario.tables)
     )
-    assert story.sdk.wait(partial(story.status, items, 1)) == "ENABLED"
-    assert streamed(story.stored(rows, 1)).stream.id == stream.id
+    assert scenario.sdk.wait(partial(scenario.status, items, 1)) == "ENABLED"
+    assert streamed(scenario.stored(rows, 1)).stream.id == stream.id
 
 
 def test_a_topic_is_turned_on_before_the_first_write_to_its_keyspace():
-    story = StreamRing()
-    story.insist("CREATE TABLE app.table0 (p text PRIMARY KEY) WITH serial = true")
-    story.insist(ALTER)
-    assert streamed(story.node(1).schema.table("app", "table0"))
+    scenario = StreamRing()
+    scenario.insist("CREATE TABLE app.table0 (p text PRIMARY KEY) WITH serial = true")
+    scenario.insist(ALTER)
+    assert streamed(scenario.node(1).schema.table("app", "table0"))
 
 
 def test_a_node_that_has_not_heard_neither_deletes_a_partition_nor_replaces_the_topic():
-    story = Story()
-    story.insist("CREATE TABLE app.wide (p text, c int, PRIMARY KEY (p, c)) WITH serial = true")
-    story.leave(AWAY)
-    story.insist(alter := "ALTER TABLE app.wide WITH change_topic = true")
-    streams = streams_of(story.node(0).schema.table("app", "wide"))
-    story.keep_from_leading(AWAY)
-    story.come_back()
-    refusal = story.sdk.wait(partial(story.cql, AWAY, "DELETE FROM app.wide WHERE p = 'w1'"))
+    scenario = Scenario()
+    scenario.insist(
+        "CREATE TABLE app.wide (p text, c int, PRIMARY KEY (p, c)) WITH serial = true"
+    )
+    scenario.leave(AWAY)
+    scenario.insist(alter := "ALTER TABLE app.wide WITH change_topic = true")
+    streams = streams_of(scenario.node(0).schema.table("app", "wide"))
+    scenario.keep_from_leading(AWAY)
+    scenario.come_back()
+    refusal = scenario.sdk.wait(
+        partial(scenario.cql, AWAY, "DELETE FROM app.wide WHERE p = 'w1'")
+    )
     assert isinstance(refusal, InvalidRequest)
     assert "has a change topic" in refusal.text
-    story.sdk.wait(partial(story.cql, AWAY, alter))
-    assert streams_of(story.node(AWAY).schema.table("app", "wide")) == streams
+    scenario.sdk.wait(partial(scenario.cql, AWAY, alter))
+    assert streams_of(scenario.node(AWAY).schema.table("app", "wide")) == streams
 
 
 def test_a_deleting_table_takes_no_write_from_a_node_that_has_not_heard(monkeypatch):
     async def fail(*_):
         raise Overloaded("planted")
 
-    story = Story()
-    story.enable_all()
-    table = story.tables[0]
+    scenario = Scenario()
+    scenario.enable_all()
+    table = scenario.tables[0]
 
     def ask(through, operation, **request):
-        return story.sdk.wait(
-            partial(story.aws, through, operation, TableName=table.name, **request)
+        return scenario.sdk.wait(
+            partial(scenario.aws, through, operation, TableName=table.name, **request)
         )
 
-    story.leave(AWAY)
+    scenario.leave(AWAY)
     with monkeypatch.context() as patch:
         patch.setattr(deletion, "keep_stream", fail)
         assert ask(0, "DeleteTable")["TableDescription"]["TableStatus"] == "DELETING"
@@ -253,13 +263,15 @@ def test_a_deleting_table_takes_no_write_from_a_node_that_has_not_heard(monkeypa
         ask(0, "UpdateTable", DeletionProtectionEnabled=True).code == "ResourceInUseException"
     )
     assert ask(0, "PutItem", Item={"p": {"S": "w"}}).code == "ResourceNotFoundException"
-    story.keep_from_leading(AWAY)
-    story.come_back()
-    assert not any(story.sdk.wait(partial(story.put, table, AWAY, form)) for form in range(2))
-    story.deaf = set()
-    story.node(1).jobs.start(deletion.TableDeleter(Ring(backend_of(story.node(1)))))
-    assert story.world.run(WAIT_MS, lambda: story.stored(table) is None)
-    assert story.sdk.wait(partial(story.status, table, 1)) == "DISABLED"
+    scenario.keep_from_leading(AWAY)
+    scenario.come_back()
+    assert not any(
+        scenario.sdk.wait(partial(scenario.put, table, AWAY, form)) for form in range(2)
+    )
+    scenario.deaf = set()
+    scenario.node(1).jobs.start(deletion.TableDeleter(Ring(backend_of(scenario.node(1)))))
+    assert scenario.world.run(WAIT_MS, lambda: scenario.stored(table) is None)
+    assert scenario.sdk.wait(partial(scenario.status, table, 1)) == "DISABLED"
 
 
 class Deletion(DeletionStorm):
@@ -293,58 +305,58 @@ class Deletion(DeletionStorm):
 
 
 def test_a_deposed_leader_hides_no_outbox_from_a_deletion(monkeypatch):
-    story = Deletion(monkeypatch)
-    stored = story.node(0).schema.table(KEYSPACE, story.table.name)
+    scenario = Deletion(monkeypatch)
+    stored = scenario.node(0).schema.table(KEYSPACE, scenario.table.name)
     prefix = prefix_of(stored.id, murmur3_token(b"w1"), b"w1")
-    old = next(it for it in range(3) if story.node(it).leadership.leader_of(prefix))
-    unaware, step_down = list(story.node(old).groups.members.values()), Member.step_down
+    old = next(it for it in range(3) if scenario.node(it).leadership.leader_of(prefix))
+    unaware, step_down = list(scenario.node(old).groups.members.values()), Member.step_down
     monkeypatch.setattr(
         Member, "step_down", lambda it: None if it in unaware else step_down(it)
     )
     kinds = {it for it in MessageType if it.name.startswith("GROUP_")}
-    story.loses = lambda *link: old in link[:2] and link[2][0] in kinds
-    story.world.run(5_000)
-    assert story.sdk.wait(partial(story.put, story.table, (old + 1) % 3))
+    scenario.loses = lambda *link: old in link[:2] and link[2][0] in kinds
+    scenario.world.run(5_000)
+    assert scenario.sdk.wait(partial(scenario.put, scenario.table, (old + 1) % 3))
 
     def end_fault():
         unaware.clear()
-        story.heal()
+        scenario.heal()
 
-    story.delete(old, end_fault, monkeypatch)
-    assert story.complaints() == []
+    scenario.delete(old, end_fault, monkeypatch)
+    assert scenario.complaints() == []
 
 
 def test_a_deletion_waits_for_a_write_that_is_not_committed_yet(monkeypatch):
-    story = Deletion(monkeypatch)
-    story.delays = lambda _, __, it: it[0] == MessageType.GROUP_APPEND and b'"S":"w1"' in it
-    story.sdk.start(partial(story.put, story.table, 0))
-    assert story.world.run(WAIT_MS, lambda: story.delayed)
+    scenario = Deletion(monkeypatch)
+    scenario.delays = lambda _, __, it: it[0] == MessageType.GROUP_APPEND and b'"S":"w1"' in it
+    scenario.sdk.start(partial(scenario.put, scenario.table, 0))
+    assert scenario.world.run(WAIT_MS, lambda: scenario.delayed)
 
     def end_fault():
-        story.delays = nothing
-        while story.delayed:
-            story.world.transmit(*story.delayed.pop(0))
+        scenario.delays = nothing
+        while scenario.delayed:
+            scenario.world.transmit(*scenario.delayed.pop(0))
 
-    story.world.schedule(700 * MS, end_fault)  # Before the write's timeout.
-    story.delete(0, end_fault, monkeypatch)
-    assert story.complaints() == []
-    assert story.table.promised == ["w1"]
+    scenario.world.schedule(700 * MS, end_fault)  # Before the write's timeout.
+    scenario.delete(0, end_fault, monkeypatch)
+    assert scenario.complaints() == []
+    assert scenario.table.promised == ["w1"]
 
 
 @pytest.mark.parametrize("apart_ms", [2, 10, 40])
 def test_tables_that_are_deleted_side_by_side_are_gone_when_the_requests_return(apart_ms):
     """The drop of one lowers the version of the schema, for which the others may wait."""
-    story, names, left = StreamRing(), [f"table{it}" for it in range(8)], []
+    scenario, names, left = StreamRing(), [f"table{it}" for it in range(8)], []
     stream = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
     for name in names:
-        story.sdk.succeed("CreateTable", definition(name, StreamSpecification=stream))
+        scenario.sdk.succeed("CreateTable", definition(name, StreamSpecification=stream))
 
     async def delete(through, name):
-        await story.aws(through, "DeleteTable", TableName=name)
-        left.append(story.node(through).schema.table(KEYSPACE, name) and name)
+        await scenario.aws(through, "DeleteTable", TableName=name)
+        left.append(scenario.node(through).schema.table(KEYSPACE, name) and name)
 
     for number, name in enumerate(names):
-        story.sdk.start(partial(delete, number % 3, name))
-        story.world.run(apart_ms)
-    assert story.world.run(WAIT_MS, lambda: len(left) == len(names))
+        scenario.sdk.start(partial(delete, number % 3, name))
+        scenario.world.run(apart_ms)
+    assert scenario.world.run(WAIT_MS, lambda: len(left) == len(names))
     assert not any(left)

@@ -176,14 +176,14 @@ def test_storms_lose_no_event_and_invent_none():
     assert min(counts["events"], counts["refused"]) > 20
 
 
-class Story(EventStorm):
-    """Three nodes in good weather, whose only faults are those of a story."""
+class Scenario(EventStorm):
+    """Three nodes in good weather, whose only faults are those of a scenario."""
 
-    def __init__(self, story):
+    def __init__(self, scenario):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
-        options = replace(script.options, replication=getattr(story, "replication", 3))
+        options = replace(script.options, replication=getattr(scenario, "replication", 3))
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
-        self._client = partial(self.sdk.wait, partial(story, self))
+        self._client = partial(self.sdk.wait, partial(scenario, self))
 
 
 async def a_node_dies_while_it_sends(run):
@@ -267,12 +267,14 @@ def name_of(value):
     return getattr(value, "__name__", "")
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_hard_story_ends_well(story):
-    assert Story(story).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_hard_scenario_ends_well(scenario):
+    assert Scenario(scenario).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "bug", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, bug, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "bug", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, bug, complaint, monkeypatch):
     bug(monkeypatch)
-    assert complaint in "\n".join(Story(story).run().complaints)
+    assert complaint in "\n".join(Scenario(scenario).run().complaints)

@@ -1,6 +1,6 @@
 """Bugs in the delivery to functions are caught by the storm's checker (CORRECTNESS 26).
 
-Each story is a hard schedule. It must end well as the code is, and badly with each of its bugs.
+Each scenario is a hard schedule. It must end well as the code is, and badly with each of its bugs.
 """
 
 from dataclasses import replace
@@ -20,21 +20,21 @@ from anel.simulation.workloads.client_flows import Try
 RETRIED = [Try()] * 6
 
 
-class Story(QueueStorm):
-    """Three nodes in good weather, whose handlers fail only when the story says so."""
+class Scenario(QueueStorm):
+    """Three nodes in good weather, whose handlers fail only when the scenario says so."""
 
-    def __init__(self, story):
+    def __init__(self, scenario):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, replication=3)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
-        self._story = story
+        self._scenario = scenario
         settings = {"batch_size": 100, "batch_window_s": 0, "bisect": False, "retries": -1}
-        settings |= {"on_failure": "", **getattr(story, "settings", {})}
+        settings |= {"on_failure": "", **getattr(scenario, "settings", {})}
         self.functions.count = structs.replace(self.functions.count, **settings)
         self.functions.failure_rate, self.functions.durations_ms = 0, [1]
 
     def _client(self):
-        self.sdk.wait(partial(self._story, self))
+        self.sdk.wait(partial(self._scenario, self))
 
     def _judge(self, healed_ms):
         """Judge the functions alone, which saves the storm's half minute at rest."""
@@ -182,12 +182,14 @@ def name_of(value):
     return getattr(value, "__name__", "")
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_hard_story_ends_well(story):
-    assert Story(story).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_hard_scenario_ends_well(scenario):
+    assert Scenario(scenario).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "bug", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, bug, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "bug", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, bug, complaint, monkeypatch):
     bug(monkeypatch)
-    assert complaint in "\n".join(Story(story).run().complaints)
+    assert complaint in "\n".join(Scenario(scenario).run().complaints)

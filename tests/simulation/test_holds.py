@@ -169,29 +169,29 @@ def ignores_entries_in_flight(patch):
 
 
 @pytest.mark.parametrize(
-    "story",
+    "scenario",
     [
         appends_to_a_key_that_a_long_command_has_read,
         appends_to_a_key_that_it_reads_later,
         has_an_append_in_flight_when_it_reads_the_key,
     ],
 )
-def test_no_write_is_lost_beside_a_long_command(ring, story):
-    assert story(ring)
+def test_no_write_is_lost_beside_a_long_command(ring, scenario):
+    assert scenario(ring)
 
 
 @pytest.mark.parametrize(
-    ("plant", "story"),
+    ("plant", "scenario"),
     [
         (holds_only_its_first_partition, appends_to_a_key_that_a_long_command_has_read),
         (ignores_entries_in_flight, has_an_append_in_flight_when_it_reads_the_key),
     ],
 )
 def test_a_planted_bug_that_lets_a_conflicting_write_pass_is_caught(
-    ring, monkeypatch, plant, story
+    ring, monkeypatch, plant, scenario
 ):
     plant(monkeypatch)
-    assert not story(ring)
+    assert not scenario(ring)
 
 
 def test_a_long_read_sees_all_of_a_passing_transaction_or_nothing(ring):

@@ -11,8 +11,8 @@ from anel.coordinator.coordinator import Coordinator
 from anel.data.consistency import ConsistencyLevel
 from anel.internode.messages import MessageType
 from tests.kit.ring import QUORUM, WAIT_MS
+from tests.simulation.scenarios.bugs.plain_ring import PlainRing
 from tests.simulation.seeds import seeds
-from tests.simulation.stories.plain_ring import PlainRing
 
 pytestmark = pytest.mark.sim
 

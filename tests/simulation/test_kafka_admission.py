@@ -9,7 +9,7 @@ from anel.doors.kafka.apis.produce import PRODUCE
 from anel.limits import ADMISSION_WINDOW_MIN
 from anel.simulation.checkers.kafka import SOURCE
 from tests.kit.kafka import batch, request_frame
-from tests.simulation.kafka_story import Story
+from tests.simulation.kafka_scenario import Scenario
 
 
 def produce(acks):
@@ -25,7 +25,7 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
 ):
     seen = []
 
-    async def story(run):
+    async def scenario(run):
         async def next_offset():
             *_, response = await run.wire.call(PRODUCE, produce(1), run.tries, [])
             return response["topics"][0]["partitions"][0]["base_offset"]
@@ -47,7 +47,7 @@ def test_only_a_producer_that_has_given_up_loses_its_batches(
         await run.wire.sleep(2_000)
         seen.extend((await next_offset() - first - 1, admission.dropped))
 
-    Story(story, monkeypatch).run()
+    Scenario(scenario, monkeypatch).run()
     assert seen == [stored, int(not stored)]
 
 
@@ -67,7 +67,7 @@ def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
     """The node finds its client gone either after a pause, or while it stores a batch."""
     seen = []
 
-    async def story(run):
+    async def scenario(run):
         async def next_offset():
             *_, response = await run.wire.call(PRODUCE, produce(1), run.tries, [])
             return response["topics"][0]["partitions"][0]["base_offset"]
@@ -92,5 +92,5 @@ def test_only_batches_without_acks_outlive_an_abandoned_request_before_them(
         await run.wire.sleep(2_000)
         seen.append(await next_offset() - first - 1)
 
-    Story(story, monkeypatch).run()
+    Scenario(scenario, monkeypatch).run()
     assert seen == [stored]

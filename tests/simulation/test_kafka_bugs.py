@@ -1,6 +1,6 @@
 """Bugs in Kafka's logs, groups and transactions are caught by the storm's checker (CORRECTNESS 26).
 
-Each story is a hard schedule. It must end well as the code is, and badly with each of its bugs.
+Each scenario is a hard schedule. It must end well as the code is, and badly with each of its bugs.
 """
 
 from contextlib import suppress
@@ -22,7 +22,7 @@ from anel.simulation.storms.kafka_storm import READERS
 from anel.simulation.workloads.client_flows import Try
 from anel.simulation.workloads.kafka_clients import RefusedError
 from tests.kit.planted_bugs import commits_are_dropped, first_batch_is_not_stored
-from tests.simulation.kafka_story import FIRST, SECOND, Story
+from tests.simulation.kafka_scenario import FIRST, SECOND, Scenario
 
 
 async def first_try_arrives_late(run):
@@ -244,12 +244,14 @@ def name_of(value):
     return getattr(value, "__name__", "")
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_story_ends_well(story, monkeypatch):
-    assert Story(story, monkeypatch).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_scenario_ends_well(scenario, monkeypatch):
+    assert Scenario(scenario, monkeypatch).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "plant", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, plant, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "plant", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, plant, complaint, monkeypatch):
     plant(monkeypatch)
-    assert complaint in "\n".join(Story(story, monkeypatch).run().complaints)
+    assert complaint in "\n".join(Scenario(scenario, monkeypatch).run().complaints)

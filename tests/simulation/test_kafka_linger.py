@@ -8,7 +8,7 @@ from anel.doors.kafka.logs import linger
 from anel.doors.kafka.logs.appends import Appends
 from anel.flow import gather
 from anel.simulation.workloads.client_flows import Try
-from tests.simulation.kafka_story import FIRST, Story
+from tests.simulation.kafka_scenario import FIRST, Scenario
 from tests.simulation.test_kafka_bugs import wrap
 
 BATCHES = 40
@@ -31,7 +31,7 @@ def play(producers, batches=BATCHES):
         for _ in range(batches):
             await producer.produce(FIRST, [run.recorder.new_name("v")])
 
-    async def story(run):
+    async def scenario(run):
         clients = [run.producer() for _ in range(producers)]
         for client in clients:
             await client.init()
@@ -41,7 +41,7 @@ def play(producers, batches=BATCHES):
     with pytest.MonkeyPatch.context() as patch:
         wrap(patch, Appends, "_run", count)
         wrap(patch, linger.Linger, "wait", measure)
-        run = Story(story, patch)
+        run = Scenario(scenario, patch)
         assert run.run().complaints == []
     assert sum(sizes) == producers * batches
     return sizes, waits_ms

@@ -1,6 +1,6 @@
 """Batches that move into parts are neither lost nor left behind (CORRECTNESS 26 and 27).
 
-With ANEL_LONG=1 there are 400 storms. Each story must end well as the code is, and badly with its
+With ANEL_LONG=1 there are 400 storms. Each scenario must end well as the code is, and badly with its
 bug.
 """
 
@@ -19,7 +19,7 @@ from anel.errors import Overloaded
 from anel.flow import Flow, Signal
 from anel.simulation.workloads.client_flows import Try
 from tests.process.kit.evidence import by_length
-from tests.simulation.kafka_story import FIRST, Story
+from tests.simulation.kafka_scenario import FIRST, Scenario
 from tests.simulation.parts_storm import PartsStorm, count_all_appends_as_large, hurry
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.test_kafka_bugs import name_of, wrap
@@ -54,7 +54,7 @@ def test_a_backup_amid_moves_has_every_part_that_its_logs_use(seed, monkeypatch)
     assert storm.run().complaints == []
 
 
-class PartsStory(Story, PartsStorm):
+class PartsScenario(Scenario, PartsStorm):
     def stall_after(self, owner, step):
         """Hold up the first flow that has taken a step; return the signal that lets it go on."""
         original, go_on = getattr(owner, step), Signal()
@@ -203,17 +203,19 @@ BUGS = [
 ]
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_story_ends_well(story, monkeypatch):
-    run = PartsStory(story, monkeypatch)
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_scenario_ends_well(scenario, monkeypatch):
+    run = PartsScenario(scenario, monkeypatch)
     assert run.run().complaints == []
     assert run.counts()["parts"]
 
 
-@pytest.mark.parametrize(("story", "plant", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, plant, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "plant", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, plant, complaint, monkeypatch):
     plant(monkeypatch)
-    assert complaint in "\n".join(PartsStory(story, monkeypatch).run().complaints)
+    assert complaint in "\n".join(PartsScenario(scenario, monkeypatch).run().complaints)
 
 
 def test_an_append_whose_part_fails_is_kept_as_rows_and_reported(monkeypatch, caplog):
@@ -224,7 +226,7 @@ def test_an_append_whose_part_fails_is_kept_as_rows_and_reported(monkeypatch, ca
         raise Overloaded("no room")
 
     wrap(monkeypatch, appends.Appends, "_write_part", fail)
-    assert PartsStory(append_as_parts, monkeypatch).run().complaints == []
+    assert PartsScenario(append_as_parts, monkeypatch).run().complaints == []
     assert counted[-1]["anel_kafka_append_part_failures_total"] == len(counted) == 4
     assert "since their part failed" in caplog.text
 
@@ -232,7 +234,7 @@ def test_an_append_whose_part_fails_is_kept_as_rows_and_reported(monkeypatch, ca
 def test_a_part_is_on_a_quorum_of_disks_even_if_no_other_write_waits_for_that(monkeypatch):
     synced = []
 
-    async def story(run):
+    async def scenario(run):
         for machine in run.ring.machines:
             store = machine.store
             store.commit.durability, store.commit.tracks, store.waits = "none", False, False
@@ -248,14 +250,14 @@ def test_a_part_is_on_a_quorum_of_disks_even_if_no_other_write_waits_for_that(mo
         wrap(monkeypatch, LogParts, "write", write)
         await run.append()
 
-    assert PartsStory(story, monkeypatch).run().complaints == []
+    assert PartsScenario(scenario, monkeypatch).run().complaints == []
     assert sum(synced[:3]) >= 2
 
 
 def test_the_logs_of_a_node_move_in_turn(monkeypatch):
     monkeypatch.setattr(keeper, "KAFKA_MOVERS_MAX", 1)
 
-    async def story(run):
+    async def scenario(run):
         go_on = run.stall_after(Keeper, "write_parts")
         await run.append()
         ring, key = run.stalled._ring, run.stalled._key
@@ -266,4 +268,4 @@ def test_the_logs_of_a_node_move_in_turn(monkeypatch):
         await run.wire.sleep(_MOVED_MS)
         assert keeper._MOVERS[ring.backend] == []
 
-    assert PartsStory(story, monkeypatch).run().complaints == []
+    assert PartsScenario(scenario, monkeypatch).run().complaints == []

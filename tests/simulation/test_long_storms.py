@@ -20,7 +20,7 @@ from tests.simulation.seeds import seeds
 SEEDS = by_length(2, 4)
 DIGESTS = 40
 DIGEST_PARTS = 4
-# By (seed, CQL), faults under which a ring has shown a bug (docs/design/simulation.md#stories).
+# By (seed, CQL), faults under which a ring has shown a bug (docs/design/simulation.md#scenarios).
 REGRESSIONS = {
     (204, False): "the checker took a copy that a damaged disk lost for one never made",
     (249, False): "a ring whose damaged disk had not been found out was taken for healed",

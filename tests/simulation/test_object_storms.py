@@ -1,7 +1,7 @@
 """S3's objects keep their promises through storms, and the storm's checker catches planted bugs.
 
 `python -m tools.soak objects --seeds 1000` plays more; `anel sim --objects --seed 7` shows one.
-Each story is a hard schedule. It must end well as the code is, and badly with each of its bugs.
+Each scenario is a hard schedule. It must end well as the code is, and badly with each of its bugs.
 """
 
 from collections import Counter
@@ -51,24 +51,24 @@ def test_storms_keep_every_promise():
         assert counts[event] >= 2, event
 
 
-class Story(ObjectStorm):
+class Scenario(ObjectStorm):
     """Three nodes in good weather, with one client that also decides when the sweeper runs."""
 
-    def __init__(self, story):
+    def __init__(self, scenario):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, replication=3, keys=2)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
-        self._story = story
+        self._scenario = scenario
         self.during_scan = None
 
     def _client(self):
-        self.flows.wait(partial(self._story, self))
+        self.flows.wait(partial(self._scenario, self))
 
     async def _keep_sweeping(self):
         pass
 
     async def in_use(self, parts):
-        """A scan that the story interrupts is as unlucky as can be: it sees no reference."""
+        """A scan that the scenario interrupts is as unlucky as can be: it sees no reference."""
         if self.during_scan is None:
             return await super().in_use(parts)
         during_scan, self.during_scan = self.during_scan, None
@@ -261,12 +261,14 @@ def name_of(value):
     return getattr(value, "__name__", "")
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_hard_story_ends_well(story):
-    assert Story(story).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_hard_scenario_ends_well(scenario):
+    assert Scenario(scenario).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "bug", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, bug, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "bug", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, bug, complaint, monkeypatch):
     bug(monkeypatch)
-    assert complaint in "\n".join(Story(story).run().complaints)
+    assert complaint in "\n".join(Scenario(scenario).run().complaints)

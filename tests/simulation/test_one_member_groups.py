@@ -11,8 +11,8 @@ from anel.simulation.script import with_changes
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.process.kit.evidence import by_length
+from tests.simulation.scenarios.bugs.of_raft import acked_before_the_sync
 from tests.simulation.seeds import seeds
-from tests.simulation.stories.of_raft import acked_before_the_sync
 
 SEEDS = by_length(2, 5)
 REGRESSIONS = {

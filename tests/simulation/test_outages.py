@@ -33,7 +33,7 @@ def test_no_live_row_is_dropped_too_early_and_every_key_is_served_again(seed):
     assert outage_storm(seed).run().complaints == []
 
 
-class Story(OutageStorm):
+class Scenario(OutageStorm):
     """A storm's ring, clients and checkers, with faults that the test chooses."""
 
     def __init__(self, nodes, plot=Plot.OVERLAP, *, has_careless_judges=False, **settings):
@@ -59,7 +59,7 @@ class Story(OutageStorm):
         return node_of(self.machines[index])
 
     def until(self, holds):
-        self._reach("the story is stuck", holds)
+        self._reach("the scenario is stuck", holds)
 
     def passes(self, *indexes):
         """Ask for a purge, and return whether the ring passes some nodes."""
@@ -123,45 +123,45 @@ class Story(OutageStorm):
 
 @pytest.mark.parametrize("is_refill", [True, False])
 def test_no_node_is_passed_while_another_still_copies(is_refill):
-    story = Story(3)
-    story.kill_one_during_a_copy(is_refill=is_refill)
-    assert not story.passes(1)
-    assert ("still copying" if is_refill else "still sending rows") in story.obstacle(1)
-    story._hold_up()
-    assert story.passes(1)
+    scenario = Scenario(3)
+    scenario.kill_one_during_a_copy(is_refill=is_refill)
+    assert not scenario.passes(1)
+    assert ("still copying" if is_refill else "still sending rows") in scenario.obstacle(1)
+    scenario._hold_up()
+    assert scenario.passes(1)
 
 
 def test_no_node_of_a_site_that_is_cut_off_is_passed():
-    story = Story(5, Plot.SITE)
-    story._cut_off(story.machines[3:])
-    assert not story.passes(3)
-    assert story.obstacle(3) == "all nodes of datacenter dc1 are down"
+    scenario = Scenario(5, Plot.SITE)
+    scenario._cut_off(scenario.machines[3:])
+    assert not scenario.passes(3)
+    assert scenario.obstacle(3) == "all nodes of datacenter dc1 are down"
 
 
 def test_the_majority_of_a_misplaced_group_is_neither_passed_nor_taken_out_nor_forgotten():
-    story = Story(5, forget_after_s=15)
-    story.cut_two_off_during_a_return()
-    epoch = story.rules.view.epoch
-    assert not story.passes(3)
-    assert not story.passes(4)
-    assert story.rules.view.epoch == epoch
-    assert "Raft group that holds some rows has no majority" in story.obstacle(3)
-    assert story.node(0).healing.obstacle == story.obstacle(3)
-    assert "no Raft group serves" in story.verdict().effect
+    scenario = Scenario(5, forget_after_s=15)
+    scenario.cut_two_off_during_a_return()
+    epoch = scenario.rules.view.epoch
+    assert not scenario.passes(3)
+    assert not scenario.passes(4)
+    assert scenario.rules.view.epoch == epoch
+    assert "Raft group that holds some rows has no majority" in scenario.obstacle(3)
+    assert scenario.node(0).healing.obstacle == scenario.obstacle(3)
+    assert "no Raft group serves" in scenario.verdict().effect
     # Together, since the ring may rightly forget one of them once the other has freed the group.
-    story._bring_back(story.machines[3:])
-    assert story.ends_well()
+    scenario._bring_back(scenario.machines[3:])
+    assert scenario.ends_well()
 
 
 def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
     monkeypatch.setattr(healing_watch, "BLOCKED_S", 5)
-    story = Story(5)
-    story.cut_two_off_during_a_return()
+    scenario = Scenario(5)
+    scenario.cut_two_off_during_a_return()
     with monkeypatch.context() as patch:  # A stored view may hold such a change.
         patch.setattr(validator, "_stuck_groups", lambda _: None)
-        story.until(lambda: story.rules.view.change)
-    story.until(lambda: not story.rules.view.change)
-    assert story.rules.counts["changes rolled back"] == 2
+        scenario.until(lambda: scenario.rules.view.change)
+    scenario.until(lambda: not scenario.rules.view.change)
+    assert scenario.rules.counts["changes rolled back"] == 2
 
 
 # ------------------------------------------------------------------ after a wrong mark
@@ -169,76 +169,80 @@ def test_a_healing_that_such_a_group_blocks_is_rolled_back(monkeypatch):
 
 @pytest.mark.parametrize("is_refill", [True, False])
 def test_a_wrongly_passed_node_keeps_one_of_the_last_two_copies(is_refill):
-    story = Story(3, has_careless_judges=True)
-    story.kill_one_during_a_copy(is_refill=is_refill)
-    assert story.passes(1)
-    story.world.run(2 * OUTAGE_MS)  # The purge goes as far as it can.
-    assert story.ends_well()
+    scenario = Scenario(3, has_careless_judges=True)
+    scenario.kill_one_during_a_copy(is_refill=is_refill)
+    assert scenario.passes(1)
+    scenario.world.run(2 * OUTAGE_MS)  # The purge goes as far as it can.
+    assert scenario.ends_well()
 
 
 def test_it_keeps_that_copy_in_a_ring_that_has_once_accepted_a_loss():
-    story = Story(3, has_careless_judges=True)
-    story.node(2).passed_node.accept_loss()
-    story.until(lambda: story.rules.view.accepted_losses)
-    story.until(lambda: all(story.node(at).groups.is_in_place() for at in range(3)))
-    story.kill_one_during_a_copy(is_refill=False)
-    assert story.passes(1)
-    story._crash(story.machines[2:])
-    story._bring_back(story.machines[1:2])
-    story.world.run(OUTAGE_MS)
-    obstacle = story.node(1).passed_node.obstacle
-    story._recover()
-    assert [it for it in story.ring.complaints if "accepted a loss by itself" not in it] == []
+    scenario = Scenario(3, has_careless_judges=True)
+    scenario.node(2).passed_node.accept_loss()
+    scenario.until(lambda: scenario.rules.view.accepted_losses)
+    scenario.until(lambda: all(scenario.node(at).groups.is_in_place() for at in range(3)))
+    scenario.kill_one_during_a_copy(is_refill=False)
+    assert scenario.passes(1)
+    scenario._crash(scenario.machines[2:])
+    scenario._bring_back(scenario.machines[1:2])
+    scenario.world.run(OUTAGE_MS)
+    obstacle = scenario.node(1).passed_node.obstacle
+    scenario._recover()
+    assert [
+        it for it in scenario.ring.complaints if "accepted a loss by itself" not in it
+    ] == []
     assert "only a minority" in obstacle
 
 
 def test_a_drop_of_one_of_the_last_two_copies_is_caught(monkeypatch):
     monkeypatch.setattr(PassedNode, "_count_witnesses", lambda *_: {})
-    story = Story(3, has_careless_judges=True)
-    story.kill_one_during_a_copy()
-    assert story.passes(1)
-    assert not story.ends_well()
-    assert "passing drops a live row" in story.ring.complaints[0]
+    scenario = Scenario(3, has_careless_judges=True)
+    scenario.kill_one_during_a_copy()
+    assert scenario.passes(1)
+    assert not scenario.ends_well()
+    assert "passing drops a live row" in scenario.ring.complaints[0]
 
 
 def test_a_ring_that_wrong_marks_have_left_stuck_serves_again_after_a_restart(monkeypatch):
-    story = Story(5, has_careless_judges=True)
-    story.strand_two(monkeypatch)
-    assert not story._serves_all_keys()
+    scenario = Scenario(5, has_careless_judges=True)
+    scenario.strand_two(monkeypatch)
+    assert not scenario._serves_all_keys()
     monkeypatch.undo()
-    for machine in story.machines:
-        story._bounce(machine, 100)
-    assert story.ends_well()
+    for machine in scenario.machines:
+        scenario._bounce(machine, 100)
+    assert scenario.ends_well()
 
 
 def test_a_purge_that_only_some_nodes_could_close_does_not_keep_a_ring_stuck():
-    story = Story(5, has_careless_judges=True)
-    story.cut_two_off_during_a_return()
-    assert story.passes(3, 4)
-    purge = story.node(0).serial_purging
+    scenario = Scenario(5, has_careless_judges=True)
+    scenario.cut_two_off_during_a_return()
+    assert scenario.passes(3, 4)
+    purge = scenario.node(0).serial_purging
     purge._is_held = lambda: False  # As if none of its own ranges had moved.
-    story.until(lambda: purge.progress.phase == Phase.CLOSED)
-    assert story.ends_well()
+    scenario.until(lambda: purge.progress.phase == Phase.CLOSED)
+    assert scenario.ends_well()
 
 
 @pytest.mark.parametrize("stays_in_groups", [False, True])
 def test_keys_serve_again_after_the_loss_of_their_last_writes_is_accepted(
     stays_in_groups, monkeypatch
 ):
-    story = Story(5, has_careless_judges=True)
-    story.strand_two(monkeypatch)
-    passed = [story.node(index).passed_node for index in (3, 4)]
+    scenario = Scenario(5, has_careless_judges=True)
+    scenario.strand_two(monkeypatch)
+    passed = [scenario.node(index).passed_node for index in (3, 4)]
     if stays_in_groups:  # The nodes drop their logs, but remain members of their groups.
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(PassedNode, "_leave_groups", lambda _: None)
             for each in passed:
                 each.accept_loss()
-            story.until(lambda: story.verdict().findings[0].remedy.count("accept-loss") == 2)
-            story.world.run(OUTAGE_MS)
-        assert story.verdict().state is State.FAILING
+            scenario.until(
+                lambda: scenario.verdict().findings[0].remedy.count("accept-loss") == 2
+            )
+            scenario.world.run(OUTAGE_MS)
+        assert scenario.verdict().state is State.FAILING
     for each in passed:
         assert each.has_loss_to_accept
         each.accept_loss()
-        story.world.run(3_000)
-    story.until(story._serves_all_keys)
-    story.until(lambda: story.verdict().state is State.WELL)
+        scenario.world.run(3_000)
+    scenario.until(scenario._serves_all_keys)
+    scenario.until(lambda: scenario.verdict().state is State.WELL)

@@ -1,4 +1,4 @@
-"""Under test: each safeguard of CORRECTNESS 33, by a story that ends badly without it."""
+"""Under test: each safeguard of CORRECTNESS 33, by a scenario that ends badly without it."""
 
 from collections.abc import Callable
 from functools import partial
@@ -37,8 +37,8 @@ RAFT = {kind for kind in MessageType if kind.name.startswith("GROUP_")} - {
 PROBES = {MessageType.PING, MessageType.PING | REPLY}
 
 
-class Story(PassingRing):
-    """A ring with one Raft group, and the steps that the stories share."""
+class Scenario(PassingRing):
+    """A ring with one Raft group, and the steps that the scenarios share."""
 
     def __init__(self) -> None:
         super().__init__(ring={"group_layout": "per-set"}, heal_after_s=HEAL_S)
@@ -118,11 +118,11 @@ def _before(owner: object, method: str, event: Callable[[], None]) -> None:
     setattr(owner, method, call)
 
 
-# ------------------------------------------------------------------ the stories
+# ------------------------------------------------------------------ the scenarios
 
 
 def a_node_returns():
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     ring.purge_without(0)
     ring.bring_back(0)
@@ -130,7 +130,7 @@ def a_node_returns():
 
 
 def the_power_fails_after_the_drop():
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     ring.purge_without(0)
     ring.bring_back(0)
@@ -145,7 +145,7 @@ def the_power_fails_after_the_drop():
 
 
 def a_late_page_arrives_during_the_drop():
-    ring = Story()
+    ring = Scenario()
     pages = ring.snapshot_pages(1, ring.records(1))
     ring.stop(0)
     ring.purge_without(0)
@@ -156,7 +156,7 @@ def a_late_page_arrives_during_the_drop():
 
 
 def a_deposed_leader_sends_a_page():
-    ring = Story()
+    ring = Scenario()
     ring.cut_off(0)
     ring.purge_without(0)
     ring.receive(1, 0, ring.snapshot_pages(0, ring.records(0)))
@@ -164,7 +164,7 @@ def a_deposed_leader_sends_a_page():
 
 
 def only_raft_reaches_a_passed_node():
-    ring = Story()
+    ring = Scenario()
     ring.cut_off(0)
     ring.purge_without(0)
     ring.loses = lambda one, other, sent: 0 in (one, other) and sent[0] not in RAFT | PROBES
@@ -174,14 +174,14 @@ def only_raft_reaches_a_passed_node():
 
 
 def a_backup_has_the_copy_of_a_passed_node():
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     ring.purge_without(0)
     return _has_gone(ring, [MemoryCopy(ring.machine(index).store) for index in range(3)])
 
 
 def a_backup_has_an_old_image():
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     image = MemoryCopy(ring.machine(0).store)
     ring.purge_without(0)
@@ -198,7 +198,7 @@ def _has_gone(ring, stores):
 
 
 def it_hears_of_a_purge_before_its_second_mark():
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     assert ring.is_marked(0)
     ring.bring_back(0)
@@ -217,7 +217,7 @@ def it_hears_of_a_purge_before_its_second_mark():
 
 def only_a_shorter_log_is_left():
     """Nodes 0 and 2 commit a write. Node 2 forgets it, and then node 0 dies."""
-    ring = Story()
+    ring = Scenario()
     ring.lose(RAFT, between=(0, 1))
     assert ring.ask(0, "SET kept 2") == "OK"
     ring.stop(2)
@@ -233,9 +233,9 @@ def only_a_shorter_log_is_left():
     return ring.leaders()
 
 
-def _overtake_a_return_with_the_rows() -> Story:
+def _overtake_a_return_with_the_rows() -> Scenario:
     """Node 0 has missed no purge when it asks to end its mark, but has when that is decided."""
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     with Patch.context() as patch:
         patch.setattr(SerialPurging, "_is_due", lambda *_: False)
@@ -271,7 +271,7 @@ def a_backup_has_the_copy_of_such_a_node():
 
 def a_witness_has_lost_its_disk():
     """Return how many rows the new disk has when the passed node drops its own."""
-    ring = Story()
+    ring = Scenario()
     ring.stop(0)
     ring.purge_without(0)
     ring.ring.lose_disk(ring.indexes[1])
@@ -281,7 +281,7 @@ def a_witness_has_lost_its_disk():
 
 
 def a_node_is_elected_right_after_its_return():
-    ring = Story()
+    ring = Scenario()
     ring.stop(2)
     assert ring.is_marked(2)
     ring.bring_back(2)
@@ -295,7 +295,7 @@ def a_node_is_elected_right_after_its_return():
 def a_plain_row_is_deleted_meanwhile():
     with Patch.context() as patch:
         patch.setattr(simulated_ring, "HINTS_BYTES_MAX_PER_NODE", 0)
-        ring = Story()
+        ring = Scenario()
     ring.create_table(3, "WITH gc_grace_seconds = 0")
     ring.stop(0)
     ring.cql(1, "DELETE FROM k.t WHERE p = 1", ConsistencyLevel.QUORUM)
@@ -306,7 +306,7 @@ def a_plain_row_is_deleted_meanwhile():
 
 
 def the_only_replica_of_a_range_dies():
-    ring = Story()
+    ring = Scenario()
     ring.create_table(1, "WITH serial = true")
     ring.stop(2)
     ring.is_marked(2, AMPLE_MS)
@@ -315,9 +315,9 @@ def the_only_replica_of_a_range_dies():
     return isinstance(ring.cql(0, "SELECT p FROM k.t"), Rows)
 
 
-def _stop_the_witnesses() -> Story:
+def _stop_the_witnesses() -> Scenario:
     """Node 2 hears of its mark, and the others die before it asks them."""
-    ring = Story()
+    ring = Scenario()
     ring.stop(2)
     assert ring.is_marked(2)
     ring.lose({MessageType.GROUP_RANGES})
@@ -329,7 +329,7 @@ def _stop_the_witnesses() -> Story:
     return ring
 
 
-def _empty_their_disks(ring: Story) -> None:
+def _empty_their_disks(ring: Scenario) -> None:
     for index in ring.indexes[:2]:
         ring.ring.lose_disk(index)
 
@@ -359,7 +359,7 @@ def the_loss_of_all_other_copies_is_accepted():
 
 
 def an_old_image_is_put_back_after_the_return():
-    ring = Story()
+    ring = Scenario()
     image = ring.machine(0).store.copy()
     ring.stop(0)
     ring.purge_without(0)
@@ -498,15 +498,15 @@ CASES: list[tuple[Callable[[], object], object, Callable[[Patch], None], object]
         "1",
     ),
 ]
-"""Each story with its outcome, and a bug with the outcome that it causes."""
+"""Each scenario with its outcome, and a bug with the outcome that it causes."""
 
 
-@pytest.mark.parametrize(("story", "outcome"), [case[:2] for case in CASES])
-def test_a_story_ends_well(story, outcome):
-    assert story() == outcome
+@pytest.mark.parametrize(("scenario", "outcome"), [case[:2] for case in CASES])
+def test_a_scenario_ends_well(scenario, outcome):
+    assert scenario() == outcome
 
 
-@pytest.mark.parametrize(("story", "plant", "outcome"), [(it[0], *it[2:]) for it in CASES])
-def test_a_planted_bug_is_caught(story, plant, outcome, monkeypatch):
+@pytest.mark.parametrize(("scenario", "plant", "outcome"), [(it[0], *it[2:]) for it in CASES])
+def test_a_planted_bug_is_caught(scenario, plant, outcome, monkeypatch):
     plant(monkeypatch)
-    assert story() == outcome
+    assert scenario() == outcome

@@ -1,6 +1,6 @@
-"""Each planted bug of CORRECTNESS 26 that has no story is caught within its number of seeds.
+"""Each planted bug of CORRECTNESS 26 that has no scenario is caught within its number of seeds.
 
-`BUGS` is the table: the bug, and how it is looked for. The gravest bugs are in `stories/`.
+`BUGS` is the table: the bug, and how it is looked for. The gravest bugs are in `scenarios/`.
 """
 
 import logging
@@ -39,16 +39,16 @@ from tests.simulation.plain_storms import (
     with_lost_disks,
     with_scans,
 )
-from tests.simulation.stories.of_acknowledgements import (
+from tests.simulation.scenarios.bugs.of_acknowledgements import (
     read_before_sync,
     with_two_hanging_disks,
 )
-from tests.simulation.stories.of_stale_replicas import (
+from tests.simulation.scenarios.bugs.of_stale_replicas import (
     damaged_store_counts_at_once,
     hint_dropped,
 )
-from tests.simulation.stories.of_timestamps import MINUTE_US, clock_reset_on_restart
-from tests.simulation.stories.plain_ring import PlainRing
+from tests.simulation.scenarios.bugs.of_timestamps import MINUTE_US, clock_reset_on_restart
+from tests.simulation.scenarios.bugs.plain_ring import PlainRing
 
 Patch = pytest.MonkeyPatch
 

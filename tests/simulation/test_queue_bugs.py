@@ -1,6 +1,6 @@
 """Bugs in queues and topics are caught by the queue storm's checker (CORRECTNESS 26).
 
-Each story is a hard schedule. It must end well as the code is, and badly with each of its bugs.
+Each scenario is a hard schedule. It must end well as the code is, and badly with each of its bugs.
 """
 
 from dataclasses import replace
@@ -22,19 +22,19 @@ from tests.kit.planted_bugs import deletion_is_ignored
 ONCE = [Try(0)]
 
 
-class Story(QueueStorm):
-    """Three nodes in good weather, whose clients follow a story; node 0 takes their requests."""
+class Scenario(QueueStorm):
+    """Three nodes in good weather, whose clients follow a scenario; node 0 takes their requests."""
 
     has_functions = False
 
-    def __init__(self, story, monkeypatch):
+    def __init__(self, scenario, monkeypatch):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, replication=3)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
-        self._story, self._monkeypatch = story, monkeypatch
+        self._scenario, self._monkeypatch = scenario, monkeypatch
 
     def _client(self):
-        self.sdk.wait(partial(self._story, self))
+        self.sdk.wait(partial(self._scenario, self))
 
     def _judge(self, healed_ms):
         """Judge the queues alone, which saves the storm's half minute at rest."""
@@ -190,12 +190,14 @@ def name_of(value):
     return getattr(value, "__name__", "")
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for story, _, _ in BUGS), ids=name_of)
-def test_a_hard_story_ends_well(story, monkeypatch):
-    assert Story(story, monkeypatch).run().complaints == []
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for scenario, _, _ in BUGS), ids=name_of
+)
+def test_a_hard_scenario_ends_well(scenario, monkeypatch):
+    assert Scenario(scenario, monkeypatch).run().complaints == []
 
 
-@pytest.mark.parametrize(("story", "bug", "complaint"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(story, bug, complaint, monkeypatch):
+@pytest.mark.parametrize(("scenario", "bug", "complaint"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(scenario, bug, complaint, monkeypatch):
     bug(monkeypatch)
-    assert complaint in "\n".join(Story(story, monkeypatch).run().complaints)
+    assert complaint in "\n".join(Scenario(scenario, monkeypatch).run().complaints)

@@ -32,7 +32,7 @@ def quiet():
     logging.disable(logging.NOTSET)
 
 
-# ---------------------------------------------------------------------- stories
+# ---------------------------------------------------------------------- scenarios
 
 
 def single_commands_meet_half_a_transaction(ring):
@@ -179,8 +179,8 @@ def one_lock_is_slow(ring):
 # ---------------------------------------------------------------------- bugs
 
 
-def caught(story):
-    return lambda plant: BUGS.setdefault((plant, story), plant)
+def caught(scenario):
+    return lambda plant: BUGS.setdefault((plant, scenario), plant)
 
 
 def wrap(patch, owner, name, wrapper):
@@ -305,17 +305,19 @@ def name_of(function):
     return function.__name__
 
 
-@pytest.mark.parametrize("story", dict.fromkeys(story for _, story in BUGS), ids=name_of)
-def test_a_hard_schedule_ends_well(story):
-    story(SpreadDoors())
+@pytest.mark.parametrize(
+    "scenario", dict.fromkeys(scenario for _, scenario in BUGS), ids=name_of
+)
+def test_a_hard_schedule_ends_well(scenario):
+    scenario(SpreadDoors())
 
 
-@pytest.mark.parametrize(("plant", "story"), BUGS, ids=name_of)
-def test_a_planted_bug_is_caught(monkeypatch, plant, story):
+@pytest.mark.parametrize(("plant", "scenario"), BUGS, ids=name_of)
+def test_a_planted_bug_is_caught(monkeypatch, plant, scenario):
     plant(monkeypatch)
     ring = SpreadDoors()
     with pytest.raises(AssertionError):
-        story(ring)
+        scenario(ring)
 
 
 @pytest.mark.parametrize(

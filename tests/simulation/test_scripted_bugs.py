@@ -20,7 +20,7 @@ from anel.simulation.shrinking import shrink, with_steps
 from anel.simulation.transcript import transcript
 from tests.simulation import test_cql_storms as planted_in_cql
 from tests.simulation import test_planted_bugs as planted
-from tests.simulation.stories.of_acknowledgements import repeated_ack_counted_twice
+from tests.simulation.scenarios.bugs.of_acknowledgements import repeated_ack_counted_twice
 
 SEEDS = 100
 PAGE = Path(__file__).resolve().parents[2] / "docs/design/simulation.md"

@@ -17,7 +17,7 @@ from tests.process.kit.evidence import by_length
 SEEDS = 64
 PARTS = 8  # So that a failure names few seeds, and progress is seen.
 # Faults under which a bug has shown; the interleaving may differ
-# (docs/design/simulation.md#stories).
+# (docs/design/simulation.md#scenarios).
 REGRESSIONS = {
     0: "a restarted node began ten seconds ahead of its peers' clocks and was refused so long",
     22: "anti-entropy compared without a pause while a range had no living replica",

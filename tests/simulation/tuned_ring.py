@@ -1,4 +1,4 @@
-"""Whole nodes in virtual time with all doors and chosen settings, for stories told step by step."""
+"""Whole nodes in virtual time with all doors and chosen settings, for scenarios told step by step."""
 
 import asyncio
 from base64 import b64encode

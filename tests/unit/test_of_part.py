@@ -5,7 +5,7 @@ import pytest
 from tests.of_part import choose, main, parts
 
 
-def test_a_part_has_its_unit_tests_its_stories_and_its_guards():
+def test_a_part_has_its_unit_tests_its_scenarios_and_its_guards():
     folder, *others = choose("raft")
     assert folder == "tests/unit/raft"
     chosen = "\n".join(others)

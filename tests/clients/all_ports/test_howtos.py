@@ -1,7 +1,7 @@
 """Under test: the blocks and commands of the how-tos, each page as its reader would follow it.
 
 A page's examples run in order on a shared ring. A page that needs more, such as a dead node or a
-value for a placeholder, has a story: a function with the page's name.
+value for a placeholder, has a scenario: a function with the page's name.
 """
 
 import json
@@ -91,7 +91,7 @@ NOT_RUN = [
     ),
     ("grow-a-ring", "anel ring --redis-groups", "test_moving_groups.py runs it"),
     ("grow-a-ring", "anel init --add", "it needs another machine"),
-    ("grow-a-ring", "anel leave 1 2", "the story needs these nodes for its later steps"),
+    ("grow-a-ring", "anel leave 1 2", "the scenario needs these nodes for its later steps"),
     ("add-a-door", "make check", "CI runs it"),
     ("add-a-door", "async def count", "it is a fragment of a door"),
     (
@@ -128,7 +128,7 @@ NOT_RUN = [
     ),
     ("come-from-kafka", "KARAPACE_|curl ", "it needs Karapace, which is not on PyPI"),
 ]
-STORIES: dict[str, Callable[[Reader], None]] = {}
+SCENARIOS: dict[str, Callable[[Reader], None]] = {}
 BRIEFLY = "--minutes 0.03"
 
 
@@ -145,7 +145,7 @@ def to_run(page: str, text: str) -> dict[str, str]:
 def follow(page: str, text: str, shared: UpProcess, folder: Path) -> None:
     with ExitStack() as stack:
         reader = Reader(to_run(page, text), shared, folder, stack)
-        STORIES.get(page, Reader.run_all)(reader)
+        SCENARIOS.get(page, Reader.run_all)(reader)
     assert not reader.left, f"neither run nor listed: {reader.left}"
 
 
@@ -183,11 +183,11 @@ def test_default_addresses_and_placeholder_hosts_are_recognised() -> None:
     assert not foreign_addresses("http://127.0.0.1:20000/files", {20000})
 
 
-def test_every_entry_of_the_table_and_every_story_is_needed() -> None:
+def test_every_entry_of_the_table_and_every_scenario_is_needed() -> None:
     for pages, start, _ in NOT_RUN:
         texts = [text for page, text in PAGES.items() if re.fullmatch(pages, page)]
         assert any(re.match(start, code) for t in texts for _, code in examples(t)), start
-    assert all(to_run(page, PAGES[page]) for page in STORIES)
+    assert all(to_run(page, PAGES[page]) for page in SCENARIOS)
 
 
 def test_every_command_that_a_sentence_names_exists() -> None:
@@ -197,8 +197,8 @@ def test_every_command_that_a_sentence_names_exists() -> None:
         assert CliRunner().invoke(cli, [*words, "--help"]).exit_code == 0, name
 
 
-def story(function: Callable[[Reader], None]) -> Callable[[Reader], None]:
-    STORIES[function.__name__.replace("_", "-")] = function
+def scenario(function: Callable[[Reader], None]) -> Callable[[Reader], None]:
+    SCENARIOS[function.__name__.replace("_", "-")] = function
     return function
 
 
@@ -262,12 +262,12 @@ def curl(reader: Reader, start: str, instead: dict[str, str] | None = None) -> b
         return response.read()
 
 
-@story
+@scenario
 def add_a_door(reader: Reader) -> None:
     reader.run("register(", {"register(": "from anel.registry import *\nregister("})
 
 
-@story
+@scenario
 def backup_and_restore(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.shell("redis-cli SET cart:1 lamp")
@@ -290,7 +290,7 @@ def backup_and_restore(reader: Reader) -> None:
     assert reader.shell("redis-cli GET cart:1") == "lamp\n"
 
 
-@story
+@scenario
 def branch_a_ring(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.run("anel branch rehearsal")
@@ -304,7 +304,7 @@ def branch_a_ring(reader: Reader) -> None:
     reader.run("anel branch yesterday", later)
 
 
-@story
+@scenario
 def break_a_ring(reader: Reader) -> None:
     reader.run("anel kill")
     wait_until_dead(reader)
@@ -317,7 +317,7 @@ def break_a_ring(reader: Reader) -> None:
     reader.run("anel chaos", {"--minutes 5": BRIEFLY, "./broken": "./data"})
 
 
-@story
+@scenario
 def break_your_services(reader: Reader) -> None:
     pip_install(reader, "httpx")
     # The page's own services are placeholders.
@@ -330,7 +330,7 @@ def break_your_services(reader: Reader) -> None:
     reader.shell("python -m pytest test_services.py")
 
 
-@story
+@scenario
 def come_from_cassandra(reader: Reader) -> None:
     reader.run("cqlsh 127.0.0.1 9042")
     reader.run_all("CREATE")
@@ -347,7 +347,7 @@ def come_from_cassandra(reader: Reader) -> None:
     reader.shell("anel ring; anel lookup lamp")
 
 
-@story
+@scenario
 def come_from_kafka(reader: Reader) -> None:
     reader.run("printf")
     assert "0 ana book\n1 bo lamp\n" in reader.run("kcat")
@@ -355,26 +355,26 @@ def come_from_kafka(reader: Reader) -> None:
     kill_and_start(reader)
 
 
-@story
+@scenario
 def come_from_localstack(reader: Reader) -> None:
     reader.up(reader.take("anel up"))
     reader.shell("echo a-long-secret | anel role add app --password-file -")
     reader.run_all()
 
 
-@story
+@scenario
 def come_from_redis(reader: Reader) -> None:
     reader.shell(f"printf 'RPUSH moved lamp\\r\\n' | {reader.take('redis-cli --pipe')}")
     assert reader.shell("redis-cli LRANGE moved 0 -1") == "lamp\n"
     assert reader.run_all() == "OK\ngood day\n"
 
 
-@story
+@scenario
 def deploy(reader: Reader) -> None:
     check_settings(reader, "/etc/anel/anel.toml")
 
 
-@story
+@scenario
 def grow_a_ring(reader: Reader) -> None:
     reader.up(reader.take("anel up"))
     contact = {"HOST:PORT": f"{HOST}:8500"}
@@ -400,7 +400,7 @@ def grow_a_ring(reader: Reader) -> None:
     assert removal.returncode == 0
 
 
-@story
+@scenario
 def move_in_and_out(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.variables |= aws.ISOLATED
@@ -429,7 +429,7 @@ def move_in_and_out(reader: Reader) -> None:
         assert s3.get_object(Bucket="returned", Key="lamp")["Body"].read() == b"lit"
 
 
-@story
+@scenario
 def recover_a_dead_node(reader: Reader) -> None:
     reader.up("anel up --nodes 5")
     by_id = {"HOST:PORT": f"{HOST}:8500", "ID": node_id(reader, 4)}
@@ -448,7 +448,7 @@ def recover_a_dead_node(reader: Reader) -> None:
     assert "replication" in reader.run("anel status --details")
 
 
-@story
+@scenario
 def recover_lost_nodes(reader: Reader) -> None:
     reader.up("anel up --nodes 3")
     lost = {"3bcf0b90": node_id(reader, 1)[:8], "77a1e2c4": node_id(reader, 2)[:8]}
@@ -461,7 +461,7 @@ def recover_lost_nodes(reader: Reader) -> None:
     assert reader.run("anel ring --accept-loss").strip() in PAGES["recover-lost-nodes"]
 
 
-@story
+@scenario
 def register_services(reader: Reader) -> None:
     port, url = reader.free_port(), reader.stack.enter_context(service("catalog"))
     reader.own_ports.add(int(url.rpartition(":")[2]))
@@ -475,7 +475,7 @@ def register_services(reader: Reader) -> None:
     assert set(reader.run_all().split()) == {"OK"}
 
 
-@story
+@scenario
 def run_functions(reader: Reader) -> None:
     files = {"app.py": reader.take("def handler"), "functions.toml": reader.take("[functions")}
     reader.up(f"{reader.take('anel up')} --nodes 1", files)
@@ -492,7 +492,7 @@ def run_functions(reader: Reader) -> None:
     reader.shell("python -m pytest test_function.py")
 
 
-@story
+@scenario
 def run_task_queues(reader: Reader) -> None:
     pip_install(reader, "celery")
     variable, command = reader.take("ANEL_RESP_LEASE_POPS=").split(maxsplit=1)
@@ -500,7 +500,7 @@ def run_task_queues(reader: Reader) -> None:
     reader.run_all()
 
 
-@story
+@scenario
 def share_files(reader: Reader) -> None:
     reader.shell("mkdir llama; printf weights > llama/weights.bin")
     reader.run("anel files put")
@@ -517,14 +517,14 @@ def share_files(reader: Reader) -> None:
     assert b"weights.bin" in curl(reader, "curl -O", here)
 
 
-@story
+@scenario
 def recover_from_a_full_disk(reader: Reader) -> None:
     _, log = reader.start(reader.take("anel status --watch"))
     wait_until(lambda: "nodes up" in log.read_text())
     reader.run_all()
 
 
-@story
+@scenario
 def troubleshoot(reader: Reader) -> None:
     check_settings(reader, "FILE")
     reader.run("ulimit")
@@ -533,7 +533,7 @@ def troubleshoot(reader: Reader) -> None:
     wait_until_up(reader)
 
 
-@story
+@scenario
 def undo_a_deletion(reader: Reader) -> None:
     reader.up("anel up --nodes 1")
     reader.shell("redis-cli MSET cart:1 lamp cart:2 book")
@@ -592,7 +592,7 @@ def roll_back_a_bad_migration(reader: Reader, endpoint: str, target: dict[str, s
     assert "pruned 2 backups" in reader.shell(back_up)
 
 
-@story
+@scenario
 def upgrade(reader: Reader) -> None:
     """Here one release is both the old and the new one; tests/acceptance has real upgrades."""
     reader.up("anel up --nodes 1")

@@ -92,13 +92,13 @@ def test_anel_s_own_clients_log_in(ring: LocalRing) -> None:
         with pytest.raises(LoginFailed), anel.Client(*doors, **wrong) as client:
             client.get("a3")
 
-    async def story() -> None:
+    async def scenario() -> None:
         async with anel.AsyncClient(*doors, user="ana", password="secret") as client:
             assert await client.get("a3") == b"x"
         with pytest.raises(LoginFailed):
             await anel.AsyncClient(*doors, user="ana", password="wrong").get("a3")
 
-    asyncio.run(story())
+    asyncio.run(scenario())
 
 
 def test_buckets_are_entered_with_the_same_name(ring: LocalRing) -> None:

@@ -29,7 +29,7 @@ INSERT INTO shop.users (id, name, home) VALUES (1, 'a', {street: 'Rua'})
 
 
 @pytest.fixture(scope="module")
-def story(tmp_path_factory):
+def scenario(tmp_path_factory):
     """A ring with the data "a" and "b", its CQL session, and its backup from before "b"."""
     with ExitStack() as stack:
         site = Site(stack, "rocksdb")
@@ -54,8 +54,8 @@ def values(site, topic, index=0):
     return [record.value.decode() for record in site.kafka.read(topic, index)]
 
 
-def test_a_topic_under_another_name_shares_nothing_with_the_original(story):
-    site, _, backup = story
+def test_a_topic_under_another_name_shares_nothing_with_the_original(scenario):
+    site, _, backup = scenario
     with pytest.raises(CommandFailed, match="the ring has a topic events"):
         site.restore(backup, only=Wanted("topic", "events"))
     site.restore(backup, only=Wanted("topic", "events", "earlier"))
@@ -64,8 +64,8 @@ def test_a_topic_under_another_name_shares_nothing_with_the_original(story):
     assert site.records() == ["a", "b"]
 
 
-def test_a_queue_under_another_name_is_listed_and_has_its_messages(story):
-    site, _, backup = story
+def test_a_queue_under_another_name_is_listed_and_has_its_messages(scenario):
+    site, _, backup = scenario
     with pytest.raises(CommandFailed, match="the ring has a queue jobs"):
         site.restore(backup, only=Wanted("queue", "jobs"))
     site.restore(backup, only=Wanted("queue", "jobs", "earlier"))
@@ -75,8 +75,8 @@ def test_a_queue_under_another_name_is_listed_and_has_its_messages(story):
     assert site.messages() == ["a", "b"]
 
 
-def test_a_dynamodb_table_under_another_name_keeps_its_index_and_has_no_stream(story):
-    site, _, backup = story
+def test_a_dynamodb_table_under_another_name_keeps_its_index_and_has_no_stream(scenario):
+    site, _, backup = scenario
     site.restore(backup, only=Wanted("table", "orders", "orders-2026.12"))
     table = site.db.describe_table(TableName="orders-2026.12")["Table"]
     assert (table["TableName"], table.get("LatestStreamArn")) == ("orders-2026.12", None)
@@ -90,8 +90,8 @@ def test_a_dynamodb_table_under_another_name_keeps_its_index_and_has_no_stream(s
 @pytest.mark.parametrize(
     ("given", "name"), [("before", "shop.before"), ("old.users", "old.users")]
 )
-def test_a_cql_table_under_another_name(story, given, name):
-    site, session, backup = story
+def test_a_cql_table_under_another_name(scenario, given, name):
+    site, session, backup = scenario
     site.restore(backup, only=Wanted("table", "shop.users", given))
     assert [(row.id, row.home.street) for row in session.execute(f"SELECT * FROM {name}")] == [
         (1, "Rua")
@@ -101,9 +101,9 @@ def test_a_cql_table_under_another_name(story, given, name):
         site.restore(backup, only=Wanted("table", "shop.users", given))
 
 
-def test_each_comes_alone_into_an_empty_ring(story):
+def test_each_comes_alone_into_an_empty_ring(scenario):
     with ExitStack() as stack:
-        site, backup = Site(stack, "memory"), story[2]
+        site, backup = Site(stack, "memory"), scenario[2]
         for wanted in (("topic", "events"), ("queue", "jobs"), ("table", "shop.users")):
             site.restore(backup, only=Wanted(*wanted))
         assert site.records() == site.messages() == ["a"]
@@ -127,16 +127,16 @@ def test_each_comes_alone_into_an_empty_ring(story):
         (("topic", "events", ""), "invalid name"),
     ],
 )
-def test_a_wrong_name_is_refused(story, wanted, said):
-    site, _, backup = story
+def test_a_wrong_name_is_refused(scenario, wanted, said):
+    site, _, backup = scenario
     with pytest.raises(AnelError, match=said):
         site.restore(backup, only=Wanted(*wanted))
 
 
 def test_a_topics_transactions_end_as_their_coordinator_had_decided(
-    story, tmp_path, monkeypatch
+    scenario, tmp_path, monkeypatch
 ):
-    site = story[0]
+    site = scenario[0]
     settings = {"bootstrap.servers": "{}:{}".format(*site.node.address("kafka"))}
 
     async def stay_unfinished(*_):

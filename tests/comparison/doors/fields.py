@@ -74,7 +74,7 @@ class _Round:
     def __init__(self, random: Random, theirs: Server, ours: Server) -> None:
         self._random, self._theirs, self._ours = random, theirs, ours
         self._fields = [f"f{number}" for number in range(random.choice((3, 8, 60)))]
-        self._story: list[str] = []
+        self._scenario: list[str] = []
 
     def play(self) -> int:
         random = self._random
@@ -93,7 +93,7 @@ class _Round:
         reads = [(f"HGETALL {key}", f"HPEXPIRETIME {key} {all_fields}") for key in _KEYS[2:]]
         reads = [each for pair in reads for each in pair]
         self._send(*reads, "SELECT 9", *reads)
-        return len(self._story)
+        return len(self._scenario)
 
     def _let_some_expire(self, key: str) -> None:
         def length() -> int:
@@ -117,9 +117,9 @@ class _Round:
                     is_same and f"{said.words[0].decode()} key" in _UNORDERED
                 ):
                     raise Difference(
-                        f"{shown}\n  valkey: {expected}\n  anel:   {got}", self._story[-20:]
+                        f"{shown}\n  valkey: {expected}\n  anel:   {got}", self._scenario[-20:]
                     )
-                self._story.append(f"{shown} -> {got}")
+                self._scenario.append(f"{shown} -> {got}")
         return got
 
     def _said(self, connection: int, template: str) -> Said:

@@ -39,7 +39,7 @@ _LONG_ROUNDS = {1: 8, 3: 6, 5: 3}
 _CONTENDERS, _CONTENDED_REQUESTS = 6, 5
 _IDLE_SHARE = 0.2  # Of the rounds; they pause in their middle.
 _ONLOOKERS = (b"", b"", b"", b"", b"PSUBSCRIBE __key*", b"BLPOP never-filled 0")
-_STORY_COMMANDS = 6
+_SCENARIO_COMMANDS = 6
 _SHOWN_CHARS = 240
 # Too few replicas, overload, a node that is not ready, and timeouts: see docs/reference/errors.md.
 _NO_ANSWER = re.compile(rb"\b[A-Z]+ X([2-7]|1[24-6]): [^\r]*")
@@ -143,8 +143,8 @@ def _play_round(
             )
             intro = [f"first: {workloads[0]}", f"second: {workloads[1]}"]
             intro += [f"a third client has sent {onlooker.decode()}"] * bool(onlooker)
-            story = _story({"first": workers[0], "second": workers[1]}, mismatch.answered)
-            raise Difference(what, [*intro, *story]) from None
+            scenario = _scenario({"first": workers[0], "second": workers[1]}, mismatch.answered)
+            raise Difference(what, [*intro, *scenario]) from None
     return sum(len(answers) for client in clients.values() for answers in client.history)
 
 
@@ -203,7 +203,7 @@ def _compare_databases(keeper: _Client) -> None:
             raise _Mismatch(keeper, counted)
 
 
-def _story(workers: dict[str, _Client], wrong: Answered) -> Iterator[str]:
+def _scenario(workers: dict[str, _Client], wrong: Answered) -> Iterator[str]:
     """Yield each client's last commands that concern the keys of a wrong answer, or all keys."""
     name, *rest = wrong.said.words
     keys = set(rest[2:3] if name.startswith((b"EVAL", b"FCALL")) else rest[:2])
@@ -217,7 +217,7 @@ def _story(workers: dict[str, _Client], wrong: Answered) -> Iterator[str]:
             for said, _, got, _ in answers
             if not keys or said.words[0].upper() == b"FLUSHDB" or keys.intersection(said.words)
         ]
-        yield from lines[-_STORY_COMMANDS:]
+        yield from lines[-_SCENARIO_COMMANDS:]
 
 
 def _shown(words: Words) -> str:

@@ -22,7 +22,7 @@ def bring(state: str) -> None:
     subprocess.run(["ip", "link", "set", "lo", state], check=True)
 
 
-async def story() -> float:
+async def scenario() -> float:
     """Part two peers; tell how long after the partition a message arrives."""
     loop = asyncio.get_running_loop()
     one, two = Peer(loop, 1), Peer(loop, 2)
@@ -49,7 +49,7 @@ async def story() -> float:
 
 
 def apart_s() -> float:
-    """Play the story in a network of its own; tell how long the nodes stayed apart after it."""
+    """Play the scenario in a network of its own; tell how long the nodes stayed apart after it."""
     done = subprocess.run(
         [*OWN_NETWORK, sys.executable, "-m", __name__],
         check=True,
@@ -67,4 +67,4 @@ def test_a_link_is_back_soon_after_the_network_is() -> None:
 
 if __name__ == "__main__":
     bring("up")
-    sys.stdout.write(str(new_event_loop().run_until_complete(story())))
+    sys.stdout.write(str(new_event_loop().run_until_complete(scenario())))

@@ -13,7 +13,7 @@ from tests.kit.redis_doors import Doors
 from tests.kit.ring import WAIT_MS, WholeRing
 from tests.kit.shop import Shop
 from tests.simulation.dynamodb_schedule import Schedule
-from tests.simulation.kafka_story import FIRST, Story
+from tests.simulation.kafka_scenario import FIRST, Scenario
 
 BEHIND = 2
 ENTRIES_TO_ONE = of_kind(MessageType.GROUP_APPEND, to=BEHIND)
@@ -37,7 +37,7 @@ def test_a_node_that_is_behind_returns_the_acknowledged_value_of_a_redis_key():
 
 
 def test_a_node_that_is_behind_returns_the_acknowledged_dynamodb_items():
-    def story(run):
+    def scenario(run):
         links = links_of(run.ring)
         links.delays = ENTRIES_TO_ONE
         for account in run.accounts:
@@ -49,7 +49,7 @@ def test_a_node_that_is_behind_returns_the_acknowledged_dynamodb_items():
         for read in reads:
             run.expect_answer(read, WAIT_MS)
 
-    assert Schedule(story).run().complaints == []
+    assert Schedule(scenario).run().complaints == []
 
 
 def test_a_node_that_is_behind_lists_every_acknowledged_object():
@@ -101,7 +101,7 @@ class HastyProducer(Producer):
 def test_a_kafka_batch_with_acks_1_is_not_acknowledged_before_a_majority_has_it(monkeypatch):
     acknowledged, too_early = [], []
 
-    async def story(run):
+    async def scenario(run):
         producer = HastyProducer(run.recorder, lambda: run.tries)
         await producer.init()
         await producer.produce(FIRST, ["first"])
@@ -117,7 +117,7 @@ def test_a_kafka_batch_with_acks_1_is_not_acknowledged_before_a_majority_has_it(
         too_early.extend(acknowledged)
         links.heal()
 
-    verdict = Story(story, monkeypatch).run()
+    verdict = Scenario(scenario, monkeypatch).run()
     assert too_early == []
     assert acknowledged == ["second"]
     assert verdict.complaints == []

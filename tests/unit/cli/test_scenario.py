@@ -20,7 +20,7 @@ def loud_afterwards() -> Iterator[None]:
     logging.disable(logging.NOTSET)
 
 
-def test_a_story_is_told_from_its_steps_alone(tmp_path: Path) -> None:
+def test_a_scenario_is_told_from_its_steps_alone(tmp_path: Path) -> None:
     told = JOSE.read_text(encoding="utf-8")
     steps = tmp_path / "steps.txt"
     steps.write_text(
@@ -43,11 +43,11 @@ def test_a_name_plays_the_built_in_scenario_unless_a_file_has_it(
 ) -> None:
     monkeypatch.chdir(tmp_path)
     assert CliRunner().invoke(cli, ["scenario", "jose"]).stdout == JOSE.read_text("utf-8")
-    Path("jose").write_text("My own story.\n")
+    Path("jose").write_text("My own scenario.\n")
     assert CliRunner().invoke(cli, ["scenario", "jose"]).stdout.split() == [
         "My",
         "own",
-        "story.",
+        "scenario.",
     ]
 
 

@@ -31,7 +31,7 @@ from anel.storage.summary import after
 from anel.storage.syncer import ImmediateSyncer
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import WholeRing
-from tests.simulation.stories.plain_ring import PlainRing
+from tests.simulation.scenarios.bugs.plain_ring import PlainRing
 from tests.unit.doors.resp.fake_node import FakeConnection, pack
 
 PLENTY, SHORT, FULL, NOTHING = (DISK_HEADROOM_BYTES * n // 4 for n in (400, 6, 3, 0))

@@ -38,7 +38,7 @@ from anel.simulation.workloads.conditional_clients import (
 from anel.simulation.world import MS, World
 from tests.kit.groups import GroupRing, Least, read_at_leaders_only
 from tests.kit.schedules import Patch, Plant, Schedule, Schedules, each_bug, each_schedule
-from tests.simulation.stories.of_raft import (
+from tests.simulation.scenarios.bugs.of_raft import (
     a_heartbeat_of_an_old_term_comes_late,
     acked_before_the_sync,
     followers_echo_old_heartbeats,

@@ -10,7 +10,7 @@ from tests.unit.runtime.world import Peer, until
 def test_timers_run_once_after_their_delay_and_can_be_cancelled(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         env = Peer(loop, 1).env
         began = env.now_ns()
         ran: list[str] = []
@@ -23,7 +23,7 @@ def test_timers_run_once_after_their_delay_and_can_be_cancelled(
         assert ran.index("soon") < ran.index("late")
         assert env.now_ns() - began >= 15_000_000
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_the_wall_clock_can_be_skewed_for_tests(loop: asyncio.AbstractEventLoop) -> None:
@@ -41,7 +41,7 @@ def test_two_nodes_draw_different_chances(loop: asyncio.AbstractEventLoop) -> No
 def test_a_paused_node_runs_its_callbacks_later_in_order(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         env = Peer(loop, 1).env
         ran: list[int] = []
         env.pause()
@@ -53,13 +53,13 @@ def test_a_paused_node_runs_its_callbacks_later_in_order(
         env.resume()
         await until(lambda: ran == [1, 2])
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_timer_that_became_due_during_a_pause_can_still_be_cancelled(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         env = Peer(loop, 1).env
         ran: list[str] = []
         env.pause()
@@ -71,11 +71,11 @@ def test_a_timer_that_became_due_during_a_pause_can_still_be_cancelled(
         await until(lambda: "last" in ran)
         assert ran == ["last"]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_closed_world_runs_nothing_any_more(loop: asyncio.AbstractEventLoop) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         env = Peer(loop, 1).env
         ran: list[int] = []
         env.post(lambda: ran.append(1))
@@ -83,7 +83,7 @@ def test_a_closed_world_runs_nothing_any_more(loop: asyncio.AbstractEventLoop) -
         await asyncio.sleep(0.01)
         assert ran == []
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_posting_to_a_node_that_is_gone_needs_no_loop() -> None:

@@ -41,7 +41,7 @@ def test_a_node_in_memory_uses_its_machine_and_leaves_no_file(
     config = NodeConfig(data=str(tmp_path / "node"), listen=listen)
     server = NodeServer(config, loop, store="memory", machine=machine)
 
-    async def story() -> None:
+    async def scenario() -> None:
         await server.start()
         assert (server.running.env.now_ns(), server.running.env.wall_us()) == (7, 9)
         assert machine.bound == ["listen.internode", "listen.resp"]
@@ -54,5 +54,5 @@ def test_a_node_in_memory_uses_its_machine_and_leaves_no_file(
         server.stop()
         await asyncio.sleep(0.01)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     assert not (tmp_path / "node").exists()

@@ -28,7 +28,7 @@ def test_damage_that_a_callback_meets_starts_the_node_over_and_a_bug_ends_it(
         assert store is not None
         raise store.triage.confirm("Corruption: checksum") if is_damage else KeyError("bug")
 
-    async def story() -> None:
+    async def scenario() -> None:
         await server.start()
         await server.serving(TIMEOUT_S)
         first = server.node
@@ -40,6 +40,6 @@ def test_damage_that_a_callback_meets_starts_the_node_over_and_a_bug_ends_it(
             await until(process.stopping.is_set)
         assert process.stopping.is_set() != is_damage
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     server.stop()
     loop.close()

@@ -115,7 +115,7 @@ async def http(server: NodeServer, path: str) -> bytes:
 
 
 def test_three_nodes_serve_each_others_keys(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(3, "memory")
         for number, server in enumerate(ring.servers):
             assert await Redis(server)("SET", f"key{number}", str(number)) == b"+OK"
@@ -123,7 +123,7 @@ def test_three_nodes_serve_each_others_keys(ring: Ring) -> None:
             for server in ring.servers:
                 assert await Redis(server)("GET", f"key{number}") == str(number).encode()
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_whoever_comes_before_a_later_door_has_opened_is_not_refused(
@@ -142,7 +142,7 @@ def test_whoever_comes_before_a_later_door_has_opened_is_not_refused(
 
 
 def test_status_and_metrics_tell_of_the_whole_ring(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(3, "memory")
         status = json.loads(await http(ring.servers[0], "/status"))
         assert [node["state"] for node in status["nodes"]] == ["up"] * 3
@@ -152,11 +152,11 @@ def test_status_and_metrics_tell_of_the_whole_ring(ring: Ring) -> None:
         told = {line.split()[2] for line in metrics.splitlines() if line.startswith("# TYPE")}
         assert told == set(METRICS) - {"anel_link_relayed"}  # No link is cut.
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_what_was_acknowledged_outlives_a_kill_of_all(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(2)
         assert await Redis(ring.servers[0])("SET", "key", "kept") == b"+OK"
         addresses = [dict(server.addresses) for server in ring.servers]
@@ -173,11 +173,11 @@ def test_what_was_acknowledged_outlives_a_kill_of_all(ring: Ring) -> None:
         assert reply == b"kept"
         assert ring.servers[0].node.settings.generation == 2
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_drained_node_finishes_and_goes(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1, "memory")
         server = ring.servers[0]
         assert await Redis(server)("SET", "key", "1") == b"+OK"
@@ -187,13 +187,13 @@ def test_a_drained_node_finishes_and_goes(ring: Ring) -> None:
         server.stop()
         assert not server.is_running
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_node_is_ready_once_it_was_compared_with_the_others(
     ring: Ring, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         with monkeypatch.context() as patch:
             patch.setattr(AntiEntropy, "_next_turn", lambda _: None)  # Nothing is compared yet.
             await ring.start(3, "memory")
@@ -209,11 +209,11 @@ def test_a_node_is_ready_once_it_was_compared_with_the_others(
             await http(first, "/readyz") == b'{"ready":true}'
         )  # The others' failures are not its own.
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_node_that_waits_for_its_ring_says_so(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1, "memory")
         changed = {"initial_ring": [], "seeds": ["127.0.0.1:1"], "node_id": ""}
         listen = {"resp": "off", "http": "127.0.0.1:0", "internode": "127.0.0.1:0"}
@@ -229,13 +229,13 @@ def test_a_node_that_waits_for_its_ring_says_so(ring: Ring) -> None:
         finally:
             late.stop()
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_newcomer_that_has_the_schema_but_no_ring_meets_no_internal_error(
     ring, caplog, monkeypatch
 ):
-    async def story() -> None:
+    async def scenario() -> None:
         listen = {"resp": "off", "http": "127.0.0.1:0", "internode": "127.0.0.1:0"}
         config = NodeConfig(
             data=str(ring.folder), place="db1", listen=listen, limits=LONG_TIMEOUTS
@@ -255,11 +255,11 @@ def test_a_newcomer_that_has_the_schema_but_no_ring_meets_no_internal_error(
         assert not sweepers
         assert not [record for record in caplog.records if record.exc_info]
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_paused_node_is_silent_and_goes_on(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1, "memory")
         server = ring.servers[0]
         server.pause()
@@ -269,13 +269,13 @@ def test_a_paused_node_is_silent_and_goes_on(ring: Ring) -> None:
         server.resume()
         assert await asking == b"+PONG"
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_damage_met_at_run_time_is_never_served_and_the_node_starts_over(
     ring: Ring, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1)
         server = ring.servers[0]
         store = server.store
@@ -288,12 +288,12 @@ def test_damage_met_at_run_time_is_never_served_and_the_node_starts_over(
         assert "block checksum mismatch" in status.damage
         assert list((ring.folder / "node0" / "store").glob("damaged-*"))
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
     assert "restarting, then recovering from the other replicas" in caplog.text
 
 
 def test_a_store_that_does_not_open_again_after_damage_ends_the_node(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1)
         server = ring.servers[0]
         store = server.store
@@ -304,7 +304,7 @@ def test_a_store_that_does_not_open_again_after_damage_ends_the_node(ring: Ring)
         assert isinstance(ring.failures[0], UnknownFormat)
         assert not server.is_running
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_damage_met_while_a_node_starts_is_set_aside_at_once(
@@ -312,7 +312,7 @@ def test_damage_met_while_a_node_starts_is_set_aside_at_once(
 ) -> None:
     read_state = RocksStore.read_state
 
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1)
         server = ring.servers[0]
         server.stop()
@@ -328,7 +328,7 @@ def test_damage_met_while_a_node_starts_is_set_aside_at_once(
         assert server.node.store.recovering
         assert "block checksum mismatch" in server.node.store.damage
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize(
@@ -337,7 +337,7 @@ def test_damage_met_while_a_node_starts_is_set_aside_at_once(
 def test_a_member_that_comes_back_with_an_empty_disk_is_refilled_before_it_counts(
     ring: Ring, caplog: pytest.LogCaptureFixture, starts: int, finds: str
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(3)
         server = ring.servers[1]
         for _ in range(starts - 1):
@@ -360,7 +360,7 @@ def test_a_member_that_comes_back_with_an_empty_disk_is_refilled_before_it_count
         assert server.node.rows()
 
     with caplog.at_level(logging.INFO):
-        ring.loop.run_until_complete(story())
+        ring.loop.run_until_complete(scenario())
     assert "the store is gone" in caplog.text
 
 
@@ -377,7 +377,7 @@ def test_a_store_is_kept_though_its_node_forgot_how_often_it_has_started(
         known = [node.membership.endpoint(own.node) for node in others]
         await until(lambda: all(one and one.generation == own.generation > 3 for one in known))
 
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(3)
         server = ring.servers[1]
         for _ in range(2):
@@ -394,14 +394,14 @@ def test_a_store_is_kept_though_its_node_forgot_how_often_it_has_started(
         assert not server.is_damaged
 
     with caplog.at_level(logging.INFO):
-        ring.loop.run_until_complete(story())
+        ring.loop.run_until_complete(scenario())
     assert "old copy" not in caplog.text
 
 
 def test_a_failed_fsync_ends_the_node(
     ring: Ring, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1)
         server = ring.servers[0]
         syncs: list[Done] = []
@@ -415,12 +415,12 @@ def test_a_failed_fsync_ends_the_node(
         assert not server.is_running
         assert b"OK" not in await asking
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
     assert "fatal error, node stops" in caplog.text
 
 
 def test_a_taken_port_and_a_folder_in_use_are_named(ring: Ring) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(1)
         first = ring.servers[0]
         again = NodeServer(first.config, ring.loop)
@@ -432,7 +432,7 @@ def test_a_taken_port_and_a_folder_in_use_are_named(ring: Ring) -> None:
             await NodeServer(config, ring.loop).start()
         assert await Redis(first)("PING") == b"+PONG"
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())
 
 
 def test_a_node_that_restarted_is_ready_once_clients_can_have_returned(
@@ -443,7 +443,7 @@ def test_a_node_that_restarted_is_ready_once_clients_can_have_returned(
             while answer not in await http(ring.servers[0], "/readyz"):
                 await asyncio.sleep(0.05)
 
-    async def story() -> None:
+    async def scenario() -> None:
         await ring.start(2, "memory")
         ring.servers[0].kill()
         monkeypatch.setattr(readiness, "CLIENTS_RETURN_MS", 3_600_000)
@@ -453,4 +453,4 @@ def test_a_node_that_restarted_is_ready_once_clients_can_have_returned(
         monkeypatch.setattr(readiness, "CLIENTS_RETURN_MS", 0)
         await until(b'{"ready":true}')
 
-    ring.loop.run_until_complete(story())
+    ring.loop.run_until_complete(scenario())

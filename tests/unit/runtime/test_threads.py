@@ -14,7 +14,7 @@ from tests.unit.runtime.world import until
 def test_work_runs_in_the_thread_in_order_and_reports_on_the_loop(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         thread = SyncThread(loop)
         ran: list[tuple[int, str]] = []
         told: list[tuple[BaseException | None, int]] = []
@@ -29,11 +29,11 @@ def test_work_runs_in_the_thread_in_order_and_reports_on_the_loop(
         assert told == [(None, threading.get_ident())] * 5
         assert thread.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_failure_is_handed_over(loop: asyncio.AbstractEventLoop) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         thread = SyncThread(loop)
         told: list[BaseException | None] = []
 
@@ -45,7 +45,7 @@ def test_a_failure_is_handed_over(loop: asyncio.AbstractEventLoop) -> None:
         assert isinstance(told[0], OSError)
         assert thread.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_closing_finishes_what_was_asked_for(loop: asyncio.AbstractEventLoop) -> None:

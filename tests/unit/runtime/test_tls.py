@@ -83,13 +83,13 @@ async def say(door: Door, text: bytes, context: ssl.SSLContext | None) -> bytes:
 def test_one_port_takes_tls_and_plain(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings()))
         assert await say(door, b"secret", folder.client()) == b"secret"
         assert await say(door, b"open", None) == b"open"
         assert door.listener.connections == 2
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.skipif(not IS_LINUX, reason="Only Linux reports a close behind unread bytes.")
@@ -111,31 +111,31 @@ def test_a_handshake_that_was_abandoned_during_a_pause_is_dropped(loop, door, fo
 def test_large_requests_and_answers_pass(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings()))
         assert await say(door, LARGE, folder.client()) == LARGE
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_port_for_tls_only_tells_plain_clients_so(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings(clients="required")))
         reader, writer = await door.call()
         writer.write(b"hello")
         assert await reader.read() == b"sorry\n"
         assert door.sessions[0].received == b""
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize("shown", ["", "stranger"])
 def test_a_client_without_a_certificate_of_the_authority_is_told_nothing(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder, tmp_path: Path, shown: str
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         only_known = folder.settings(clients="required", client_certificates="required")
         await door.open(guard(loop, only_known))
         assert await say(door, b"hello", folder.client("client")) == b"hello"
@@ -148,13 +148,13 @@ def test_a_client_without_a_certificate_of_the_authority_is_told_nothing(
             await say(door, b"hello", stranger)
         assert [session.received for session in door.sessions] == [b"hello", b""]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_client_that_does_not_read_holds_its_session_back(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings()))
         reader, writer = await asyncio.open_connection(
             *door.address, ssl=folder.client(), limit=1
@@ -169,13 +169,13 @@ def test_a_client_that_does_not_read_holds_its_session_back(
         assert len(await reader.readexactly(30_000_001)) == 30_000_001
         await until(lambda: not session.is_held)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_silent_or_half_said_greeting_ends_with_its_connection(
     loop: asyncio.AbstractEventLoop, door: Door, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings()))
         for said in (b"", b"\x16", b"\x16\x03\x01\x00\x05hello"):
             _, writer = await door.call()
@@ -185,7 +185,7 @@ def test_a_silent_or_half_said_greeting_ends_with_its_connection(
             await until(lambda: not door.listener.connections)
         assert all(session.is_closed for session in door.sessions)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 # Between nodes.
@@ -207,7 +207,7 @@ def test_nodes_talk_over_tls(
     folder: Folder,
     demands: tuple[str, str],
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         one, two = [
             await make_peer(index, guard=node_guard(loop, folder.settings(internode=demand)))
             for index, demand in enumerate(demands, 1)
@@ -215,19 +215,19 @@ def test_nodes_talk_over_tls(
         await linked(one, two)
         assert one.transport.tls_links == two.transport.tls_links == 1
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_node_that_may_be_plain_talks_with_one_that_has_no_tls(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer, folder: Folder
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         mover = await make_peer(
             1, guard=node_guard(loop, folder.settings(internode="optional"))
         )
         await linked(mover, await make_peer(2))
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_only_nodes_enter_the_port_between_nodes(
@@ -249,7 +249,7 @@ def test_only_nodes_enter_the_port_between_nodes(
         finally:
             writer.close()
 
-    async def story() -> None:
+    async def scenario() -> None:
         node = await make_peer(1, guard=node_guard(loop, folder.settings()))
         assert await heard(node.address, folder.client("client")) == b""
         assert "a client's, not a node's" in caplog.text
@@ -257,7 +257,7 @@ def test_only_nodes_enter_the_port_between_nodes(
         assert b"accepts TLS only" in await heard(node.address, None)
         assert not node.up
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 # The files.
@@ -329,7 +329,7 @@ def test_the_advice_for_a_folder_without_an_authority_names_that_folder(tmp_path
 def test_a_ring_stops_taking_plain_links_without_a_restart(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer, folder: Folder, tmp_path: Path
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         tls = folder.settings(internode="optional")
         settings = tmp_path / "anel.toml"
 
@@ -352,7 +352,7 @@ def test_a_ring_stops_taking_plain_links_without_a_restart(
         await until(lambda: mover.down and plain.down)
         assert not plain.env.send(mover.id, b"\x10")
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_fault_met_in_a_clients_tls_connection_is_known_as_that_clients(
@@ -363,7 +363,7 @@ def test_a_fault_met_in_a_clients_tls_connection_is_known_as_that_clients(
     def fail(*_: object) -> None:
         raise KeyError("bug")
 
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open(guard(loop, folder.settings()))
         monkeypatch.setattr(Echo, "receive", fail)
         with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
@@ -372,13 +372,13 @@ def test_a_fault_met_in_a_clients_tls_connection_is_known_as_that_clients(
         assert isinstance(beneath_tls(met[0]), Connection)
 
     loop.set_exception_handler(lambda _, context: met.append(context.get("protocol")))
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_two_authorities_are_trusted_while_one_replaces_the_other(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer, tmp_path: Path
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         folder = Folder(tmp_path)
         make_certificate(tmp_path, "other", ["127.0.0.1"], is_node=True)
         make_authority(tmp_path, renew=True)
@@ -389,7 +389,7 @@ def test_two_authorities_are_trusted_while_one_replaces_the_other(
         ]
         await linked(one, two)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_files_that_do_not_fit_are_refused_with_the_reason(folder: Folder) -> None:

@@ -90,7 +90,7 @@ def test_time_jumps_and_callbacks_run_in_order() -> None:
     loop = StreamLoop()
     ran: list[object] = []
 
-    async def story() -> str:
+    async def scenario() -> str:
         loop.call_later(2, ran.append, "later")
         loop.call_later(1, ran.append, "sooner").cancel()
         loop.call_soon(ran.append, "soon")
@@ -101,7 +101,7 @@ def test_time_jumps_and_callbacks_run_in_order() -> None:
                 await asyncio.Event().wait()
         return "told"
 
-    assert loop.run_until_complete(story()) == "told"
+    assert loop.run_until_complete(scenario()) == "told"
     assert ran == ["soon", "five", "later"]
     assert loop.now_ns == 3_601_000 * MS
     loop.close()

@@ -35,18 +35,19 @@ def cases_in(file, pattern, cases=("first", "second")):
     return [f"{file}::{function}[{case}]" for function in functions for case in cases]
 
 
-def test_the_short_run_keeps_the_stories_every_data_format_and_the_upgrade():
+def test_the_short_run_keeps_the_scenarios_every_data_format_and_the_upgrade():
     # One release for each of the formats 1 to 9.
     commits = [getattr(old_release, f"RELEASE_0_{n}") for n in (1, 2, 3, 5, 6, 7, 9, 13, 14)]
     released = [name for name, release in RELEASES.items() if release.commit in commits]
     folders = [name for name in released if not name.endswith("-target")]
     kept = [
-        *cases_in("tests/simulation/test_stories.py", "story"),
+        *cases_in("tests/simulation/test_bug_scenarios.py", "scenario"),
         *cases_in("tests/acceptance/test_formats.py", "restores_whole", released),
         *cases_in("tests/acceptance/test_formats.py", "opens_whole", folders),
         *cases_in("tests/acceptance/test_upgrade.py", "survives_the_upgrade_from"),
     ]
     assert list(listed(kept, FULL)) == []
     assert not any(
-        entry.startswith(("tests/formats", "tests/simulation/test_stories")) for entry in FULL
+        entry.startswith(("tests/formats", "tests/simulation/test_bug_scenarios"))
+        for entry in FULL
     )

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.simulation.stories.all_bugs import BUGS
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.all_bugs import BUGS
+from tests.simulation.scenarios.bugs.bug import Bug
 from tools import soak_bugs
 
 pytestmark = pytest.mark.sim

@@ -24,7 +24,7 @@ from tests.clients.kafka.kit import random_consumers, random_groups, random_requ
 from tests.clients.kafka.kit.random_requests import Both, Diverged
 from tests.kit.kafka import Wire
 
-STORIES = random_requests.STORIES | random_groups.STORIES | random_consumers.STORIES
+SCENARIOS = random_requests.SCENARIOS | random_groups.SCENARIOS | random_consumers.SCENARIOS
 # The reason, and a pattern for a difference as it is printed. docs/reference/kafka.md refers here.
 EXPLAINED = {
     "the leader epoch is one number for the ring": (
@@ -94,10 +94,10 @@ EXPLAINED = {
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--requests", type=int, default=5_000)
-    parser.add_argument("--seed", type=int, default=0, help="of the first story")
-    parser.add_argument("--only", nargs="+", choices=STORIES, default=list(STORIES))
+    parser.add_argument("--seed", type=int, default=0, help="of the first scenario")
+    parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
     options = parser.parse_args()
-    # Without the delay in either broker, no answer depends on how fast a story is played.
+    # Without the delay in either broker, no answer depends on how fast a scenario is played.
     config = partial(NodeConfig, kafka=Kafka(initial_rebalance_delay_ms=0))
     with (
         patch.object(local_ring, "NodeConfig", config),
@@ -111,7 +111,7 @@ def main():
         started, seed = time.monotonic(), options.seed
         while both.requests.total() < options.requests:
             try:
-                STORIES[options.only[seed % len(options.only)]](both, seed)
+                SCENARIOS[options.only[seed % len(options.only)]](both, seed)
             except Diverged:
                 both.reconnect()
             seed += 1

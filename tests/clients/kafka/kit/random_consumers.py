@@ -1,4 +1,4 @@
-"""Seeded stories of the consumer protocol for `compare.py`.
+"""Seeded scenarios of the consumer protocol for `compare.py`.
 
 Members ask for the range assignor, since two uniform assignments may differ and both be right.
 """
@@ -8,7 +8,7 @@ from contextlib import suppress
 from anel.doors.kafka.errors import Code
 from anel.doors.kafka.groups import apis, embedded
 from anel.doors.kafka.groups.commands import TopicPartition
-from tests.clients.kafka.kit.random_groups import Story
+from tests.clients.kafka.kit.random_groups import Scenario
 from tests.clients.kafka.kit.random_requests import Diverged, mostly
 from tests.kit.kafka_groups import Consumer, Member
 from tests.process.kit.waiting import wait_until
@@ -36,7 +36,7 @@ class _Member:
         )
 
 
-class ConsumerStory(Story):
+class ConsumerScenario(Scenario):
     """Four consumers and a classic member, of whom some share instance ids."""
 
     def __init__(self, both, seed):
@@ -68,7 +68,7 @@ class ConsumerStory(Story):
         return self.compare(api, version, request, responses)
 
     def compare(self, api, version, request, responses):
-        """End the story if epochs or assignments part."""
+        """End the scenario if epochs or assignments part."""
         before = len(self.both.differences)
         response = self.both.compare(api, version, request, responses)
         kinds = [kind for kind, _ in self.both.differences[before:]]
@@ -266,7 +266,7 @@ def _read(topics):
     }
 
 
-class PatternStory(Story):
+class PatternScenario(Scenario):
     """Patterns from random pieces, many of them invalid, each in a group of its own."""
 
     _ENDINGS = ("a", "b", "ab", "aab", "A", "a.b", "a-1", "1", "b_b")
@@ -309,4 +309,4 @@ class PatternStory(Story):
             self.both.compare(_HEARTBEAT, 1, request, found)
 
 
-STORIES = {"consumers": ConsumerStory, "patterns": PatternStory}
+SCENARIOS = {"consumers": ConsumerScenario, "patterns": PatternScenario}

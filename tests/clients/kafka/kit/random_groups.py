@@ -1,6 +1,6 @@
-"""Seeded stories of groups and transactions for `compare.py`.
+"""Seeded scenarios of groups and transactions for `compare.py`.
 
-Each broker draws its own member ids, producer ids and epochs, so the stories compare names for them.
+Each broker draws its own member ids, producer ids and epochs, so the scenarios compare names for them.
 """
 
 import re
@@ -31,7 +31,7 @@ _UUID = re.compile(
 _NOT_YET = (Code.CONCURRENT_TRANSACTIONS, Code.COORDINATOR_LOAD_IN_PROGRESS, 15, 16, 19)
 
 
-class Story:
+class Scenario:
     def __init__(self, both, seed, kind):
         self.both, self.chance, self.name = both, Random(seed), f"{kind}-{seed}"
         both.create(self.name, 2)
@@ -77,7 +77,7 @@ class _Member:
         self.is_invited = False
 
 
-class GroupStory(Story):
+class GroupScenario(Scenario):
     """Four consumers, each with a connection to each broker, on which one request may wait."""
 
     def __init__(self, both, seed):
@@ -195,10 +195,10 @@ def _member_order(each):
     return [str(each.get(key)) for key in ("member_id", "metadata", "member_metadata")]
 
 
-class TransactionStory(Story):
+class TransactionScenario(Scenario):
     """Two transactional ids, whose former producers sometimes go on.
 
-    In half of the stories they follow KIP-890.
+    In half of the scenarios they follow KIP-890.
     """
 
     def __init__(self, both, seed):
@@ -381,4 +381,4 @@ class TransactionStory(Story):
         self.both.compare(FETCH, 12, {"start": start, "level": level}, found)
 
 
-STORIES = {"groups": GroupStory, "transactions": TransactionStory}
+SCENARIOS = {"groups": GroupScenario, "transactions": TransactionScenario}

@@ -1,4 +1,4 @@
-"""Seeded stories of valid and invalid requests, which `compare.py` sends to two brokers."""
+"""Seeded scenarios of valid and invalid requests, which `compare.py` sends to two brokers."""
 
 import time
 from collections import Counter
@@ -29,8 +29,8 @@ _SILENCE_S = 8
 _DAY_MS = 86_400_000
 
 
-class Diverged(Exception):  # noqa: N818 - It ends a story, and is no error.
-    """The brokers may now hold different data, so the rest of a story would prove nothing."""
+class Diverged(Exception):  # noqa: N818 - It ends a scenario, and is no error.
+    """The brokers may now hold different data, so the rest of a scenario would prove nothing."""
 
 
 class Both:
@@ -145,7 +145,7 @@ def mostly(chance, usual, *unusual):
     return chance.choice(unusual) if chance.random() < 0.12 else usual
 
 
-class LogStory:
+class LogScenario:
     """Batches of several producers, some of them wrong, and every way of reading a log."""
 
     def __init__(self, both, seed):
@@ -289,7 +289,7 @@ def without_partial_batch(response):
     return response
 
 
-class AdminStory:
+class AdminScenario:
     """Creates, describes, changes and deletes two topics."""
 
     def __init__(self, both, seed):
@@ -401,4 +401,4 @@ class AdminStory:
             resource_type=1, pattern_type=1, operation=1, permission_type=1)  # fmt: skip
 
 
-STORIES = {"logs": LogStory, "admin": AdminStory}
+SCENARIOS = {"logs": LogScenario, "admin": AdminScenario}

@@ -2,8 +2,8 @@
 
     python -m tests.clients.s3.kit.compare --answers 2000
 
-Requests come in short stories, each in a new bucket. A story ends at the first write that the servers
-do differently. The exit code is 1 if there is a difference that `EXPLAINED` does not cover.
+Requests come in short scenarios, each in a new bucket. A scenario ends at the first write that the
+servers do differently. The exit code is 1 if there is a difference that `EXPLAINED` does not cover.
 """
 
 import argparse
@@ -112,11 +112,11 @@ WITH_UPLOAD = (
 IGNORED = re.compile(
     "ResponseMetadata|LastModified|Initiat.*|Owner|Location|.*UploadId.*|.*Token|Checksum.*|AcceptRanges"
 )
-STORY_REQUESTS = 40
+SCENARIO_REQUESTS = 40
 
 
-class Story:
-    """Draws the requests for one bucket; an upload is named by its number in the story."""
+class Scenario:
+    """Draws the requests for one bucket; an upload is named by its number in the scenario."""
 
     def __init__(self, random, bucket):
         self.random, self.bucket = random, bucket
@@ -188,12 +188,12 @@ def comparable(value):
     return list(map(comparable, value)) if isinstance(value, list) else value
 
 
-def play(clients, story, counts, examples):
+def play(clients, scenario, counts, examples):
     upload_ids = [[] for _ in clients]
     for client in clients:
-        client.create_bucket(Bucket=story.bucket)
-    for _ in range(STORY_REQUESTS):
-        operation, request = story.draw()
+        client.create_bucket(Bucket=scenario.bucket)
+    for _ in range(SCENARIO_REQUESTS):
+        operation, request = scenario.draw()
         own, peer = (
             answer(c, operation, request, ids)
             for c, ids in zip(clients, upload_ids, strict=True)
@@ -221,9 +221,9 @@ def play(clients, story, counts, examples):
         if own.get("CopyObjectResult") != peer.get("CopyObjectResult"):
             return
         if operation == "create_multipart_upload" and "Error" not in own:
-            story.uploads.append((request["Key"], {}))
+            scenario.uploads.append((request["Key"], {}))
         if operation.endswith("_multipart_upload") and "Error" not in own:
-            story.is_open = operation.startswith("create")
+            scenario.is_open = operation.startswith("create")
 
 
 def main():
@@ -235,7 +235,7 @@ def main():
     with s3_server() as moto_url, testing.cluster(1, store="memory") as ring:
         clients = [aws.connect(url, "s3") for url in (ring.nodes[0].url("aws"), moto_url)]
         while counts["answers"] < options.answers:
-            play(clients, Story(random, f"story-{counts['answers']}"), counts, examples)
+            play(clients, Scenario(random, f"scenario-{counts['answers']}"), counts, examples)
     for group, count in sorted(counts.items()):
         print(f"{count:6}  {group}\n        {examples.get(group, '')}".rstrip())
     return int(any(group.startswith("UNEXPLAINED") for group in counts))

@@ -3,7 +3,7 @@
     ANEL_ELASTICMQ='FOLDER/*' python -m tests.clients.sqs.kit.compare --answers 20000
 
 `moto_server` must be on the PATH; `bench.servers.elasticmq` says how to get ElasticMQ. Requests
-come in short stories, each on new queues. A peer leaves a story at its first answer that may have
+come in short scenarios, each on new queues. A peer leaves a scenario at its first answer that may have
 left it in another state. An answer of Anel that no peer gives needs a look at AWS's documentation;
 the exit code is 1 if there is one that `EXPLAINED` does not cover.
 """
@@ -38,7 +38,7 @@ EXPLAINED = {
         r"must be shorter|can only include|not valid for this queue type"
     ),
 }
-STORY_REQUESTS = 25
+SCENARIO_REQUESTS = 25
 SQS_HEADERS = {name: value.replace("dynamodb", "sqs") for name, value in HEADERS.items()}
 COUNTS = [f"ApproximateNumberOfMessages{kind}" for kind in ("", "NotVisible", "Delayed")]
 SHOWN = ["ApproximateReceiveCount", "MessageGroupId", "MessageDeduplicationId"]
@@ -72,7 +72,7 @@ BAD_SETTINGS = [
 ]
 
 
-class Story:
+class Scenario:
     """Draws the requests on one queue and its dead-letter queue; they name both symbolically."""
 
     def __init__(self, random, name):
@@ -188,7 +188,7 @@ class Story:
 
 
 class Server:
-    """Translates a story's symbols into one server's URLs, ARNs and receipts, and back."""
+    """Translates a scenario's symbols into one server's URLs, ARNs and receipts, and back."""
 
     def __init__(self, port):
         self._wire = Wire(port, "AmazonSQS")
@@ -262,16 +262,16 @@ class Comparison:
         self.differences = Counter()
         self.examples = {}
 
-    def play(self, story):
+    def play(self, scenario):
         peers = dict(self._peers)
         for server in (self._anel, *peers.values()):
             server.receipts = []
-        story.receipts = self._anel.receipts
-        for operation, request in story.opening():
+        scenario.receipts = self._anel.receipts
+        for operation, request in scenario.opening():
             self._compare(peers, operation, request)
-        for _ in range(STORY_REQUESTS):
+        for _ in range(SCENARIO_REQUESTS):
             if peers:
-                self._compare(peers, *story.next())
+                self._compare(peers, *scenario.next())
 
     def _compare(self, peers, operation, request):
         own, response = self._anel.ask(operation, request)
@@ -326,7 +326,7 @@ def main():
         peers = {each.name: Server(each.aws[0][1]) for each in (elasticmq, moto)}
         comparison = Comparison(Server(ring.nodes[0].address("aws")[1]), peers)
         while (answers := comparison.counts["answers"]) < options.answers:
-            comparison.play(Story(random, f"q{answers:07}"))
+            comparison.play(Scenario(random, f"q{answers:07}"))
     for group, count in sorted(comparison.differences.items()):
         print(f"{count:6}  {': '.join(group)}\n        {comparison.examples[group]}")
     for name, count in sorted(comparison.counts.items()):

@@ -15,7 +15,7 @@ from anel.errors import (
 from anel.internode.messages import REPLY, MessageType
 from anel.node.health.stand_in import _Outcome
 from tests.kit.ring import QUORUM, WAIT_MS
-from tests.simulation.stories.plain_ring import KEY, PlainRing
+from tests.simulation.scenarios.bugs.plain_ring import KEY, PlainRing
 
 ONE, ALL = ConsistencyLevel.ONE, ConsistencyLevel.ALL
 

@@ -19,8 +19,8 @@ from anel.system import sockets
 Ask = Callable[..., Any]
 
 
-def with_node(folder: Path, story: Callable[[NodeServer, Ask], Any]) -> None:
-    """Run a story on a node of its own; `ask` gives what the node answers."""
+def with_node(folder: Path, scenario: Callable[[NodeServer, Ask], Any]) -> None:
+    """Run a scenario on a node of its own; `ask` gives what the node answers."""
     loop = new_event_loop()
 
     async def run() -> None:
@@ -36,7 +36,7 @@ def with_node(folder: Path, story: Callable[[NodeServer, Ask], Any]) -> None:
             )
 
         try:
-            await story(server, ask)
+            await scenario(server, ask)
         finally:
             server.stop()
 
@@ -45,7 +45,7 @@ def with_node(folder: Path, story: Callable[[NodeServer, Ask], Any]) -> None:
 
 
 def test_roles_are_made_changed_listed_and_dropped(tmp_path: Path) -> None:
-    async def story(server: NodeServer, ask: Ask) -> None:
+    async def scenario(server: NodeServer, ask: Ask) -> None:
         assert (await ask(do="add", name="root", password="x", superuser=True))["text"]
         await ask(do="add", name="clerk", login=False)
         await ask(do="grant", name="clerk", permissions=["SELECT"], resource="data/redis")
@@ -72,7 +72,7 @@ def test_roles_are_made_changed_listed_and_dropped(tmp_path: Path) -> None:
         assert opens(digest_of("y"), root.passwords[0])
         assert root.member_of == ()
 
-    with_node(tmp_path, story)
+    with_node(tmp_path, scenario)
 
 
 @pytest.mark.parametrize(
@@ -95,20 +95,20 @@ def test_roles_are_made_changed_listed_and_dropped(tmp_path: Path) -> None:
 def test_an_order_that_makes_no_sense_is_refused(
     tmp_path: Path, order: dict[str, Any], message: str
 ) -> None:
-    async def story(_: NodeServer, ask: Ask) -> None:
+    async def scenario(_: NodeServer, ask: Ask) -> None:
         assert message in (await ask(**order))["error"]["message"]
 
-    with_node(tmp_path, story)
+    with_node(tmp_path, scenario)
 
 
 def test_only_the_nodes_own_user_can_connect_however_long_the_path_is(tmp_path: Path) -> None:
     folder = tmp_path / ("long" * 25)
 
-    async def story(_: NodeServer, ask: Ask) -> None:
+    async def scenario(_: NodeServer, ask: Ask) -> None:
         assert stat.S_IMODE((folder / OPERATOR_SOCKET).stat().st_mode) == 0o600
         assert await ask(do="list") == {"roles": []}
 
-    with_node(folder, story)
+    with_node(folder, scenario)
 
 
 def test_resources_are_named_as_in_cql() -> None:

@@ -16,7 +16,7 @@ def lanes_into(peer):
 
 
 def test_only_bulk_data_opens_the_lane_and_keeps_its_order(loop, make_peer):
-    async def story():
+    async def scenario():
         one, two = await linked(make_peer)
         entry = bytes((MessageType.GROUP_APPEND,)) + bytes(2 * BULK_BYTES)
         assert one.env.send(two.id, entry)
@@ -28,11 +28,11 @@ def test_only_bulk_data_opens_the_lane_and_keeps_its_order(loop, make_peer):
         assert [message for _, message in two.received[1:]] == sent
         assert list(lanes_into(two)) == [Lane.MAIN, Lane.BULK]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_small_messages_pass_a_lane_whose_buffers_and_queue_are_full(loop, make_peer):
-    async def story():
+    async def scenario():
         one, two = await linked(make_peer)
         one.env.send(two.id, LARGE)
         await until(lambda: two.received)
@@ -43,11 +43,11 @@ def test_small_messages_pass_a_lane_whose_buffers_and_queue_are_full(loop, make_
         await until(lambda: (one.id, MESSAGE) in two.received)
         assert len(two.received) == 2
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_broken_lane_is_reported_as_a_lost_link_and_dialled_anew(loop, make_peer):
-    async def story():
+    async def scenario():
         one, two = await linked(make_peer)
         one.env.send(two.id, LARGE)
         await until(lambda: two.received)
@@ -57,13 +57,13 @@ def test_a_broken_lane_is_reported_as_a_lost_link_and_dialled_anew(loop, make_pe
         assert one.env.send(two.id, LARGE)
         await until(lambda: len(two.received) == 2)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_bulk_data_takes_the_main_connection_if_the_lane_cannot_be_opened(
     loop, make_peer, monkeypatch
 ):
-    async def story():
+    async def scenario():
         one, two = await linked(make_peer)
         monkeypatch.setattr(transport, "ACCEPTED_MAX", 1)
         assert one.env.send(two.id, LARGE)
@@ -71,11 +71,11 @@ def test_bulk_data_takes_the_main_connection_if_the_lane_cannot_be_opened(
         assert list(lanes_into(two)) == [Lane.MAIN]
         assert one.down == []
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_nothing_is_written_to_a_lane_that_has_just_closed(loop, make_peer):
-    async def story():
+    async def scenario():
         one, two = await linked(make_peer)
         one.env.send(two.id, LARGE)
         await until(lambda: two.received)
@@ -87,4 +87,4 @@ def test_nothing_is_written_to_a_lane_that_has_just_closed(loop, make_peer):
         assert one.transport.bytes_sent == sent_bytes
         await until(lambda: one.down)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())

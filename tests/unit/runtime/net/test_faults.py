@@ -42,7 +42,7 @@ async def linked(
 def test_late_messages_arrive_in_order_also_with_those_sent_after_the_fault(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         async with linked(loop) as (one, two):
             began = loop.time()
             one.faulty.delay_ms = 40
@@ -55,11 +55,11 @@ def test_late_messages_arrive_in_order_also_with_those_sent_after_the_fault(
             assert [message for _, message in two.received] == sent
             assert loop.time() - began >= 0.04
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_lost_messages_are_taken_and_never_arrive(loop: asyncio.AbstractEventLoop) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         async with linked(loop) as (one, two):
             one.faulty.drop = 0.5
             assert all(one.env.send(two.id, MESSAGE) for _ in range(200))
@@ -68,7 +68,7 @@ def test_lost_messages_are_taken_and_never_arrive(loop: asyncio.AbstractEventLoo
             await until(lambda: two.received and two.received[-1][1][9:] == b"last")
             assert 50 < len(two.received) < 150
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_faults_are_read_from_json() -> None:

@@ -276,7 +276,7 @@ def test_answers_given_at_once_leave_in_one_write(door: Door) -> None:
 def test_later_answers_of_one_tick_leave_together(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         wire, connection = Wire(), Connection(door.listener)
         connection.connection_made(wire)
         for word in (b"one", b"two", b"three"):
@@ -285,13 +285,13 @@ def test_later_answers_of_one_tick_leave_together(
         await until(lambda: wire.writes)
         assert wire.writes == [b"onetwothree"]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_client_that_does_not_read_is_not_read_and_its_session_held(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         reader, writer = await door.call()
         await until(lambda: door.sessions)
         session = door.sessions[0]
@@ -309,13 +309,13 @@ def test_a_client_that_does_not_read_is_not_read_and_its_session_held(
         assert not session.is_held
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_paused_session_is_not_fed_until_it_has_answered(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         reader, writer = await door.call()
         await until(lambda: door.sessions)
         session = door.sessions[0]
@@ -330,13 +330,13 @@ def test_a_paused_session_is_not_fed_until_it_has_answered(
         assert await reader.readexactly(2) == b"!b"
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_connections_are_bounded_and_told_so(
     loop: asyncio.AbstractEventLoop, door: Door, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         calls = [await door.call() for _ in range(4)]
         await until(lambda: door.listener.connections == 4)
         reader, writer = await door.call()
@@ -351,14 +351,14 @@ def test_connections_are_bounded_and_told_so(
         for _, other in [*calls, (reader, writer)]:
             other.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     assert "door=echo refused a client: 4 are connected" in caplog.text
 
 
 def test_a_session_learns_that_its_client_has_gone(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         _, writer = await door.call()
         await until(lambda: door.sessions)
         writer.close()
@@ -367,13 +367,13 @@ def test_a_session_learns_that_its_client_has_gone(
         await asyncio.sleep(0.01)
         assert door.listener.connections == 0
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_who_has_said_all_still_gets_the_answers_under_way(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         door.listener.serves_half_closed = True
         reader, writer = await door.call()
         await until(lambda: door.sessions)
@@ -391,13 +391,13 @@ def test_who_has_said_all_still_gets_the_answers_under_way(
         await until(lambda: session.is_closed)
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_an_answer_of_the_tick_in_which_the_client_has_said_all_is_not_lost(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         door.listener.serves_half_closed = True
         reader, writer = await door.call()
         await until(lambda: door.sessions)
@@ -405,7 +405,7 @@ def test_an_answer_of_the_tick_in_which_the_client_has_said_all_is_not_lost(
         loop.call_soon(door.sessions[0].connection.write, b"last")
         assert await reader.read() == b"last"
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_who_has_said_all_and_reads_late_gets_the_answers_that_were_held_back(
@@ -415,7 +415,7 @@ def test_who_has_said_all_and_reads_late_gets_the_answers_that_were_held_back(
         session.is_idle = True
         session.connection.write(b"last")
 
-    async def story() -> None:
+    async def scenario() -> None:
         door.listener.serves_half_closed = True
         reader, writer = await door.call()
         await until(lambda: door.sessions)
@@ -428,13 +428,13 @@ def test_who_has_said_all_and_reads_late_gets_the_answers_that_were_held_back(
         assert await reader.read() == b"last"
 
     monkeypatch.setattr(Echo, "resume", answer_the_rest)
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_silent_connections_are_closed_where_that_is_wanted(
     loop: asyncio.AbstractEventLoop,
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         door = Door(loop)
         door.listener.half_idle_s = 0.03
         await door.open()
@@ -451,7 +451,7 @@ def test_silent_connections_are_closed_where_that_is_wanted(
         door.listener.abort()
         await asyncio.sleep(0.01)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_who_never_said_a_word_makes_room_and_a_pool_does_not(
@@ -459,7 +459,7 @@ def test_who_never_said_a_word_makes_room_and_a_pool_does_not(
 ) -> None:
     monkeypatch.setattr(listener, "_SILENT_S_MAX", 0)
 
-    async def story() -> None:
+    async def scenario() -> None:
         pool = [await door.call() for _ in range(3)]
         for reader, writer in pool:
             writer.write(b"!")
@@ -476,7 +476,7 @@ def test_who_never_said_a_word_makes_room_and_a_pool_does_not(
             assert await reader.readexactly(1) == b"!"
         assert door.listener.refused == 4
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_who_has_not_logged_in_makes_room(
@@ -484,7 +484,7 @@ def test_who_has_not_logged_in_makes_room(
 ) -> None:
     monkeypatch.setattr(listener, "_SILENT_S_MAX", 0)
 
-    async def story() -> None:
+    async def scenario() -> None:
         for _ in range(4):
             reader, writer = await door.call()
             writer.write(b"!")
@@ -500,7 +500,7 @@ def test_who_has_not_logged_in_makes_room(
             *[False] * 2,
         ]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_where_idle_clients_are_closed_anyway_they_make_room(
@@ -508,7 +508,7 @@ def test_where_idle_clients_are_closed_anyway_they_make_room(
 ) -> None:
     door = Door(loop, idle_s_max=1_000)
 
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open()
         for _ in range(12):
             reader, writer = await door.call()
@@ -521,14 +521,14 @@ def test_where_idle_clients_are_closed_anyway_they_make_room(
         assert await reader.read() == b"full\n"
         await door.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_doors_share_what_the_node_has_room_for(loop: asyncio.AbstractEventLoop) -> None:
     quota = ClientQuota(5)
     doors = [Door(loop, quota=quota), Door(loop, quota=quota)]
 
-    async def story() -> None:
+    async def scenario() -> None:
         answers = []
         for door in doors:
             await door.open()
@@ -541,7 +541,7 @@ def test_doors_share_what_the_node_has_room_for(loop: asyncio.AbstractEventLoop)
             await door.close()
             assert door.listener.connections == 0
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_who_keeps_most_of_full_buffers_is_closed_with_a_word(
@@ -550,7 +550,7 @@ def test_who_keeps_most_of_full_buffers_is_closed_with_a_word(
     quota = ClientQuota(buffer_bytes_max=1_000)
     door = Door(loop, quota=quota)
 
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open()
         callers = [await door.call() for _ in range(4)]
         await until(lambda: len(door.sessions) == 4)
@@ -564,7 +564,7 @@ def test_who_keeps_most_of_full_buffers_is_closed_with_a_word(
         assert await callers[1][0].read() == b"sorry\n"
         assert (quota.buffer_bytes, quota.relieved) == (601, 1)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     loop.run_until_complete(door.close())
     assert quota.buffer_bytes == 0
 
@@ -579,7 +579,7 @@ def test_unread_answers_fill_the_buffers_and_are_dropped(
     quota = ClientQuota(buffer_bytes_max=30_000_000)
     door = Door(loop, quota=quota)
 
-    async def story() -> None:
+    async def scenario() -> None:
         await door.open()
         deaf = [await door.call() for _ in range(3)]
         await until(lambda: len(door.sessions) == 3)
@@ -590,7 +590,7 @@ def test_unread_answers_fill_the_buffers_and_are_dropped(
         await until(lambda: sum(each.is_closed for each in door.sessions) == quota.relieved)
         assert quota.relieved < len(deaf)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     loop.run_until_complete(door.close())
     assert quota.buffer_bytes == 0
 
@@ -598,7 +598,7 @@ def test_unread_answers_fill_the_buffers_and_are_dropped(
 def test_what_was_written_leaves_before_a_close(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         reader, writer = await door.call()
         await until(lambda: door.sessions)
         door.sessions[0].connection.write(b"goodbye")
@@ -606,7 +606,7 @@ def test_what_was_written_leaves_before_a_close(
         assert await reader.read() == b"goodbye"
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_what_is_answered_after_a_close_is_dropped(
@@ -614,7 +614,7 @@ def test_what_is_answered_after_a_close_is_dropped(
 ) -> None:
     """A session may end in the middle of what it does, and answer once more."""
 
-    async def story() -> None:
+    async def scenario() -> None:
         faults: list[object] = []
         loop.set_exception_handler(lambda _, context: faults.append(context))
         reader, writer = await door.call()
@@ -628,13 +628,13 @@ def test_what_is_answered_after_a_close_is_dropped(
         await asyncio.sleep(0.01)
         assert faults == []
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_client_that_still_sends_reads_why_it_was_closed(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         reader, writer = await door.call()
         await until(lambda: door.sessions)
         door.sessions[0].connection.write(b"too much")
@@ -647,13 +647,13 @@ def test_a_client_that_still_sends_reads_why_it_was_closed(
         writer.close()
         await until(lambda: door.listener.connections == 0)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_client_that_never_stops_sending_is_closed_in_the_end(
     loop: asyncio.AbstractEventLoop, door: Door, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         monkeypatch.setattr(listener, "_LINGER_S", 0.02)
         _, writer = await door.call()
         await until(lambda: door.sessions)
@@ -661,13 +661,13 @@ def test_a_client_that_never_stops_sending_is_closed_in_the_end(
         await until(lambda: door.listener.connections == 0)
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_draining_lets_requests_end_and_refuses_new_clients(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         idle, busy = await door.call(), await door.call()
         await until(lambda: len(door.sessions) == 2)
         door.sessions[1].is_idle = False
@@ -683,13 +683,13 @@ def test_draining_lets_requests_end_and_refuses_new_clients(
         idle[1].close()
         busy[1].close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_draining_cuts_off_what_does_not_end(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         _, writer = await door.call()
         await until(lambda: door.sessions)
         door.sessions[0].is_idle = False
@@ -697,7 +697,7 @@ def test_draining_cuts_off_what_does_not_end(
         await until(lambda: door.sessions[0].is_closed)
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 # asyncio's own loop never tells of such a client, and leaves its socket to the garbage collector.
@@ -706,7 +706,7 @@ def test_draining_cuts_off_what_does_not_end(
 def test_a_client_that_connects_while_the_port_closes_is_dropped_too(
     loop: asyncio.AbstractEventLoop, door: Door, turns: int
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         with socket.create_connection(door.address) as client:
             for _ in range(turns):  # The loop accepts in one turn, and tells in a later one.
                 await asyncio.sleep(0)
@@ -714,13 +714,13 @@ def test_a_client_that_connects_while_the_port_closes_is_dropped_too(
             await until(lambda: has_peer_closed(client.fileno()))
             await until(lambda: all(session.is_closed for session in door.sessions))
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_paused_door_neither_reads_nor_answers(
     loop: asyncio.AbstractEventLoop, door: Door
 ) -> None:
-    async def story() -> None:
+    async def scenario() -> None:
         reader, writer = await door.call()
         await until(lambda: door.sessions)
         door.listener.pause()
@@ -732,7 +732,7 @@ def test_a_paused_door_neither_reads_nor_answers(
         assert await reader.readexactly(5) == b"heldx"
         writer.close()
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_idle_connections_are_kept_alive_and_vanished_peers_noticed() -> None:

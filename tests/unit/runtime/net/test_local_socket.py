@@ -30,7 +30,7 @@ async def next_bytes(client):
 @pytest.mark.parametrize("loop", ["uvloop"], indirect=True)
 @pytest.mark.parametrize("turns", range(4))
 def test_a_request_that_comes_after_the_close_is_not_taken(loop, tmp_path, turns):
-    async def story():
+    async def scenario():
         taken = []
         opened = await local_socket.serve(
             loop, tmp_path / "s", lambda *order: taken.append(order)
@@ -43,11 +43,11 @@ def test_a_request_that_comes_after_the_close_is_not_taken(loop, tmp_path, turns
             assert await next_bytes(client) == b""
         assert taken == []
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_request_in_flight_gets_the_last_reply_of_its_node_or_a_close(loop, tmp_path):
-    async def story():
+    async def scenario():
         answers = {}
         opened = await local_socket.serve(loop, tmp_path / "s", answers.__setitem__)
         with connect(tmp_path / "s") as first, connect(tmp_path / "s") as second:
@@ -61,4 +61,4 @@ def test_a_request_in_flight_gets_the_last_reply_of_its_node_or_a_close(loop, tm
             await until(lambda: not opened.connections)
             answers[b"second\n"](b"too late, and no error")
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())

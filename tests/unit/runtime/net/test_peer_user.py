@@ -26,7 +26,7 @@ MESSAGE = b"\x10" + bytes(8)
 
 
 def test_nodes_of_one_user_link(loop, make_peer):
-    async def story():
+    async def scenario():
         one, two = await make_peer(1), await make_peer(2)
         one.transport.refuses_other_users = two.transport.refuses_other_users = True
         one.env.learn(two.id, two.address)
@@ -34,7 +34,7 @@ def test_nodes_of_one_user_link(loop, make_peer):
         assert one.env.send(two.id, MESSAGE)
         await until(lambda: two.received)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize("stranger_dials", [True, False])
@@ -45,7 +45,7 @@ def test_a_stranger_gets_no_link(
     assert user != os.geteuid()
     monkeypatch.setattr(peer_user, "user_of_peer", lambda _: user)
 
-    async def story():
+    async def scenario():
         node, stranger = await make_peer(1), await make_peer(2)
         node.transport.refuses_other_users = True
         dialler, dialled = (stranger, node) if stranger_dials else (node, stranger)
@@ -53,7 +53,7 @@ def test_a_stranger_gets_no_link(
         await until(lambda: re.search(f"refused by .*{reason}", caplog.text))
         assert node.up == stranger.up == node.transport.refused_peers() == []
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize("is_stranger", [False, True])
@@ -71,7 +71,7 @@ def test_no_stranger_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is
             writer.write(encode_hello(hello))
         writer.close()
 
-    async def story():
+    async def scenario():
         async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
             seed = "{}:{}".format(*server.sockets[0].getsockname())
             config = NodeConfig(data=str(tmp_path), passwords="required", seeds=[seed])
@@ -84,7 +84,7 @@ def test_no_stranger_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is
                 "emptied": not node_of(tmp_path),
             }
 
-    believed = loop.run_until_complete(story())
+    believed = loop.run_until_complete(scenario())
     assert believed == dict.fromkeys(believed, not is_stranger)
 
 
@@ -113,14 +113,14 @@ def test_the_id_of_unmapped_users_identifies_nobody_in_a_user_namespace(
         monkeypatch.setattr(owners, name, tmp_path / name)
     assert not owners.may_be_unmapped(os.geteuid() + 1)
 
-    async def story():
+    async def scenario():
         node, peer = await make_peer(1), await make_peer(2)
         node.transport.refuses_other_users = True
         peer.env.learn(node.id, node.address)
         await until(lambda: node.up or re.search("refused by .*unknown user", caplog.text))
         assert bool(node.up) == is_known
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
     peer_user.check_peers_can_be_known(NodeConfig(passwords="required"))
     with nullcontext() if is_known else pytest.raises(ConfigurationError, match="namespace"):
         peer_user.check_peers_can_be_known(

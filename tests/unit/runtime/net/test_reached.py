@@ -14,11 +14,11 @@ PORTS |= {"kafka": ("127.0.0.3", 9092)}
 
 
 def told(**advertise: str) -> dict[str, Address]:
-    async def story() -> dict[str, Address]:
+    async def scenario() -> dict[str, Address]:
         loop = asyncio.get_running_loop()
         return await reached(loop, NodeConfig(advertise=advertise), PORTS)
 
-    return asyncio.run(story())
+    return asyncio.run(scenario())
 
 
 def test_ports_that_listen_anywhere_are_reached_where_the_node_is() -> None:

@@ -59,7 +59,7 @@ def test_a_working_link_changes_its_route_without_losing_a_message(
 ):
     monkeypatch.setattr(peer_module, "DRAIN_S_MAX", 60)
 
-    async def story():
+    async def scenario():
         guard = node_guard(loop, folder.settings()) if has_tls else None
         asker, helper, target = await triangle(make_peer, (guard, guard, guard))
         await until(lambda: target.id in asker.up)
@@ -81,7 +81,7 @@ def test_a_working_link_changes_its_route_without_losing_a_message(
         assert asker.down == helper.received == []
         assert helper.transport.bytes_relayed > 4_000_000
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize("is_working", [False, True])
@@ -90,7 +90,7 @@ def test_what_a_paused_helper_holds_never_follows_newer_messages(
 ):
     monkeypatch.setattr(peer_module, "DRAIN_S_MAX", 0.05)
 
-    async def story():
+    async def scenario():
         asker, helper, target = await triangle(make_peer)
         await move(asker, target, helper, is_working=False)
         helper.transport.pause()
@@ -107,11 +107,11 @@ def test_what_a_paused_helper_holds_never_follows_newer_messages(
         )
         assert numbers_at(target) == [2]
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_helper_reads_no_faster_than_its_target(loop, make_peer):
-    async def story():
+    async def scenario():
         asker, helper, target = await triangle(make_peer)
         await move(asker, target, helper, is_working=False)
         assert asker.env.send(target.id, numbered(0, 1_000_000))
@@ -126,11 +126,11 @@ def test_a_helper_reads_no_faster_than_its_target(loop, make_peer):
         target.transport.resume()
         await until(lambda: numbers_at(target, are_large=True) == list(range(50)))
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_a_helper_serves_only_members_and_only_by_its_direct_links(loop, make_peer):
-    async def story():
+    async def scenario():
         asker, helper, target = await triangle(make_peer)
         assert await passes(asker, target, helper)
         stranger = await make_peer(4)
@@ -142,11 +142,11 @@ def test_a_helper_serves_only_members_and_only_by_its_direct_links(loop, make_pe
         await move(helper, target, asker, is_working=False)
         assert not await passes(asker, target, helper)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 def test_no_helper_bridges_a_partition(loop, make_peer):
-    async def story():
+    async def scenario():
         asker, helper, target = await triangle(make_peer)
         await move(asker, target, helper, is_working=False)
         helper.transport.block(asker.id)
@@ -156,7 +156,7 @@ def test_no_helper_bridges_a_partition(loop, make_peer):
         asker.transport.block(target.id)
         assert not await passes(asker, target, helper)
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.parametrize(
@@ -172,7 +172,7 @@ def test_no_helper_bridges_a_partition(loop, make_peer):
 def test_a_relayed_link_is_as_private_as_the_direct_one(
     loop, make_peer, folder, demands, is_relayed
 ):
-    async def story():
+    async def scenario():
         guards = [
             None if each == "off" else node_guard(loop, folder.settings(internode=each))
             for each in demands
@@ -184,7 +184,7 @@ def test_a_relayed_link_is_as_private_as_the_direct_one(
             (hop,) = (it for it in target.transport.accepted if it.hello and it.hello.helper)
             assert hop.is_secure == (demands[0] != "off")
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())
 
 
 @pytest.mark.skipif(not IS_LINUX, reason="only Linux tells a connection's user")
@@ -192,7 +192,7 @@ def test_a_relayed_link_is_as_private_as_the_direct_one(
 def test_a_helper_checks_the_user_of_one_end_for_the_other(
     loop, make_peer, monkeypatch, strict_end
 ):
-    async def story():
+    async def scenario():
         peers = [await make_peer(index) for index in (1, 2, 3)]
         asker, helper, target = peers
         peers[strict_end].transport.refuses_other_users = True
@@ -218,4 +218,4 @@ def test_a_helper_checks_the_user_of_one_end_for_the_other(
         await until(lambda: len(strangers) > 1 or len(asker.up) > links)
         assert len(asker.up) == links
 
-    loop.run_until_complete(story())
+    loop.run_until_complete(scenario())

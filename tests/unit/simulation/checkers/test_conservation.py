@@ -7,10 +7,10 @@ from anel.simulation.checkers.sequential import NEVER, UNKNOWN, Operation
 from anel.simulation.workloads.conditional_collections import QUEUE, STREAM, Look, Push, Take
 
 
-def history(story: str, kind: str = QUEUE) -> list[Operation]:
+def history(scenario: str, kind: str = QUEUE) -> list[Operation]:
     """+a pushes, -a takes, =ab looks; with ? the outcome is unknown."""
     found = []
-    for at, step in enumerate(story.split()):
+    for at, step in enumerate(scenario.split()):
         sign, values = step[0], step[1:].rstrip("?").encode()
         action, answer = {
             "+": (Push(kind, values), 1),
@@ -23,14 +23,14 @@ def history(story: str, kind: str = QUEUE) -> list[Operation]:
 
 
 @pytest.mark.parametrize(
-    "story", ["+a +b -a =b", "+a? =", "+a? =a -a", "+a +b -? =b", "= +a =a"]
+    "scenario", ["+a +b -a =b", "+a? =", "+a? =a -a", "+a +b -? =b", "= +a =a"]
 )
-def test_what_may_have_happened_passes(story: str) -> None:
-    assert unconserved(history(story)) == []
+def test_what_may_have_happened_passes(scenario: str) -> None:
+    assert unconserved(history(scenario)) == []
 
 
 @pytest.mark.parametrize(
-    ("story", "complaint"),
+    ("scenario", "complaint"),
     [
         ("+a -a -a", "taken twice"),
         ("+a -b", "never pushed"),
@@ -40,8 +40,8 @@ def test_what_may_have_happened_passes(story: str) -> None:
         ("+a +b -? =", "at most 1 were taken unseen"),
     ],
 )
-def test_what_cannot_have_happened_is_told(story: str, complaint: str) -> None:
-    (told,) = unconserved(history(story))
+def test_what_cannot_have_happened_is_told(scenario: str, complaint: str) -> None:
+    (told,) = unconserved(history(scenario))
     assert complaint in told
 
 

@@ -21,7 +21,7 @@ from anel.errors import CommandFailed
 from anel.programs import claims
 from anel.storage import summary
 from tests.kit.ring import WAIT_MS, WholeRing
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 from tests.simulation.storms import table_restore_storm
 from tests.simulation.storms.restore_operator import KilledError, copies_of
 from tests.simulation.storms.restore_storm import backups, restore_storm

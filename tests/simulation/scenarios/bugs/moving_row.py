@@ -1,4 +1,4 @@
-"""One row in a ring that changes, for stories about which replicas must have it."""
+"""One row in a ring that changes, for scenarios about which replicas must have it."""
 
 from anel.data.token import murmur3_token
 from anel.internode.messages import MessageType

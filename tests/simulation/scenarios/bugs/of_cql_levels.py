@@ -15,7 +15,7 @@ from anel.simulation.storms.cql_variants import CollectionStorm, texts_of
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.simulation.world import World
 from tests.kit.ring import QUORUM, WAIT_MS, WholeRing
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 from tests.simulation.storms.cql_variants import DatacenterStorm, play_variant
 
 LOCAL_QUORUM = ConsistencyLevel.LOCAL_QUORUM

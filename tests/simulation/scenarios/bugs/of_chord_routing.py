@@ -13,8 +13,8 @@ from anel.simulation.script import draw_script, with_changes
 from anel.simulation.storms.conditional_storm import any_scripted
 from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.moving_row import GONE, KEY, MovingRow
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.moving_row import GONE, KEY, MovingRow
 
 
 def ring_with_a_far_coordinator(patch):

@@ -14,8 +14,8 @@ from anel.simulation.script import draw_script, with_changes
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.storage.summary import TableSummary
 from tests.kit.ring import WAIT_MS, hold_up_transfers
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.moving_row import GONE, KEY, NEVER_MADE, MovingRow
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.moving_row import GONE, KEY, NEVER_MADE, MovingRow
 
 
 def begin_to_leave(ring, leaver):

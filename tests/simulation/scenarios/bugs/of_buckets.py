@@ -14,7 +14,7 @@ from anel.doors.kit.ring import spawn
 from anel.simulation.doors import backend_of
 from anel.simulation.storms.bucket_storm import BucketStorm
 from tests.kit.ring import WAIT_MS, WholeRing
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 from tools.soak_courses import COURSES
 
 CART = Place("carts", "ana")

@@ -12,9 +12,9 @@ from anel.metadata.log_gossip import LogGossip
 from anel.metadata.ring_changes import RingChanges
 from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.moving_row import NEVER_MADE, MovingRow
-from tests.simulation.stories.of_ring_changes import changing_storm
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.moving_row import NEVER_MADE, MovingRow
+from tests.simulation.scenarios.bugs.of_ring_changes import changing_storm
 
 
 def a_node_that_has_just_left_is_asked_for_a_change(patch):

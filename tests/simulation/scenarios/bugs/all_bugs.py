@@ -1,9 +1,9 @@
-"""The bugs of all stories in this folder, by name."""
+"""The bugs of all scenarios in this folder, by name."""
 
 from importlib import import_module
 from pathlib import Path
 
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 
 _FILES = sorted(Path(__file__).parent.glob("of_*.py"))
 _MODULES = [import_module(f"{__package__}.{file.stem}") for file in _FILES]

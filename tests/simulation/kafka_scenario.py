@@ -1,4 +1,4 @@
-"""Kafka's storm in good weather, with clients that follow a story instead of a seed."""
+"""Kafka's storm in good weather, with clients that follow a scenario instead of a seed."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -16,21 +16,21 @@ from anel.simulation.workloads.kafka_clients import Client, Member, Producer, Re
 FIRST, SECOND = (SOURCE, 0), (SOURCE, 1)
 
 
-class Story(KafkaStorm):
+class Scenario(KafkaStorm):
     """Three nodes and two partitions; node 0 takes every request, unless `tries` is changed."""
 
-    def __init__(self, story, monkeypatch):
+    def __init__(self, scenario, monkeypatch):
         script = self.draw_script(0, nodes=3, duration_ms=1, faults=())
         options = replace(script.options, replication=3, keys=2)
         super().__init__(replace(script, options=options, steps=(Step(0, Kind.CLIENT, 0),)))
-        self._story, self.patch = story, monkeypatch
+        self._scenario, self.patch = scenario, monkeypatch
         self.tries = [Try(0)]
         self.reader = Client(self.recorder, lambda: self.tries)
 
     def _client(self):
         async def tell():
             with suppress(RefusedError):
-                await self._story(self)
+                await self._scenario(self)
 
         self.wire.wait(tell)
 

@@ -1,4 +1,4 @@
-"""Stories of replicas that lack plain rows: refills, reads and hints (CORRECTNESS 5, 6, 10, 11)."""
+"""Scenarios of replicas that lack plain rows: refills, reads and hints (CORRECTNESS 5, 6, 10, 11)."""
 
 from typing import Any
 
@@ -16,8 +16,8 @@ from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
 from tests.kit.schedules import Patch
 from tests.simulation import plain_storms
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.plain_ring import KEY, PlainRing
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.plain_ring import KEY, PlainRing
 
 MUTATE = MessageType.MUTATE
 ALL, ANY = ConsistencyLevel.ALL, ConsistencyLevel.ANY

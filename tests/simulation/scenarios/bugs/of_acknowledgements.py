@@ -1,4 +1,4 @@
-"""Stories of plain writes that are acknowledged, or read, before they are safe (CORRECTNESS 5, 10)."""
+"""Plain writes that are acknowledged, or read, before they are safe (CORRECTNESS 5, 10)."""
 
 from collections.abc import Callable
 from typing import Any
@@ -14,8 +14,8 @@ from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
 from tests.kit.schedules import Patch
 from tests.simulation import plain_storms
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.plain_ring import PlainRing
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.plain_ring import PlainRing
 
 MUTATE, ACK = MessageType.MUTATE, MessageType.MUTATE | REPLY
 BURST = 20  # More than the requests that a node makes of its own while it starts.

@@ -1,4 +1,4 @@
-"""A planted bug, the story that shows it, and the storm that may meet it by chance."""
+"""A planted bug, the scenario that shows it, and the storm that may meet it by chance."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -11,14 +11,14 @@ class Bug(NamedTuple):
 
     Attributes:
         plant: Puts it into the code.
-        story: Waits for conditions, asserts that they came, and returns what a client finds wrong.
+        scenario: Waits for conditions, asserts that they came, and returns what a client finds wrong.
         sign: Words of that complaint.
         storm: Returns the complaints of a seed. The soak counts the seeds that catch the bug.
         prepare: Makes what that storm caches, before the bug is planted.
     """
 
     plant: Plant
-    story: Schedule
+    scenario: Schedule
     sign: str
     storm: Callable[[int], list[str]]
     prepare: Callable[[], object] = lambda: None

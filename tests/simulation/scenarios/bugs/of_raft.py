@@ -18,7 +18,7 @@ from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.workloads.conditional_clients import Result, Workload, partition_of
 from tests.kit.groups import WAIT_MS, GroupRing
 from tests.kit.links import nothing, of_kind
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 
 HEARTBEAT, HEARTBEAT_REPLY = MessageType.GROUP_HEARTBEAT, MessageType.GROUP_HEARTBEAT_REPLY
 REPLIES_MS = 20  # Enough for several round trips, and too short for a timeout.

@@ -1,4 +1,4 @@
-"""Each story passes as the code is and fails with its bug, whatever else the nodes say.
+"""Each scenario passes as the code is and fails with its bug, whatever else the nodes say.
 
 `ANEL_STORM_SEEDS=0-19` tries twenty variants of the harmless message.
 """
@@ -9,10 +9,10 @@ import pytest
 
 from tests.kit.chatter import add_harmless_message
 from tests.kit.ring import WholeRing
+from tests.simulation.scenarios.bugs.all_bugs import BUGS
 from tests.simulation.seeds import seeds
-from tests.simulation.stories.all_bugs import BUGS
 
-STORIES = {bug.story.__name__: bug.story for bug in BUGS.values()}
+SCENARIOS = {bug.scenario.__name__: bug.scenario for bug in BUGS.values()}
 
 
 @pytest.fixture(params=[None, *seeds(1)], ids=lambda n: "quiet" if n is None else f"chatter{n}")
@@ -24,16 +24,16 @@ def patch(request, monkeypatch):
     logging.disable(logging.NOTSET)
 
 
-@pytest.mark.parametrize("name", STORIES)
-def test_a_story_ends_well(name, patch):
-    assert STORIES[name](patch) == []
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_a_scenario_ends_well(name, patch):
+    assert SCENARIOS[name](patch) == []
 
 
 @pytest.mark.parametrize("name", BUGS)
-def test_a_story_fails_with_its_bug(name, patch):
+def test_a_scenario_fails_with_its_bug(name, patch):
     bug = BUGS[name]
     bug.plant(patch)
-    assert bug.sign in "\n".join(bug.story(patch))
+    assert bug.sign in "\n".join(bug.scenario(patch))
 
 
 def test_the_harmless_message_changes_what_a_seed_plays_and_harms_nothing(monkeypatch):

@@ -12,7 +12,7 @@ from anel.simulation.scripted import scripted
 from anel.simulation.storms.cql_storm import play_cql
 from tests.kit.links import Links, nothing, of_kind
 from tests.kit.shop import Shop
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 
 WAIT_MS = 10_000  # A batch is replayed after two write timeouts, about 5 s.
 

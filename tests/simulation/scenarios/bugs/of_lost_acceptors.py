@@ -7,7 +7,7 @@ from anel.metadata.log_store import LogStore
 from tests.kit.links import of_kind
 from tests.kit.ring import WAIT_MS
 from tests.simulation.acceptor_storm import FORKED, WatchedLog, with_lost_disks
-from tests.simulation.stories.bug import Bug
+from tests.simulation.scenarios.bugs.bug import Bug
 
 
 def append_at_the_new_disk(log):

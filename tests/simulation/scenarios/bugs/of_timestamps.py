@@ -1,4 +1,4 @@
-"""Stories of plain writes that an earlier write hides, because clocks differ (CORRECTNESS 9)."""
+"""Scenarios of plain writes that an earlier write hides, because clocks differ (CORRECTNESS 9)."""
 
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
@@ -6,8 +6,8 @@ from anel.data.timestamp import HybridClock
 from tests.kit.ring import WAIT_MS
 from tests.kit.schedules import Patch
 from tests.simulation import plain_storms
-from tests.simulation.stories.bug import Bug
-from tests.simulation.stories.plain_ring import KEY, PlainRing
+from tests.simulation.scenarios.bugs.bug import Bug
+from tests.simulation.scenarios.bugs.plain_ring import KEY, PlainRing
 
 AHEAD_US = 300_000  # Less than the drift that peers accept.
 MINUTE_US = 60_000_000
