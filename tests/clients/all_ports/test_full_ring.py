@@ -1,4 +1,4 @@
-"""Each port's answer on a full ring is the one in the table of docs/howto/size-a-ring.md."""
+"""Each port's answer on a full ring is the one that docs/reference/disk-space.md gives."""
 
 from contextlib import closing, contextmanager
 from functools import partial

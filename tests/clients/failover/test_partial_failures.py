@@ -1,8 +1,8 @@
 """Beside one cut link or one hung disk, default clients of every door are served within 10 s.
 
 One ring of each size, with TLS and passwords, meets the faults in turn while all clients run.
-`make failover` plays this, and prints the table of docs/howto/survive-a-node.md. It measures real
-time, so it needs a quiet machine.
+`make failover` plays this, and prints the waits that docs/howto/survive-a-node.md sums up. It
+measures real time, so it needs a quiet machine.
 """
 
 import time
