@@ -1,4 +1,4 @@
-"""Each port's answer on a full ring is the one that docs/reference/disk-space.md gives."""
+"""Each port refuses a write on a full ring with the error that its clients expect."""
 
 from contextlib import closing, contextmanager
 from functools import partial
