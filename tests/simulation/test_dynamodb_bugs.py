@@ -39,7 +39,7 @@ from tests.simulation.dynamodb_schedule import A, B, C, Schedule
 
 TRANSFER = {A: Add(-5), B: Add(5)}
 TOUCH = {A: Add(0)}
-LAPSE_MS = LEASE_MS + 500  # The sweeper has acted by then.
+EXPIRED_MS = LEASE_MS + 500  # The sweeper has acted by then.
 RECORD_GONE_MS = 62_000
 UNKNOWN = OutcomeUnknown(coordinator._SERIAL, 1, 0)
 
@@ -97,7 +97,7 @@ def transactions_cross(run):
 def coordinator_stalls(run):
     commit = run.hold(0, Commit)
     run.send(TRANSFER, 0)
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     commit.open()
 
 
@@ -115,7 +115,7 @@ def lock_arrives_again(run):
     table, request = lock.held[0]
     lock.open()
     lock.send(table, request._replace(done=lambda _: None))
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     close.open()
 
 
@@ -124,7 +124,7 @@ def lock_arrives_late(run):
     run.send(TRANSFER, 0)
     table, request = lock.held[0]
     lock.open()
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     lock.send(table, request._replace(done=lambda _: None))
     run.expect_answer(run.look("GetItem", [A], 1), 500)
 
@@ -134,7 +134,7 @@ def cancelled_one_loses_a_lock(run):
     lock = run.hold(0, TakeLock, B)
     run.hold(0, Renew)
     run.send({A: Expect(None), B: Expect(None)}, 0)
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     run.send(TRANSFER, 1)
     lock.open()
 
@@ -147,7 +147,7 @@ def commit_outlasts_the_record_of_its_abort(run):
     commit.open()
 
 
-def commit_unanswered(run, answer_after_ms=LAPSE_MS, repeat_after_ms=0):
+def commit_unanswered(run, answer_after_ms=EXPIRED_MS, repeat_after_ms=0):
     commit = run.hold(0, Commit)
     run.send(TRANSFER, 0)
     table, request = commit.held.pop()
@@ -172,7 +172,7 @@ def commit_is_lost_with_its_only_copy(run):
     run.send({**TRANSFER, C: Add(0)}, machine.index, Try(delay_ms=5_000))
     machine.sync_ms = 1e9
     commit.open()
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     machine.random.randint = min  # The crash keeps nothing that was not synced.
     run.ring.crash(machine.index)
 
@@ -232,7 +232,7 @@ def clear_is_overtaken(run):
 def one_lock_is_slow(run):
     lock = run.hold(0, TakeLock, B)
     request = run.send(TRANSFER, 0)
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     lock.step()
     run.expect_answer(request, 500)
     lock.open()
@@ -242,7 +242,7 @@ def retry_meets_a_slow_newcomer(run):
     commit, lock = run.hold(0, Commit), run.hold(1, TakeLock, C)
     request = run.send(TRANSFER, 0)
     run.send({A: Add(-1), C: Add(1)}, 1)
-    run.wait(LAPSE_MS)
+    run.wait(EXPIRED_MS)
     commit.open()
     run.expect_answer(request, 500)
     lock.open()
@@ -323,7 +323,7 @@ def commit_overrides_abort(patch):
 @caught(coordinator_stalls, "stream of")
 @caught(older_one_wounds, "money")
 def locks_are_dropped_without_abort(patch):
-    async def evict(self, holder, prefix, *, if_lapsed):
+    async def evict(self, holder, prefix, *, if_expired):
         await self._step(Finish(holder, None), prefix)
 
     patch.setattr(Transactions, "_evict", evict)
@@ -507,9 +507,9 @@ def empty_node_denies_its_tables(patch):
 
 @caught(transactions_cross, "starved")
 def nobody_wounds(patch):
-    async def evict(real, self, holder, prefix, *, if_lapsed):
-        if if_lapsed:
-            await real(self, holder, prefix, if_lapsed=True)
+    async def evict(real, self, holder, prefix, *, if_expired):
+        if if_expired:
+            await real(self, holder, prefix, if_expired=True)
 
     wrap(patch, Transactions, "_evict", evict)
 

@@ -121,11 +121,11 @@ def checkpoints_are_not_read(patch):
     )
 
 
-def leases_never_lapse(patch):
+def leases_never_expire(patch):
     patch.setattr(leases, "LEASE_MS", 10**9)
 
 
-def leases_lapse_at_once(patch):
+def leases_expire_at_once(patch):
     patch.setattr(leases, "LEASE_MS", 0)
 
 
@@ -168,9 +168,9 @@ def nobody_is_told_of_discarded_records(patch):
 BUGS = [
     (owner_dies_within_a_call, checkpoint_comes_before_the_call, "('a', 2) never reached"),
     (owner_dies_within_a_call, checkpoints_are_not_read, "the checkpoint was lost"),
-    (owner_dies_within_a_call, leases_never_lapse, "nobody took over"),
+    (owner_dies_within_a_call, leases_never_expire, "nobody took over"),
     (owner_is_cut_off_within_a_long_call, owner_ignores_the_end_of_its_lease, "at once"),
-    (call_outlasts_several_leases, leases_lapse_at_once, "lost its lease"),
+    (call_outlasts_several_leases, leases_expire_at_once, "lost its lease"),
     (owner_drains_within_a_call, lease_is_not_released, "no clean handover"),
     (every_call_fails_for_a_while, partial_failures_are_ignored, "before its predecessor"),
     (every_call_fails_for_a_while, messages_are_deleted_before_the_call, "job1 never reached"),

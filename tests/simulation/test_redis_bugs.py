@@ -20,7 +20,7 @@ from anel.simulation.workloads.redis_logs import FOLLOW, PROLONG
 from tests.kit.redis_doors import SpreadDoors
 from tools.soak_courses import COURSES
 
-LAPSE_MS = LEASE_MS + 500  # The sweeper has acted by then.
+EXPIRED_MS = LEASE_MS + 500  # The sweeper has acted by then.
 BOTH = ("MULTI", "INCR a", "INCR b", "EXEC")
 BUGS = {}
 
@@ -163,7 +163,7 @@ def lock_arrives_late(ring):
     ring.begin(0, *BOTH)
     table, request = lock.held[0]
     lock.open()
-    ring.world.run(LAPSE_MS)
+    ring.world.run(EXPIRED_MS)
     lock.send(table, request._replace(done=lambda _: None))
     assert ring.begin(1, "GET a").reply(500) == "1"
 
@@ -171,7 +171,7 @@ def lock_arrives_late(ring):
 def one_lock_is_slow(ring):
     lock = ring.hold(0, TakeLock, "b")
     slow = ring.begin(0, *BOTH)
-    ring.world.run(LAPSE_MS)
+    ring.world.run(EXPIRED_MS)
     lock.step()
     assert slow.reply(500) == ["1", "1"]
 
@@ -264,9 +264,9 @@ def purge_passes_locks(patch):
 
 @caught(transactions_cross)
 def nobody_wounds(patch):
-    async def evict(real, self, holder, prefix, *, if_lapsed):
-        if if_lapsed:
-            await real(self, holder, prefix, if_lapsed=True)
+    async def evict(real, self, holder, prefix, *, if_expired):
+        if if_expired:
+            await real(self, holder, prefix, if_expired=True)
 
     wrap(patch, Transactions, "_evict", evict)
 

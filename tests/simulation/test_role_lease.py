@@ -28,7 +28,7 @@ from tests.simulation.tuned_ring import BOOTSTRAPPING, Wire, kafka, tuned_ring
 pytestmark = pytest.mark.sim
 
 LEASE_MS = 12_000
-LAPSED_MS = LEASE_MS + 1_100  # The lease is judged once a second.
+EXPIRED_MS = LEASE_MS + 1_100  # The lease is judged once a second.
 READ, WRITE = "SELECT v FROM shop.t WHERE k = 1", "INSERT INTO shop.t (k, v) VALUES (1, 1)"
 LOADING = b"-LOADING X4: this node has reached no majority for 12 s"
 
@@ -80,13 +80,13 @@ def test_redis_ends_waits_and_subscriptions_and_still_answers_its_probes():
         ring.run(500)
         assert not waiter.heard
         # Before a lost leader ends the wait.
-        ring.servers[2].node.roles.set_lapse("it is cut off")
+        ring.servers[2].node.roles.set_stale_reason("it is cut off")
         ring.run(5)
         assert waiter.heard.startswith(b"-LOADING")
         assert subscriber.is_closed
 
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         for command in ("GET k", "PUBLISH a b", "SUBSCRIBE a", "MONITOR", "CLIENT TRACKING ON"):
             assert client.ask(command).startswith(LOADING)
         assert queuer.ask("EXEC").startswith(b"-EXECABORT")
@@ -104,7 +104,7 @@ def test_redis_lists_no_keys_of_a_slot_and_still_names_the_other_nodes():
         slot = int(client.ask("CLUSTER KEYSLOT cart")[1:])
         ring.run(500)  # The key reaches this replica.
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         for command in (f"GETKEYSINSLOT {slot} 10", f"COUNTKEYSINSLOT {slot}"):
             assert client.ask(f"CLUSTER {command}").startswith(LOADING)
         assert client.ask("CLUSTER SLOTS").startswith(b"*")
@@ -155,7 +155,7 @@ def test_a_woken_node_serves_its_listeners_only_once_their_role_is_confirmed(
         subscriber, waiter, tracker = listeners(ring, 2, "clerk")
         roles = ring.servers[2].node.roles
         monkeypatch.setattr(role_lease.RoleLease, "_announce", lambda *_, **__: None)
-        roles.set_lapse("it has slept", is_provisional=True)
+        roles.set_stale_reason("it has slept", is_provisional=True)
         writer.ask("RPUSH jobs lamp")
         writer.ask("PUBLISH news lamp")
         writer.ask("SET cart 1")
@@ -165,7 +165,7 @@ def test_a_woken_node_serves_its_listeners_only_once_their_role_is_confirmed(
         elif outcome == "revoked":
             ring.insist(0, "REVOKE ALL ON TABLE redis.data FROM clerk")
         assert writer.ask("LLEN jobs") == b":1\r\n"
-        roles.set_lapse("it is cut off" if outcome == "unconfirmed" else "")
+        roles.set_stale_reason("it is cut off" if outcome == "unconfirmed" else "")
         ring.run(500)
         is_kept = outcome == "confirmed"
         served = [
@@ -184,7 +184,7 @@ def test_a_role_that_was_dropped_while_its_node_slept_hears_and_pops_nothing():
         writer = redis(ring, 0)
         subscriber, waiter, tracker = listeners(ring, 2, "clerk")
         ring.servers[2].pause()
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         ring.insist(0, "DROP ROLE IF EXISTS clerk")
         writer.ask("RPUSH jobs lamp")
         writer.ask("PUBLISH news lamp")
@@ -314,13 +314,13 @@ def test_a_blocked_pop_outlasts_a_pause_during_which_the_schema_changes():
         assert b"lamp" in waiter.heard
 
 
-def test_a_node_that_wakes_cut_off_lapses_after_a_short_wait():
+def test_a_node_that_wakes_cut_off_distrusts_its_roles_after_a_short_wait():
     with leased_ring() as ring:
         subscriber, waiter, _ = listeners(ring, 2, "root")
         client = redis(ring, 2)
         ring.servers[2].pause()
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         client.send("GET k")
         ring.servers[2].resume()
         ring.run(CATCH_UP_HOLD_MS_MAX + 100)
@@ -409,12 +409,12 @@ def test_a_node_that_stalls_again_and_again_answers_a_role_without_the_log():
         assert client.heard == b"+PONG\r\n"
 
 
-def test_cql_quotes_no_statements_after_a_lapse():
+def test_cql_quotes_no_statements_after_its_lease_expired():
     tables = ("system_traces.sessions", "system_traces.events", "system.prepared_statements")
     with leased_ring() as ring:
         assert all(ring.cql(2, f"SELECT * FROM {table}").is_done for table in tables)
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         for table in tables:
             assert ring.cql(2, f"SELECT * FROM {table}").error == BOOTSTRAPPING
 
@@ -422,7 +422,7 @@ def test_cql_quotes_no_statements_after_a_lapse():
 def test_http_refuses_data_and_says_so_in_its_status():
     with leased_ring() as ring:
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         for path in ("/kv/carts/1?r=1", "/files/a", "/data", "/why?key=k", "/functions/logs"):
             response = ring.http(2, path)
             assert response.startswith(b"HTTP/1.1 503")
@@ -447,7 +447,7 @@ def test_aws_is_refused_with_a_status_that_sdks_retry(signed_as_root):
     request = json_call("dynamodb", "DynamoDB_20120810", "GetItem", TableName="carts")[0]
     with leased_ring() as ring:
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         response = Wire(ring, 2, "aws").ask(request)
         assert response.startswith(b"HTTP/1.1 500")
         assert b"role_lease_s" in response
@@ -458,7 +458,7 @@ def test_kafka_is_refused_with_a_code_that_clients_retry_and_names_the_other_bro
         wire = broker(ring, 2)
         ring.run(3_000)  # Gossip spreads the brokers.
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         assert len(kafka(wire, "Metadata", topics=[])["brokers"]) == 3
         topics = on_partition("orders", records=batch(b"a"))
         answer = first_partition(kafka(wire, "Produce", acks=1, timeout_ms=500, topics=topics))
@@ -466,7 +466,7 @@ def test_kafka_is_refused_with_a_code_that_clients_retry_and_names_the_other_bro
         assert "role_lease_s" in answer["error_message"]
 
 
-def test_long_polls_of_kafka_and_sqs_return_nothing_that_was_written_after_a_lapse(
+def test_long_polls_of_kafka_and_sqs_return_nothing_that_was_written_after_its_lease_expired(
     monkeypatch, signed_as_root
 ):
     with leased_ring() as ring:
@@ -478,15 +478,15 @@ def test_long_polls_of_kafka_and_sqs_return_nothing_that_was_written_after_a_lap
         receiver.send(sqs("ReceiveMessage", WaitTimeSeconds=20))
         ring.run(500)
 
-        def write_after_lapse():
+        def write_after_expiry():
             monkeypatch.setattr(role_lease.RoleLease, "_announce", lambda *_, **__: None)
-            ring.servers[2].node.roles.set_lapse("it is cut off")
+            ring.servers[2].node.roles.set_stale_reason("it is cut off")
             sender.send(sqs("SendMessage", MessageBody="a lamp"))
             topics = on_partition("orders", records=batch(b"a lamp"))
             api, produce = _APIS["Produce"], {"acks": 1, "timeout_ms": 500, "topics": topics}
             producer.send(request_frame(api, api.usual_version, produce))
 
-        ring.loop.call_later(0.5, write_after_lapse)
+        ring.loop.call_later(0.5, write_after_expiry)
         topics = on_partition("orders", fetch_offset=0, max_bytes=999)
         sizes = {"min_bytes": 1, "max_bytes": 999, "max_wait_ms": 9_000}
         fetched = first_partition(kafka(consumer, "Fetch", topics=topics, **sizes))
@@ -505,10 +505,10 @@ def test_long_polls_of_kafka_and_sqs_return_nothing_that_was_written_after_a_lap
     ],
     ids=str,
 )
-def test_nothing_lapses_without_a_lease_or_for_clients_without_a_role(settings):
+def test_nothing_expires_without_a_lease_or_for_clients_without_a_role(settings):
     with leased_ring(**settings) as ring:
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         assert serving(ring) == [0, 1, 2]
 
 
@@ -535,10 +535,10 @@ def test_contact_through_another_node_counts(has_relays, monkeypatch):
         )[:2]
         ring.cut([last], [node for node in range(5) if node != bridge])
         ring.run(2 * LEASE_MS)
-        assert not ring.servers[last].node.roles.lapse
+        assert not ring.servers[last].node.roles.stale_reason
         assert len(ring.servers[last].node.health.relays.in_use()) == 3 * has_relays
         ring.cut([last, bridge])  # The two must not keep each other's lease alive.
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         assert serving(ring) == [node for node in range(5) if node not in (last, bridge)]
 
 
@@ -546,7 +546,7 @@ def test_contact_through_another_node_counts(has_relays, monkeypatch):
 def test_a_restart_begins_no_lease_unless_the_folder_has_no_record(has_record):
     with leased_ring() as ring:
         ring.cut([2])
-        ring.run(LAPSED_MS)
+        ring.run(EXPIRED_MS)
         if not has_record:
             ring.servers[2].node.store.put_meta(role_lease.META, None)
             ring.run(2_000)
@@ -578,18 +578,18 @@ def storm(seed):
         assert ring.cql(late, READ, "clerk").is_done
 
         ring.cut([late])
-        lapsed_ns = ring.loop.now_ns + (lease_ms + 600) * 10**6
+        expired_ns = ring.loop.now_ns + (lease_ms + 600) * 10**6
         ring.insist(other, "DROP ROLE IF EXISTS clerk")
         wrong = []
 
         def check():
-            is_lapsed = ring.loop.now_ns >= lapsed_ns
-            if ring.cql(late, random.choice((READ, WRITE)), "clerk").is_done and is_lapsed:
+            is_expired = ring.loop.now_ns >= expired_ns
+            if ring.cql(late, random.choice((READ, WRITE)), "clerk").is_done and is_expired:
                 wrong.append("the dropped role was served")
             if ring.cql(other, READ).error == BOOTSTRAPPING:
                 wrong.append("the majority refused")
 
-        while ring.loop.now_ns < lapsed_ns + 2 * 10**9:
+        while ring.loop.now_ns < expired_ns + 2 * 10**9:
             event, pause_ms = random.random(), random.uniform(50, 3_000)
             if event < 0.25:
                 ring.restart(late, pause_ms)
@@ -617,7 +617,7 @@ def test_in_a_storm_no_dropped_role_is_served_beyond_the_lease(seed):
 @pytest.mark.parametrize(
     ("owner", "name", "bug"),
     [
-        (Roles, "set_lapse", lambda *_, **__: None),
+        (Roles, "set_stale_reason", lambda *_, **__: None),
         (role_lease.RoleLease, "_renew", lambda lease, ms: setattr(lease, "_renewed_ms", ms)),
     ],
     ids=["no lease", "no record"],

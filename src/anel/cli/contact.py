@@ -121,7 +121,7 @@ class Contact:
         return [
             address
             for address in self.addresses
-            if address not in answers or not self._stranger(answers[address])
+            if address not in answers or not self._mismatch(answers[address])
         ]
 
     def at(self, address: str) -> Contact:
@@ -166,12 +166,12 @@ class Contact:
             return ""  # The actual request will report the failed login.
         except AnelError as error:
             return TLS_ONLY if TLS_ONLY in error.text else NO_NODE
-        stranger = self._stranger(status)
-        if not stranger:
+        mismatch = self._mismatch(status)
+        if not mismatch:
             self._recognised.add(address)
-        return stranger
+        return mismatch
 
-    def _stranger(self, status: Json) -> str:
+    def _mismatch(self, status: Json) -> str:
         name = status.get("cluster_name") if isinstance(status, dict) else None
         # A node that rejects our login does not report its cluster name.
         if name == self._cluster_name or status == {}:

@@ -120,7 +120,7 @@ class IndexBuilder(Job):
             build.index = index
         elif (position := self._store.get_meta(index.name)) != _WHOLE:
             self.unbuilt[index.name] = _Build(index, position or index.table)
-        self._hurry(index.name)
+        self._retry_now(index.name)
 
     def scan_again(self, index: StoredIndex) -> None:
         self.unbuilt.setdefault(index.name, _Build(index, index.table))
@@ -158,7 +158,7 @@ class IndexBuilder(Job):
             self._set_back(index, key, found)
         else:
             changes.update(found)
-            self._hurry(index.name)  # This may have replaced a row on which it had failed.
+            self._retry_now(index.name)  # This may have replaced a row on which it had failed.
         return list(changes.items())
 
     def _set_back(self, index: StoredIndex, key: bytes, error: str) -> None:
@@ -188,7 +188,7 @@ class IndexBuilder(Job):
 
     # ------------------------------------------------------------------ in the background
 
-    def _hurry(self, name: bytes) -> None:
+    def _retry_now(self, name: bytes) -> None:
         if build := self.unbuilt.get(name):
             build.retry_ns = 0
             self._wake()

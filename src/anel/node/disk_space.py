@@ -316,7 +316,7 @@ class DiskSpace(Job):
         levels = {node: space.level for node, space in known if space is not None}
         full = [node for node, level in levels.items() if level >= Level.FULL]
         if len(full) > len(room.full):
-            self._hurry()
+            self._announce_urgency()
         room.full = full
         room.exhausted = [node for node in room.full if levels[node] >= Level.EXHAUSTED]
         room.dead = [each.node for each in endpoints if not each.is_alive]
@@ -334,9 +334,9 @@ class DiskSpace(Job):
         self._ordered_at = self._env.wall_us()
         self._want_purge(self._ordered_at)
         self._store.compact()
-        self._hurry()
+        self._announce_urgency()
 
-    def _hurry(self) -> None:
+    def _announce_urgency(self) -> None:
         for callback in self.when_urgent:
             callback()
 

@@ -44,11 +44,12 @@ class Roles:
             that arrives meanwhile, the context of its requests is cancelled.
 
     Attributes:
-        lapse: Why the roles may be outdated, so that no role gets data from this node; empty while
-            they are trusted (`anel.node.returning.role_lease`).
-        is_lapse_provisional: Whether the node has only just woken, so that its peers may yet end
-            the lapse. Clients then wait: their input is held back, and they lose no subscription.
-        version: Grows with each change, also of `lapse`.
+        stale_reason: Why the roles may be outdated, so that no role gets data from this node; empty
+            while they are trusted (`anel.node.returning.role_lease`).
+        is_provisionally_stale: Whether the node has only just woken, so that its peers may yet
+            confirm the roles. Clients then wait: their input is held back, and they lose no
+            subscription.
+        version: Grows with each change, also of `stale_reason`.
         has_cancelled: Whether a context was ever cancelled, so that contexts must be asked.
         when_changing: Called before each such change.
         listeners: Called after each such change.
@@ -58,8 +59,8 @@ class Roles:
     def __init__(self, is_away: Callable[[], bool] = bool) -> None:
         self._by_name: dict[str, Role] = {}
         self._principals: dict[str, dict[Credential | None, Principal]] = {}
-        self.lapse = ""
-        self.is_lapse_provisional = False
+        self.stale_reason = ""
+        self.is_provisionally_stale = False
         self.version = 0
         self._is_away = is_away
         self.has_cancelled = False
@@ -204,10 +205,10 @@ class Roles:
         for listener in list(self.listeners):
             listener()
 
-    def set_lapse(self, reason: str, *, is_provisional: bool = False) -> None:
-        """Set `lapse`, and make the doors check their clients again."""
+    def set_stale_reason(self, reason: str, *, is_provisional: bool = False) -> None:
+        """Set `stale_reason`, and make the doors check their clients again."""
         self._begin_change()
-        self.lapse, self.is_lapse_provisional = reason, is_provisional
+        self.stale_reason, self.is_provisionally_stale = reason, is_provisional
         self._apply({})
 
     def replace_all(self, roles: list[Role]) -> None:
@@ -312,9 +313,9 @@ class Principal:
         return role
 
     @property
-    def lapse(self) -> str:
-        """See `Roles.lapse`; always empty for a guest or the owner, whose rights no role gives."""
-        return self._roles.lapse
+    def stale_reason(self) -> str:
+        """See `Roles.stale_reason`; empty for a guest or the owner, whose rights no role gives."""
+        return self._roles.stale_reason
 
     @property
     def context(self) -> RoleContext | None:
@@ -330,8 +331,8 @@ class Principal:
 
     def check_lease(self) -> None:
         """Raise `NotReady` if this node does not trust its roles; call it before serving data."""
-        if self._roles.lapse:
-            raise NotReady(self._roles.lapse)
+        if self._roles.stale_reason:
+            raise NotReady(self._roles.stale_reason)
 
     @property
     def hidden_secret(self) -> bytes:
@@ -382,7 +383,7 @@ class Principal:
         rights = {("own Redis rules", role.redis)}
         if credential is not None and credential.kind == "key" and role.accepts(credential):
             rights.add(("access key", credential.id))
-        if not self._roles.lapse or self._roles.is_lapse_provisional:
+        if not self._roles.stale_reason or self._roles.is_provisionally_stale:
             rights.add(("lease", ""))
         for each in self._own_roles():
             if each.is_superuser:

@@ -242,7 +242,7 @@ def test_a_topic_that_is_created_during_the_restore_fails_it(
     assert "the Kafka topic events was created again" in capsys.readouterr().err
 
 
-def test_a_file_whose_lease_lapses_while_it_is_sent_gets_no_name(site, backups, monkeypatch):
+def test_a_file_whose_lease_expires_while_it_is_sent_gets_no_name(site, backups, monkeypatch):
     monkeypatch.setattr("anel.backup.restoring.writer.PART_LEASE_MS", 0)
     with pytest.raises(CommandFailed, match="run the same command again"):
         site.restore(backups[0], "anel_files", replace=True)

@@ -137,7 +137,7 @@ def test_random_commands_tell_the_events_of_redis() -> None:
         ours = Overheard([node.address("resp") for node in ring.nodes[:2]])
         differing = []
         telling = 0
-        lapsed: set[bytes] = set()  # Keys that have expired, and were not written since.
+        expired: set[bytes] = set()  # Keys that have expired, and were not written since.
         for said in CommandGenerator(SEED).commands(COUNT):
             expected, got = theirs.events(said), ours.events(said)
             telling += bool(expected)
@@ -146,10 +146,10 @@ def test_random_commands_tell_the_events_of_redis() -> None:
                 got = [event for event in got if event[0] != b"del"]
             elif name in (b"DEL", b"UNLINK", b"EXEC"):
                 # After an election, as on a new ring, a key that has just expired causes `del`.
-                allowed = {(b"del", key) for key in lapsed} - set(expected)
+                allowed = {(b"del", key) for key in expired} - set(expected)
                 got = [event for event in got if event not in allowed]
             changed = {key for _, key in expected}
-            lapsed = lapsed | changed if is_brief(said.words) else lapsed - changed
+            expired = expired | changed if is_brief(said.words) else expired - changed
             if expected != got:
                 differing.append((said, expected, got))
         theirs.close()

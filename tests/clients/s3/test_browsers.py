@@ -301,7 +301,7 @@ def test_a_form_is_refused_for_a_policy_that_s3_refuses(s3, bucket):
         assert code(good.replace('{"key": "key"}', new)) == "AccessDenied", new
 
 
-def test_a_stranger_creates_no_tables(anel_aws):
+def test_an_unauthenticated_client_creates_no_tables(anel_aws):
     assert send("GET", f"{anel_aws.url}/bucket/key", headers={"Origin": EVIL}).status == 403
     status = anel_aws.ring.nodes[0].url("http")
     assert b"anel_s3" not in send("GET", f"{status}/keyspaces").body

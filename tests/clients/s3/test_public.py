@@ -43,7 +43,9 @@ def block(s3, bucket, *names):
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration=settings)
 
 
-def test_a_stranger_gets_no_operation_but_those_that_the_policy_names(closed, s3, bucket, url):
+def test_an_unauthenticated_client_gets_no_operation_but_those_that_the_policy_names(
+    closed, s3, bucket, url
+):
     s3.put_object(Bucket=bucket, Key="key", Body=b"logo", Tagging="secret=1")
 
     def served():
@@ -186,7 +188,7 @@ def test_the_holder_of_a_url_or_a_form_cannot_add_an_acl(s3, bucket, place, url)
     assert send("GET", f"{url}/key").code == DENIED
 
 
-def test_a_stranger_cannot_override_the_headers_of_an_answer(s3, place, url):
+def test_an_unauthenticated_client_cannot_override_the_headers_of_an_answer(s3, place, url):
     s3.put_object(**place, ACL="public-read")
     for name in ("content-type", "content-disposition", "cache-control"):
         assert send("GET", f"{url}/key?response-{name}=x").code == "InvalidRequest"

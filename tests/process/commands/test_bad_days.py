@@ -154,7 +154,7 @@ def test_the_last_machine_goes_on_without_a_lost_majority(ring):
         assert client.get("cart:1") == b"lamp"
 
 
-def test_the_last_machine_recovers_after_its_lease_on_the_roles_has_lapsed(ring, tmp_path):
+def test_the_last_machine_recovers_after_its_lease_on_the_roles_has_expired(ring, tmp_path):
     first, second, third = ring.machines
     first.kill()
     first.start(ANEL_ROLE_LEASE_S="3")

@@ -113,7 +113,7 @@ def test_the_last_one_cannot_go(change: object) -> None:
         change(view_of(1).members, node_id(0))
 
 
-def test_a_stranger_cannot_go() -> None:
+def test_a_node_that_is_no_member_cannot_go() -> None:
     with pytest.raises(InvalidRequest, match="not in the ring"):
         left(view_of(3).members, NodeId(bytes(16)))
 

@@ -106,8 +106,8 @@ class StatusDoor(HttpDoor):
         if request.path != "/roles":
             request.on_login(who)
         respond = self._for_machine(who, request, respond)
-        if who.lapse and is_for_data(request.path):
-            respond(failure(NotReady(who.lapse)))
+        if who.stale_reason and is_for_data(request.path):
+            respond(failure(NotReady(who.stale_reason)))
         elif request.path in ROUTES and self._inspection is not None:
             under(who.context, self._inspection.answer, who, request, respond)
         elif (

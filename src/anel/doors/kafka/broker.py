@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from anel.complaints import Complaints
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka.cluster import DOOR, Cluster
 from anel.doors.kafka.codec import Api, Message
@@ -29,6 +28,7 @@ from anel.errors import NotReady
 from anel.security.audit import Origin
 from anel.security.permissions import Kind, Permission, keyspace_path, shown
 from anel.security.roles import Principal
+from anel.warning_limiter import WarningLimiter
 
 log = logging.getLogger("anel.kafka")
 
@@ -80,7 +80,7 @@ class Broker:
         self.groups = Groups(self.ring, self.news.notify)
         self.transactions = Coordinator(self.ring, self.news.notify)
         self.handlers: dict[int, Handler] = {}
-        self.complaints = Complaints(log, lambda: backend.now_ms() / 1_000)
+        self.warnings = WarningLimiter(log, lambda: backend.now_ms() / 1_000)
 
     def cluster(self, told: Address | None = None) -> Cluster:
         return Cluster(self.backend, self._address, told)

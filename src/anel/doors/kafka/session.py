@@ -20,7 +20,7 @@ from anel.doors.kafka.broker import RESOURCE, Broker, Call, Client, Handler
 from anel.doors.kafka.codec import MalformedError, Message, skip_tags
 from anel.doors.kafka.errors import Code, kafka_error
 from anel.doors.kafka.topics.topic import NameOrId
-from anel.doors.kit.admission import NO_SEAT, Ruling, Seat
+from anel.doors.kit.admission import NO_PERMIT, AdmissionDecision, AdmissionPermit
 from anel.doors.kit.door import Connection
 from anel.doors.kit.session import PacedSession
 from anel.env import Address
@@ -37,7 +37,7 @@ from anel.security.roles import Principal
 
 _PRODUCE, _API_VERSIONS = 0, 18
 # Metadata, FindCoordinator and DescribeCluster lead clients away from a node that refuses them.
-_SIGNPOSTS = (3, 10, 60)
+_DISCOVERY_KEYS = (3, 10, 60)
 _PRODUCE_KEY = _PRODUCE.to_bytes(2, "big")
 # These codes are steps of the protocol, not failures.
 _ROUTINE = (
@@ -56,7 +56,7 @@ class _Slot:
     """A request's place in the order of responses."""
 
     size_bytes: int
-    seat: Seat = NO_SEAT
+    permit: AdmissionPermit = NO_PERMIT
     call: Call | None = None
     response: bytes | None = None
     admits_produce: bool = False
@@ -119,7 +119,7 @@ class KafkaSession(PacedSession):
         return self._client.principal
 
     @property
-    def is_stranger(self) -> bool:
+    def is_unauthenticated(self) -> bool:
         return self._client.principal is None
 
     @property
@@ -144,7 +144,9 @@ class KafkaSession(PacedSession):
         while len(self._input) >= _SIZE.size and self._may_begin():
             size = _SIZE.size + _SIZE.unpack_from(self._input)[0]
             if size > (
-                KAFKA_GUEST_FRAME_BYTES_MAX if self.is_stranger else KAFKA_FRAME_BYTES_MAX
+                KAFKA_GUEST_FRAME_BYTES_MAX
+                if self.is_unauthenticated
+                else KAFKA_FRAME_BYTES_MAX
             ):
                 self._drop(f"a frame of {size} bytes is too large")
                 return
@@ -166,7 +168,7 @@ class KafkaSession(PacedSession):
         admission, self.sender.is_overdue = self._broker.admission, False
         if not admission.is_tight or not self._is_produce_next():
             return True
-        return self._ask(admission, _cost(size)) is Ruling.START
+        return self._ask(admission, _cost(size)) is AdmissionDecision.START
 
     def _must_drop(self, key: int, request: Message) -> bool:
         if key == _PRODUCE and request["acks"] == 0:  # Its client awaits no response.
@@ -219,7 +221,7 @@ class KafkaSession(PacedSession):
                     self._end()
                 return
             if key == _PRODUCE:
-                slot.seat = self._broker.admission.enter(_cost(len(frame)))
+                slot.permit = self._broker.admission.enter(_cost(len(frame)))
             admit = partial(self._admit_produce, slot)
             slot.call = Call(self._broker, self._client, version, client_id, admit)
             serve = partial(self._serve, slot, handler, correlation_id, request)
@@ -238,7 +240,7 @@ class KafkaSession(PacedSession):
                 f"{handler.api.name} (API {key}) is offered in versions {versions[0]} to "
                 f"{versions[-1]}, not in {version}: check which Kafka version the client is set to"
             )
-        if handler.needs_login and (self.is_stranger or self._client.login is not None):
+        if handler.needs_login and (self.is_unauthenticated or self._client.login is not None):
             raise MalformedError(f"{handler.api.name} came before the SASL login")
         return handler
 
@@ -255,7 +257,7 @@ class KafkaSession(PacedSession):
         else:
             self._respond(slot, frame)
         finally:
-            self._broker.admission.leave(slot.seat, self.sender)
+            self._broker.admission.leave(slot.permit, self.sender)
 
     async def _serve_unframed_login(self, slot: _Slot, token: bytes) -> None:
         assert self._client.login is not None
@@ -299,7 +301,7 @@ class KafkaSession(PacedSession):
         self._input.clear()
         # The client sees only the close. It may retry at once, so each host gets a line a minute.
         address = self._client.address
-        self._broker.complaints.say(
+        self._broker.warnings.say(
             f"closing the Kafka connection of {address}: {reason}", address.rpartition(":")[0]
         )
         self._end()
@@ -318,7 +320,7 @@ async def _run(handler: Handler, call: Call, request: Message) -> Message | None
         if handler.needs_login:
             call.broker.check_ring()
             acting.context = call.principal.context
-            if handler.api.key not in _SIGNPOSTS:
+            if handler.api.key not in _DISCOVERY_KEYS:
                 call.principal.check_lease()
         response = await measured.follow(handler.run(call, request))
         code, message = _first_error(response or {})

@@ -70,7 +70,7 @@ class Clock(Protocol):
     def set_timer(self, delay_ms: int, callback: Callback) -> Timer: ...
 
 
-class Ruling(Enum):
+class AdmissionDecision(Enum):
     """What a session must do with the requests that it asked for."""
 
     START = "start"
@@ -78,7 +78,7 @@ class Ruling(Enum):
     REFUSE = "refuse"
 
 
-class Cohort:
+class TimeBucket:
     """The cost in flight of requests that started at about the same time, and so age together."""
 
     __slots__ = ("cost",)
@@ -87,10 +87,10 @@ class Cohort:
         self.cost = 0
 
 
-type Seat = tuple[Cohort, int]
+type AdmissionPermit = tuple[TimeBucket, int]
 """What one request holds of the window while it is in flight."""
 
-NO_SEAT: Seat = (Cohort(), 0)
+NO_PERMIT: AdmissionPermit = (TimeBucket(), 0)
 
 
 class Sender:
@@ -155,7 +155,7 @@ class Admission:
         self._window = ADMISSION_WINDOW_MIN
         self._timeout_ns = timeout_ms * NS_PER_MS
         self._refuses = refuses
-        self._young, self._old = Cohort(), Cohort()
+        self._young, self._old = TimeBucket(), TimeBucket()
         self._aged_ns = self._measured_ns = self._standing_ns = 0
         self._answered = self._answered_in_age = 0
         self._least_latency_ns = 0  # Since the door became tight; 0 until it is measured.
@@ -191,7 +191,7 @@ class Admission:
 
     # For sessions.
 
-    def ask(self, sender: Sender, cost: int, resume: Callback) -> Ruling:
+    def ask(self, sender: Sender, cost: int, resume: Callback) -> AdmissionDecision:
         """Decide whether a connection may start requests; after WAIT, `resume` must ask again."""
         now_ns = self._clock.now_ns()
         sender.is_overdue = False
@@ -199,15 +199,15 @@ class Admission:
             self._in_turn, sender.active_ns = None, now_ns
             has_waited_long = now_ns - sender.since_ns >= ADMISSION_OVERDUE_MS * NS_PER_MS
             sender.is_overdue = has_waited_long or self._is_standing(now_ns)
-            return Ruling.START
+            return AdmissionDecision.START
         is_quiet = _spend_credit(sender, cost, now_ns)
         load, window, waiting = self.load, self._window, self.waiting
         if (not waiting and load < window) or (is_quiet and load < window * 5 // 4):
-            return Ruling.START
+            return AdmissionDecision.START
         if not (self._refuses and sender.since_ns):
             sender.since_ns = now_ns
         if self._is_late(sender, now_ns):
-            return Ruling.REFUSE
+            return AdmissionDecision.REFUSE
         if not waiting:
             self._standing_ns = now_ns
             self._admitted.clear()
@@ -216,9 +216,9 @@ class Admission:
         else:
             turn = sender.finish = max(self._virtual_time, sender.finish) + cost
         heappush(self._queue, _Waiting(turn, next(self._arrivals), cost, sender, resume))
-        return Ruling.WAIT
+        return AdmissionDecision.WAIT
 
-    def enter(self, cost: int) -> Seat:
+    def enter(self, cost: int) -> AdmissionPermit:
         """Count a request that has started, until `leave`."""
         young = self._young
         young.cost += cost
@@ -226,11 +226,11 @@ class Admission:
             self._tighten()
         return young, cost
 
-    def leave(self, seat: Seat, sender: Sender) -> None:
+    def leave(self, permit: AdmissionPermit, sender: Sender) -> None:
         """Stop counting a request that was answered, or that waits on purpose."""
-        seat[0].cost -= seat[1]
+        permit[0].cost -= permit[1]
         if self.is_tight:
-            self._answered += seat[1]
+            self._answered += permit[1]
             sender.active_ns = self._clock.now_ns()
             if not self._is_posted:
                 self._serve_soon()
@@ -268,11 +268,11 @@ class Admission:
         self._serve_soon()
 
     def _age(self, now_ns: int) -> None:
-        """Stop counting the old cohort; measure the latency of a small window by Little's law."""
+        """Stop counting the old bucket; measure the latency of a small window by Little's law."""
         if self._answered_in_age and self.waiting and self._window <= 2 * ADMISSION_WINDOW_MIN:
             latency_ns = self.load * (now_ns - self._aged_ns) // self._answered_in_age
             self._least_latency_ns = min(self._least_latency_ns or latency_ns, latency_ns)
-        self._young, self._old = Cohort(), self._young
+        self._young, self._old = TimeBucket(), self._young
         self._aged_ns, self._answered_in_age = now_ns, 0
 
     def _is_standing(self, now_ns: int) -> bool:

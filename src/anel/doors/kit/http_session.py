@@ -14,7 +14,13 @@ from functools import lru_cache, partial
 import httptools
 
 from anel.coordinator.fault import log
-from anel.doors.kit.admission import ABANDONED, NO_SEAT, Admission, Ruling, Seat
+from anel.doors.kit.admission import (
+    ABANDONED,
+    NO_PERMIT,
+    Admission,
+    AdmissionDecision,
+    AdmissionPermit,
+)
 from anel.doors.kit.body import Incoming, Source
 from anel.doors.kit.door import Connection
 from anel.doors.kit.http import Request, Respond, Response, encode, query_of, split_target
@@ -114,7 +120,7 @@ class HttpSession(PacedSession):
         self._is_answering = False
         self._principal: Principal | None = None
         self._admission: Admission | None = None  # Of the running request, while it is load.
-        self._seat: Seat = NO_SEAT
+        self._permit: AdmissionPermit = NO_PERMIT
         self._body_path: str | None = None  # The path of the request whose body is arriving.
         self._incoming: Incoming | None = None  # The arriving body, if it is streamed.
         self._source: Source | None = None  # The rest of the response body that is being sent.
@@ -186,8 +192,8 @@ class HttpSession(PacedSession):
             and self._incoming.is_full
         ):
             # An upload stays load for as long as its client is faster than the ring.
-            self._admission.leave(self._seat, self.sender)
-            self._seat = self._admission.enter(self._seat[1])
+            self._admission.leave(self._permit, self.sender)
+            self._permit = self._admission.enter(self._permit[1])
 
     def input_ended(self) -> None:
         """End a long poll, since a half-closed connection looks the same as a closed one."""
@@ -342,7 +348,7 @@ class HttpSession(PacedSession):
 
     def _leave(self) -> None:
         if self._admission is not None:
-            self._admission.leave(self._seat, self.sender)
+            self._admission.leave(self._permit, self.sender)
             self._admission = None
 
     def _takes_no_more(self) -> bool:
@@ -423,19 +429,19 @@ class HttpSession(PacedSession):
     def _admit(self, request: Request) -> None:
         """Start the next request, refuse it, or leave it to wait for its turn."""
         admission, cost = self._door.admission_of(request) or (None, 0)
-        verdict, self.sender.is_overdue = Ruling.START, False
+        verdict, self.sender.is_overdue = AdmissionDecision.START, False
         if admission is not None and admission.is_tight:
             verdict = self._ask(admission, cost)
-        if verdict is Ruling.WAIT or self._drop_if_abandoned(admission):
+        if verdict is AdmissionDecision.WAIT or self._drop_if_abandoned(admission):
             return
         self._waiting.popleft()
         self._is_answering, self.sender.since_ns = True, 0
         if admission is not None:
-            if verdict is Ruling.REFUSE:
+            if verdict is AdmissionDecision.REFUSE:
                 admission.refused += 1
                 self._respond(request, self._door.overloaded(request))
                 return
-            self._admission, self._seat = admission, admission.enter(cost)
+            self._admission, self._permit = admission, admission.enter(cost)
         respond = partial(self._respond, request)
         self._door.answer(request, respond)
 

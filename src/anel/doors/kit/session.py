@@ -12,7 +12,7 @@ A subclass parses bytes in `receive` and starts requests in `_advance`. It must 
 from collections.abc import Callable
 
 from anel.coordinator.fault import guarded
-from anel.doors.kit.admission import Admission, Ruling, Sender
+from anel.doors.kit.admission import Admission, AdmissionDecision, Sender
 from anel.env import Callback
 from anel.errors import AnelError
 from anel.security.roles import Principal
@@ -91,7 +91,7 @@ class PacedSession:
         return None
 
     @property
-    def is_stranger(self) -> bool:
+    def is_unauthenticated(self) -> bool:
         """The client must log in and has not yet; such connections are the first to be evicted."""
         return False
 
@@ -141,13 +141,13 @@ class PacedSession:
             self._is_posted = True
             self._post_callback(guarded(self._next_slice, self._lost))
 
-    def _ask(self, admission: Admission, cost: int) -> Ruling:
+    def _ask(self, admission: Admission, cost: int) -> AdmissionDecision:
         """Ask to start requests; after WAIT, `_advance` is called again and must ask again."""
         if not admission.is_tight:
             self.sender.is_overdue = False
-            return Ruling.START
+            return AdmissionDecision.START
         verdict = admission.ask(self.sender, cost, guarded(self._next_slice, self._lost))
-        if verdict is Ruling.WAIT:
+        if verdict is AdmissionDecision.WAIT:
             self._is_posted = True
         return verdict
 

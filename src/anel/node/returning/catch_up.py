@@ -109,7 +109,7 @@ class LogCatchUp:
 
     def _follow_lease(self) -> None:
         roles = self._node.roles
-        if roles.is_lapse_provisional:
+        if roles.is_provisionally_stale:
             self._gate.hold(roles)
         else:
             self._gate.release(roles)

@@ -10,8 +10,8 @@ asks its peers now and then, and serves data only while it has lately had one of
 A contact counts from when the question was sent, and only once this node has all entries of the
 log that the peer had. The last one is stored, so a restart does not begin the lease anew.
 
-The doors learn of a lapse through `Roles.lapse`, as of any change of roles. A node that was
-suspended could ask nobody, so its lapse is provisional for CATCH_UP_HOLD_MS_MAX.
+The doors learn of an expiry through `Roles.stale_reason`, as of any change of roles. A node that was
+suspended could ask nobody, so its lease's expiry is provisional for CATCH_UP_HOLD_MS_MAX.
 
 Nodes ask for the lease, because the failure detector presumes everybody alive after a restart.
 
@@ -31,8 +31,8 @@ from anel.node.node import Node
 
 META = b"roles-contact"  # The wall clock at the last contact, in milliseconds. On disk: never change.
 _CALL = "role-lease"
-_ASKS_PER_LEASE = 12  # Every five seconds by default, so that many can fail before a lapse.
-_REVIEW_MS_MAX = 1_000  # A lease lapses at most this late.
+_ASKS_PER_LEASE = 12  # Every five seconds by default, so that many can fail before it expires.
+_REVIEW_MS_MAX = 1_000  # A lease expires at most this late.
 _NO_LOG = -1
 _NEVER_MS = -(2**62)
 
@@ -78,7 +78,7 @@ class RoleLease:
         self.review()
 
     def review(self, _: NodeId | None = None) -> None:
-        """Renew the lease or let it lapse, and ask the peers if it is getting old."""
+        """Renew the lease or let it expire, and ask the peers if it is getting old."""
         if not self._is_running:
             return
         age_ms = self._judge()
@@ -160,7 +160,7 @@ class RoleLease:
         elif contact_ms > self._renewed_ms:
             self._renew(contact_ms)
         age_ms = now_ms - self._renewed_ms
-        self._announce(has_lapsed=age_ms >= self._lease_ms)
+        self._announce(has_expired=age_ms >= self._lease_ms)
         return age_ms
 
     def _renew(self, contact_ms: int) -> None:
@@ -168,22 +168,22 @@ class RoleLease:
         wall_ms = self._env.wall_us() // 1_000 - (self._now_ms() - contact_ms)
         self._node.store.put_meta(META, max(wall_ms, 0).to_bytes(8))
 
-    def _announce(self, *, has_lapsed: bool) -> None:
+    def _announce(self, *, has_expired: bool) -> None:
         roles, now_ms = self._node.roles, self._now_ms()
-        if not has_lapsed:
-            if roles.lapse:
+        if not has_expired:
+            if roles.stale_reason:
                 _log.info("the roles are confirmed; serving requests for data")
-                roles.set_lapse("")
-        elif not roles.lapse and now_ms < self._woke_ms + CATCH_UP_HOLD_MS_MAX:
+                roles.set_stale_reason("")
+        elif not roles.stale_reason and now_ms < self._woke_ms + CATCH_UP_HOLD_MS_MAX:
             self._provisional_until_ms = self._woke_ms + CATCH_UP_HOLD_MS_MAX
             # Timers may fire up to a millisecond early.
             self._env.set_timer(self._provisional_until_ms - now_ms + 2, self.review)
-            roles.set_lapse(self._reason(), is_provisional=True)
-        elif not roles.lapse or (
-            roles.is_lapse_provisional and now_ms >= self._provisional_until_ms
+            roles.set_stale_reason(self._reason(), is_provisional=True)
+        elif not roles.stale_reason or (
+            roles.is_provisionally_stale and now_ms >= self._provisional_until_ms
         ):
             _log.warning("refusing requests for data until a majority confirms the roles")
-            roles.set_lapse(self._reason())
+            roles.set_stale_reason(self._reason())
 
     def _reason(self) -> str:
         return (

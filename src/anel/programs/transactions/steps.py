@@ -162,12 +162,12 @@ class Abort(_Step, frozen=True, tag=5):
     """The DECIDE step that aborts an attempt, unless it has committed.
 
     Attributes:
-        if_lapsed: Abort only if the attempt's lease has expired. The sweeper sets this; a wound
+        if_expired: Abort only if the attempt's lease has expired. The sweeper sets this; a wound
             does not.
     """
 
     attempt: Attempt
-    if_lapsed: bool
+    if_expired: bool
 
 
 class Close(_Step, frozen=True, tag=6):
@@ -351,7 +351,7 @@ def next_status(step: RecordStep, status: Status, now_ms: int, truncated_at: int
         return status
     if isinstance(step, Abort):
         is_leased = now_ms < status.lease_ms and not attempt.is_from_the_future(now_ms)
-        is_spared = step.if_lapsed and is_leased
+        is_spared = step.if_expired and is_leased
         return status if is_spared else Status(attempt, State.ABORTED)
     if now_ms > attempt.began_ms + COMMIT_WITHIN_MS or attempt.stamp <= truncated_at:
         # Even a record of an abort proves nothing by now: it may have been written for a delayed

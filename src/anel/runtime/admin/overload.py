@@ -7,12 +7,12 @@ break (`anel.doors.kit.admission`).
 import logging
 from collections.abc import Callable, Mapping
 
-from anel.complaints import Complaints
 from anel.doors.kit.admission import Overload
 from anel.limits import ADMISSION_STANDING_MS
 from anel.membership.membership import Membership
 from anel.node.health.causes import OVERLOAD
 from anel.runtime.net.listener import Listener
+from anel.warning_limiter import WarningLimiter
 
 log = logging.getLogger("anel.server")
 
@@ -23,7 +23,7 @@ class OverloadWatch:
     def __init__(self, listeners: Mapping[str, Listener], now_s: Callable[[], float]) -> None:
         self._listeners = listeners
         self._now_s = now_s
-        self._complaints = Complaints(log, now_s)
+        self._warnings = WarningLimiter(log, now_s)
         self._due_s = 0.0
 
     def look(self, membership: Membership) -> None:
@@ -37,7 +37,7 @@ class OverloadWatch:
             if (overload := admission.overload())
         )
         if text:
-            self._complaints.say(f"this node is overloaded: {text}", about=OVERLOAD)
+            self._warnings.say(f"this node is overloaded: {text}", about=OVERLOAD)
         if text != membership.own.states.get(OVERLOAD, ""):
             membership.update(**{OVERLOAD: text})
 

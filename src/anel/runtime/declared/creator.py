@@ -72,7 +72,7 @@ class Creator:
         self._has_verdict = asyncio.Event()
         self._is_new = True
         self._refusal = ""
-        self._logged: dict[str, str] = {}  # The last complaint about each step.
+        self._logged: dict[str, str] = {}  # The last warning about each step.
 
     async def start(
         self, node: Node, ports: Ports, logins: Logins, encryption: EncryptionKeys
@@ -130,14 +130,12 @@ class Creator:
                 if await _create(node, step):
                     log.info("created the declared %s", step.name)
             except PostponedError as reason:
-                self._complain(
-                    step, f"the declared {step.name} will be created later: {reason}"
-                )
+                self._warn(step, f"the declared {step.name} will be created later: {reason}")
                 remaining.append(step)
             except Exception as raised:  # noqa: BLE001 - A serving node must not stop for this.
                 error = fault(raised)
                 text = f"the declared {step.name} cannot be created: {error.text}"
-                self._complain(step, text)
+                self._warn(step, text)
                 if not _is_refusal(error):  # The next steps would only meet the same failure.
                     failure = text
                     remaining += steps[at:]
@@ -153,7 +151,7 @@ class Creator:
                 self._flows.append(Flow(node.env, self.comparison.watch))
         return remaining
 
-    def _complain(self, step: _Step, text: str) -> None:
+    def _warn(self, step: _Step, text: str) -> None:
         if self._logged.get(step.name) != text:
             self._logged[step.name] = text
             log.warning("%s", text)

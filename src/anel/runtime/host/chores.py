@@ -31,7 +31,7 @@ def start_chores(
         sweeper(files, files.versions_in_use),
         sweeper(objects, partial(versions_in_use, objects)),
     )
-    disk_space.when_urgent.extend(each.hurry for each in sweepers)
+    disk_space.when_urgent.extend(each.request_sweep for each in sweepers)
     node.when_ready(
         lambda: node.jobs.start(*sweepers, DroppedStreams(backend), StreamEnabler(backend))
     )

@@ -37,7 +37,7 @@ async def ask_hello(
 
     Raises:
         OSError: The address cannot be reached, or does not answer in time.
-        PeerRefused: The node refused the question, or is a stranger.
+        PeerRefused: The node refused the question, or another user runs it.
         RemoteProtocolError: The peer is not an Anel node.
     """
     question = QUESTION if asker is None else replace(QUESTION, node_id=asker)

@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from anel.complaints import Complaints
 from anel.config import Tls, load
 from anel.errors import ConfigurationError
 from anel.runtime.net.certificate_expiry import (
@@ -27,6 +26,7 @@ from anel.runtime.net.certificate_expiry import (
     validities,
 )
 from anel.runtime.net.tls_link import reason_of
+from anel.warning_limiter import WarningLimiter
 
 NODE_NAME = "node.anel.internal"  # .internal is reserved for private use: nobody can own it.
 LOOK_S = 5.0
@@ -127,7 +127,7 @@ class Certificates:
         self._seen = self._look()
         self.now = read_credentials(tls)
         self._loop = loop
-        self._complaints = Complaints(_log, loop.time)
+        self._warnings = WarningLimiter(_log, loop.time)
         self._timer = loop.call_later(LOOK_S, self._watch)
         self._warn()
 
@@ -190,7 +190,7 @@ class Certificates:
         now_s = time.time()
         for each in self.now.due(now_s):
             text = each.text("this node", now_s)
-            self._complaints.say(f"{text}; {each.remedy}", about=each.remedy)
+            self._warnings.say(f"{text}; {each.remedy}", about=each.remedy)
 
     def _look(self) -> list[tuple[int, ...]]:
         """Return each file's inode, times and size, or nothing if it is missing."""
@@ -234,8 +234,8 @@ class Guard:
         """Accept every valid certificate."""
         return ""
 
-    def complain(self, address: str, reason: str) -> None:
-        self._certificates._complaints.say(f"port={self._door} refused {address}: {reason}")
+    def warn_of_refusal(self, address: str, reason: str) -> None:
+        self._certificates._warnings.say(f"port={self._door} refused {address}: {reason}")
 
 
 class NodeGuard(Guard):

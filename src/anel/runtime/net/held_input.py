@@ -93,9 +93,9 @@ class HeldInput:
             self._first_ns = max(self._first_ns, now_ns - ages.idle_ms * NS_PER_MS)
         self._last_ns = self._first_ns
         self.is_overflowing |= self._late_bytes >= _FULL_BYTES
-        # With TLS, the last bytes of a client that has left are its farewell.
-        has_farewell = self._reader.is_secure() and probe.has_peer_closed()
-        if ages is not None and not (self.is_overflowing or has_farewell):
+        # With TLS, the last bytes of a client that has left are its close_notify.
+        has_close_notify = self._reader.is_secure() and probe.has_peer_closed()
+        if ages is not None and not (self.is_overflowing or has_close_notify):
             self._last_ns = max(self._first_ns, now_ns - ages.last_byte_ms * NS_PER_MS)
 
     def note_dry(self) -> None:

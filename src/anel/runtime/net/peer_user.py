@@ -38,7 +38,7 @@ def check_peers_can_be_known(config: NodeConfig) -> None:
 
 
 def check_peer_user(transport: asyncio.BaseTransport) -> None:
-    """Raise `PeerRefused` for a stranger.
+    """Raise `PeerRefused` for another user's process.
 
     Call it once the peer has sent something, since a connection has no user until it is accepted.
     """

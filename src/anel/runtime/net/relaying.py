@@ -27,7 +27,7 @@ class Onward(asyncio.Protocol):
 
     Args:
         count: Called with the size of each piece that is passed on.
-        check_user: If given, it raises `PeerRefused` when a stranger runs the target.
+        check_user: If given, it raises `PeerRefused` when another user runs the target.
     """
 
     def __init__(

@@ -48,7 +48,7 @@ class Guard(Protocol):
     def refusal_of(self, certificate: dict[str, Any] | None) -> str:
         """Return why a valid certificate is refused, or "" if it is accepted."""
 
-    def complain(self, address: str, reason: str) -> None:
+    def warn_of_refusal(self, address: str, reason: str) -> None:
         """Log why a connection was refused."""
 
 
@@ -221,7 +221,7 @@ class TlsLink(asyncio.Transport, asyncio.Protocol):
     def _refuse(self, reason: str) -> None:
         """Log why the connection is refused, send any pending TLS alert, and close."""
         name = self._below.get_extra_info("peername")
-        self._guard.complain(name[0] if name else "?", reason)
+        self._guard.warn_of_refusal(name[0] if name else "?", reason)
         self._has_ended = True
         self._send()
         self._below.close()

@@ -2,7 +2,7 @@
 
 Every write has an ETag of its own. The history of each key must be linearizable, and a listing
 counts as a read of every key. A read must give the bytes of its ETag. A download that outlasts its
-object must end whole, unless its lease has lapsed or its node was taken for dead. After the
+object must end whole, unless its lease has expired or its node was taken for dead. After the
 liveness phase every object must have all its parts, and the reclaimers or the sweeper must have
 deleted all others.
 
@@ -221,7 +221,7 @@ class ObjectStorm(ServiceStorm):
             data += await reader.read_all()
         except RequestFailed as error:
             seemed_dead = self._passed_over_ns.get(store.backend.node, -1) >= began_ns
-            if type(error) is RequestFailed and not (reader.lease.has_lapsed or seemed_dead):
+            if type(error) is RequestFailed and not (reader.lease.has_expired or seemed_dead):
                 self.ring.complaints.append(f"a download of {key} has lost bytes: {error.text}")
             raise
         if data != self.contents[found.etag]:

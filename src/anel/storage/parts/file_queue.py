@@ -47,7 +47,7 @@ class FileQueue:
         self._unused: deque[int] = deque()
         self._is_writing = self._is_removing = self._is_closed = False
         self._retry_ns = 0
-        self._complaints: dict[str, int | None] = {}  # The last errno of each kind of job.
+        self._warnings: dict[str, int | None] = {}  # The last errno of each kind of job.
         self.queued_bytes = self.queued_files = 0
 
     @property
@@ -84,7 +84,7 @@ class FileQueue:
         self.run(partial(self._disk.write, files), partial(self._written, group))
 
     def _written(self, group: list[_Write], error: OSError | None) -> None:
-        self._complain("could not write part files, so their bytes go into RocksDB", error)
+        self._warn("could not write part files, so their bytes go into RocksDB", error)
         for write in group:
             self.queued_bytes -= write.size_bytes
             self.queued_files -= len(write.files)
@@ -105,7 +105,7 @@ class FileQueue:
     def _removed(self, numbers: list[int], error: OSError | None) -> None:
         self._is_removing = False
         if not isinstance(error, BlockingIOError):
-            self._complain("could not remove unused part files, which is tried again", error)
+            self._warn("could not remove unused part files, which is tried again", error)
         if error is not None:
             self._retry_ns = self._now_ns() + _RETRY_NS
         self.remove(numbers if error else ())
@@ -122,10 +122,10 @@ class FileQueue:
         if not self._is_closed:
             self._worker.run(blocking, ended)
 
-    def _complain(self, text: str, error: OSError | None) -> None:
-        if error is not None and error.errno != self._complaints.get(text):
+    def _warn(self, text: str, error: OSError | None) -> None:
+        if error is not None and error.errno != self._warnings.get(text):
             _log.warning("%s: %s", text, error)
-        self._complaints[text] = error.errno if error else None
+        self._warnings[text] = error.errno if error else None
 
     def close(self) -> None:
         """Run nothing more. The audit after the next start removes the files that are left."""

@@ -192,9 +192,9 @@ def test_a_prepared_statement_is_checked_each_time_it_runs() -> None:
 
 def test_a_session_tells_its_listener_who_has_logged_in() -> None:
     gate = Gate(ANA, role("bob", "x"))
-    assert gate.session.is_stranger
+    assert gate.session.is_unauthenticated
     gate.enter("ana", "secret")
-    assert not gate.session.is_stranger
+    assert not gate.session.is_unauthenticated
     assert gate.session.logged_in_as.name == "ana"
 
 

@@ -72,6 +72,6 @@ def test_a_machine_is_ready_once_all_its_processes_are():
     assert b"process 1 does not answer" in Process(0, [None]).browser.ask("GET", "/readyz")
 
 
-def test_a_stranger_is_not_told_which_process_is_missing():
+def test_an_unauthenticated_client_is_not_told_which_process_is_missing():
     response = Process(0, [None], "required").browser.ask("GET", "/readyz")
     assert (status_of(response), b"process" in response) == (503, False)

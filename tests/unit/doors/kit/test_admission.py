@@ -4,7 +4,7 @@ from collections import Counter, deque
 
 import pytest
 
-from anel.doors.kit.admission import Admission, Ruling, Sender
+from anel.doors.kit.admission import Admission, AdmissionDecision, Sender
 from anel.limits import (
     ADMISSION_STUCK_MS,
     ADMISSION_TARGET_MS,
@@ -36,11 +36,15 @@ class Door:
         def ask_again():
             self.send(sender, cost, repeats=repeats, sent_ms=sent_ms)
 
-        verdict = admission.ask(sender, cost, ask_again) if admission.is_tight else Ruling.START
-        if verdict is Ruling.START:
-            seat = admission.enter(cost)
-            self.running.append((sender, seat, repeats, sent_ms, self.clock.now_ms))
-        self.refused += verdict is Ruling.REFUSE
+        verdict = (
+            admission.ask(sender, cost, ask_again)
+            if admission.is_tight
+            else AdmissionDecision.START
+        )
+        if verdict is AdmissionDecision.START:
+            permit = admission.enter(cost)
+            self.running.append((sender, permit, repeats, sent_ms, self.clock.now_ms))
+        self.refused += verdict is AdmissionDecision.REFUSE
 
     def flood(self, connections, cost=1, host="10.0.0.1"):
         for port in range(connections):
@@ -53,13 +57,13 @@ class Door:
             while self.running and work >= self.running[0][1][1]:
                 if self.clock.now_ms - self.running[0][4] < latency_ms:
                     break
-                sender, seat, repeats, sent_ms, _ = self.running.popleft()
-                work -= seat[1]
-                self.admission.leave(seat, sender)
-                self.answered[sender.client.partition(":")[0]] += seat[1]
+                sender, permit, repeats, sent_ms, _ = self.running.popleft()
+                work -= permit[1]
+                self.admission.leave(permit, sender)
+                self.answered[sender.client.partition(":")[0]] += permit[1]
                 self.waits_ms.append(self.clock.now_ms - sent_ms)
                 if repeats:
-                    self.send(sender, seat[1], repeats=True)
+                    self.send(sender, permit[1], repeats=True)
             self.clock.advance(STEP_MS)
 
 
@@ -90,9 +94,9 @@ def test_a_ring_that_answers_in_whole_batches_is_not_given_ever_larger_ones(per_
         batch = [door.running.popleft() for _ in range(len(door.running))]
         batches_ms.append(sum(each[1][1] for each in batch) * 1_000 // per_second)
         door.clock.advance(batches_ms[-1])
-        for sender, seat, *_ in batch:
-            door.admission.leave(seat, sender)
-            door.send(sender, seat[1], repeats=True)
+        for sender, permit, *_ in batch:
+            door.admission.leave(permit, sender)
+            door.send(sender, permit[1], repeats=True)
         door.clock.advance(STEP_MS)
     assert max(batches_ms[10:]) < 2 * ADMISSION_STUCK_MS
 

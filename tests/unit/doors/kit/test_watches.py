@@ -26,7 +26,7 @@ def test_a_room_that_was_left_rings_no_more() -> None:
 
 
 @pytest.mark.parametrize(("later", "left"), [(b"SET other v", 0), (b"BLPOP other 0", 1)])
-def test_a_lapsed_subscription_is_forgotten(later: bytes, left: int) -> None:
+def test_an_expired_subscription_is_forgotten(later: bytes, left: int) -> None:
     client = FakeConnection()
     watches = client.door.watches
     client.send(b"BLPOP k 0")

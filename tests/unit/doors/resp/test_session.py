@@ -154,12 +154,12 @@ def test_closed_connections_give_their_part_of_the_window_back(slow):
 def leave_while_waiting(client, waited_ms, *commands):
     """Send commands to a door without room, and close; their turn comes after `waited_ms`."""
     admission = client.door.admission
-    seat = admission.enter(2 * ADMISSION_WINDOW_MIN)
+    permit = admission.enter(2 * ADMISSION_WINDOW_MIN)
     client.session.receive(b"".join(map(pack, commands)))
     assert admission.waiting == 1
     client.has_left = True
     client.node.pass_ms(waited_ms)
-    admission.leave(seat, client.session.sender)
+    admission.leave(permit, client.session.sender)
     client.node.settle()
     return client.take()
 

@@ -30,7 +30,7 @@ class Echo:
         self.is_idle = True
         self.has_requests = False
         self.logged_in_as = None
-        self.is_stranger = False
+        self.is_unauthenticated = False
         self.is_receiving = False
         self.is_held = False
         self.is_closed = False
@@ -489,7 +489,7 @@ def test_who_has_not_logged_in_makes_room(
             reader, writer = await door.call()
             writer.write(b"!")
             await reader.readexactly(1)
-        door.sessions[2].is_stranger = True
+        door.sessions[2].is_unauthenticated = True
         reader, writer = await door.call()
         writer.write(b"?")
         assert await reader.readexactly(1) == b"?"

@@ -39,7 +39,7 @@ def test_nodes_of_one_user_link(loop, make_peer):
 
 @pytest.mark.parametrize("stranger_dials", [True, False])
 @pytest.mark.parametrize(("user", "reason"), [(54_321, "another user"), (None, "unknown user")])
-def test_a_stranger_gets_no_link(
+def test_another_users_process_gets_no_link(
     loop, make_peer, monkeypatch, caplog, stranger_dials, user, reason
 ):
     assert user != os.geteuid()
@@ -56,13 +56,13 @@ def test_a_stranger_gets_no_link(
     loop.run_until_complete(scenario())
 
 
-@pytest.mark.parametrize("is_stranger", [False, True])
-def test_no_stranger_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is_stranger):
+@pytest.mark.parametrize("is_other_user", [False, True])
+def test_no_other_user_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is_other_user):
     begin_life(tmp_path, "anel", None)
     node = node_of(tmp_path)
     view = SimpleNamespace(ring_id=b"ring", epoch=7, out=(), member=lambda _: None)
     monkeypatch.setattr(folder_reset, "stored_view", lambda _: view)
-    monkeypatch.setattr(peer_user, "is_own_user_or_root", lambda _: not is_stranger)
+    monkeypatch.setattr(peer_user, "is_own_user_or_root", lambda _: not is_other_user)
     claims = {"ring_id": view.ring_id, "epoch_without_asker": 8, "can_refill_asker": True}
     hello = replace(QUESTION, cluster_name="anel", release=__version__, **claims)
 
@@ -85,7 +85,7 @@ def test_no_stranger_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is
             }
 
     believed = loop.run_until_complete(scenario())
-    assert believed == dict.fromkeys(believed, not is_stranger)
+    assert believed == dict.fromkeys(believed, not is_other_user)
 
 
 def test_a_connection_has_no_user_until_it_is_accepted():

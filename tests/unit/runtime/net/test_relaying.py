@@ -206,11 +206,11 @@ def test_a_helper_checks_the_user_of_one_end_for_the_other(
 
         def with_a_stranger(socket):
             if strict_end == 0:
-                is_stranger = socket.getpeername() == target.address
+                is_other_user = socket.getpeername() == target.address
             else:
-                is_stranger = socket.getsockname() == helper.address
-            strangers.extend([socket] * is_stranger)
-            return 54_321 if is_stranger else user_of_peer(socket)
+                is_other_user = socket.getsockname() == helper.address
+            strangers.extend([socket] * is_other_user)
+            return 54_321 if is_other_user else user_of_peer(socket)
 
         monkeypatch.setattr(peer_user, "user_of_peer", with_a_stranger)
         links = len(asker.up)

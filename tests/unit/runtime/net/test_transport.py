@@ -108,7 +108,7 @@ def test_an_answer_sent_while_the_caller_is_being_dialled_back_arrives(
     loop.run_until_complete(scenario())
 
 
-def test_nothing_is_queued_for_strangers_or_for_peers_that_cannot_be_reached(
+def test_nothing_is_queued_for_unknown_peers_or_for_peers_that_cannot_be_reached(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer
 ) -> None:
     async def scenario() -> None:
@@ -376,7 +376,7 @@ def test_a_paused_node_is_silent_and_goes_on(
     loop.run_until_complete(scenario())
 
 
-def test_a_stranger_that_never_greets_is_closed(
+def test_an_unknown_peer_that_never_greets_is_closed(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def scenario() -> None:
@@ -482,7 +482,7 @@ def test_a_dial_that_fails_after_a_seed_made_the_link_harms_neither_it_nor_the_n
     loop.run_until_complete(scenario())
 
 
-def test_a_stranger_is_dialled_back_again_while_it_is_connected_and_not_after(
+def test_an_unknown_peer_is_dialled_back_again_while_it_is_connected_and_not_after(
     loop: asyncio.AbstractEventLoop, make_peer: MakePeer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def scenario() -> None:

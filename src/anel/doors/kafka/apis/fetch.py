@@ -166,8 +166,8 @@ class _Fetch:
         refusals = {}
         for name, topic in self._session.topics.items():
             try:
-                if lapse := self._call.principal.lapse:
-                    raise KafkaError(READ_AGAIN, lapse)
+                if stale_reason := self._call.principal.stale_reason:
+                    raise KafkaError(READ_AGAIN, stale_reason)
                 self._call.require(Permission.SELECT, topic.name)
                 self._call.require_table(topic)
             except KafkaError as error:

@@ -113,7 +113,7 @@ class ObjectStore:
     def is_in_use(self) -> bool:
         """Whether the tables exist.
 
-        Any other call creates them, which must not happen for a stranger, or in a ring that is
+        Any other call creates them, which must not happen without a login, or in a ring that is
         to be restored.
         """
         return self.backend.schema.keyspace(S3) is not None
@@ -173,7 +173,7 @@ class ObjectStore:
         drops = zip(shards, (commands.Drop(it, self._creator) for it in watches), strict=True)
         await self._transact((CATALOG, commands.Unregister(name)), *drops)
         if uploads.entries:
-            pace_of(self.parts).hurry()  # The transaction does not report their parts.
+            pace_of(self.parts).request_sweep()  # The transaction does not report their parts.
 
     async def configure(
         self,

@@ -38,7 +38,7 @@ class Lease:
         self.not_after_ms = not_after_ms
 
     @property
-    def has_lapsed(self) -> bool:
+    def has_expired(self) -> bool:
         return self._backend.now_ms() > self.not_after_ms
 
     def touch(self) -> None:
@@ -67,7 +67,7 @@ class Lease:
     async def _renew(self) -> None:
         not_after_ms = self._store.lease_end_ms()
         await self._store.renew(self._extents)
-        if not self.has_lapsed:
+        if not self.has_expired:
             self.not_after_ms = not_after_ms
 
     def _on_renewed(self, error: AnelError | None) -> None:

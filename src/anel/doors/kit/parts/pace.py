@@ -58,7 +58,7 @@ class Pace:
         """Do the same for parts, each of which counts as a full one."""
         self.note_garbage(count * PART_BYTES)
 
-    def hurry(self) -> None:
+    def request_sweep(self) -> None:
         """Make a sweep due, whatever it costs."""
         self._earn(_CREDIT_MAX)
 
@@ -69,7 +69,7 @@ class Pace:
         """
         backend = self._backend
         if is_space_needed and self._credit:
-            self.hurry()
+            self.request_sweep()
         before_ms, self._asked_ms = self._asked_ms, backend.now_ms()
         if (sweeper := first_alive(backend)) != backend.node:
             if self._credit and sweeper is not None:

@@ -117,7 +117,7 @@ class Reclaimer(JobRecord):
     def _on_round(self, end_run: Callable[[], int], error: AnelError | None) -> None:
         if error is not None:
             self.fail(f"a sweep will free them later: {error}")
-            self._pace.hurry()  # Their size is unknown.
+            self._pace.request_sweep()  # Their size is unknown.
         end_run()
         self._is_awake = False
         self._wake()

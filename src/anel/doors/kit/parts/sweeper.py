@@ -143,9 +143,9 @@ class Sweeper(Job):
     def start(self, pause_ms: int = FILE_SWEEP_PERIOD_MS) -> None:
         self.after(pause_ms, self._on_timer)
 
-    def hurry(self) -> None:
+    def request_sweep(self) -> None:
         """Start the next sweep now. Leases and ages stay as they are."""
-        self._pace.hurry()
+        self._pace.request_sweep()
         if self.is_scheduled:  # Otherwise it is sweeping.
             self.start(0)
 
@@ -176,7 +176,7 @@ class Sweeper(Job):
         backend = self._store.backend
         if self._waits_ms and not is_first_alive(backend):
             self._waits_ms, self._left_bytes, self.failures_in_a_row = [], 0, 0
-            self._pace.hurry()  # The node that sweeps now takes over.
+            self._pace.request_sweep()  # The node that sweeps now takes over.
         if self._pace.claim_sweep(is_space_needed=self._is_space_needed()):
             self._waits_ms = [0, self._store.lease_ms, self._age_ms]
         is_due = self._waits_ms and abs(backend.now_ms() - self._ended_ms) >= self._waits_ms[0]

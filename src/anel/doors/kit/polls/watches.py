@@ -315,7 +315,7 @@ class Watches:
         """
         if not self.subscribers:
             return
-        self._forget_lapsed()
+        self._forget_expired()
         wanted = [key for key in keys if key in self.subscribers]
         if wanted and not self._unsent:
             self.backend.post(self._send)
@@ -351,7 +351,7 @@ class Watches:
 
     def _on_subscribe(self, peer: NodeId, keys: list[bytes]) -> tuple[int, int]:
         """Grant or renew leases; return our start time and how often we have notified the peer."""
-        self._forget_lapsed()
+        self._forget_expired()
         until_ms = self.backend.now_ms() + _LEASE_MS
         for key in keys:
             self.subscribers.setdefault(key, {})[peer] = until_ms
@@ -361,7 +361,7 @@ class Watches:
                         self.turns.tell([key], poll.group)
         return self._started_ms, self._sent.get(peer, 0)
 
-    def _forget_lapsed(self) -> None:
+    def _forget_expired(self) -> None:
         """Drop the keys whose subscriptions have all ended; look at most once in each lease."""
         now_ms = self.backend.now_ms()
         if not 0 <= now_ms - self._looked_ms < _LEASE_MS:

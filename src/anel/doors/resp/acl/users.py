@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from anel.doors.resp.acl.guard import NOT_LOGGED_IN, Guard, NotLoggedIn
-from anel.doors.resp.acl.lapsed import LapsedGuard
 from anel.doors.resp.acl.log import AclLog, Denial
 from anel.doors.resp.acl.rules import EVERYTHING, CommandNames, Selector, read_rules
+from anel.doors.resp.acl.stale_roles import StaleRolesGuard
 from anel.doors.resp.client import DEFAULT_USER, Client
 from anel.doors.resp.declarations.command import Command
 from anel.doors.resp.declarations.key_access import READ, WRITE
@@ -83,7 +83,9 @@ class AclUsers:
         may_enter = role.can_login and role.is_open
         return self.logins.roles.principal(name, Credential("nopass")) if may_enter else None
 
-    def guard(self, principal: Principal | None) -> Guard | NotLoggedIn | LapsedGuard | None:
+    def guard(
+        self, principal: Principal | None
+    ) -> Guard | NotLoggedIn | StaleRolesGuard | None:
         """Return the guard that checks a principal's commands, or None if all are allowed."""
         if principal is None:
             return NOT_LOGGED_IN
@@ -91,9 +93,9 @@ class AclUsers:
             return self._guard_of_guest(principal)
         is_free = principal is ANYONE or principal.is_superuser
         usual = None if is_free else self.guard_of(principal.name)
-        if not principal.lapse or self.logins.roles.is_lapse_provisional:
-            return usual  # During a provisional lapse no command arrives, and none tries again.
-        return LapsedGuard(usual, self.commands, principal.lapse)
+        if not principal.stale_reason or self.logins.roles.is_provisionally_stale:
+            return usual  # While that is provisional, no command arrives and none tries again.
+        return StaleRolesGuard(usual, self.commands, principal.stale_reason)
 
     def _guard_of_guest(self, guest: Guest) -> Guard:
         if self._guest_guard is None:

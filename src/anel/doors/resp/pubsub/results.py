@@ -136,7 +136,7 @@ def _split(
     for change in paced(changes, pause):
         is_message = change.event.startswith(_KINDS)
         if is_message or (wants is not None and wants(change.event)):
-            news.items.append(Item(change.event, change.key, database, change.lapsed_ms))
+            news.items.append(Item(change.event, change.key, database, change.expired_ms))
         if not is_message:
             events.append(change)
     if len(events) < len(changes):

@@ -41,7 +41,7 @@ _IDS_REMEMBERED = (
 _HISTORY_NS = 10_000_000_000  # Longer than an election.
 _HISTORY_BYTES_MAX = 4 * MIB  # What Linux lets one connection have in flight.
 _QUESTIONS_MAX = 6  # Their timeouts outlast the leadership of a quiet group without a majority.
-# A later leader has a greater term, unless a majority was lost for good. Then the fence must lapse.
+# A later leader has a greater term, unless a majority was lost for good. Then the fence must expire.
 _FENCE_NS = 30_000_000_000
 _START_MARGIN_US = 1_000_000  # A node's first stamp may be half of it ahead of the leader's.
 

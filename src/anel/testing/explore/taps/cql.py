@@ -160,7 +160,7 @@ class _TappedSession(CqlSession):
     def _take(self, envelope: Envelope) -> None:
         trial, asked = self._stage.trial, None
         with suppress(AnelError, IndexError):  # The door will tell the client what is wrong.
-            asked = self._decode(envelope) if trial and not self.is_stranger else None
+            asked = self._decode(envelope) if trial and not self.is_unauthenticated else None
         if trial is None or asked is None or not asked.tables:
             super()._take(envelope)
             return

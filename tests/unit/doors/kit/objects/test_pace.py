@@ -44,7 +44,7 @@ class SweptSite(Site):
             self.sweepers.append(Sweeper(store.parts, scan, AGE_MS, is_space_needed=is_short))
             self.sweepers[-1].start(PERIOD_MS)
         self.store = self.client
-        self.sweepers[0].hurry()  # It spends the credit of those uploads.
+        self.sweepers[0].request_sweep()  # It spends the credit of those uploads.
         self.wait(4 * PERIOD_MS)
         self.sweeps = 0
 
@@ -186,7 +186,7 @@ def test_unreported_garbage_goes_with_time_or_when_it_is_hurried(site):
     site.run(site.store.write(b"never named"))
     site.wait(SWEEPS_MS)
     assert site.garbage() == 1
-    site.sweepers[site.stores.index(site.client)].hurry()
+    site.sweepers[site.stores.index(site.client)].request_sweep()
     site.wait(SWEEPS_MS)
     assert not site.garbage()
     site.run(site.store.write(b"never named"))

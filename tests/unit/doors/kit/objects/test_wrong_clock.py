@@ -30,7 +30,7 @@ def parts_of_an_upload(first_hours, *later_hours):
     content = site.run(store.write(b"data"))
     for hours in later_hours:
         env.skew_us = hours * HOUR_US
-        sweeper.hurry()
+        sweeper.request_sweep()
         site.wait(FILE_SWEEP_PERIOD_MS // 4)
     site.run(store.put("b", "key", content, "etag"))
     return live_rows(site, PARTS)

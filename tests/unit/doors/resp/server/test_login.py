@@ -57,11 +57,11 @@ def test_a_wrong_password_is_answered_late_and_may_be_followed_by_the_right_one(
     )
 
 
-def test_who_has_not_logged_in_is_a_stranger(people: People) -> None:
+def test_who_has_not_logged_in_is_unauthenticated(people: People) -> None:
     connection = people.connect()
     connection.send(b"PING")
-    assert connection.session.is_stranger
-    assert not people.connect("ana", "secret").session.is_stranger
+    assert connection.session.is_unauthenticated
+    assert not people.connect("ana", "secret").session.is_unauthenticated
 
 
 def test_without_a_name_it_is_the_role_default(people: People) -> None:

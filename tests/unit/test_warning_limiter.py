@@ -2,11 +2,11 @@
 
 import logging
 
-from anel.complaints import Complaints
+from anel.warning_limiter import WarningLimiter
 
 
 def test_repeats_are_left_out_for_a_minute(caplog):
-    complaints = Complaints(logging.getLogger("complaints"), iter([0, 1, 59, 60]).__next__)
+    warnings = WarningLimiter(logging.getLogger("warnings"), iter([0, 1, 59, 60]).__next__)
     for text, about in (("first", "a"), ("other", "b"), ("repeat", "a"), ("later", "a")):
-        complaints.say(text, about)
+        warnings.say(text, about)
     assert caplog.messages == ["first", "other", "later"]

@@ -1,4 +1,4 @@
-"""Guards a user's connections while the node does not trust its roles (`Roles.lapse`)."""
+"""Guards a user's connections while the node does not trust its roles (`Roles.stale_reason`)."""
 
 from collections.abc import Mapping
 
@@ -20,7 +20,7 @@ _COMMANDS = (
 _SHOWING_KEYS = {"client": (b"tracking",), "cluster": (b"countkeysinslot", b"getkeysinslot")}
 
 
-class LapsedGuard:
+class StaleRolesGuard:
     """Refuses data and messages with an error after which clients try again.
 
     Args:
