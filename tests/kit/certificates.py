@@ -10,11 +10,11 @@ from anel.cli.admin.certs import write_file
 HOUR_S, DAY_S = 3_600, 86_400
 
 
-def redate(file, certs, *, left_s, life_s=730 * DAY_S):
+def redate(file, certs, *, left_s, lifetime_s=730 * DAY_S):
     """Sign a certificate again with the authority in the folder `certs`, to end in `left_s`."""
     old = x509.load_pem_x509_certificate(file.read_bytes())
     end = datetime.now(UTC) + timedelta(seconds=left_s)
-    start = end - timedelta(seconds=life_s)
+    start = end - timedelta(seconds=lifetime_s)
     builder = x509.CertificateBuilder(
         old.issuer,
         old.subject,

@@ -15,7 +15,7 @@ from anel.simulation.ring import SimulatedRing
 from anel.simulation.world import MS, World
 from bench.ageing.clients import Clients, WrongReplyError
 from bench.ageing.ring import _open_doors
-from tests.simulation.perishables import KINDS, LIFE_S
+from tests.simulation.perishables import KINDS, LIFETIME_S
 
 DAY_S = 86_400
 TROUBLES = ("none", "election", "restart", "another is down")
@@ -54,7 +54,7 @@ class ClockStorm:
             self._pass(self._random.choice((100, 1_000, 3_000)))  # Groups may go quiet.
             self._play_step()
             self._check_every_node()
-        assert self.world.now_ns < 1000 * LIFE_S * MS, "the data has really expired"
+        assert self.world.now_ns < 1000 * LIFETIME_S * MS, "the data has really expired"
         return self.complaints + self.ring.complaints
 
     def _play_step(self):
@@ -62,7 +62,9 @@ class ClockStorm:
         leaders = [machine for machine in ring.machines if machine.node.groups.led]
         wrong = random.choice(leaders if random.random() < 0.75 else ring.machines)
         other = random.choice([machine for machine in ring.machines if machine is not wrong])
-        least_s, most_s = random.choice(((2, LIFE_S), (LIFE_S, DAY_S), (2 * DAY_S, 6 * DAY_S)))
+        least_s, most_s = random.choice(
+            ((2, LIFETIME_S), (LIFETIME_S, DAY_S), (2 * DAY_S, 6 * DAY_S))
+        )
         step_s = random.choice((1, -1)) * random.randint(least_s, most_s)
         for_ms = round(100 * 100 ** random.random())
         trouble = random.choice(TROUBLES)

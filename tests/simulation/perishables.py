@@ -10,23 +10,23 @@ from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.simulation.workloads.kafka_wire import batch_of
 from bench.ageing.clients import WrongReplyError
 
-LIFE_S = 120  # Longer than a storm.
+LIFETIME_S = 120  # Longer than a storm.
 KEYS = "abcd"  # Enough to reach most groups of five nodes.
 
 
 class RedisKeys:
     def create(self, clients):
         for key in KEYS:
-            clients.redis(("RPUSH", key, "first"), ("EXPIRE", key, LIFE_S))
-        clients.redis(("HSETEX", "hash", "EX", LIFE_S, "FIELDS", 1, "field", "first"))
+            clients.redis(("RPUSH", key, "first"), ("EXPIRE", key, LIFETIME_S))
+        clients.redis(("HSETEX", "hash", "EX", LIFETIME_S, "FIELDS", 1, "field", "first"))
 
     def use(self, clients, random):
         key, other = random.sample(KEYS, 2)
         pipelines = (
             [("RPUSH", key, "later")],
-            [("EXPIRE", key, LIFE_S)],
-            [("HEXPIRE", "hash", LIFE_S, "FIELDS", 1, "field")],
-            [("MULTI",), ("RPUSH", key, "later"), ("EXPIRE", other, LIFE_S), ("EXEC",)],
+            [("EXPIRE", key, LIFETIME_S)],
+            [("HEXPIRE", "hash", LIFETIME_S, "FIELDS", 1, "field")],
+            [("MULTI",), ("RPUSH", key, "later"), ("EXPIRE", other, LIFETIME_S), ("EXEC",)],
         )
         clients.redis(*random.choice(pipelines))
 
@@ -43,7 +43,7 @@ class SerialRow:
         self.use(clients, None)
 
     def use(self, clients, _):
-        clients.cql(f"UPDATE shop.carts USING TTL {LIFE_S} SET v = 'first' WHERE id = 0")
+        clients.cql(f"UPDATE shop.carts USING TTL {LIFETIME_S} SET v = 'first' WHERE id = 0")
 
     def is_present(self, clients):
         return b"first" in clients.cql("SELECT v FROM shop.carts WHERE id = 0")
@@ -60,7 +60,7 @@ class DynamoDbItems:
         )
         enabled = {"Enabled": True, "AttributeName": "ends"}
         self._call(clients, "UpdateTimeToLive", TimeToLiveSpecification=enabled)
-        ends = {"N": str(clients.now_ms() // 1000 + LIFE_S)}
+        ends = {"N": str(clients.now_ms() // 1000 + LIFETIME_S)}
         for key in KEYS:
             self._call(clients, "PutItem", Item={"id": {"S": key}, "ends": ends})
 
@@ -86,7 +86,7 @@ class DynamoDbItems:
 
 class SqsMessage:
     def create(self, clients):
-        settings = {"MessageRetentionPeriod": str(LIFE_S)}
+        settings = {"MessageRetentionPeriod": str(LIFETIME_S)}
         self._queue = clients.aws("sqs", "CreateQueue", QueueName="orders", Attributes=settings)
         clients.aws("sqs", "SendMessage", **self._queue, MessageBody="first")
 
@@ -129,7 +129,7 @@ class KafkaRecord:
             "name": "events",
             "wanted_partitions": 1,
             "wanted_replication_factor": -1,
-            "settings": [{"name": "retention.ms", "value": str(1000 * LIFE_S)}],
+            "settings": [{"name": "retention.ms", "value": str(1000 * LIFETIME_S)}],
         }
         clients.kafka(CREATE_TOPICS, topics=[topic], timeout_ms=30_000)
         self.use(clients, None)

@@ -6,9 +6,9 @@ r"""The rows of `anel_buckets.versions`, which hold every bucket value that was 
     value           the written value            type  its media type
     vector          the version vector: for each node, how many of its writes the value includes
 
-    dot = node(16) life(8) stamp(8)
+    dot = node(16) boot_id(8) stamp(8)
 
-`life` is drawn at random when a node starts, and `stamp` comes from its clock, which never
+`boot_id` is drawn at random when a node starts, and `stamp` comes from its clock, which never
 repeats while the node runs. A dot is therefore unique even after a lost disk, a restored disk,
 or a clock that was set back.
 
@@ -38,7 +38,7 @@ from anel.data.schema.schema_state import Column, TableDefinition
 from anel.limits import VECTOR_NODES_MAX
 
 NODE_SIZE = 16
-LIFE_SIZE = 8
+BOOT_ID_SIZE = 8
 DOT_SIZE = 32
 MEDIA_TYPE = re.compile(r"[ -~]{1,255}")  # Anything that fits in an HTTP header.
 BYTES = "application/octet-stream"
@@ -92,7 +92,7 @@ def suffix_of(dot: bytes) -> bytes:
 
 def stamp_of(dot: bytes) -> int:
     """Return the timestamp in a dot."""
-    return int.from_bytes(dot[NODE_SIZE + LIFE_SIZE :], "big")
+    return int.from_bytes(dot[NODE_SIZE + BOOT_ID_SIZE :], "big")
 
 
 def is_dot(dot: bytes) -> bool:

@@ -2,7 +2,7 @@ r"""A small Redis hash, whose fields are *packed* into its head row.
 
 ::
 
-    value of the head = life(8) first(8) length(8) fields
+    value of the head = key_version(8) first(8) length(8) fields
     fields            = a MessagePack map, in the order of the fields' places
     cell \0patch      = crc(4) [length, {place: [field, value]}] in MessagePack
 
@@ -11,7 +11,7 @@ values would not fit into one log entry. A patch holds all differences from the 
 that CRC, and is void once that cell is written again.
 
 Any other hash has no `fields` there, and two rows for each field (`anel.doors.resp.element_rows`).
-A hash that has these rows is never packed again in the same life.
+A hash that has these rows is never packed again while its key has the same version.
 
 Source: docs/design/redis.md#small-hashes.
 """
@@ -23,7 +23,7 @@ import msgspec
 
 from anel.data import row
 from anel.data.clustering import encode_bytes
-from anel.data.redis_rows import PLACE, TYPE, VALUE, life_of
+from anel.data.redis_rows import PLACE, TYPE, VALUE, key_version_of
 from anel.errors import CorruptData
 
 PATCH = b"\0patch"  # On disk since format 10.
@@ -46,7 +46,7 @@ def unpack_fields(packed: bytes) -> dict[bytes, bytes]:
 
 
 def patch_of(stored: bytes, changed: bytes) -> bytes | None:
-    """Return the patch between two values of a head; None unless both are packed and of one life."""
+    """Return the patch between two values of a head; None unless both are packed and of one version."""
     if stored[:_LENGTH_AT] != changed[:_LENGTH_AT]:
         return None
     try:
@@ -110,7 +110,7 @@ def unpacked_rows(key: bytes, raw: bytes) -> list[tuple[bytes, bytes]]:
     head, fields = split_head(raw)
     if not fields:
         return [(key, raw)]
-    stem, life = key.removesuffix(_NO_ELEMENT), life_of(head)
+    stem, key_version = key.removesuffix(_NO_ELEMENT), key_version_of(head)
     stamp = next(each.timestamp for each in row.decode(head) if each.name == VALUE)
     rows = [(key, head)]
     for number, (field, value) in enumerate(fields.items(), _FIRST_PLACE):
@@ -119,5 +119,5 @@ def unpacked_rows(key: bytes, raw: bytes) -> list[tuple[bytes, bytes]]:
             (b"m" + field, [row.cell(PLACE, place, stamp), row.cell(VALUE, value, stamp)]),
             (b"p" + place, [row.cell(VALUE, field, stamp)]),
         ):
-            rows.append((stem + encode_bytes(life + name), row.encode(cells)))
+            rows.append((stem + encode_bytes(key_version + name), row.encode(cells)))
     return sorted(rows)

@@ -25,7 +25,7 @@ PLACE = b"\0place"
 UNTIL = b"\0until"  # On disk since format 8.
 SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. Never change it.
 _STRING = b"\0"
-_LIFE_SIZE = 8
+_VERSION_SIZE = 8
 # The row of a string without an expiry, from its shape to the end of its type.
 _PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
     row.SHAPE_AT : -4
@@ -45,31 +45,36 @@ def is_plain_string(head: bytes) -> bool:
     return head.startswith(_PLAIN_STRING, row.SHAPE_AT)
 
 
-def life_of(head: bytes) -> bytes:
-    """Return the id of a key's life from its head row; b"" for a string or a deleted key."""
+def key_version_of(head: bytes) -> bytes:
+    """Return a key's version from its head row; b"" for a string or a deleted key."""
     if is_plain_string(head):
         return b""
     cells = row.live(row.decode(head), 0).cells
     type_, value = cells.get((TYPE, b"")), cells.get((VALUE, b""))
     if type_ is None or value is None or type_.value == _STRING:
         return b""
-    life = int.from_bytes(value.value[:_LIFE_SIZE], "big") + row.BIAS
-    return life.to_bytes(_LIFE_SIZE, "big")
+    key_version = int.from_bytes(value.value[:_VERSION_SIZE], "big") + row.BIAS
+    return key_version.to_bytes(_VERSION_SIZE, "big")
 
 
-def head_with_life(head: bytes, life: bytes) -> bytes:
-    """Return a key's head row with its life's id replaced; a string's row is unchanged."""
-    if not life_of(head):
+def head_with_key_version(head: bytes, key_version: bytes) -> bytes:
+    """Return a key's head row with its version replaced; a string's row is unchanged."""
+    if not key_version_of(head):
         return head
-    written = (int.from_bytes(life, "big") - row.BIAS).to_bytes(_LIFE_SIZE, "big")
+    written = (int.from_bytes(key_version, "big") - row.BIAS).to_bytes(_VERSION_SIZE, "big")
     return row.encode(
-        cell._replace(value=written + cell.value[_LIFE_SIZE:]) if cell.name == VALUE else cell
+        cell._replace(value=written + cell.value[_VERSION_SIZE:])
+        if cell.name == VALUE
+        else cell
         for cell in row.decode(head)
     )
 
 
 KEY_EXPIRY = RowExpiry(
-    head=TYPE, ending=frozenset({TYPE, VALUE}), life_of=life_of, plain=_PLAIN_STRING
+    head=TYPE,
+    ending=frozenset({TYPE, VALUE}),
+    key_version_of=key_version_of,
+    plain=_PLAIN_STRING,
 )
 
 

@@ -53,7 +53,7 @@ class Identity(NamedTuple):
     has_last_parts: bool = False
 
 
-def begin_life(
+def begin_generation(
     data: Path,
     cluster_name: str,
     wanted: NodeId | None,
@@ -141,13 +141,13 @@ def check_data_folder(data: Path) -> None:
             )
 
 
-def next_life(
+def next_generation(
     former: Identity | None,
     cluster_name: str,
     wanted: NodeId | None,
     draw: Callable[[int], bytes],
 ) -> Identity:
-    """Return the next identity of a node that keeps nothing on disk; see `begin_life`.
+    """Return the next identity of a node that keeps nothing on disk; see `begin_generation`.
 
     Args:
         former: The identity of the previous run, or None at the first start.

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from anel.security.roles import OWNER, Principal, Roles
 
-LIFE_S = 12 * 3600
+LIFETIME_S = 12 * 3600
 PASSES_MAX = 10_000  # Beyond this the oldest is evicted; far more than one node has users.
 _SIZE = 32
 
@@ -67,7 +67,7 @@ class Passes:
         text = urlsafe_b64encode(self._draw(_SIZE)).decode().rstrip("=")
         role = self._roles.get(principal.name)
         passwords = () if role is None else role.passwords
-        ends_ns = self._now_ns() + LIFE_S * 1_000_000_000
+        ends_ns = self._now_ns() + LIFETIME_S * 1_000_000_000
         self._given[id_of(text)] = Pass(principal, passwords, ends_ns)
         if len(self._given) > PASSES_MAX:
             del self._given[next(iter(self._given))]

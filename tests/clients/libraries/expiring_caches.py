@@ -30,7 +30,7 @@ tenures: dict[tuple[int, str], list[tuple[float, float]]] = defaultdict(list)
 stopping = Event()
 
 
-def life_s(number: int) -> int:
+def lifetime_s(number: int) -> int:
     return 1 + number % 60
 
 
@@ -47,7 +47,7 @@ class Client:
     def fill(self) -> None:
         for first in range(60):
             pages = {f"page{number}": 0 for number in range(first, KEYS, 60)}
-            self.cache.set_many(pages, life_s(first))
+            self.cache.set_many(pages, lifetime_s(first))
 
     def run(self) -> None:
         uses = (self.use_page, self.use_page, self.use_pages, self.use_limit, self.use_lock)
@@ -66,11 +66,11 @@ class Client:
             case 0:
                 self.cache.get(page)
             case 1:
-                self.cache.set(page, 0, life_s(number))
+                self.cache.set(page, 0, lifetime_s(number))
             case 2:
-                self.cache.add(page, 0, life_s(number))
+                self.cache.add(page, 0, lifetime_s(number))
             case 3:
-                self.cache.touch(page, life_s(number))
+                self.cache.touch(page, lifetime_s(number))
 
     def use_pages(self) -> None:
         numbers = self.random.sample(range(KEYS), 20)
@@ -81,17 +81,17 @@ class Client:
             case 1:
                 self.cache.delete_many(pages)
             case _:
-                self.cache.set_many(dict.fromkeys(pages, 0), life_s(numbers[0]))
+                self.cache.set_many(dict.fromkeys(pages, 0), lifetime_s(numbers[0]))
 
     def use_limit(self) -> None:
         user = self.random.randrange(USERS)
         limiter = self.limiters[user % len(self.limiters)]
-        limiter.hit(RateLimitItemPerSecond(5, life_s(user)), f"user{user}")
+        limiter.hit(RateLimitItemPerSecond(5, lifetime_s(user)), f"user{user}")
 
     def use_lock(self) -> None:
         """Try a lock. Most holders keep it until its lease ends."""
         number = self.random.randrange(LOCKS)
-        name, lease_s = f"lock{number}", life_s(number)
+        name, lease_s = f"lock{number}", lifetime_s(number)
         lock, asked = self.redis.lock(name, timeout=lease_s), time.monotonic()
         if not lock.acquire(blocking=False):
             return

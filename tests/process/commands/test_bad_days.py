@@ -214,7 +214,7 @@ def test_the_status_on_a_machine_tells_what_happens_at_its_peers(ring):
 
 def test_a_ring_whose_certificates_have_all_expired_serves_again(ring):
     first, second, third = ring.machines
-    redate(third.files / "node.crt", ring.certs, left_s=12 * HOUR_S, life_s=13 * HOUR_S)
+    redate(third.files / "node.crt", ring.certs, left_s=12 * HOUR_S, lifetime_s=13 * HOUR_S)
     fact = "short-lived, and valid for another 12 hours on node db3"
     _, said = await_status(ring.as_root, "is well", fact, "nothing to do")
     assert "expires" not in said

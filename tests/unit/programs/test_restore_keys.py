@@ -24,7 +24,7 @@ def string(value: bytes, timestamp: int) -> bytes:
 
 
 def restore(present: bytes, moment: Moment = NOW) -> tuple[RestoredKeys, dict[bytes, bytes]]:
-    payload = msgspec.msgpack.encode(Keys([(HEAD, string(b"old", 1))], life=1))
+    payload = msgspec.msgpack.encode(Keys([(HEAD, string(b"old", 1))], key_version=1))
     outcome = evaluate(payload, {HEAD: present}, moment)
     return msgspec.msgpack.decode(outcome.answer, type=RestoredKeys), dict(outcome.records)
 

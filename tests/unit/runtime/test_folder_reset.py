@@ -11,7 +11,7 @@ from anel.config import NodeConfig
 from anel.errors import EXIT_FAILED, ConfigurationError
 from anel.internode.handshake import QUESTION
 from anel.runtime import folder_reset, standby
-from anel.runtime.identity import STORE, begin_life, node_of, note_left
+from anel.runtime.identity import STORE, begin_generation, node_of, note_left
 from anel.storage.folder import StoreFolder
 
 VIEW = SimpleNamespace(
@@ -23,7 +23,7 @@ WITNESS = replace(QUESTION, cluster_name="anel", ring_id=VIEW.ring_id, epoch_wit
 @pytest.fixture
 def reset(tmp_path, monkeypatch):
     """Return a function that resets a folder whose seed answers with a given hello."""
-    begin_life(tmp_path, "anel", None)
+    begin_generation(tmp_path, "anel", None)
     monkeypatch.setattr(folder_reset, "stored_view", lambda _: VIEW)
 
     def run(hello, **settings):
@@ -61,7 +61,7 @@ def test_a_folder_that_may_have_the_last_copies_of_parts_is_kept(reset, tmp_path
     reset(WITNESS)
     assert node_of(tmp_path) is not None
     with pytest.raises(ConfigurationError, match="last sound copies"):
-        begin_life(tmp_path, "anel", None)
+        begin_generation(tmp_path, "anel", None)
 
 
 def test_a_node_that_stopped_on_its_way_out_decides_about_its_folder_itself(

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from anel.runtime.identity import begin_life, have_all_left, note_left
+from anel.runtime.identity import begin_generation, have_all_left, note_left
 from anel.runtime.process_settings import process_folder
 from anel.runtime.service_manager import ServiceManager
 
@@ -80,7 +80,7 @@ def is_given_up(data):
 def test_the_unit_restarts_a_machine_unless_all_its_processes_have_left(tmp_path, have_left):
     for process, has_left in enumerate(have_left):
         folder = process_folder(tmp_path, process)
-        begin_life(folder, "anel", None)
+        begin_generation(folder, "anel", None)
         if has_left:
             note_left(folder)
     assert is_given_up(tmp_path) == have_all_left(tmp_path)

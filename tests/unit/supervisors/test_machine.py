@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from anel.config import check
-from anel.runtime.identity import begin_life, note_left
+from anel.runtime.identity import begin_generation, note_left
 from anel.supervisors import machine as supervisor
 from anel.supervisors.member import STOPPED
 from tests.unit.supervisors.test_supervisor import FakeEngine
@@ -99,7 +99,7 @@ def test_a_first_process_that_fails_later_is_restarted_like_any_other(start):
 
 def test_new_processes_wait_until_an_existing_node_is_ready(start, tmp_path):
     for folder in (tmp_path, tmp_path / "process-1"):
-        begin_life(folder, "anel", None)
+        begin_generation(folder, "anel", None)
     machine = start()
     assert machine.starts == [1, 1, 0]
     machine.processes[0].hear("ready")
@@ -109,7 +109,7 @@ def test_new_processes_wait_until_an_existing_node_is_ready(start, tmp_path):
 
 def test_a_process_that_has_left_is_never_started_again(start, tmp_path):
     machine = start()
-    begin_life(tmp_path / "process-2", "anel", None)
+    begin_generation(tmp_path / "process-2", "anel", None)
     note_left(tmp_path / "process-2")
     machine.end(2, "ended")
     machine.wait(5)

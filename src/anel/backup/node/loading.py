@@ -38,7 +38,7 @@ from anel.data.mutation import (
     restamp_record,
 )
 from anel.data.schema.schema import FILES, Table
-from anel.data.schema.table_claims import life_of
+from anel.data.schema.table_claims import table_version_of
 from anel.data.token import murmur3_token
 from anel.doors.kit.backups.restore_orders import Outcome, Put, Staged
 from anel.doors.kit.backups.rows import key_of, name_of, partition_of
@@ -80,7 +80,7 @@ class Loader:
         Raises:
             InvalidRequest: A record is malformed, or the sender does not hold the table's claim.
         """
-        if put.life != (life_of(table) if table.claim else ""):
+        if put.life != (table_version_of(table) if table.claim else ""):
             raise InvalidRequest(
                 f"another restore has taken over the table {name_of(table)}, or it was dropped; "
                 "`anel status` shows the restores that have not ended"

@@ -13,7 +13,7 @@ from anel.data.schema.schema import Schema
 from anel.data.schema.schema_state import Stamp, without_table
 
 
-def life_of(table: Table) -> str:
+def table_version_of(table: Table) -> str:
     """Return an id that changes whenever a table loses all its rows."""
     return f"{table.id.hex()}-{table.truncated_at}"
 

@@ -23,7 +23,7 @@ from anel.doors.kit.origin import refusal_of_origin
 from anel.errors import InvalidRequest, LoginFailed
 from anel.security.audit import Origin
 from anel.security.logins import Entered
-from anel.security.passes import LIFE_S
+from anel.security.passes import LIFETIME_S
 from anel.security.roles import ANYONE, Principal
 from anel.security.signatures import is_signed
 
@@ -124,7 +124,7 @@ class Entrance:
                 respond(login_page("Wrong name or password."))
             else:
                 respond(
-                    self._with_cookie(request, _GO_HOME, self._passes.give(outcome), LIFE_S)
+                    self._with_cookie(request, _GO_HOME, self._passes.give(outcome), LIFETIME_S)
                 )
 
         self._logins.login(name, password, Origin("http", request.client), entered)
@@ -145,9 +145,11 @@ class Entrance:
         self._passes.end(self.pass_of(request), ended)
 
     def _with_cookie(
-        self, request: Request, response: Response, text: str, life_s: int
+        self, request: Request, response: Response, text: str, lifetime_s: int
     ) -> Response:
-        cookie = f"{self._cookie}={text}; Path=/; Max-Age={life_s}; HttpOnly; SameSite=Strict"
+        cookie = (
+            f"{self._cookie}={text}; Path=/; Max-Age={lifetime_s}; HttpOnly; SameSite=Strict"
+        )
         if request.scheme == "https":
             cookie += "; Secure"
         return response._replace(headers=(*response.headers, ("Set-Cookie", cookie)))

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from anel.data import row
 from anel.data.clustering import decode_bytes, encode_bytes
-from anel.data.element_lives import head_suffix
 from anel.data.mutation import ROW, TABLE_SIZE
+from anel.data.obsolete_elements import head_suffix
 from anel.data.schema.schema import REDIS, REDIS_SERVER, REDIS_TABLE
 from anel.derived.due_index import NEVER_MS, due_cell
 from anel.doors.kit.backups.mending import Check, Mender, Remains, quoted

@@ -32,8 +32,8 @@ class Validity(NamedTuple):
 
     def is_due(self, now_s: float) -> bool:
         """Return whether it should have been renewed by now."""
-        life_s = self.ends_at - self.starts_at
-        return self.ends_at - now_s < min(WARNING_DAYS * DAY_S, life_s * _WARNING_SHARE)
+        lifetime_s = self.ends_at - self.starts_at
+        return self.ends_at - now_s < min(WARNING_DAYS * DAY_S, lifetime_s * _WARNING_SHARE)
 
     def has_ended(self, now_s: float) -> bool:
         return now_s > self.ends_at

@@ -229,7 +229,7 @@ class ScriptedConditional(Scripted):
             r
             for r in self.asked.requests
             if r.result is Result.NOTHING
-            and r.life == machines[r.through].generation
+            and r.generation == machines[r.through].generation
             and not machines[r.through].is_gone
         ]
 

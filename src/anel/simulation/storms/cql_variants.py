@@ -226,7 +226,7 @@ class TableStorm(CqlStorm):
 
     def _use(self, machine: Machine) -> None:
         p = self._random.randrange(KEYS)
-        name = f"{_life(machine)}/{p}"
+        name = f"{_table_version(machine)}/{p}"
         if self._random.random() < 0.6:
             value = self.cql.new_value()
             statement = f"INSERT INTO storm.d (p, v) VALUES ({p}, '{value}')"
@@ -248,18 +248,18 @@ class TableStorm(CqlStorm):
         self.world.run(QUIET_MS)
         living = self.ring.living()
         complaints = []
-        lives = [_life(machine) if _has(machine, "d") else "" for machine in living]
-        if any(life != lives[0] for life in lives):
-            complaints.append(f"nodes have different incarnations of a table: {lives}")
+        versions = [_table_version(machine) if _has(machine, "d") else "" for machine in living]
+        if any(version != versions[0] for version in versions):
+            complaints.append(f"nodes have different incarnations of a table: {versions}")
         states = []
-        for machine in living if lives[0] else ():
+        for machine in living if versions[0] else ():
             held: dict[bytes, bytes | None] = {}
             for p in range(KEYS):
                 statement = f"SELECT v FROM storm.d WHERE p = {p}"
                 outcome = read_at_all(self, machine, statement)
                 if not isinstance(outcome, Rows):
                     return [f"{statement}: {outcome}"]
-                held[f"{lives[0]}/{p}".encode()] = _value(outcome)
+                held[f"{versions[0]}/{p}".encode()] = _value(outcome)
             states.append(held)
         if any(state != states[0] for state in states):
             complaints.append(f"nodes read different rows of a new table at ALL: {states}")
@@ -288,7 +288,7 @@ def _has(machine: Machine, name: str) -> bool:
     return machine.node.schema.table(KEYSPACE, name) is not None
 
 
-def _life(machine: Machine) -> str:
+def _table_version(machine: Machine) -> str:
     assert machine.node is not None
     table = machine.node.schema.table(KEYSPACE, "d")
     assert table is not None

@@ -149,14 +149,14 @@ class Request:
 
     Attributes:
         through: The index of the coordinator's machine.
-        life: That machine's generation at the time.
+        generation: That machine's generation at the time.
     """
 
     partition: Partition
     action: Action
     began: int
     through: int
-    life: int
+    generation: int
     result: Result = Result.NOTHING
     ended: int = NEVER
     answer: Answer = UNKNOWN
@@ -253,24 +253,24 @@ class ConditionalClients:
             change: The body of the MULTI; a `Together` for the GROUP workload.
         """
         key = partition.keys[0]
-        life = machine.generation
+        generation = machine.generation
         found: list[bytes] = []
 
         def looked(reply: bytes | AnelError) -> None:
-            if isinstance(reply, bytes) and self._goes_on(machine, life):
+            if isinstance(reply, bytes) and self._goes_on(machine, generation):
                 held = read_answer(Get(), reply, is_number=partition.is_number)
                 self._execute(machine, partition, change, held, [(key, found[0])])
 
         def watched(reply: bytes | AnelError) -> None:
-            if isinstance(reply, bytes) and self._goes_on(machine, life):
+            if isinstance(reply, bytes) and self._goes_on(machine, generation):
                 found.extend(versions_of(reply))
                 get = one_command([b"get", key], protocol=PROTOCOL, is_read=True)
                 self.submit(machine, partition, get, looked, writes=False)
 
         self.submit(machine, partition, versions([key]), watched, writes=False)
 
-    def _goes_on(self, machine: Machine, life: int) -> bool:
-        return self.is_open and machine.node is not None and machine.generation == life
+    def _goes_on(self, machine: Machine, generation: int) -> bool:
+        return self.is_open and machine.node is not None and machine.generation == generation
 
     def _execute(
         self,

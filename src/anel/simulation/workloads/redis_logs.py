@@ -42,7 +42,7 @@ STAMP = "-- Set KEYS[1] to the TIME in microseconds, and return that."
 STYLES = ("append", "append", "append", "rewrite", "rewrite", "renew", "hang")
 """A rewrite deletes the log and creates it anew, a renewal sets only its expiry, and a script
 that hangs after its append is aborted."""
-_LIFE_MS = 3_600_000
+_TTL_MS = 3_600_000
 _SUPPLY, _TOKENS = "supply", 100
 _PAIR, _SHORT_LIVED = ("left", "right"), "short-lived"
 _SCRIPT_MS_MAX = 20  # A script runs for up to this long, while others may change its keys.
@@ -262,12 +262,12 @@ class LogClients(RedisClients):
 
     async def _expire(self, connection: Connection, random: Random) -> None:
         request = self._begin(connection, "write keys that expire", ())
-        life_ms = random.choice((5, 100, 1_000))
+        ttl_ms = random.choice((5, 100, 1_000))
         commands: list[Sequence[object]] = [
-            ("SET", key, request.number, "PX", life_ms) for key in _PAIR
+            ("SET", key, request.number, "PX", ttl_ms) for key in _PAIR
         ]
         if random.random() < 0.5:
-            commands += ("RPUSH", _SHORT_LIVED, "a", "b"), ("PEXPIRE", _SHORT_LIVED, life_ms)
+            commands += ("RPUSH", _SHORT_LIVED, "a", "b"), ("PEXPIRE", _SHORT_LIVED, ttl_ms)
         else:
             commands.append(("EVAL", PROLONG, 1, _SHORT_LIVED))
         self._end(request, await connection.send(("MULTI",), *commands, ("EXEC",)))
@@ -410,7 +410,7 @@ def _extend(
 ) -> bytes | AnelError:
     seen = [ask(read_of(other)), ask(read_of(log))]
     if style == "renew":
-        ask(("PEXPIRE", log, _LIFE_MS))
+        ask(("PEXPIRE", log, _TTL_MS))
         return array(seen)
     if style == "rewrite" and not seen[1].startswith(b"-"):
         ask(("DEL", log))

@@ -40,7 +40,7 @@ class Section:
     Attributes:
         due: No purge before this instant removes any of these records, unless an earlier section
             has their tombstone or their head row.
-        head: If the first records are elements: the key of their head row, and the life that the
+        head: If the first records are elements: the key of their head row, and the version that the
             head had when they were read.
     """
 

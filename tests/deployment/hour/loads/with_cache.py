@@ -29,15 +29,15 @@ def value_of(key):
 
 
 def visit(number):
-    session, page, life_s = f"session:{number}", f"page:{number}", 1 + number % 4
+    session, page, lifetime_s = f"session:{number}", f"page:{number}", 1 + number % 4
     with load.request("SET"):
         client.set(session, value_of(session), ex=SESSION_S)
     load.note("written", session)
     sessions.append(session)
     with load.request("SET") as began:
-        client.set(page, value_of(page), ex=life_s)
-    load.note("set", page, began, timer="expired event", delay_s=life_s)
-    pages.append((page, began + life_s - ROUNDING_S, time.time() + life_s + ROUNDING_S))
+        client.set(page, value_of(page), ex=lifetime_s)
+    load.note("set", page, began, timer="expired event", delay_s=lifetime_s)
+    pages.append((page, began + lifetime_s - ROUNDING_S, time.time() + lifetime_s + ROUNDING_S))
     for each in pages:
         check_page(*each)
 

@@ -49,7 +49,7 @@ def knows_buckets(town):
 def a_deletion_lies_below_what_it_replaces(patch):
     """The deletion has its own node's timestamp, whatever that of the value is."""
     patch.setattr(buckets, "stamp_of", lambda _: 0)
-    patch.setattr(buckets, "WRITE_ID_LIFE_S", 0)
+    patch.setattr(buckets, "WRITE_ID_LIFETIME_S", 0)
 
 
 def bucket_storm(seed):

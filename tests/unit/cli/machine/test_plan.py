@@ -10,7 +10,7 @@ import pytest
 from anel.cli.machine import plan
 from anel.config import check
 from anel.errors import ConfigurationError
-from anel.runtime.identity import begin_life, note_left
+from anel.runtime.identity import begin_generation, note_left
 from anel.runtime.process_settings import process_folder, settings_of_process
 from anel.system.resources import cores
 
@@ -39,7 +39,7 @@ def test_auto_takes_the_cores_that_memory_allows(monkeypatch):
 
 def test_no_member_in_the_folder_is_left_behind():
     folder = process_folder(Path("anel-node"), 9)
-    begin_life(folder, "anel", None)
+    begin_generation(folder, "anel", None)
     assert count("auto") == 10
     for too_few in (1, 9):
         with pytest.raises(ConfigurationError, match="set processes = 10"):
@@ -50,7 +50,7 @@ def test_no_member_in_the_folder_is_left_behind():
 
 def test_a_process_that_the_ring_refused_can_be_undone():
     folder = process_folder(Path("anel-node"), 1)
-    begin_life(folder, "anel", None)
+    begin_generation(folder, "anel", None)
     with pytest.raises(ConfigurationError, match=f"refused or removed it, delete {folder} "):
         count(1)
     shutil.rmtree(folder)

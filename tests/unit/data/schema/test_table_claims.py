@@ -6,7 +6,7 @@ from anel.data.replication import simple
 from anel.data.schema.schema import Schema, Stamp, difference
 from anel.data.schema.schema_restore import with_missing
 from anel.data.schema.schema_state import Column, KeyspaceDefinition, TableDefinition
-from anel.data.schema.table_claims import emptied, life_of, with_claim
+from anel.data.schema.table_claims import emptied, table_version_of, with_claim
 
 DEFINITION = TableDefinition((Column("k", "int", "partition"),))
 
@@ -32,7 +32,7 @@ def test_emptying_drops_the_old_id_and_releasing_keeps_the_new_one(created_until
     assert after.dropped_check()(old.id)
     assert before.apply(difference(before, after)) == before.merge(after) == after
     released = with_claim(after, new, "", stamp(5)).merge(after).table("shop", "orders")
-    assert (released.claim, life_of(released)) == ("", life_of(new))
+    assert (released.claim, table_version_of(released)) == ("", table_version_of(new))
 
 
 def test_a_restored_table_never_inherits_a_claim():

@@ -8,7 +8,7 @@ import pytest
 
 from anel.config import Passwords
 from anel.doors.http.endpoints import GETS, HEALTH, POSTS
-from anel.security.passes import LIFE_S
+from anel.security.passes import LIFETIME_S
 from anel.security.role import Role
 from tests.kit.logins import logins, role
 from tests.unit.doors.http.node import Browser, body_of, status_of
@@ -166,7 +166,7 @@ def test_another_site_can_neither_log_in_nor_out() -> None:
 def test_a_login_ends_with_its_time_and_with_its_password() -> None:
     browser = open_browser()
     cookie = cookie_of(log_in(browser, "ana", "secret"))
-    browser.now_ns = LIFE_S * 1_000_000_000
+    browser.now_ns = LIFETIME_S * 1_000_000_000
     assert status_of(browser.ask("GET", "/status", Cookie=cookie)) == 401
     cookie = cookie_of(log_in(browser, "ana", "secret"))
     browser.logins.roles.take({"ana": role("ana", "another")})

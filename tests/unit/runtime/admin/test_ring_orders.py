@@ -14,7 +14,7 @@ from anel.runtime.admin.ring_orders import (
     plan_ring,
     way_of,
 )
-from anel.runtime.identity import begin_life
+from anel.runtime.identity import begin_generation
 from anel.runtime.leaving import departure_of
 from anel.simulation.ring import view_of
 from anel.simulation.world import World
@@ -77,7 +77,7 @@ def test_a_removed_node_did_not_wish_it() -> None:
 
 
 def test_process_0_does_not_advise_deleting_the_other_processes(tmp_path) -> None:
-    begin_life(tmp_path / "process-1", "anel", None)
+    begin_generation(tmp_path / "process-1", "anel", None)
     text = departure_of(WholeRing(3, rows=1).node(1), str(tmp_path)).text
     assert f"Do not delete {tmp_path}:" in text
     assert f"delete only {tmp_path}/node.json and {tmp_path}/store" in text

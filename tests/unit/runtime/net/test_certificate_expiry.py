@@ -22,7 +22,7 @@ def warnings(folder):
 
 
 @pytest.mark.parametrize(
-    ("life_s", "left_s", "expected"),
+    ("lifetime_s", "left_s", "expected"),
     [
         (730 * DAY_S, 31 * DAY_S, []),
         (730 * DAY_S, 29 * DAY_S, ["the certificate of db1 expires in 29 days"]),
@@ -31,8 +31,8 @@ def warnings(folder):
         (2 * DAY_S, 3 * HOUR_S, ["the certificate of db1 expires in 3 hours"]),
     ],
 )
-def test_a_short_life_has_a_short_warning(folder, life_s, left_s, expected):
-    redate(folder.path / "node.crt", folder.path, left_s=left_s, life_s=life_s)
+def test_a_short_life_has_a_short_warning(folder, lifetime_s, left_s, expected):
+    redate(folder.path / "node.crt", folder.path, left_s=left_s, lifetime_s=lifetime_s)
     assert warnings(folder) == expected
 
 

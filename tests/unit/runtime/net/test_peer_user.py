@@ -15,7 +15,7 @@ from anel.config import NodeConfig
 from anel.errors import ConfigurationError
 from anel.internode.handshake import GREETING_BYTES_MAX, QUESTION, encode_hello
 from anel.runtime import first_start, folder_reset
-from anel.runtime.identity import begin_life, node_of
+from anel.runtime.identity import begin_generation, node_of
 from anel.runtime.net import peer_user
 from anel.system import IS_LINUX, owners
 from anel.system.sockets import user_of_peer
@@ -58,7 +58,7 @@ def test_another_users_process_gets_no_link(
 
 @pytest.mark.parametrize("is_other_user", [False, True])
 def test_no_other_user_on_a_seeds_port_is_believed(loop, tmp_path, monkeypatch, is_other_user):
-    begin_life(tmp_path, "anel", None)
+    begin_generation(tmp_path, "anel", None)
     node = node_of(tmp_path)
     view = SimpleNamespace(ring_id=b"ring", epoch=7, out=(), member=lambda _: None)
     monkeypatch.setattr(folder_reset, "stored_view", lambda _: view)

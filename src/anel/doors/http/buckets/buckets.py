@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from anel.data import mutation
 from anel.data.bucket_rows import (
-    LIFE_SIZE,
+    BOOT_ID_SIZE,
     NODE_SIZE,
     TABLES,
     Version,
@@ -37,7 +37,7 @@ from anel.limits import BUCKET_ANSWER_BYTES_MAX, SIBLINGS_MAX
 _NO_QUORUM = (Unavailable, Timeout, Failed)
 # How far a write's id may be from the ring's time. It covers a client's timeouts at several nodes,
 # and delays the purge of the value's tombstone by as much.
-WRITE_ID_LIFE_S = 300
+WRITE_ID_LIFETIME_S = 300
 _US_PER_S = 1_000_000
 _ROWS_END = bytes((ROW[0] + 1,))
 
@@ -74,8 +74,8 @@ class WriteId(NamedTuple):
     @property
     def dot(self) -> bytes:
         """The dot of every attempt. Its stamp is above theirs, and so is that of its deletion."""
-        name = blake2b(self.nonce.encode(), digest_size=NODE_SIZE + LIFE_SIZE).digest()
-        return name + ((self.sent_s + WRITE_ID_LIFE_S) * _US_PER_S).to_bytes(8, "big")
+        name = blake2b(self.nonce.encode(), digest_size=NODE_SIZE + BOOT_ID_SIZE).digest()
+        return name + ((self.sent_s + WRITE_ID_LIFETIME_S) * _US_PER_S).to_bytes(8, "big")
 
 
 class Content(NamedTuple):
@@ -98,7 +98,7 @@ class Buckets:
     def __init__(self, backend: Backend, draw: Callable[[int], bytes]) -> None:
         self._backend = backend
         self._ring = Ring(backend)
-        self._origin = backend.node + draw(LIFE_SIZE)
+        self._origin = backend.node + draw(BOOT_ID_SIZE)
 
     def scope(self, place: Place) -> bytes:
         """Return the bytes that bind a context to one key of this ring."""
@@ -126,12 +126,15 @@ class Buckets:
             await self._check_siblings(table, place, [*seen.dots, *repeated])
         backend = self._backend
         now = backend.now()
-        if write_id is not None and abs(now // _US_PER_S - write_id.sent_s) >= WRITE_ID_LIFE_S:
+        if (
+            write_id is not None
+            and abs(now // _US_PER_S - write_id.sent_s) >= WRITE_ID_LIFETIME_S
+        ):
             raise UntimelyError(now // _US_PER_S)
         # A deletion must be later than its value, whose writer's clock may be ahead of ours.
         after = max((now, *(stamp_of(dot) + 1 for dot in seen.dots)))
         # No dot is that far ahead. So it also outranks a value restored over an earlier deletion.
-        at = max(after, now + 2 * WRITE_ID_LIFE_S * _US_PER_S)
+        at = max(after, now + 2 * WRITE_ID_LIFETIME_S * _US_PER_S)
         records = {suffix_of(dot): removed(at, after) for dot in seen.dots}
         known = Context()
         if content is not None:

@@ -20,7 +20,7 @@ import msgspec
 
 from anel.data.bucket_rows import OTHERS, Version, merged
 from anel.doors.http.buckets.buckets import (
-    WRITE_ID_LIFE_S,
+    WRITE_ID_LIFETIME_S,
     Buckets,
     Content,
     Place,
@@ -136,7 +136,7 @@ class BucketEndpoint:
             known = await self._buckets.write(place, content, seen)
         except UntimelyError as error:
             reason = (
-                f"Anel-Write-Id is {WRITE_ID_LIFE_S} seconds or more from the ring's time; this "
+                f"Anel-Write-Id is {WRITE_ID_LIFETIME_S} seconds or more from the ring's time; this "
                 "request did nothing: for a new write, take the time from the header Anel-Time"
             )
             time = (("Anel-Time", str(error.now_s)),)

@@ -32,9 +32,9 @@ from anel.limits import SWARM_PEERS_MAX
 
 SCRAPE, SEEDS = "/scrape", "/seeds"
 INTERVAL_S = 60  # A machine that joins late finds the others within this time.
-_SEED_LIFE_S = 2 * INTERVAL_S
+_SEED_LIFETIME_S = 2 * INTERVAL_S
 # libtorrent announces every 300 s at most, whatever it is told. One announcement may get lost.
-_CLIENT_LIFE_S = 2 * 300 + INTERVAL_S
+_CLIENT_LIFETIME_S = 2 * 300 + INTERVAL_S
 _ANY_TORRENT = bytes(20)  # The info hash under which the seeds of all files are stored.
 _PEERS_DEFAULT = 50
 _ADDRESS_SIZES = {6: b"peers", 18: b"peers6"}  # An IP address and a port.
@@ -120,9 +120,9 @@ class Tracker:
         def row_at(at: int) -> bytes:
             if left is None:
                 return row.encode([row.row_deletion(at, at)])
-            life_s = _SEED_LIFE_S if info_hash == _ANY_TORRENT else _CLIENT_LIFE_S
+            lifetime_s = _SEED_LIFETIME_S if info_hash == _ANY_TORRENT else _CLIENT_LIFETIME_S
             cells = {b"left": left.to_bytes(8, "big")}
-            return written_for(cells, at, life_s, self._store.backend.now_ms())
+            return written_for(cells, at, lifetime_s, self._store.backend.now_ms())
 
         await self._store.write(PEERS, info_hash, ROW + encode_bytes(address), row_at)
 

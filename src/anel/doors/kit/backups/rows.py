@@ -17,7 +17,6 @@ import msgspec
 
 from anel.data import row
 from anel.data.covers import Covers
-from anel.data.element_lives import ElementLives, head_suffix
 from anel.data.mutation import (
     FIRST_ROW_KIND,
     PREFIX_HEAD_SIZE,
@@ -26,6 +25,7 @@ from anel.data.mutation import (
     merge_record,
     suffix_in,
 )
+from anel.data.obsolete_elements import ObsoleteElements, head_suffix
 from anel.data.packed_hashes import without_patch
 from anel.data.redis_rows import is_plain_string
 from anel.data.row import Entry
@@ -143,14 +143,14 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
     """
     if not is_restored(table):
         return
-    life_of = None if table.row_expiry is None else table.row_expiry.life_of
+    key_version_of = None if table.row_expiry is None else table.row_expiry.key_version_of
     has_keys, prefix = table.has_elements, b""
     tombstones: list[Record] = []
     covers: Covers | None = None
-    lives: ElementLives | None = None
+    obsolete: ObsoleteElements | None = None
     for key, value in records:
         if not (prefix and key.startswith(prefix)):
-            prefix, tombstones, covers, lives = partition_of(key), [], None, None
+            prefix, tombstones, covers, obsolete = partition_of(key), [], None, None
         suffix = key[len(prefix) :]
         if suffix[0] < FIRST_ROW_KIND:
             tombstones.append((suffix, value))  # They come before all rows.
@@ -163,9 +163,11 @@ def living(table: Table, records: Iterable[Record], now_ms: int) -> Iterator[Rec
             covers = covers or Covers(tombstones)
             left = row.encode(_live(table, row.decode(value), now_ms, covers.over(suffix)))
         # A string has no elements, and elements without a known head count as left over.
-        if life_of is not None and not (key.endswith(_HEAD_END) and is_plain_string(left)):
-            lives = lives or ElementLives(_END_OF_TIME, life_of)
-            if lives.is_left_over(suffix, value, left):
+        if key_version_of is not None and not (
+            key.endswith(_HEAD_END) and is_plain_string(left)
+        ):
+            obsolete = obsolete or ObsoleteElements(_END_OF_TIME, key_version_of)
+            if obsolete.is_left_over(suffix, value, left):
                 continue
         if left:
             yield key, left

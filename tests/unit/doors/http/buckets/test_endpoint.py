@@ -9,7 +9,7 @@ import pytest
 from anel.backup.restoring.plain_rows import revival
 from anel.data.mutation import one_row, prefix_of_key, suffix_in
 from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE
-from anel.doors.http.buckets.buckets import WRITE_ID_LIFE_S, Buckets
+from anel.doors.http.buckets.buckets import WRITE_ID_LIFETIME_S, Buckets
 from anel.doors.http.buckets.endpoint import ROOT
 from anel.limits import BUCKET_ANSWER_BYTES_MAX, BUCKET_VALUE_BYTES_MAX, SIBLINGS_MAX
 from anel.simulation.doors import backend_of
@@ -157,7 +157,7 @@ def test_a_young_value_that_a_restore_has_undeleted_can_be_deleted_again() -> No
 
 def test_a_write_is_refused_once_its_deletion_may_have_been_purged() -> None:
     shop = Shop(nodes=1)
-    for ahead_s in (-WRITE_ID_LIFE_S, WRITE_ID_LIFE_S + 2):
+    for ahead_s in (-WRITE_ID_LIFETIME_S, WRITE_ID_LIFETIME_S + 2):
         refused = shop.ask("PUT", body="book", Anel_Write_Id=shop.write_id(ahead_s))
         assert (refused.status, shop.ask("GET").status) == (412, 404)
     timely = f"{refused.headers['anel-time']}-a"

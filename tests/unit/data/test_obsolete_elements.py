@@ -3,8 +3,8 @@
 import pytest
 
 from anel.data import mutation
-from anel.data.element_lives import ElementLives
-from anel.data.redis_rows import KEY_EXPIRY, life_of
+from anel.data.obsolete_elements import ObsoleteElements
+from anel.data.redis_rows import KEY_EXPIRY, key_version_of
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.element_rows import Element, State, element_row, life_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
@@ -90,7 +90,7 @@ def test_an_element_stays_until_its_head_is_on_all_replicas() -> None:
     element = element_row(Element(b"old"), 50)
     suffix = life_start(b"k", 50) + b"p\0\0"
     for instant, is_left_over in ((100, False), (200, True)):
-        lives = ElementLives(instant, life_of)
-        assert not lives.is_left_over(suffix_of(b"k"), head, head)
-        assert lives.is_left_over(suffix, element, element) is is_left_over
-    assert not lives.is_left_over(life_start(b"k", 150) + b"p\0\0", element, element)
+        obsolete = ObsoleteElements(instant, key_version_of)
+        assert not obsolete.is_left_over(suffix_of(b"k"), head, head)
+        assert obsolete.is_left_over(suffix, element, element) is is_left_over
+    assert not obsolete.is_left_over(life_start(b"k", 150) + b"p\0\0", element, element)
