@@ -7,7 +7,7 @@ _INTERVAL_S = 60
 _REMEMBERED_MAX = 1000  # Then all are forgotten, which at worst repeats a line.
 
 
-class Complaints:
+class WarningLimiter:
     """Rate-limited warnings about clients and peers, which may misbehave constantly.
 
     Args:
