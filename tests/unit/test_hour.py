@@ -1,4 +1,4 @@
-"""The judge of `make hour` passes a good run, and finds each planted fault."""
+"""The validator of `make hour` passes a good run, and finds each planted fault."""
 
 import json
 
@@ -6,10 +6,10 @@ import pytest
 
 from tests.deployment.hour import journal
 from tests.deployment.hour.journal import Event, Tail
-from tests.deployment.hour.judge import BOUNDS_S, Judge
 from tests.deployment.hour.logs import node_event, proxy_event
 from tests.deployment.hour.report import Report
 from tests.deployment.hour.timeline import NEW, OLD, RECONNECT_S, STOP, Timeline
+from tests.deployment.hour.validator import BOUNDS_S, Validator
 
 STOPPED, STOP_S, END = 600, 10, 3600
 
@@ -27,16 +27,16 @@ def judged(*planted, s3_works_at=(100, END - 5)):
     timeline = Timeline(0)
     timeline.begin_stop(STOPPED)
     timeline.end_stop(STOPPED + STOP_S)
-    judge = Judge(timeline, Report(timeline, "1.0", "1.1").fault)
+    validator = Validator(timeline, Report(timeline, "1.0", "1.1").fault)
     events = list(planted)
     for load in BOUNDS_S:
         for at in s3_works_at if load == "s3" else (100, END - 5):
             events += good_work(load, at)
     for event in events:
-        judge.take(event)
-    judge.check_pending(END)
-    judge.conclude(END)
-    return judge
+        validator.take(event)
+    validator.check_pending(END)
+    validator.conclude(END)
+    return validator
 
 
 def faults(*planted, **options):
@@ -127,8 +127,8 @@ def test_a_crash_and_a_node_that_the_proxy_gives_up_are_faults():
 
 
 def test_the_report_shows_a_fault_under_its_release(capsys):
-    judge = judged(delayed(50), sqs("fired", 58))
-    Report(judge.timeline, "1.0", "1.1").close(judge)
+    validator = judged(delayed(50), sqs("fired", 58))
+    Report(validator.timeline, "1.0", "1.1").close(validator)
     lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
     assert lines[0].startswith("00:58 00:00:58Z 1.0 FAULT sqs: late delay")
     assert {"sqs: delay 2.50 - 0.10 1.25", "FAULTS 1 0 0"} <= set(lines)

@@ -41,7 +41,7 @@ from anel.ring.safety_checks import outage
 from anel.storage.store import Store
 
 TURN_S = 2  # Each live member waits so much longer than the one before it, so that few compete.
-VALIDATE_AGAIN_NS = 10_000_000_000  # A judgement costs milliseconds, and disks fill slowly.
+VALIDATE_AGAIN_NS = 10_000_000_000  # A validation costs milliseconds, and disks fill slowly.
 PROBATION_SHARE = 10  # A returned node waits for this fraction of `heal_after_s`,
 PROBATION_GROWTH = 4  # and so many times longer after each recent return,
 RETURNS_MAX = 5  # up to 17 hours by default.

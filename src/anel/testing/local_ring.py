@@ -48,7 +48,7 @@ from anel.testing.local_node import CHANGE_SECONDS_MAX, LocalNode
 from anel.testing.recording import Recording
 from anel.testing.removed import refuses_removed
 from anel.testing.rules import Doing, Key, Rule, Rules
-from anel.testing.verdict import Judge, Verdict
+from anel.testing.verdict import RecordingValidator, Verdict
 
 SETTLE_SECONDS_MAX = 20.0
 SETTLE_STEP_SECONDS = 0.05
@@ -342,9 +342,9 @@ class LocalRing:
         self._recording.covered_to = lambda *key: self._judge().covered_to(*key)
         self._recording.begin()
 
-    def _judge(self) -> Judge:
+    def _judge(self) -> RecordingValidator:
         running = [node.server.node for node in self.nodes if node.server.is_running]
-        return Judge(running, self._recording)
+        return RecordingValidator(running, self._recording)
 
     def verdict(self) -> Verdict:
         """Restore the ring, and check that it has kept every acknowledged write.

@@ -70,7 +70,7 @@ class Verdict:
         )
 
 
-class Judge:
+class RecordingValidator:
     """Checks a recording against all nodes of a ring that has been restored."""
 
     def __init__(self, nodes: Sequence[Node], recording: Recording) -> None:

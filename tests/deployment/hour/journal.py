@@ -1,4 +1,4 @@
-"""The file in which the loads note what they see, one event a line, for the judge to read."""
+"""The file in which the loads note what they see, one event a line, for the validator to read."""
 
 import json
 import time

@@ -4,8 +4,8 @@ import time
 from collections import Counter
 
 from anel.cli.screen import table_text
-from tests.deployment.hour.judge import BOUNDS_S
 from tests.deployment.hour.timeline import NEW, OLD, PHASES, STOP
+from tests.deployment.hour.validator import BOUNDS_S
 
 
 def _print_table(head, rows):
@@ -28,23 +28,25 @@ class Report:
     def fault(self, fault):
         self.say(f"FAULT {fault.source}: {fault.text}", fault.at)
 
-    def progress(self, judge, cores, load_average):
-        writes = ", ".join(f"{load} {len(judge.written(load)):,}" for load in BOUNDS_S)
+    def progress(self, validator, cores, load_average):
+        writes = ", ".join(f"{load} {len(validator.written(load)):,}" for load in BOUNDS_S)
         self.say(
-            f"writes: {writes}; faults: {len(judge.faults)}; {cores:.2f} cores, load average {load_average:.1f}"
+            f"writes: {writes}; faults: {len(validator.faults)}; {cores:.2f} cores, load average {load_average:.1f}"
         )
 
-    def close(self, judge):
+    def close(self, validator):
         phases = [self._names[phase] for phase in PHASES]
 
         def counts(source, kind):
-            return [judge.counts[source, kind, phase] for phase in PHASES]
+            return [validator.counts[source, kind, phase] for phase in PHASES]
 
         def lateness(load, timer):
-            found = (judge.lateness_s.get((load, timer, phase)) for phase in PHASES)
+            found = (validator.lateness_s.get((load, timer, phase)) for phase in PHASES)
             return ["-" if seconds is None else f"{seconds:.2f}" for seconds in found]
 
-        writes = [[load, *counts(load, "written"), len(judge.lost(load))] for load in BOUNDS_S]
+        writes = [
+            [load, *counts(load, "written"), len(validator.lost(load))] for load in BOUNDS_S
+        ]
         _print_table(["acknowledged writes", *phases, "not read back"], writes)
         timers = [
             [f"{load}: {timer}", *lateness(load, timer), f"{bound_s:.2f}"]
@@ -52,7 +54,7 @@ class Report:
             for timer, bound_s in bounds.items()
         ]
         _print_table(["greatest lateness, s", *phases, "bound"], timers)
-        faults = Counter(fault.phase for fault in judge.faults)
+        faults = Counter(fault.phase for fault in validator.faults)
         events = [[f"{it}: errors", *counts(it, "error")] for it in (*BOUNDS_S, "proxy")]
         events += [
             [f"nodes: {it}s", *counts("nodes", it)] for it in ("error", "warning", "backup")

@@ -7,10 +7,10 @@ from contextlib import ExitStack
 from anel import __version__
 from tests.deployment.hour import journal
 from tests.deployment.hour.deployment import Deployment
-from tests.deployment.hour.judge import Judge
 from tests.deployment.hour.programs import start_loads
 from tests.deployment.hour.report import Report
 from tests.deployment.hour.timeline import Timeline
+from tests.deployment.hour.validator import Validator
 from tests.deployment.hour.watcher import Watcher
 from tests.process.kit.waiting import HANG_SECONDS, wait_until
 
@@ -51,10 +51,10 @@ class Run:
         assert old_release != __version__, f"the ring already runs {old_release}"
         self._timeline = Timeline(time.time())
         self._report = Report(self._timeline, old_release, __version__)
-        self._judge = Judge(self._timeline, self._report.fault)
+        self._validator = Validator(self._timeline, self._report.fault)
 
     def play(self, seconds):
-        watcher = Watcher(self._journal, self._deployment, self._judge, self._report)
+        watcher = Watcher(self._journal, self._deployment, self._validator, self._report)
         with ThreadPoolExecutor(1) as thread:
             watching = thread.submit(watcher.watch)
             try:
@@ -67,9 +67,9 @@ class Run:
             finally:
                 watcher.stop()
             watching.result()
-        self._judge.conclude(stopped)
-        self._report.close(self._judge)
-        return self._judge.faults
+        self._validator.conclude(stopped)
+        self._report.close(self._validator)
+        return self._validator.faults
 
     def _serve_and_upgrade(self, seconds, watching):
         self._report.say("starting the loads")
@@ -112,7 +112,7 @@ class Run:
             lambda: _have_all_reached("drained", self._folder, self._loads),
             within_ms=HANG_SECONDS * 1000,
         )
-        wait_until(lambda: not self._judge.pending)
+        wait_until(lambda: not self._validator.pending)
         self._report.say("reading back every acknowledged write")
         (self._folder / "read").touch()
         codes = {name: process.wait(HANG_SECONDS) for name, process in self._loads.items()}

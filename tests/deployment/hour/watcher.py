@@ -1,4 +1,4 @@
-"""Feeds the journal and the logs to the judge, and prints the progress each minute."""
+"""Feeds the journal and the logs to the validator, and prints the progress each minute."""
 
 import json
 import os
@@ -26,22 +26,22 @@ def _cpu_seconds():
 
 
 class Watcher:
-    def __init__(self, journal, deployment, judge, report):
-        self._judge, self._report = judge, report
+    def __init__(self, journal, deployment, validator, report):
+        self._validator, self._report = validator, report
         self._journal, self._proxy = Tail(journal), Tail(deployment.proxy_log)
         self._nodes = {host: Tail(each.output) for host, each in deployment.machines.items()}
         self._stopping = threading.Event()
 
     def watch(self):
-        """Run until `stop` is called. Nobody else may change the judge meanwhile."""
-        next_line, used_s = self._judge.timeline.began + PROGRESS_S, _cpu_seconds()
+        """Run until `stop` is called. Nobody else may change the validator meanwhile."""
+        next_line, used_s = self._validator.timeline.began + PROGRESS_S, _cpu_seconds()
         while not self._stopping.wait(POLL_S):
             self._read()
             if time.time() >= next_line:
                 next_line += PROGRESS_S
                 before_s, used_s = used_s, _cpu_seconds()
                 self._report.progress(
-                    self._judge, (used_s - before_s) / PROGRESS_S, os.getloadavg()[0]
+                    self._validator, (used_s - before_s) / PROGRESS_S, os.getloadavg()[0]
                 )
         self._read()
 
@@ -49,13 +49,13 @@ class Watcher:
         self._stopping.set()
 
     def _read(self):
-        now, timeline = time.time(), self._judge.timeline
+        now, timeline = time.time(), self._validator.timeline
         events = [Event(**json.loads(line)) for line in self._journal.new_lines()]
         events += [proxy_event(line, now) for line in self._proxy.new_lines()]
         for host, log in self._nodes.items():
             events += [node_event(host, line, now) for line in log.new_lines()]
         for event in filter(None, events):
-            self._judge.take(event)
+            self._validator.take(event)
             if event.kind == "warning" and timeline.phase(event.began, event.ended) != STOP:
                 self._report.say(f"warning of {event.subject}", event.ended)
-        self._judge.check_pending(now)
+        self._validator.check_pending(now)

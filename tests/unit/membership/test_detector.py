@@ -9,7 +9,7 @@ from anel.simulation.world import MS, World
 from tests.kit.nodes import BareNode, address_of, node_id
 
 
-class Judge:
+class FakeMembership:
     """Membership as far as the detector sees it."""
 
     def __init__(self, helpers: list[NodeId]) -> None:
@@ -39,10 +39,12 @@ class Ring:
     def __init__(self, *, helpers: int = 3) -> None:
         self.world = World(2)
         self.nodes = [BareNode(self.world, k) for k in range(5)]
-        self.judges = [Judge([node_id(2 + k) for k in range(helpers)]) for _ in self.nodes]
+        self.memberships = [
+            FakeMembership([node_id(2 + k) for k in range(helpers)]) for _ in self.nodes
+        ]
         self.detectors = [
-            Detector(node.env, node.requests, judge, Timing())
-            for node, judge in zip(self.nodes, self.judges, strict=True)
+            Detector(node.env, node.requests, membership, Timing())
+            for node, membership in zip(self.nodes, self.memberships, strict=True)
         ]
         for node, detector in zip(self.nodes, self.detectors, strict=True):
             node.handlers[MessageType.PING] = detector.on_ping
@@ -58,7 +60,7 @@ class Ring:
         """Probe node 1 from node 0; tell whether it was found silent."""
         self.detectors[0].probe(node_id(1))
         self.world.run(duration_ms)
-        return self.judges[0].silent == [node_id(1)]
+        return self.memberships[0].silent == [node_id(1)]
 
     def cut(self, one: int, other: int) -> None:
         self.world.cut(node_id(one), node_id(other))
@@ -147,7 +149,7 @@ def test_a_deadline_noticed_late_is_held_against_nobody() -> None:
     ring.detectors[0].probe(node_id(1))
     node.env.stall(5_000 * MS)
     ring.world.run(5_001)
-    assert ring.judges[0].silent == []
+    assert ring.memberships[0].silent == []
     assert ring.detectors[0].health.score == 1
 
 
@@ -157,7 +159,7 @@ def test_stopping_forgets_probes_under_way() -> None:
     ring.detectors[0].probe(node_id(1))
     ring.detectors[0].stop()
     ring.world.run(2000)
-    assert ring.judges[0].silent == []
+    assert ring.memberships[0].silent == []
     assert len(ring.nodes[0].requests) == 0
 
 

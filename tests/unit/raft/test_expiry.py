@@ -4,7 +4,7 @@ import pytest
 
 from anel.data import row
 from anel.data.mutation import ROW
-from anel.doors.cql.conditional.judging import Judge
+from anel.doors.cql.conditional.judging import ConditionValidator
 from anel.doors.cql.conditional.payload import Payload
 from anel.programs.program import Moment
 from anel.raft.leading.in_flight import NEVER_MS, InFlight
@@ -64,5 +64,5 @@ def test_an_entry_in_flight_keeps_no_other_key_from_expiring(reader: int) -> Non
 def test_a_cql_condition_tells_which_expiry_it_relies_on() -> None:
     cells = [row.expiring_cell(b"a", b"1", 1, 500), row.expiring_cell(b"b", b"1", 1, 2_000)]
     moment = Moment(2, 1_000, 0, relied_on=[])
-    Judge(Payload(), {ROW: row.encode(cells)}, moment).live(ROW)
+    ConditionValidator(Payload(), {ROW: row.encode(cells)}, moment).live(ROW)
     assert moment.relied_on == [2_000]

@@ -40,10 +40,10 @@ def mend(backup: Copies, taken_ms: int) -> list[Loss]:
     Raises:
         CommandFailed: The damage has hit a table that cannot be checked.
     """
-    return _Judge(backup, taken_ms).run()
+    return _Validator(backup, taken_ms).run()
 
 
-class _Judge:
+class _Validator:
     def __init__(self, backup: Copies, taken_ms: int) -> None:
         self._backup = backup
         self._tables = {table.id: table for table in backup.tables()}

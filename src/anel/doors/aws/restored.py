@@ -18,7 +18,6 @@ from anel.doors.aws.documents import (
 from anel.doors.aws.sns.topics import decode_topic
 from anel.doors.aws.sqs.broker import TOPICS
 from anel.doors.kit.backups.objects import (
-    Judge,
     Kind,
     Position,
     Positions,
@@ -26,6 +25,7 @@ from anel.doors.kit.backups.objects import (
     RingRows,
     Row,
     Small,
+    Validator,
     Verdict,
     Wanted,
 )
@@ -50,7 +50,7 @@ def document_names(table: str, scan: RingRows) -> Iterator[str]:
             yield document.name
 
 
-def _small(table: str, key: bytes, document: Document, judge: Judge) -> Small:
+def _small(table: str, key: bytes, document: Document, judge: Validator) -> Small:
     def over(present: bytes) -> bytes:
         version = max(document.version, document_in(present, 0).version + 1)
         return document_row(document._replace(version=version), 1)

@@ -1,6 +1,6 @@
 """Forecasts whether the ring would heal after the loss of a node, by asking healing's own validator.
 
-A judgement lays out the whole ring anew, so none is made until somebody asks, each is kept until
+A validation lays out the whole ring anew, so none is made until somebody asks, each is kept until
 something that it rests on has changed, and one question causes only a few.
 """
 
@@ -130,7 +130,7 @@ class Forecast:
     def _one_of_each_rack(self, holders: Iterable[NodeId]) -> list[NodeId]:
         """Choose a few nodes to stand for all, since a replication treats a rack's nodes alike.
 
-        In a large ring, whose judgements are dear, one stands for each datacenter.
+        In a large ring, whose validations are expensive, one stands for each datacenter.
         """
         wanted = dict.fromkeys(holders)
         members = (each for each in self._node.ring.view.members if each.node in wanted)

@@ -8,7 +8,7 @@
     calls.py      sees how the test's calls end, and repeats one that has failed
     diversion.py  stands in for a function, for those two
     search.py     which faults to try, and the fewest that make the test fail
-    judge.py      whether a run has passed, surfaced the injected error, or failed
+    validator.py  whether a run has passed, surfaced the injected error, or failed
     exceptions.py whether an exception is the injected one, the application's own, or a slip
     results.py    the status and the cursor in what a call has returned
     statements.py what a test's failed statement compares, and whose result it checks

@@ -18,7 +18,6 @@ from anel.testing.explore.client_hooks import ClientHooks
 from anel.testing.explore.diversion import functions_with
 from anel.testing.explore.faults import Accepted, Plan, needs_hooks, parse_plan, plan_text
 from anel.testing.explore.findings import Findings
-from anel.testing.explore.judge import Hung, judge, logged_errors_noted
 from anel.testing.explore.origins import Sources
 from anel.testing.explore.reruns import (
     Reports,
@@ -41,6 +40,7 @@ from anel.testing.explore.search import (
 from anel.testing.explore.statements import Comparison
 from anel.testing.explore.taps.doors import tapped
 from anel.testing.explore.trial import Stage, Trial
+from anel.testing.explore.validator import Hung, classify_run, logged_errors_noted
 
 _INTERRUPT_AGAIN_S = 5.0  # The test's cleanup may hang as well.
 _PROGRESS_S = 30.0  # Between two lines of progress, where they cannot be overwritten.
@@ -261,7 +261,7 @@ class Explorer:
         made = yield
         attempt = self._attempt
         if attempt and made.failed and call.excinfo and attempt.outcome.verdict == "passed":
-            attempt.outcome = judge(
+            attempt.outcome = classify_run(
                 call.excinfo.value, attempt.trial, self._sources, attempt.comparison
             )
         return made

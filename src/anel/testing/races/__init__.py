@@ -8,7 +8,7 @@
     stored.py     reads what the rings hold afterwards
     values.py     turns results and data into plain values, and into text without what varies
     runs.py       one run of a test, up to the two calls
-    judge.py      whether some order of the whole calls gives an outcome, or correct code may
+    validator.py  whether some order of the whole calls gives an outcome, or correct code may
     search.py     which calls to overlap, and where
     story.py      the sentences
     excerpts.py   the parts of a long value that differ from others

@@ -6,9 +6,9 @@ from functools import cache
 from itertools import combinations
 from typing import NamedTuple
 
-from anel.testing.races.judge import Difference, Judge
 from anel.testing.races.requests import Frame, Request
 from anel.testing.races.runs import Call, Outcome, Overlap, Pair, Schedule
+from anel.testing.races.validator import Difference, RaceValidator
 from anel.testing.races.values import Word
 
 # Each repeats the overlap and then the orders, so that a clock's tick shows in the orders too.
@@ -179,7 +179,9 @@ class _PairSearch:
             return None
         self._run_orders(2)
         # The window of a race may span other reads, which are not to blame for it.
-        if any(self._judge().explains(self._overlapped(each), outcome) for each in explained):
+        if any(
+            self._validator().explains(self._overlapped(each), outcome) for each in explained
+        ):
             return None
         for _ in range(_RANDOM_CONFIRMATIONS if outcome.is_random else _CONFIRMATIONS):
             if self._is_fine(outcomes):
@@ -189,9 +191,14 @@ class _PairSearch:
         if self._is_fine(outcomes):
             return None
         orders = [runs[-1] for runs in self._orders.values()]
-        judge = self._judge()
+        validator = self._validator()
         return Race(
-            self._pair, cause, outcome, judge.differences(outcome), orders, judge.is_stable
+            self._pair,
+            cause,
+            outcome,
+            validator.differences(outcome),
+            orders,
+            validator.is_stable,
         )
 
     def _is_fine(self, outcomes: list[Outcome], *, is_sure: bool = True) -> bool:
@@ -199,13 +206,14 @@ class _PairSearch:
 
         Unless `is_sure`, this spends no run on it.
         """
-        judge, alone = self._judge(), self._alone if is_sure else lambda _: None
+        validator, alone = self._validator(), self._alone if is_sure else lambda _: None
         return any(
-            not judge.differences(each) or judge.is_correct(each, alone) for each in outcomes
+            not validator.differences(each) or validator.is_correct(each, alone)
+            for each in outcomes
         )
 
-    def _judge(self) -> Judge:
-        return Judge(list(self._orders.values()), is_twin=self._pair.is_twin)
+    def _validator(self) -> RaceValidator:
+        return RaceValidator(list(self._orders.values()), is_twin=self._pair.is_twin)
 
     def _run_orders(self, count: int) -> None:
         """Run each order until it has `count` outcomes."""

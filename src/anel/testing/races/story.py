@@ -9,11 +9,11 @@ from anel.testing.explore.origins import Line
 from anel.testing.explore.report import COMMANDS_MAX, table, wrapped
 from anel.testing.explore.statements import shortened
 from anel.testing.races.excerpts import excerpt
-from anel.testing.races.judge import Difference
 from anel.testing.races.requests import Request
 from anel.testing.races.runs import Outcome, Pair
 from anel.testing.races.search import Race
 from anel.testing.races.stored import Fact
+from anel.testing.races.validator import Difference
 from anel.testing.races.values import Plain, text_of
 
 _VALUE_CHARS_MAX = 90

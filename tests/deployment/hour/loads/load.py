@@ -53,7 +53,7 @@ def _attempt(action, *arguments):
     began = time.time()
     try:
         action(*arguments)
-    except Exception as error:  # noqa: BLE001 - The judge decides whether it is a fault.
+    except Exception as error:  # noqa: BLE001 - The validator decides whether it is a fault.
         note("error", f"{action.__name__}: {type(error).__name__}: {error}", began)
         time.sleep(0.5)
 

@@ -8,8 +8,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from tests.deployment.hour.judge import ROUNDING_S
 from tests.deployment.hour.loads import load
+from tests.deployment.hour.validator import ROUNDING_S
 
 SESSION_S = 24 * 3600
 client = redis.Redis.from_url(

@@ -17,7 +17,7 @@ from anel.data.dynamodb_rows import StoredItem
 from anel.data.mutation import STATIC
 from anel.data.schema.table_shape import shape_of
 from anel.data.types.json_text import bounded_json
-from anel.doors.cql.conditional.judging import Judge, columns_of
+from anel.doors.cql.conditional.judging import ConditionValidator, columns_of
 from anel.doors.cql.conditional.payload import (
     Payload,
     ProgramResult,
@@ -64,10 +64,14 @@ def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Mome
     before = {suffix: rows.read(suffix) for suffix in written}
     after = {suffix: row.merge(before[suffix], raw) for suffix, raw in records}
     # What a reader of this node would see; an image need not wait until all clocks agree.
-    judges = [Judge(asked, each, moment._replace(skew_ms=0)) for each in (before, after)]
+    validators = [
+        ConditionValidator(asked, each, moment._replace(skew_ms=0)) for each in (before, after)
+    ]
     keys, changes, size_bytes = dict(recording.keys), [], 0
     for suffix in written:
-        old, new = (_image(recording, judge, suffix, keys[suffix]) for judge in judges)
+        old, new = (
+            _image(recording, validator, suffix, keys[suffix]) for validator in validators
+        )
         if old != new:
             key = _object([keys[suffix]])
             feed = Feed(recording.shard, "NEW_AND_OLD_IMAGES", key)
@@ -85,8 +89,10 @@ def recorded(asked: Payload, rows: Rows, records: Sequence[Record], moment: Mome
     return Outcome(encode_answer(answer), tuple(written.items()))
 
 
-def _image(recording: Recording, judge: Judge, suffix: bytes, key: str) -> StoredItem | None:
-    live = judge.live(suffix)
+def _image(
+    recording: Recording, validator: ConditionValidator, suffix: bytes, key: str
+) -> StoredItem | None:
+    live = validator.live(suffix)
     if not live.exists:
         return None
     cells: dict[bytes, list[row.Entry]] = {}

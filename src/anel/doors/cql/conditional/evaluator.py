@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from anel.data.mutation import STATIC
 from anel.doors.cql.conditional.changes import recorded, with_current_recording
-from anel.doors.cql.conditional.judging import Judge
+from anel.doors.cql.conditional.judging import ConditionValidator
 from anel.doors.cql.conditional.payload import (
     ProgramResult,
     Status,
@@ -51,13 +51,15 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
     asked, present = planned, moment
     if asked.now_ms is not None:
         moment = moment._replace(now_ms=asked.now_ms, skew_ms=0, relied_on=None)
-    judge = Judge(asked, WholeRows(rows, present.now_ms) if asked.is_redis else rows, moment)
-    if not all(judge.holds(check) for check in asked.checks):
+    validator = ConditionValidator(
+        asked, WholeRows(rows, present.now_ms) if asked.is_redis else rows, moment
+    )
+    if not all(validator.holds(check) for check in asked.checks):
         suffixes = sorted({check.suffix for check in asked.checks} | (rows.keys() & {STATIC}))
-        told = tuple((suffix, judge.told(suffix)) for suffix in suffixes)
+        told = tuple((suffix, validator.told(suffix)) for suffix in suffixes)
         return Outcome(encode_answer(ProgramResult(Status.NOT_APPLIED, rows=told)))
     try:
-        records = PartitionWriter(asked, judge, moment.timestamp, moment.now_ms).records()
+        records = PartitionWriter(asked, validator, moment.timestamp, moment.now_ms).records()
     except Refused as refused:
         return Outcome(encode_answer(ProgramResult(Status.REFUSED, refused.text)))
     if asked.is_redis:

@@ -15,7 +15,7 @@ from anel.data.mutation import Deletion, encode_deletion
 from anel.data.row import PRUNING, Entry, Kind
 from anel.data.schema.keyspace import UserType
 from anel.data.types.parse import parse_type
-from anel.doors.cql.conditional.judging import Judge
+from anel.doors.cql.conditional.judging import ConditionValidator
 from anel.doors.cql.conditional.payload import (
     AddTo,
     AnyStep,
@@ -69,9 +69,11 @@ class PartitionWriter:
         now_ms: The time from which TTLs count.
     """
 
-    def __init__(self, payload: Payload, judge: Judge, timestamp: int, now_ms: int) -> None:
+    def __init__(
+        self, payload: Payload, validator: ConditionValidator, timestamp: int, now_ms: int
+    ) -> None:
         self._payload = payload
-        self._judge = judge
+        self._validator = validator
         self._timestamp = timestamp
         self._now_ms = now_ms
         self._rows: dict[bytes, dict[tuple[bytes, int, bytes], Entry]] = {}
@@ -120,7 +122,7 @@ class PartitionWriter:
         self._rows.setdefault(write.suffix, {})
         # Each statement starts from the original row, and its steps see each other's effects.
         is_reading = any(isinstance(step, PutAt | RemoveValues) for step in write.steps)
-        self._cells = self._judge.live(write.suffix).cells.copy() if is_reading else None
+        self._cells = self._validator.live(write.suffix).cells.copy() if is_reading else None
         self._sums = {}
         for step in write.steps:
             self._do(step)
@@ -235,7 +237,7 @@ class PartitionWriter:
     def _add_to(self, step: AddTo) -> None:
         before = self._sums.get(step.name)
         if before is None:
-            cell = self._judge.live(self._suffix).cells.get((step.name, b""))
+            cell = self._validator.live(self._suffix).cells.get((step.name, b""))
             if cell is None:
                 return
             before = cell.value
@@ -258,7 +260,7 @@ class PartitionWriter:
         key = (self._suffix, name)
         total = self._counts.get(key)
         if total is None:
-            cell = self._judge.live(self._suffix).cells.get((name, b""))
+            cell = self._validator.live(self._suffix).cells.get((name, b""))
             total = 0 if cell is None else int.from_bytes(cell.value, "big")
         total = (total + delta) & _COUNT_MASK
         self._counts[key] = total

@@ -5,7 +5,7 @@ import pytest
 from anel.data import row, undeclared
 from anel.data.row import Entry, Kind
 from anel.data.types.parse import parse_type
-from anel.doors.cql.conditional.judging import Judge
+from anel.doors.cql.conditional.judging import ConditionValidator
 from anel.doors.cql.conditional.payload import Operator, Payload
 from anel.programs.program import UnsureError
 from tests.unit.doors.cql.conditional.programs import (
@@ -123,8 +123,8 @@ def test_a_row_is_told_by_what_is_shown_of_it() -> None:
     def told(
         regulars: tuple[bytes, ...] | None, statics: tuple[bytes, ...] | None
     ) -> list[int]:
-        judge = Judge(Payload(shown=(regulars, statics)), rows, moment())
-        return [len(row.decode(judge.told(suffix))) for suffix in rows]
+        validator = ConditionValidator(Payload(shown=(regulars, statics)), rows, moment())
+        return [len(row.decode(validator.told(suffix))) for suffix in rows]
 
     assert told(None, None) == [2, 2]
     assert told((b"a",), (b"x",)) == [1, 0]
@@ -132,7 +132,7 @@ def test_a_row_is_told_by_what_is_shown_of_it() -> None:
 
 def test_a_marker_tells_of_a_row_without_cells_until_it_is_deleted() -> None:
     marked = row.encode([row.liveness(AT - 5)])
-    judge = Judge(Payload(), {FIRST: marked}, moment())
-    assert row.decode(judge.told(FIRST)) == [row.liveness(AT - 5)]
+    validator = ConditionValidator(Payload(), {FIRST: marked}, moment())
+    assert row.decode(validator.told(FIRST)) == [row.liveness(AT - 5)]
     gone = row.merge(marked, row.encode([row.row_deletion(AT, AT)]))
-    assert not Judge(Payload(), {FIRST: gone}, moment()).told(FIRST)
+    assert not ConditionValidator(Payload(), {FIRST: gone}, moment()).told(FIRST)

@@ -42,7 +42,7 @@ class Difference(NamedTuple):
         return list(dict.fromkeys(fact.place for fact in (*self.extra, *self.missing)))
 
 
-class Judge:
+class RaceValidator:
     """Compares outcomes with those of the calls in turn.
 
     Whatever differs between equal runs is left out: single words such as ids, or else all that

@@ -27,7 +27,7 @@ class Fault(NamedTuple):
     text: str
 
 
-class Judge:
+class Validator:
     """Takes the events of a run, and calls `on_fault` with each fault at once.
 
     Attributes:

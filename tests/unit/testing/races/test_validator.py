@@ -2,9 +2,9 @@
 
 import pytest
 
-from anel.testing.races.judge import Judge
 from anel.testing.races.runs import Outcome, Schedule
 from anel.testing.races.stored import Fact
+from anel.testing.races.validator import RaceValidator
 
 IN_TURN = {"attempts": "four", "cache": "warm"}
 
@@ -24,5 +24,5 @@ def stored(**values):
     ],
 )
 def test_a_race_explains_an_outcome_whose_whole_harm_it_does_too(known, is_explained):
-    judge = Judge([[stored(), stored()]], is_twin=True)
-    assert judge.explains(known, stored(attempts="five")) is is_explained
+    validator = RaceValidator([[stored(), stored()]], is_twin=True)
+    assert validator.explains(known, stored(attempts="five")) is is_explained

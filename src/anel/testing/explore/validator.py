@@ -58,7 +58,7 @@ def logged_errors_noted(trial: Trial) -> Iterator[None]:
         yield
 
 
-def judge(
+def classify_run(
     error: BaseException, trial: Trial, sources: Sources, comparison: Comparison | None
 ) -> Outcome:
     """Return the outcome of a run that has raised an exception."""
