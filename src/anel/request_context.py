@@ -7,6 +7,8 @@ was cancelled (`anel.security.roles`), and to its changes of the schema and the 
 A Redis client is its own context. Other requests set `acting.context`, which each flow keeps for
 itself. A new flow has none, unless `gather` starts it or its work is `inheriting`.
 
+A transaction needs no context to carry out its decision and release its locks.
+
 Source: CORRECTNESS 13; docs/design/late-requests.md#cancellation.
 """
 

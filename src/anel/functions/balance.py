@@ -5,6 +5,8 @@ node for one shard. The owner decides by its own counts, finishes its batch, and
 checkpoint in the other's name. A balanced ring sends nothing. A message that is lost only delays
 the balance, since the lease alone says who may call.
 
+A shard whose batch keeps failing stays where it is.
+
 Source: docs/design/aws.md#functions.
 """
 

@@ -6,6 +6,9 @@ what all replicas of a range hold beyond an even share may be one large partitio
 
 Redis in one Raft group is not spread evenly, so it is counted apart, by the sizes that nodes gossip.
 
+The store counts only rows by leaf, so healing may be refused although a large partition would not
+move. Space that is freed only after the change does not count.
+
 Source: CORRECTNESS 31 and 32.
 """
 

@@ -13,6 +13,9 @@ every write during a change has reached enough of the old replicas too.
 A receiver looks at its own disk, since gossip may be slower than the copy. A blocked healing may
 still end, because the dead node may have given its rows already, so only its driver rolls it back.
 
+An exhausted node blocks a healing too: beside the dead node, its groups need it to log a handover,
+and it cannot catch up.
+
 Source: CORRECTNESS 32; docs/design/health.md#healing.
 """
 

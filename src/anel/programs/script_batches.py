@@ -12,6 +12,9 @@ that evaluation checks what the script read (`UnreadyError`). So if program 1 do
 all, program 2 runs again. Other writes to the partition wait for the batch, and those to other
 partitions do not.
 
+Programs may arrive in any order, so this alone keeps no pipeline's order. Programs that name their
+predecessor would cost a message for each script, and the log would have to remember failures too.
+
 Scripts on several partitions name theirs as they run, so their batch begins on the whole table. If
 it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
 

@@ -4,6 +4,9 @@ Every write reads its row first, on each replica. A dictionary answers in a tent
 RocksDB takes for a row in its own cache. The store reports each change once RocksDB has accepted
 it, so a cached row is always the stored one.
 
+Dropping or truncating one table empties the whole cache. A cached row is served even if its bytes
+are damaged on disk, but the scrub still finds that damage.
+
 Source: docs/design/storage.md#caches.
 """
 

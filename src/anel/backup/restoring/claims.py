@@ -10,6 +10,10 @@ Each step is a swap that rewrites the claim, so a restore that has lost its clai
 more. The claim holds the cursor, from which the same backup resumes. The object's other partitions
 have claims of their own until their heads are written; nobody finds them before the root exists.
 
+Checking an object's counters would not do, since two histories can pass any such check. A new
+generation for each object would change the keys of queues and buckets. A stream's id is fixed by
+its table, so its claim holds the rows that its positions replace, and a wipe puts them back.
+
 Source: CORRECTNESS 28; docs/design/backups.md#restoring-objects.
 """
 

@@ -1,5 +1,9 @@
 """Reads a checkpoint's store on its node, so that a backup is checked without a copy of it.
 
+Joining lists that the nodes export would need space, and a second implementation of merging. The
+cost here is that every backup scans all references, and that each node holds its commit log in
+memory once more until the check ends. If a node does not answer, the backup is taken unchecked.
+
 Source: docs/design/backups.md#verification.
 """
 

@@ -4,6 +4,10 @@ A schedule stops at the first file or folder that is private to root. So root gi
 to the folder's owner, but only if that user learns nothing from it. Root follows only its own
 links there, and holds each folder open while it works in it, so none can be replaced by a link.
 
+It stays root here, since it must read its own earlier backups. A user can move root's links, so it
+follows them only to places that the writers of the link's folder can change too. For a target that
+another user has assembled from links, root must run the command as that user.
+
 Source: docs/design/backups.md#running-as-root.
 """
 

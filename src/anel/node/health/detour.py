@@ -8,6 +8,9 @@ returns without clients, and what troubles all nodes alike moves nobody.
 Kafka's clients go on meeting errors at such a broker. Leaving it out of Metadata is no cure:
 librdkafka then forgets it, so that a transactional producer hangs.
 
+The node asks because gossip could be stale. When all disks hang, the nodes that notice first leave
+for a second or two. With many cut links that nobody relays, one machine may get all clients.
+
 Source: docs/design/health.md#beside-a-half-sick-node.
 """
 

@@ -18,6 +18,9 @@ epoch therefore find it.
 
 Opening a range takes a later stamp than the seal before it, so stamps order a range's owners.
 
+A member cannot go by a ring change that it saw complete, since a node that was down saw none.
+Dissolving rests on positive evidence, and so needs no complete poll.
+
 Source: CORRECTNESS 17; docs/design/raft.md#handovers.
 """
 

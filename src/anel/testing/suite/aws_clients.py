@@ -2,6 +2,8 @@
 
 Other processes find the ring in the environment. In this process, botocore keeps AWS's own
 addresses, which moto recognizes and tests expect in URLs, and each request is diverted as it is sent.
+That relies on botocore's event `before-send`. The environment alone would also take every service
+away from moto.
 """
 
 import os

@@ -7,6 +7,9 @@ While nodes disagree about who is alive, two may export them. Tracking the oldes
 queue's head would cost a read for each deletion, so the node searches from where it found the last
 one.
 
+The first search in a busy queue passes all messages that were deleted since the last purge, which
+can take several measurements. With tens of thousands of queues, the nodes should divide the work.
+
 Source: docs/design/health.md#the-backlog.
 """
 

@@ -19,5 +19,8 @@ The streams of a deleted DynamoDB table stay for a day (`outliving`); other drop
 DynamoDB keeps an outbox in each item's row, and CQL one in each partition's static row.
 DynamoDB Streams, functions and Kafka's topics read the shards.
 
+In CQL's own rows, a hidden cell would keep a deleted row alive for every reader, index and view.
+CQL's images are made at the write, so that later changes of the schema do not alter them.
+
 Source: docs/design/aws.md#streams.
 """

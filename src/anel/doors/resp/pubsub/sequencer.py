@@ -12,6 +12,8 @@ So what one node has heard from a leader, all others hear before the first news 
 has the id of its original, and is only counted. A leader that has been deposed unawares is refused,
 and delivers nothing to its own clients.
 
+If the last leader hangs, the takeover waits half a second for it, and so do writes with events.
+
 Source: Birman and Joseph (1987), virtual synchrony; CORRECTNESS 19;
 docs/design/redis-scripts.md#one-order-for-messages-and-events.
 """

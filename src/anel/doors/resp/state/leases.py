@@ -13,6 +13,9 @@ was cut off, or never learned that the pop succeeded.
 Every node sweeps the databases that are one partition. In a spread database each hash tag has its
 own leases, so a pop makes its partition due, and that partition's leader sweeps it (`sweep_tag`).
 
+The copies are in a hash of the list's partition. SCAN does not reach it, but CQL and a client that
+names its key see it.
+
 Source: docs/design/redis-commands.md#leased-pops.
 """
 

@@ -4,6 +4,8 @@ The documents are its policy, its ACL, its public access block and its ownership
 follows from them is stored in every shard, so that the program which reads an object also says
 whether it is public.
 
+To publish is to grant SELECT to everyone, so it takes AUTHORIZE and SELECT, as a grant does.
+
 Source: CORRECTNESS 30, docs/design/s3.md#public-buckets.
 """
 

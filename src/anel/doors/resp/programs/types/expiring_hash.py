@@ -3,6 +3,9 @@
 A field that has expired keeps its rows and its place until a sweep removes it, and is hidden
 meanwhile. So reads never write.
 
+The sweep's timer is a due row among the hash's elements, so restores and ring changes carry it
+along. A sorted set of the deadlines would take five rows for a field instead of three.
+
 Source: docs/design/redis.md#expiring-hash-fields.
 """
 
