@@ -31,7 +31,7 @@ def test_the_bounds_are_those_of_the_code() -> None:
         f"| words in one command | {limits.RESP_ARGUMENTS_MAX:,}",
         f"| one command in all | {limits.RESP_REQUEST_BYTES_MAX // limits.MIB} MiB",
         f"| an inline command | {limits.RESP_LINE_BYTES_MAX // limits.KIB} KiB",
-        f"| {limits.RESP_REPLY_BYTES_MAX // limits.MIB} MiB | `-ERR Q3`",
+        f"`KEYS` or `MGET` | {limits.RESP_REPLY_BYTES_MAX // limits.MIB} MiB",
         f"| keys in one answer of `SCAN` | {limits.RESP_SCAN_KEYS_MAX:,}",
         f"| members by one negative count | {limits.RESP_RANDOM_MAX:,}",
         f"{limits.RESP_SCAN_DELETED_MAX:,} deleted keys",
