@@ -1,6 +1,7 @@
 """Write the reference's tables of settings, metrics and notices, from what a node has.
 
-Run `python -m tools.node_reference` after a change to `default.toml`, a metric or a notice.
+Run `python -m tools.node_reference` after a change to `default.toml` or a notice. The table of
+metrics is only in the manual's site, whose build generates it.
 """
 
 import re
@@ -19,11 +20,6 @@ SETTINGS_HEAD = """# All settings
 
 These are the settings of a node, with their defaults. [Settings of a node](config.md) says how a file or a variable sets them, and
 [the reference of functions](functions.md) describes the tables under `functions`.
-"""
-METRICS_HEAD = """# All metrics
-
-Every node exports these at `/metrics` ([how to scrape them](http.md#metrics)). Names in braces are the metric's labels.
-Names that end in `_total` are counters, those in `_duration_seconds` histograms, and all others gauges.
 """
 NOTICES_HEAD = """# Notices
 
@@ -65,25 +61,27 @@ def notice_row(notice: Notice) -> str:
     return row(f"[`{notice.label}`]({link})", f"{event}.", f"{notice.advice}.")
 
 
+def page(head: str, columns: tuple[str, ...], rows: list[str]) -> str:
+    return "\n".join([head, NOTICE, "", row(*columns), "|---" * len(columns) + "|", *rows, ""])
+
+
+def metrics_page() -> str:
+    """Return the repository's page on metrics, followed by the table of all of them."""
+    rows = [
+        row(f"`{name}{{{each.label}}}`" if each.label else f"`{name}`", each.meaning)
+        for name, each in METRICS.items()
+    ]
+    return page((REFERENCE / "metrics.md").read_text("utf-8"), ("Metric", "Meaning"), rows)
+
+
 def pages() -> dict[str, str]:
-    """Return the text of each page by its file name."""
+    """Return the text of each page that the repository holds, by its file name."""
     setting_rows = [
         row(f"`{name}`", f"`{default}`", meaning or "See above.")
         for name, default, meaning in settings(default_text())
     ]
-    metric_rows = [
-        row(f"`{name}{{{each.label}}}`" if each.label else f"`{name}`", each.meaning)
-        for name, each in METRICS.items()
-    ]
-
-    def page(head: str, columns: tuple[str, ...], rows: list[str]) -> str:
-        return "\n".join(
-            [head, NOTICE, "", row(*columns), "|---" * len(columns) + "|", *rows, ""]
-        )
-
     return {
         "settings.md": page(SETTINGS_HEAD, ("Setting", "Default", "Meaning"), setting_rows),
-        "metrics.md": page(METRICS_HEAD, ("Metric", "Meaning"), metric_rows),
         "notices.md": page(
             NOTICES_HEAD,
             ("Notice", "What happened", "What to do"),

@@ -1,7 +1,7 @@
 """Builds the manual as a searchable site in build/site/html, with Zensical.
 
-The pages are written to be read in the repository, so they are first copied and adapted, and the
-lab's are generated. The navigation follows the tables and lists of the index pages. Links to other
+The pages are written to be read in the repository, so they are first copied and adapted, and
+some are generated. The navigation follows the tables and lists of the index pages. Links to other
 files lead to the address in `ANEL_SOURCE_URL`, such as https://github.com/OWNER/anel/blob/main;
 without it they become plain text. A broken link fails the build.
 """
@@ -16,7 +16,9 @@ from pathlib import Path
 
 from markdown_it import MarkdownIt
 
+from tests.guarantees import page as guarantees
 from tools.lab_pages import lab_pages
+from tools.node_reference import REFERENCE, metrics_page
 from tools.source import ROOT
 
 CODE_OR_LINK = re.compile(
@@ -123,6 +125,14 @@ def navigation(pages: Path) -> Navigation:
     return tabs
 
 
+def generated_pages() -> dict[Path, str]:
+    """Return the pages that the repository lacks, or has only in short."""
+    return lab_pages() | {
+        REFERENCE / "metrics.md": metrics_page(),
+        guarantees.PAGE: guarantees.render(guarantees.SECTIONS, with_tested=True),
+    }
+
+
 def build(root: Path, folder: Path, generated: dict[Path, str]) -> int:
     """Build a checkout's site into `folder/html`, and return the generator's exit code.
 
@@ -145,6 +155,6 @@ def build(root: Path, folder: Path, generated: dict[Path, str]) -> int:
 
 
 if __name__ == "__main__":
-    if code := build(ROOT, ROOT / "build/site", lab_pages()):
+    if code := build(ROOT, ROOT / "build/site", generated_pages()):
         sys.exit(code)
     sys.stdout.write("To read it: python3 -m http.server -b 127.0.0.1 -d build/site/html\n")

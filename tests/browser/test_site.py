@@ -10,7 +10,6 @@ import pytest
 from markdown_it import MarkdownIt
 
 from tools import site
-from tools.lab_pages import lab_pages
 from tools.source import ROOT
 
 STRUCTURE = re.compile(r"<(li|ol|ul|td|pre|h2|strong|em|img)[ >]")
@@ -19,7 +18,7 @@ STRUCTURE = re.compile(r"<(li|ol|ul|td|pre|h2|strong|em|img)[ >]")
 @pytest.fixture(scope="module")
 def html(tmp_path_factory):
     folder = tmp_path_factory.mktemp("site")
-    assert site.build(ROOT, folder, lab_pages()) == 0
+    assert site.build(ROOT, folder, site.generated_pages()) == 0
     return folder / "html"
 
 
@@ -33,8 +32,9 @@ def address(html):
 
 
 def test_every_page_has_the_lists_tables_and_blocks_that_it_has_in_the_repository(html):
-    generated = lab_pages()
-    places = site.places_of(ROOT) | {file: f"course/lab/{file.name}" for file in generated}
+    generated = site.generated_pages()
+    places = site.places_of(ROOT)
+    places |= {file: file.relative_to(ROOT / "docs").as_posix() for file in generated}
     for file, place in places.items():
         if file.suffix == ".md":
             meant = MarkdownIt().enable("table").render(generated.get(file) or file.read_text())

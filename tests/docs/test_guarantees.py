@@ -62,3 +62,10 @@ def test_a_row_whose_evidence_is_gone_is_found(collected):
 
 def test_the_page_is_what_the_table_generates():
     assert PAGE.read_text("utf-8") == render(SECTIONS), "run `python -m tests.guarantees`"
+
+
+def test_the_repository_has_every_difference_and_the_site_every_row():
+    short, whole = render(SECTIONS), render(SECTIONS, with_tested=True)
+    assert [row.sentence for row in ROWS if row.difference and row.sentence not in short] == []
+    assert [row.sentence for row in ROWS if row.sentence not in whole] == []
+    assert broken(PAGE, whole) == []

@@ -1,5 +1,6 @@
 """Turns the table of guarantees into `docs/reference/guarantees.md`.
 
+The repository's page lists only the differences; the site's build generates it with all rows.
 To change the page, change the rows in this folder and run `python -m tests.guarantees`.
 `tests/docs/test_guarantees.py` fails if the page is stale, or a row's test or link is gone.
 """
@@ -22,17 +23,18 @@ TESTED, PARTLY, DIFFERS = VERDICTS = "Tested", "Partly", "Differs"
 INTRODUCTION = """\
 # Guarantees
 
-This page lists what the servers that Anel stands in for guarantee, in our words, and whether Anel keeps it with its default settings.
+Anel keeps a list of what the servers that it stands in for guarantee, and of whether it does the same with its default settings.
+**Read the differences before you move.** The manual's site also shows the tested rows, which the repository has in [a file for each server](../../tests/guarantees/page.py).
 
-- **Tested** links to the test that checks it. Nearly all of these use a ring of several nodes, real or simulated. CI runs them, some only nightly.
-- **Differs** says what Anel does instead, and links to the details. Read these rows before you move.
+- **Tested** means that a test checks it. Nearly all of these use a ring of several nodes, real or simulated. CI runs them, some only nightly.
+- **Differs** says what Anel does instead, and links to the details.
 - **Partly** means that a test checks it, but there is an exception.
 - **†** marks a guarantee that is inferred or from memory, and was not confirmed in its source.
 
 At every port, [a node that stays cut off](security.md#a-node-that-is-cut-off) goes by its old schema for whatever it can serve alone. With passwords, it refuses all data after a minute.
 
 The tests run against Anel, not against those servers, and the list may be incomplete. Each protocol's reference has the smaller differences, and
-[the status](../status.md) has the known limits. The page is generated from [a table](../../tests/guarantees/page.py), and CI fails if a test or link is gone.
+[the status](../status.md) has the known limits. CI fails if a row's test or link is gone.
 """
 
 
@@ -69,11 +71,14 @@ def _summary(section: Section) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def render(sections: Sequence[Section]) -> str:
-    """Return the page's text."""
+def render(sections: Sequence[Section], *, with_tested: bool = False) -> str:
+    """Return the page's text. Its counts always cover all rows."""
     lines = [INTRODUCTION, f"| Server | {' | '.join(VERDICTS)} |", "|---|---|---|---|"]
     lines += map(_summary, sections)
     for title, guarantees in sections:
-        lines += "", f"## {title}", "", "| Guarantee and source | In Anel |", "|---|---|"
-        lines += map(_line, guarantees)
+        lines += "", f"## {title}", ""
+        if shown := [row for row in guarantees if with_tested or row.difference]:
+            lines += "| Guarantee and source | In Anel |", "|---|---|", *map(_line, shown)
+        else:
+            lines.append("Anel keeps all listed guarantees.")
     return "\n".join(lines) + "\n"
