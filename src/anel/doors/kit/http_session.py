@@ -500,4 +500,5 @@ class HttpSession(PacedSession):
             self.connection.abort()  # The client must not mistake it for a complete response.
         else:
             self._write(piece)
+            self.connection.flush()  # If the client is not reading, no further piece is read.
             self._send_on()

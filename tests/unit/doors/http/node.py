@@ -219,6 +219,7 @@ class Browser:
             has_client_left=bool,
             client="127.0.0.1:1",
             write=self._take,
+            flush=lambda: None,
             close=self._close,
             before_logout=lambda: None,
             is_secure=lambda: self.is_secure,

@@ -76,6 +76,7 @@ class Client:
         connection = SimpleNamespace(
             has_client_left=bool,
             write=self._hear,
+            flush=lambda: None,
             close=self._close,
             abort=self._abort,
             is_secure=lambda: False,
@@ -163,6 +164,14 @@ def test_an_answer_is_read_no_faster_than_its_client_reads() -> None:
     source.give(None)
     assert client.heard.count(b"Content-Length: 6\r\n") == 2
     assert b"\r\n\r\nabcdefHTTP/1.1 200 OK\r\n" in client.heard
+
+
+def test_no_piece_is_read_after_one_that_fills_the_clients_buffer() -> None:
+    client = Client()
+    client.session.connection.flush = client.session.pause
+    client.session.receive(GET)
+    client.shelf.source.give(b"abc")
+    assert client.shelf.source.take is None
 
 
 def test_the_source_of_a_body_that_is_not_sent_is_closed() -> None:

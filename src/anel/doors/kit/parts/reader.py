@@ -1,6 +1,11 @@
-"""Reads a range of stored bytes piece by piece, as fast as its consumer takes them."""
+"""Reads a range of stored bytes piece by piece, as fast as its consumer takes them.
+
+A download is sent whole parts, each read once and never copied. While a node has many downloads,
+they are sent smaller pieces from the cache, which bounds what clients that do not read can hold.
+"""
 
 from collections.abc import Iterable
+from functools import partial
 
 from anel.doors.kit.body import TakePiece
 from anel.doors.kit.parts.downloads import Downloads
@@ -36,28 +41,31 @@ class PartReader:
     ) -> None:
         self._store = store
         self._unread = cut(extents, start, stop)[::-1]  # The next one is the last.
-        self._listed: dict[
-            int, Part
-        ] = {}  # Some parts of the next extent's version, by number.
+        self._listed: dict[int, Part] = {}  # Some parts of the next extent's version.
         self.size = stop - start
         self.lease = Lease(store, tuple(self._unread), not_after_ms)
         self._end_download = downloads.begin(self._unread) if downloads else None
 
     def read(self, take: TakePiece) -> None:
-        spawn(self.next_piece, take, self._store.backend)
+        store = self._store
+        if self._unread and self.size > FILE_PIECE_BYTES:
+            store.large_downloads[self] = None
+        size_bytes_max = FILE_PIECE_BYTES if store.is_crowded else PART_BYTES
+        spawn(partial(self.next_piece, size_bytes_max), take, store.backend)
 
     def close(self) -> None:
         self.lease.end()
+        self._store.large_downloads.pop(self, None)
         if self._end_download is not None:
             self._end_download()
 
-    async def next_piece(self) -> bytes | None:
+    async def next_piece(self, size_bytes_max: int = FILE_PIECE_BYTES) -> bytes | None:
         """Return the next bytes, or None at the end."""
         if not self._unread:
             return None
         self.lease.touch()
         try:
-            piece = await self._read_piece()
+            piece = await self._read_piece(size_bytes_max)
         except AnelError:
             self.close()
             raise
@@ -65,14 +73,14 @@ class PartReader:
             self.close()
         return piece
 
-    async def _read_piece(self) -> bytes:
+    async def _read_piece(self, size_bytes_max: int) -> bytes:
         version, at, size, only = self._unread.pop()
         number, start = divmod(at, PART_BYTES)
         if only is None and number not in self._listed:
             self._listed = await self._store.list_parts(version, number)
         if (part := only or self._listed.get(number)) is None:
             raise RequestFailed(f"the list of version {version.hex()} lacks its part {number}")
-        piece = (await self._store.part(part))[start : start + min(FILE_PIECE_BYTES, size)]
+        piece = (await self._store.part(part))[start : start + min(size_bytes_max, size)]
         if not piece:
             raise RequestFailed(
                 f"part {number} of version {version.hex()} is shorter than it was"
@@ -85,6 +93,6 @@ class PartReader:
 
     async def read_all(self) -> bytes:
         pieces = []
-        while piece := await self.next_piece():
+        while piece := await self.next_piece(PART_BYTES):
             pieces.append(piece)
         return b"".join(pieces)

@@ -52,7 +52,9 @@ from anel.flow import gather
 from anel.limits import (
     CLOCK_DRIFT_MS_MAX,
     FILE_CACHE_BYTES,
+    FILE_CROWDED_CACHE_BYTES,
     FILE_PART_MS_MAX,
+    FILE_WHOLE_DOWNLOADS_MAX,
     FILE_WRITE_TRIES_MAX,
     PART_LEASE_MS,
     VERSION_FILTER_BYTES,
@@ -96,6 +98,7 @@ class PartStore:
 
     Attributes:
         draw: Returns random bytes.
+        large_downloads: The readers that are sending more than one piece to a client.
         lease_ms: For how long after a version's last write a new reference to it may be committed.
         shares_equal_parts: A part's key is its SHA-256, not a `stamped_key`. That stores equal
             parts once, and costs a second scan for each batch of a sweep.
@@ -110,6 +113,7 @@ class PartStore:
         self.cache_bytes = FILE_CACHE_BYTES
         self.ring = Ring(backend)
         self.draw = draw
+        self.large_downloads: dict[object, None] = {}
         self._recent: OrderedDict[bytes, bytes] = OrderedDict()
         self._recent_bytes = 0
         self._readers: dict[bytes, list[Callable[[bytes | AnelError], None]]] = {}
@@ -118,6 +122,11 @@ class PartStore:
     def admission(self) -> Admission:
         """The window that the parts of all uploads share. No part is refused for its wait."""
         return Admission(self.backend, FILE_PART_MS_MAX, refuses=False)
+
+    @property
+    def is_crowded(self) -> bool:
+        """Whether there are too many downloads to send whole parts to each."""
+        return len(self.large_downloads) > FILE_WHOLE_DOWNLOADS_MAX
 
     def table(self, name: str) -> Table | None:
         """Return one of the keyspace's tables, or None if nothing was ever stored."""
@@ -183,13 +192,11 @@ class PartStore:
         # Only this node writes the row, so a probe would cost a round trip and find nothing.
         await self.write(LISTS, version, list_suffix(number), listed, server_stamped=False)
         # A late part must not be raised above the sweeper's deletion: no list would name it.
-        await self.write(
-            PARTS,
-            key,
-            ONLY_ROW,
-            lambda _: written({b"data": data}, stamp),
-            server_stamped=False,
+        hollow_row = written({b"data": b""}, stamp)
+        build = partial(
+            mutation.one_value, suffix=ONLY_ROW, hollow_row=hollow_row, pieces=[data]
         )
+        await self._send(PARTS, key, build, server_stamped=False)
         return part
 
     async def delete_part(self, key: bytes, timestamp: int) -> None:
@@ -225,13 +232,27 @@ class PartStore:
         server_stamped: bool = True,
     ) -> None:
         """Write the row that `row_at` builds from a timestamp; retry transient errors."""
+
+        def build(now: int, prefix: bytes) -> bytes:
+            return mutation.one_row(now, prefix, suffix, row_at(now))
+
+        await self._send(name, key, build, server_stamped=server_stamped)
+
+    async def _send(
+        self,
+        name: str,
+        key: bytes,
+        build: Callable[[int, bytes], bytes],
+        *,
+        server_stamped: bool,
+    ) -> None:
+        """Write the mutation that `build` makes of a time and a partition's prefix, with retries."""
         table = self.table(name)
         if table is None:
             raise NotReady(f"the tables of {self.keyspace} are gone")
 
         async def attempt() -> None:
-            now = self.backend.now()
-            change = mutation.one_row(now, prefix_of(table, key), suffix, row_at(now))
+            change = build(self.backend.now(), prefix_of(table, key))
             await self.ring.write(table, change, server_stamped=server_stamped)
 
         for _ in range(FILE_WRITE_TRIES_MAX - 1):
@@ -268,7 +289,8 @@ class PartStore:
         if isinstance(outcome, bytes):
             self._recent[digest] = outcome
             self._recent_bytes += len(outcome) + _ENTRY_BYTES
-            while self._recent_bytes > self.cache_bytes:
+            bytes_max = FILE_CROWDED_CACHE_BYTES if self.is_crowded else self.cache_bytes
+            while self._recent_bytes > bytes_max:
                 self._recent_bytes -= len(self._recent.popitem(last=False)[1]) + _ENTRY_BYTES
         for done in self._readers.pop(digest):
             done(outcome)
