@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from http.client import HTTPConnection
+from io import BytesIO
 from pathlib import Path
 from typing import Any
 
@@ -20,9 +22,11 @@ from bench.reclaim import aws_client
 from bench.s3_load import S3_HEADERS, checksum
 from bench.servers import Server, minio, moto, ring, seaweedfs
 
-BUCKET = "bench"
-SMALL_BYTES, SMALL_OBJECTS = 4096, 4000  # Twice what a node's cache of parts holds.
-MEDIUM_MIB, MEDIUM_OBJECTS, MEDIUM_CLIENTS = 2, 64, 4
+BUCKET, BOTO3_BUCKET = "bench", "boto3"
+SMALL_BYTES, SMALL_OBJECTS = 4096, 4000
+# The MiB of an object, the objects of a round, and how many are moved at once. boto3 moves an
+# object of 8 MiB or more in pieces of that size, ten at a time.
+BOTO3_LOADS = ((2, 64, 4), (64, 2, 1))
 LARGE_MIB = 100
 CONNECTIONS = 32
 METHODS: dict[str, Operation] = {"PUT": "SET", "GET": "GET"}
@@ -34,10 +38,11 @@ def s3(folder: Path, options: argparse.Namespace) -> Iterator[dict[str, Any]]:
         with moto(folder) as flask, seaweedfs(folder) as weed:
             yield from _small([node, *filter(None, (flask, weed))], options)
         with minio(folder) as peer:
-            yield from _medium([node, *filter(None, [peer])], options.rounds)
+            yield from _with_boto3([node, *filter(None, [peer])], options.rounds)
         yield from _large(node, options.rounds)
     with ring(folder, 3, replication=3) as nodes:
         yield from _small([nodes], options)
+        yield from _with_boto3([nodes], options.rounds)
         yield from _large(nodes, options.rounds)
 
 
@@ -77,31 +82,36 @@ def _small(servers: list[Server], options: argparse.Namespace) -> Iterator[dict[
         yield _result(servers[0], method, "4 KiB", "request", own, peers)
 
 
-def _medium(servers: list[Server], rounds: int) -> Iterator[dict[str, Any]]:
-    """Measure boto3's requests, whose uploads carry a SHA-256 and a CRC-32 without TLS."""
-    clients = {server.name: aws_client(server, "s3") for server in servers}
-    content = os.urandom(MEDIUM_MIB << 20)
-    for client in clients.values():
-        client.create_bucket(Bucket="medium")
+def _with_boto3(servers: list[Server], rounds: int) -> Iterator[dict[str, Any]]:
+    """Measure boto3 with its defaults, whose uploads carry a SHA-256 and a CRC-32 without TLS."""
+    clients = [aws_client(server, "s3") for server in servers]
+    for client in clients:
+        client.create_bucket(Bucket=BOTO3_BUCKET)
+    for size_mib, count, at_once in BOTO3_LOADS:
+        content = os.urandom(size_mib << 20)
+        for method in METHODS:
+            used_s: list[list[float]] = [[] for _ in servers]
+            for turn in range(rounds):
+                keys = [f"{size_mib}-{turn}-{number}" for number in range(count)]
+                for server, client, own_s in zip(servers, clients, used_s, strict=True):
+                    started = cpu_s(server.pids)
+                    with ThreadPoolExecutor(at_once) as pool:
+                        list(pool.map(partial(_transfer, client, method, content), keys))
+                    own_s.append(cpu_s(server.pids) - started)
+            own, *others = (min(each) / (count * size_mib) * 1e6 for each in used_s)
+            peers = {
+                peer.name: cpu_us for peer, cpu_us in zip(servers[1:], others, strict=True)
+            }
+            yield _result(servers[0], method, f"{size_mib} MiB", "MiB", own, peers)
 
-    def mib_us(server: Server, method: str, turn: int) -> float:
-        def transfer(number: int) -> None:
-            client, key = clients[server.name], f"{turn}-{number}"
-            if method == "PUT":
-                client.put_object(Bucket="medium", Key=key, Body=content)
-            elif client.get_object(Bucket="medium", Key=key)["Body"].read() != content:
-                raise RuntimeError("the download differs from the upload")
 
-        started = cpu_s(server.pids)
-        with ThreadPoolExecutor(MEDIUM_CLIENTS) as pool:
-            list(pool.map(transfer, range(MEDIUM_OBJECTS)))
-        return (cpu_s(server.pids) - started) / (MEDIUM_OBJECTS * MEDIUM_MIB) * 1e6
-
-    for method in METHODS:
-        turns = [[mib_us(server, method, turn) for server in servers] for turn in range(rounds)]
-        own, *others = map(min, zip(*turns, strict=True))
-        peers = {peer.name: cpu_us for peer, cpu_us in zip(servers[1:], others, strict=True)}
-        yield _result(servers[0], method, f"{MEDIUM_MIB} MiB", "MiB", own, peers)
+def _transfer(client: Any, method: str, content: bytes, key: str) -> None:
+    if method == "PUT":
+        client.upload_fileobj(BytesIO(content), BOTO3_BUCKET, key)
+        return
+    client.download_fileobj(BOTO3_BUCKET, key, body := BytesIO())
+    if body.getvalue() != content:
+        raise RuntimeError("the download differs from the upload")
 
 
 def _large(server: Server, rounds: int) -> Iterator[dict[str, Any]]:
