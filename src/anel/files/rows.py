@@ -105,6 +105,7 @@ class Extent(NamedTuple):
     """A byte range of a version (one upload). Its fields are an on-disk format.
 
     Attributes:
+        version: Empty for an *inline* extent, whose bytes stand in place of its only part's key.
         only: The version's part if it has just one, which saves reading the list.
     """
 
@@ -112,6 +113,23 @@ class Extent(NamedTuple):
     start: int
     size: int
     only: Part | None = None
+
+    @classmethod
+    def inline(cls, data: bytes) -> Extent:
+        """Return an extent that holds its few bytes itself. On disk since format 10."""
+        return cls(b"", 0, len(data), Part(data))
+
+    @property
+    def inline_bytes(self) -> bytes | None:
+        """The bytes of an inline extent, or None if they are in parts."""
+        if self.version or self.only is None:
+            return None
+        return self.only.digest[self.start : self.start + self.size]
+
+
+def versions_of(extents: Iterable[Extent]) -> list[bytes]:
+    """Return the versions that some extents refer to."""
+    return [extent.version for extent in extents if extent.version]
 
 
 def cut(extents: Iterable[Extent], start: int, stop: int) -> list[Extent]:

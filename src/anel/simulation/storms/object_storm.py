@@ -114,7 +114,8 @@ class ObjectStorm(ServiceStorm):
             )
             pause_ms = random.choice((0, RECLAIMED_MS))
             requests: dict[Callable[[ObjectStore], Awaitable[object]], int] = {
-                partial(self.put, key=key, condition=condition): 5,
+                partial(self.put, key=key, condition=condition): 4,
+                partial(self._put, key=key, condition=condition, may_inline=True): 1,
                 partial(self.read, key=key): 2,
                 partial(self.download, key=key, pause_ms=pause_ms): 2,
                 partial(self.copy, source=other, key=key, pause_ms=pause_ms): 2,
@@ -148,9 +149,15 @@ class ObjectStorm(ServiceStorm):
         return outcome
 
     async def put(self, store: ObjectStore, key: str, condition: Condition) -> None:
+        await self._put(store, key, condition, may_inline=False)
+
+    async def _put(
+        self, store: ObjectStore, key: str, condition: Condition, *, may_inline: bool
+    ) -> None:
         data = self._random.randbytes(8) * 32  # Large enough to be reclaimed at once.
         with store.intake(BUCKET) as intake:
-            content, etag = await intake.write(data), self._new_etag(data)
+            content = await intake.write(data, may_inline=may_inline)
+            etag = self._new_etag(data)
             put = store.put(BUCKET, key, content, etag, condition=condition)
             await self._record_write(key, etag, condition, intake.commit(put))
 

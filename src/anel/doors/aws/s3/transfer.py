@@ -8,15 +8,17 @@ from anel.doors.aws.s3.errors import S3Error
 from anel.doors.kit.objects.intake import Intake, content_of
 from anel.doors.kit.objects.records import Content
 from anel.doors.kit.ring import spawn
+from anel.limits import OBJECT_INLINE_BYTES_MAX
 
 
 async def receive(
-    call: Call, intake: Intake, algorithm: str = ""
+    call: Call, intake: Intake, algorithm: str = "", *, may_inline: bool = False
 ) -> tuple[Content, str, Checksum]:
     """Store and verify a request's body; return its content, ETag and checksum.
 
     Args:
         algorithm: The algorithm that the checksum must use; empty for any.
+        may_inline: The body is a whole object; see `Intake.write`.
     """
     store, reader = call.store, call.payload.reader
     if not reader.has_framing:
@@ -28,18 +30,24 @@ async def receive(
         message = f"Checksum Type mismatch occurred, expected checksum Type: {algorithm}"
         raise S3Error("InvalidRequest", f"{message}, actual checksum Type: {body.algorithm}")
     await intake.reserve(reader.announced_bytes)
-    if not reader.is_streamed:
-        pieces = []
-        while data := await body.read():
-            pieces.append(data)
-        return await intake.write(b"".join(pieces)), body.etag, body.checksum
+    pieces = []
+    while data := await body.read():
+        pieces.append(data)
+        if reader.is_streamed and body.size_bytes > OBJECT_INLINE_BYTES_MAX:
+            break
+    else:
+        content = await intake.write(b"".join(pieces), may_inline=may_inline)
+        return content, body.etag, body.checksum
     writer = intake.writer(reader.valve)
 
     async def feed() -> None:
+        data = b"".join(pieces)
+        pieces.clear()
         try:
-            while data := await body.read():
+            while data:
                 await intake.reserve(writer.size + len(data))  # No size may be announced.
                 writer.take(data)
+                data = await body.read()
         except AwsError as error:
             writer.fail(error)
         else:

@@ -23,7 +23,7 @@ from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.parts.writer import PartWriter
 from anel.errors import NoSpace, OverLimit, Overloaded, Unavailable
 from anel.files.rows import PART_BYTES, Extent
-from anel.limits import SIZE_REPORT_MS
+from anel.limits import OBJECT_INLINE_BYTES_MAX, SIZE_REPORT_MS
 
 _REFUSALS = (ObjectError, NoSpace, Overloaded, Unavailable)  # No attempt can be applied later.
 _ROW_BYTES = 512  # More than the row of most objects.
@@ -106,10 +106,17 @@ class Intake:
             self._limited.uploading_bytes += size_bytes - self._reserved_bytes
             self._reserved_bytes = size_bytes
 
-    async def write(self, data: bytes) -> Content:
-        """Store a body that has arrived."""
+    async def write(self, data: bytes, *, may_inline: bool = False) -> Content:
+        """Store a body that has arrived.
+
+        Args:
+            may_inline: A small body is left for its commit to store, in the object's own row. That
+                saves two of an upload's three rounds of messages and fsyncs.
+        """
         await self.reserve(len(data))
         not_after_ms = self._parts.lease_end_ms()
+        if may_inline and len(data) <= OBJECT_INLINE_BYTES_MAX:
+            return content_of(Extent.inline(data), not_after_ms)
         self._extent = await self._parts.put(data)
         return content_of(self._extent, not_after_ms)
 

@@ -63,7 +63,9 @@ def _object_uses(reader: Reader, wanted: Wanted | None, bytes_min: int) -> Itera
             extents += [stored.torrent.info] if stored.torrent else []
         elif kind == rows.PART and (part := object_in(raw, UploadedPart, 0)):
             extents = [*part.extents]
-        yield from (_Use.of(object_name(shard, stored), each) for each in extents if each.size)
+        for extent in extents:
+            if extent.size and extent.inline_bytes is None:
+                yield _Use.of(object_name(shard, stored), extent)
 
 
 def _large(whole: Extent, bytes_min: int) -> Extent:

@@ -33,7 +33,7 @@ from anel.doors.kit.object_rows import object_in, suffix_of
 from anel.doors.kit.objects.records import NULL, Entry, Object, UploadedPart
 from anel.doors.kit.parts.store import PartStore, VersionFilter
 from anel.files import rows as file_rows
-from anel.files.rows import LISTS, PARTS
+from anel.files.rows import LISTS, PARTS, versions_of
 
 # Everything below is on disk: never change it.
 OBJECTS, TRANSACTIONS = "objects", "transactions"
@@ -124,10 +124,10 @@ def versions_in(suffix: bytes, raw: bytes) -> list[bytes]:
     """Return the ids of the stored byte sequences (versions) that a row refers to."""
     kind = kind_of(suffix)
     if kind == PART and (part := object_in(raw, UploadedPart, 0)):
-        return [extent.version for extent in part.extents]
+        return versions_of(part.extents)
     if kind in (OBJECT, VERSION) and (stored := object_in(raw, Object, 0)):
         torrent = [stored.torrent.info] if stored.torrent else []
-        return [extent.version for extent in (*stored.extents, *torrent)]
+        return versions_of((*stored.extents, *torrent))
     return []
 
 

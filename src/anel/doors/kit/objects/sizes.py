@@ -4,7 +4,7 @@ from anel.data.mutation import ROW, prefix_of, suffix_in
 from anel.data.token import murmur3_token
 from anel.derived.live_bytes import LiveBytes, Span
 from anel.doors.kit.object_rows import object_in
-from anel.doors.kit.objects.records import Record
+from anel.doors.kit.objects.records import Object, Record
 from anel.doors.kit.objects.rows import (
     OBJECT,
     PART,
@@ -15,6 +15,8 @@ from anel.doors.kit.objects.rows import (
     row_of,
     shards_of,
 )
+from anel.files.rows import versions_of
+from anel.limits import OBJECT_INLINE_BYTES_MAX
 from anel.storage.gaps import is_deleted_row
 
 
@@ -30,6 +32,11 @@ class _Written(_Sized, frozen=True):
 
     etag: str
     modified_ms: int
+
+
+def _is_inline(raw: bytes) -> bool:
+    stored = object_in(raw, Object, 0)
+    return stored is not None and not versions_of(stored.extents)
 
 
 class BucketBytes(LiveBytes):
@@ -51,6 +58,8 @@ class BucketBytes(LiveBytes):
         if kind not in (OBJECT, VERSION, PART, UPLOAD) or not raw or is_deleted_row((key, raw)):
             return 0
         sized = None if kind == UPLOAD else object_in(raw, _Sized, 0)
+        if sized and sized.size <= OBJECT_INLINE_BYTES_MAX and kind != PART and _is_inline(raw):
+            return len(key) + len(raw)
         return len(key) + len(raw) + (sized.size if sized else 0)
 
     def obsolete_bytes(self, key: bytes, old: bytes, new: bytes) -> int:

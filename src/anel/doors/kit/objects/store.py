@@ -67,7 +67,7 @@ from anel.doors.kit.parts.reclaimer import Reclaimer, reclaimer_of
 from anel.doors.kit.parts.store import PartStore
 from anel.doors.kit.ring import call, limited_of
 from anel.errors import AnelError
-from anel.files.rows import PART_BYTES, Extent, cut, prefix_of
+from anel.files.rows import PART_BYTES, Extent, cut, prefix_of, versions_of
 from anel.flow import gather
 from anel.limits import (
     OBJECT_DELETIONS_AT_ONCE,
@@ -243,6 +243,8 @@ class ObjectStore:
         not_after_ms = self.parts.lease_end_ms()
         source = await self.get(bucket, key, version_id)
         extents = extents_of(source)
+        if not versions_of(extents):  # The source is inline or empty, so nothing is shared.
+            return source, Content(extents, not_after_ms)
         for _ in range(_SHARE_TRIES):
             await self.parts.renew(extents)
             source = await self.get(bucket, key, version_id)
@@ -404,6 +406,8 @@ class ObjectStore:
         checksum: str = "",
     ) -> UploadedPart:
         assert 1 <= number <= S3_PARTS_MAX
+        if content.is_inline:  # One row, and one reply, may list thousands of parts.
+            content = await self._duplicate(content)
         command = commands.PutPart(key, _clipped(upload_id), number, content, etag, checksum)
         return await self.run(shard_of(bucket, key), command, UploadedPart)
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from anel.doors.kit.backend import Backend
 from anel.env import Callback
-from anel.files.rows import Extent
+from anel.files.rows import Extent, versions_of
 from anel.limits import PART_LEASE_MS
 
 
@@ -51,7 +51,7 @@ class Downloads:
     def begin(self, extents: Iterable[Extent]) -> Callback:
         """Note a download, and return the function that ends it."""
         self._forget_old()
-        versions = [extent.version for extent in extents]
+        versions = versions_of(extents)
         self._downloads[ticket := object()] = self._backend.now_ns(), versions
         self._readers.update(versions)
         return partial(self._end, ticket)

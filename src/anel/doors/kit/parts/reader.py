@@ -74,7 +74,10 @@ class PartReader:
         return piece
 
     async def _read_piece(self, size_bytes_max: int) -> bytes:
-        version, at, size, only = self._unread.pop()
+        extent = self._unread.pop()
+        if (data := extent.inline_bytes) is not None:
+            return data
+        version, at, size, only = extent
         number, start = divmod(at, PART_BYTES)
         if only is None and number not in self._listed:
             self._listed = await self._store.list_parts(version, number)

@@ -23,6 +23,7 @@ def has_bytes(mender: Mender, keyspace: str, extents: Iterable[Extent]) -> bool:
     return not mender.is_hit(*byte_tables(keyspace)) or all(
         has_part(mender, keyspace, extent, number)
         for extent in extents
+        if extent.inline_bytes is None
         for number in range(
             extent.start // PART_BYTES, (extent.start + extent.size - 1) // PART_BYTES + 1
         )

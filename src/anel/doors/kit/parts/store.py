@@ -46,6 +46,7 @@ from anel.files.rows import (
     prefix_of,
     read_list,
     stamped_key,
+    versions_of,
     written,
 )
 from anel.flow import gather
@@ -161,7 +162,7 @@ class PartStore:
         A write to a version's list keeps the sweeper from deleting it (CORRECTNESS 29).
         """
         suffix, row_at = list_suffix(RENEWAL_NUMBER), partial(written, {b"renewed": b""})
-        versions = dict.fromkeys(extent.version for extent in extents)
+        versions = dict.fromkeys(versions_of(extents))
         await self.for_each(versions, partial(self.write, LISTS, suffix=suffix, row_at=row_at))
 
     async def for_each[T](
