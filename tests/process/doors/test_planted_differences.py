@@ -47,7 +47,11 @@ BUGS = {
         "in page.rows if not versions else ():",
     ),
     "s3": (
-        {"limits:FILE_PIECE_BYTES": 700},
+        {
+            "limits:FILE_PIECE_BYTES": 700,
+            "limits:FILE_WHOLE_DOWNLOADS_MAX": 0,
+            "limits:OBJECT_INLINE_BYTES_MAX": 0,
+        },
         "doors/kit/parts/reader.py",
         "Extent(version, at + len(piece),",
         "Extent(version, at,",

@@ -17,6 +17,7 @@ SMALL = {
     "limits:PROGRAM_STEPS_MAX": 4,
     "limits:PROGRAM_SLICE_STEPS": 2,
     "limits:DYNAMODB_READ_ROWS_MAX": 2,
+    "limits:OBJECT_INLINE_BYTES_MAX": 100,
     "limits:OBJECT_ROWS_SCANNED_MAX": 2,
     "limits:S3_BUFFERED_BYTES_MAX": 1_000,
     "limits:S3_PART_BYTES_MIN": 10,
