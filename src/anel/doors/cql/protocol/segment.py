@@ -10,7 +10,6 @@ need not distinguish the two, because the concatenated payloads are the stream o
 Source: native protocol v5, section 2.1 and 2.2.
 """
 
-
 from isal.isal_zlib import crc32
 
 from anel import lz4_block

@@ -7,7 +7,8 @@ from anel.doors.kit.objects.records import Metadata
 from anel.doors.kit.objects.rows import OBJECTS
 from anel.doors.kit.objects.sizes import BucketBytes
 from anel.files.rows import LISTS, PARTS
-from anel.limits import OBJECT_INLINE_BYTES_MAX
+from anel.limits import MIB, OBJECT_INLINE_BYTES_MAX
+from anel.storage.summary import after
 from tests.unit.doors.kit.objects.site import Site
 
 SMALL = bytes(range(256)) * (OBJECT_INLINE_BYTES_MAX // 256)
@@ -65,6 +66,20 @@ def test_a_part_that_is_copied_from_a_small_object_is_not_inline(site):
     part = site.run(site.store.put_part("b", "k", upload.id, 1, content, "etag"))
     site.run(site.store.complete_upload("b", "k", upload.id, [part], "etag-1"))
     assert (site.read("b", "k"), versions(site)) == (SMALL[5:300], 1)
+
+
+def test_a_deletion_removes_its_bytes_without_waiting_for_a_purge(site):
+    def copies():
+        table = site.store.parts.table(OBJECTS).id
+        pages = (site.ring.node(n).store.page(table, after(table), 99, MIB) for n in range(3))
+        return sum(SMALL in raw for page in pages for _, raw in page.records)
+
+    put(site, "small", SMALL)
+    site.wait(1_000)
+    assert copies() == 3
+    site.run(site.store.delete("b", "small"))
+    site.wait(1_000)
+    assert copies() == 0
 
 
 def test_its_bytes_count_once_towards_a_size_limit(site):
