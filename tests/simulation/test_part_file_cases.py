@@ -138,14 +138,14 @@ def test_lost_parts_return_to_all_replicas_when_one_gets_its_files_back(site):
 
 @pytest.mark.parametrize("is_of_file", [False, True])
 def test_a_part_that_arrives_after_its_sweep_stays_deleted(site, is_of_file):
-    parts, write = site.store.parts, site.store.parts.write
+    parts, write = site.store.parts, site.store.parts._send
 
     async def write_late(name, key, *rest, **options):
         if name == PARTS:
             await parts.delete_part(key, parts.backend.now())
         await write(name, key, *rest, **options)
 
-    parts.write, parts.shares_equal_parts = write_late, is_of_file
+    parts._send, parts.shares_equal_parts = write_late, is_of_file
     part = site.wire.wait(partial(parts.put, value(1))).only
     key = prefix_of(parts.table(PARTS), part.digest) + ONLY_ROW
     assert not any(cells_of(it.store.get(key) or b"", 0) for it in site.ring.machines)
