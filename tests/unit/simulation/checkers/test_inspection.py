@@ -37,7 +37,7 @@ def test_what_lies_deep_in_a_private_queue_is_seen(ring: SimulatedRing) -> None:
     for _ in range(TOO_MANY):
         node.requests.again(node.acceptor_refill)  # type: ignore[arg-type]  # Never told.
     node.membership.detector.__dict__["lately"] = [[0] * TOO_MANY]
-    assert [complaint.split(" after")[0] for complaint in oversized(ring)] == [
+    assert [complaint.split(" at rest")[0] for complaint in oversized(ring)] == [
         f"node 1 keeps {TOO_MANY} in requests._waiting",
         f"node 1 keeps {TOO_MANY} in membership.detector.lately[]",
     ]
