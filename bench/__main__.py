@@ -30,6 +30,7 @@ from bench.five_nodes import five_nodes, five_nodes_line
 from bench.functions import functions
 from bench.indexes import indexes, views
 from bench.kafka import kafka, kafka_starts
+from bench.kafka_clients import kafka_client_line, kafka_clients
 from bench.peers import peers, peers_line
 from bench.pipelines import pipelines, pipelines_line
 from bench.pops import pops
@@ -198,6 +199,7 @@ PARTS = {
     "dynamodb": Part(dynamodb, dynamodb_line),
     "dynamodb-sizes": Part(dynamodb_sizes, dynamodb_line),
     "kafka": Part(kafka, kafka_line),
+    "kafka-clients": Part(kafka_clients, kafka_client_line),
     "kafka-starts": Part(kafka_starts, kafka_start_line),
     "s3": Part(s3, s3_line),
     "wide": Part(wide, wide_line),

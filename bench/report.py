@@ -310,6 +310,22 @@ def kafka_table(results: list[dict[str, Any]]) -> str:
     return table(head, _cost_rows(results, "batch_bytes"))
 
 
+def kafka_client_table(results: list[dict[str, Any]]) -> str:
+    """Write what a MiB of 1,000-byte records costs with confluent-kafka's clients."""
+    rows = [
+        [
+            f"{each['what']}, RF {each['copies']}",
+            each["batches"],
+            thousands(each["mib_per_s"]),
+            thousands(each["cpu_us"]),
+            beside_peer(each),
+        ]
+        for each in results
+    ]
+    head = ["one partition, group", "batches", "MiB/s", "CPU us/MiB", "ratio to Kafka"]
+    return table(head, rows)
+
+
 def kafka_start_table(starts: list[dict[str, Any]]) -> str:
     """Write how soon the first record is acknowledged, and the memory of a node then."""
     rows = [
@@ -627,6 +643,7 @@ TABLES: dict[str, tuple[str, Callable[[list[dict[str, Any]]], str]]] = {
     "dynamodb": ("DynamoDB", dynamodb_table),
     "dynamodb-sizes": ("DynamoDB from a thousand items on", dynamodb_table),
     "kafka": ("Kafka's protocol", kafka_table),
+    "kafka-clients": ("Kafka's protocol with a real client", kafka_client_table),
     "kafka-starts": ("The first record of Kafka's protocol", kafka_start_table),
     "s3": ("S3: objects", s3_table),
     "wide": ("Wide requests", wide_table),
