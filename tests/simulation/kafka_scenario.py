@@ -4,6 +4,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
+from anel.doors.kafka.apis.topics import CREATE_TOPICS
 from anel.doors.kafka.transactions.coordinator import Coordinator
 from anel.flow import Signal
 from anel.simulation.checkers.kafka import SOURCE
@@ -43,6 +44,12 @@ class Scenario(KafkaStorm):
         return Producer(
             self.recorder, lambda: self.tries, transactional_id, timeout_ms, **options
         )
+
+    async def create(self, topic):
+        """Create a topic with one partition that the checkers do not look at."""
+        topics = [{"name": topic, "wanted_partitions": 1, "wanted_replication_factor": -1}]
+        call = self.reader.begin(CREATE_TOPICS, topic)
+        await self.reader.send(call, CREATE_TOPICS, {"topics": topics})
 
     def member(self, group):
         return Member(self.recorder, lambda: self.tries, group, partitions=2, rebalance_ms=100)

@@ -14,14 +14,14 @@ from anel.doors.kafka.apis.fetch import FETCH
 from anel.doors.kafka.apis.offsets import LIST_OFFSETS
 from anel.doors.kafka.apis.produce import PRODUCE
 from anel.doors.kafka.apis.topics import CREATE_TOPICS
-from anel.doors.kafka.logs import appends, batches, evaluator, moving, rows
+from anel.doors.kafka.logs import batches, evaluator, large_appends, moving, rows
 from anel.doors.kafka.logs.access import LOGS
 from anel.doors.kafka.logs.commands import Part
 from anel.doors.kafka.logs.parts import LOG_PARTS, place_of
 from anel.doors.kit.object_rows import object_in
 from anel.simulation.storms.kafka_storm import SEGMENT_BYTES, KafkaStorm
 from anel.simulation.workloads.client_flows import draw_tries
-from anel.simulation.workloads.kafka_clients import Client, RefusedError
+from anel.simulation.workloads.kafka_clients import Client, Producer, RefusedError
 from anel.storage.summary import after
 from tests.kit.kafka import batch, first_partition, on_partition, records_in
 
@@ -38,8 +38,21 @@ def hurry(patch):
 
 
 def count_all_appends_as_large(patch):
-    patch.setattr(appends, "KAFKA_LARGE_BYTES", 0)
-    patch.setattr(appends, "KAFKA_LARGE_STREAK", 0)
+    patch.setattr(large_appends, "KAFKA_LARGE_BYTES", 0)
+    patch.setattr(large_appends, "KAFKA_LARGE_STREAK", 0)
+
+
+def count_appended_parts(patch):
+    """Return a list that gets the number of parts of each `AppendParts` that a log takes."""
+    counts, append_parts = [], moving.append_parts
+
+    def counted(log, command):
+        names = append_parts(log, command)
+        counts.append(len(command.parts))
+        return names
+
+    patch.setattr(moving, "append_parts", counted)
+    return counts
 
 
 class PartsStorm(KafkaStorm):
@@ -148,3 +161,25 @@ class PartsStorm(KafkaStorm):
             *(f"no log uses the part {place}" for place in sorted(stored - used)),
             *(f"no node has the part {place}" for place in sorted(used - stored)),
         ]
+
+
+class BurstStorm(PartsStorm):
+    """Its producers also send bursts through one node, so that a program has several parts."""
+
+    def _client(self):
+        super()._client()
+        self.wire.start(partial(self._send_bursts, self._random))
+
+    async def _send_bursts(self, random):
+        through = random.randrange(len(self.ring.machines))
+
+        def tries():
+            first, *others = draw_tries(random)
+            return [first._replace(through=through), *others]
+
+        producer, log = Producer(self.recorder, tries), self._draw_log(random)
+        with suppress(RefusedError):
+            await producer.init()
+            await producer.produce(log, self._draw_values(random))
+            for _ in range(2):
+                await producer.pipeline(log, [self._draw_values(random) for _ in range(5)])

@@ -1,4 +1,4 @@
-"""The appends to a busy log share programs, and a lone producer never waits."""
+"""The appends to a busy log share programs, and a lone producer of small batches never waits."""
 
 from functools import partial
 
@@ -60,7 +60,7 @@ def test_a_lone_producer_and_a_short_burst_never_wait(producers, batches):
     assert not any(play(producers, batches)[1])
 
 
-def test_overlapping_appends_of_one_connection_never_wait(monkeypatch):
+def test_small_overlapping_appends_of_one_connection_never_wait(monkeypatch):
     append = Appends.append
     monkeypatch.setattr(Appends, "append", lambda *given: append(*given[:-1], "one connection"))
     sizes, waits_ms = play(5)

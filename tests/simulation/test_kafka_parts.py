@@ -1,6 +1,6 @@
 """Batches that move into parts are neither lost nor left behind (CORRECTNESS 26 and 27).
 
-With ANEL_LONG=1 there are 400 storms. Each scenario must end well as the code is, and badly with its
+With ANEL_LONG=1 there are 600 storms. Each scenario must end well as the code is, and badly with its
 bug.
 """
 
@@ -11,16 +11,24 @@ from msgspec.structs import replace
 
 from anel.data.schema.schema import KAFKA
 from anel.doors.kafka import upkeep
-from anel.doors.kafka.logs import appends, keeper, moving, parts
+from anel.doors.kafka.apis.produce import PRODUCE
+from anel.doors.kafka.logs import keeper, large_appends, moving, parts
 from anel.doors.kafka.logs.keeper import Keeper
 from anel.doors.kafka.logs.parts import LogParts
 from anel.doors.kit.ring import spawn
-from anel.errors import Overloaded
+from anel.errors import Overloaded, Timeout
 from anel.flow import Flow, Signal
 from anel.simulation.workloads.client_flows import Try
+from tests.kit.kafka import batch, first_partition, on_partition
 from tests.process.kit.evidence import by_length
 from tests.simulation.kafka_scenario import FIRST, Scenario
-from tests.simulation.parts_storm import PartsStorm, count_all_appends_as_large, hurry
+from tests.simulation.parts_storm import (
+    BurstStorm,
+    PartsStorm,
+    count_all_appends_as_large,
+    count_appended_parts,
+    hurry,
+)
 from tests.simulation.storms.backup_storm import backup_storm
 from tests.simulation.test_kafka_bugs import name_of, wrap
 from tools.soak_courses import COURSES
@@ -43,6 +51,17 @@ def test_storms_meet_appends_that_are_written_as_parts(seed, monkeypatch):
     hurry(monkeypatch)
     count_all_appends_as_large(monkeypatch)
     assert PartsStorm(COURSES["kafka"].options(seed).script()).run().complaints == []
+
+
+@pytest.mark.sim
+@pytest.mark.parametrize("seed", by_length([6], range(200)))
+def test_storms_meet_several_parts_in_one_program(seed, monkeypatch):
+    hurry(monkeypatch)
+    count_all_appends_as_large(monkeypatch)
+    counts = count_appended_parts(monkeypatch)
+    verdict = BurstStorm(COURSES["kafka"].options(seed).script()).run()
+    assert verdict.complaints == []
+    assert seed != 6 or max(counts) > 1  # In a few others, an open transaction is in the way.
 
 
 @pytest.mark.sim
@@ -131,7 +150,7 @@ async def another_node_takes_the_offset_in_a_part(run):
     go_on = run.stall_after(LogParts, "write")
     run.wire.start(partial(producer.produce, FIRST, [run.recorder.new_name("v")]))
     await run.wire.sleep(100)
-    run.patch.setattr(appends, "KAFKA_LARGE_BYTES", 1 << 20)
+    run.patch.setattr(large_appends, "KAFKA_LARGE_BYTES", 1 << 20)
     run.tries = [Try(1)]
     other = run.producer()
     await other.init()
@@ -149,12 +168,45 @@ async def the_sweeper_gives_up_the_part_of_an_append(run):
     await run.wire.sleep(_MOVED_MS)
 
 
-def a_part_stands_for_any_appends(patch):
-    def move_appended(original, log, part):
-        log.first_new = log.head.rows_start
-        original(log, replace(part, last_offset=log.head.end - 1))
+async def a_burst_shares_a_program(run):
+    producer, counts = await append_as_parts(run), count_appended_parts(run.patch)
+    await producer.pipeline(FIRST, [[run.recorder.new_name("v")] for _ in range(5)])
+    assert counts == [1, 4]
 
-    wrap(patch, moving, "move_appended", move_appended)
+
+async def all_nodes_die_after_a_burst(run):
+    async def slowly(original, self, key, name, pieces):
+        await self._ring.sleep(30 * name.number)
+        await original(self, key, name, pieces)
+
+    producer = await append_as_parts(run)
+    wrap(run.patch, LogParts, "_write", slowly)
+    await producer.pipeline(FIRST, [[run.recorder.new_name("v")] for _ in range(5)])
+    await run.restart_all()
+
+
+def a_part_stands_for_any_appends(patch):
+    def append_parts(log, command):
+        for each in command.appends:
+            log.append(each, is_in_part=True)
+        moving._use(log, [replace(command.parts[0], last_offset=log.head.end - 1)])
+        log.head.moved = log.head.end
+        return []
+
+    patch.setattr(moving, "append_parts", append_parts)
+
+
+def only_the_first_part_is_listed(patch):
+    wrap(patch, moving, "_use", lambda original, log, written: original(log, written[:1]))
+
+
+def only_the_first_part_is_awaited(patch):
+    async def write(original, self, key, written):
+        for each in written[1:]:
+            Flow(self._ring.backend, partial(self._write, key, *each))
+        await original(self, key, written[:1])
+
+    wrap(patch, LogParts, "write", write)
 
 
 def the_rows_go_before_the_part_is_stored(patch):
@@ -198,6 +250,8 @@ BUGS = [
     (another_pass_sweeps_while_the_mover_stalls, a_move_needs_no_reservation, "no node has"),
     (the_sweeper_gives_up_the_part_of_an_append, a_move_needs_no_reservation, "no node has"),
     (another_node_takes_the_offset_in_a_part, a_part_stands_for_any_appends, "lost or moved"),
+    (a_burst_shares_a_program, only_the_first_part_is_listed, "lost or moved"),
+    (all_nodes_die_after_a_burst, only_the_first_part_is_awaited, "no node has"),
     (an_aborted_batch_moves, parts_know_no_aborts, "is read as committed"),
     (an_aborted_batch_moves, open_transactions_move, "is read as committed"),
 ]
@@ -225,10 +279,35 @@ def test_an_append_whose_part_fails_is_kept_as_rows_and_reported(monkeypatch, ca
         counted.append(self._counts)
         raise Overloaded("no room")
 
-    wrap(monkeypatch, appends.Appends, "_write_part", fail)
+    wrap(monkeypatch, large_appends.LargeAppends, "_write_parts", fail)
     assert PartsScenario(append_as_parts, monkeypatch).run().complaints == []
     assert counted[-1]["anel_kafka_append_part_failures_total"] == len(counted) == 4
     assert "since their part failed" in caplog.text
+
+
+def test_an_append_whose_outcome_is_unknown_is_not_sent_again_as_rows(monkeypatch):
+    answers = []
+
+    async def time_out(original, *arguments):
+        await original(*arguments)
+        raise Timeout("the answer was lost")
+
+    async def scenario(run):
+        async def produce():
+            request = {"acks": -1, "topics": on_partition("plain", records=batch(b"v"))}
+            *_, response = await run.wire.call(PRODUCE, request, run.tries, [])
+            answers.append(first_partition(response)["base_offset"])
+
+        await run.create("plain")
+        await append_as_parts(run)
+        await produce()
+        with monkeypatch.context() as patch:
+            wrap(patch, large_appends, "run_command", time_out)
+            await produce()
+        await produce()
+
+    assert PartsScenario(scenario, monkeypatch).run().complaints == []
+    assert answers == [0, -1, 2]
 
 
 def test_a_part_is_on_a_quorum_of_disks_even_if_no_other_write_waits_for_that(monkeypatch):

@@ -21,9 +21,9 @@ def site():
         for index in (0, 1):
             for value in VALUES:
                 wire.append("long", value, index=index)
-        for index in (0, 1):  # One Fetch returns one part.
+        for index in (0, 1):  # One Fetch returns parts or rows, but not both.
             wait_until(
-                lambda n=index: len(records_in(wire.fetch("long", 0, n)["records"])) < 20
+                lambda n=index: len(records_in(wire.fetch("long", 0, n)["records"])) < 60
             )
         yield ring, wire
 

@@ -122,6 +122,7 @@ class Layout:
     def encode(self, version: int, message: Message) -> list[bytes]:
         """Write a message as pieces to be joined. Keys that the version lacks are ignored.
 
+        A value of the type `bytes` may be given as a list of pieces, which saves a copy.
         The key "tags" may hold the message's tagged fields, already encoded, by ascending tag.
         """
         write = self._writers.get(version)
@@ -420,12 +421,16 @@ class _WriterSource(_Source):
             return
         if kind == "string":
             yield "if value is not None: value = value.encode()"
-        yield from self._length("int16" if kind == "string" else "int32")
-        yield "if value: add(value)"
+            yield from self._length("int16")
+            yield "if value: add(value)"
+            return
+        yield "some = value if type(value) is list else [value] if value else []"
+        yield from self._length("int32", "sum(map(len, some))")
+        yield "pieces += some"
 
-    def _length(self, classic_kind: str) -> Iterator[str]:
+    def _length(self, classic_kind: str, size: str = "len(value)") -> Iterator[str]:
         if self._is_flexible:
-            yield "size = 0 if value is None else len(value) + 1"
+            yield f"size = 0 if value is None else {size} + 1"
             yield "add(SHORT[size] if size < 128 else varint(size))"
         else:
-            yield f"add({self._struct(classic_kind)}.pack(-1 if value is None else len(value)))"
+            yield f"add({self._struct(classic_kind)}.pack(-1 if value is None else {size}))"

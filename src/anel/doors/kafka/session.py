@@ -31,6 +31,7 @@ from anel.limits import (
     KAFKA_FRAME_BYTES_MAX,
     KAFKA_GUEST_FRAME_BYTES_MAX,
     KAFKA_IN_FLIGHT_MAX,
+    KAFKA_READ_AHEAD_BYTES,
 )
 from anel.request_context import acting
 from anel.security.roles import Principal
@@ -100,7 +101,7 @@ class KafkaSession(PacedSession):
     @property
     def paused(self) -> bool:
         # Reading goes on behind a long poll, since that is how a closed connection is noticed.
-        is_backed_up = bool(self._slots) and len(self._input) >= KAFKA_BYTES_IN_FLIGHT_MAX
+        is_backed_up = bool(self._slots) and len(self._input) >= KAFKA_READ_AHEAD_BYTES
         return self._is_held or self._is_posted or is_backed_up
 
     @property

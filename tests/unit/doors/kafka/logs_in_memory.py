@@ -109,7 +109,7 @@ class Log(Partition):
 
     def run_command(self, command):
         answer = self.run(commands.encode([command]))
-        return commands.decode_reply(commands.split_replies(answer)[0])
+        return commands.decode_replies(answer)[0]
 
     def ask(self, command):
         async def run(command):

@@ -4,13 +4,14 @@ import random
 from functools import partial
 
 import pytest
+from msgspec.structs import replace
 
 from anel.data import mutation, row
 from anel.doors.kafka.errors import KafkaError
 from anel.doors.kafka.logs import batches, commands, compaction, keeper, rows
 from anel.doors.kafka.logs.access import committed_records
 from anel.doors.kafka.logs.commands import Configure, Describe, Policy, Read, Search, Truncate
-from anel.doors.kafka.logs.parts import LogParts, describe
+from anel.doors.kafka.logs.parts import LogParts, describe, placed
 from anel.doors.kafka.participant import Decision, TransactionRef
 from anel.doors.kafka.tables import partition_prefix
 from anel.doors.kit.object_rows import object_in
@@ -328,32 +329,84 @@ def test_a_pass_writes_nothing_into_a_table_that_a_restore_has_emptied(new_log, 
     assert log.rows == {}
 
 
-@pytest.mark.parametrize(
-    "meanwhile", ["nothing", "another batch", "the first batch", "a transaction"]
-)
-def test_appends_are_kept_as_a_part_only_if_it_has_their_offsets(new_log, meanwhile):
-    log = new_log(segment_bytes=1 << 30)
+def write_parts(log, *runs):
+    """Store runs of batches as the parts of an empty log; return the command that appends them."""
     log.run_command(Configure(log.policy))
-    sent = [batch((b"k", b"%d" % number), producer=(7, 0, number)) for number in range(2)]
-    data = b"".join(b"".join(batches.placed(each, at)) for at, each in enumerate(sent))
-    mover = keeper.Keeper(log.ring, b"")
-    (part,) = log.ring.finish(partial(mover.write_parts, [(describe(data, 1, 0, ()), data)]))
-    before = []
+    names, offset, written = log.ask(commands.Reserve(len(runs))).reserved, 0, []
+    for run, name in zip(runs, names, strict=True):
+        part, pieces = placed(run, offset, name)
+        log.ring.finish(partial(LogParts(log.ring, 0).write, b"", [(name, pieces)]))
+        assert part == replace(describe(b"".join(pieces), part.last_offset, 0, ()), name=name)
+        written.append(part)
+        offset = part.last_offset + 1
+    heads = [each[: batches.HEADER_SIZE] for run in runs for each in run]
+    return commands.AppendParts([commands.Append(each, log.policy) for each in heads], written)
+
+
+@pytest.mark.parametrize(
+    "meanwhile",
+    ["nothing", "a transaction", "another batch", "the first batch", "a reservation"],
+)
+def test_parts_are_appended_only_if_their_batches_get_the_same_offsets(new_log, meanwhile):
+    log = new_log(segment_bytes=1 << 30)
+    sent = [batch((b"k", b"%d" % number), producer=(7, 0, number)) for number in range(3)]
+    command = write_parts(log, sent[:2], sent[2:])
     if meanwhile == "another batch":
-        before = [b"other"]
         log.append((b"k", b"other"))
-    elif meanwhile == "the first batch":  # The bounds agree, but one batch has a row already.
+    elif meanwhile == "the first batch":
         log.run_command(commands.Append(sent[0], log.policy))
     elif meanwhile == "a transaction":  # It has no batch yet, and so is not in the way.
         log.run_command(commands.OpenTransaction(TransactionRef("id", 1, 0, 1, 1 << 50)))
+    elif meanwhile == "a reservation":
+        log.run_command(commands.Reserve(1))
+    before = dict(log.rows)
 
-    program = [
-        *(commands.Append(each, log.policy) for each in sent),
-        commands.MoveAppended(part),
-    ]
-    log.run(commands.encode(program))
+    if meanwhile in ("nothing", "a transaction"):
+        log.run_command(command).checked()
+        assert [each.value for each in log.read()] == [b"0", b"1", b"2"]
+        assert log.run_command(commands.Append(sent[1], log.policy)).offset == 1
+    else:
+        assert log.run_command(command).code
+        assert log.rows == before
     log.pass_time(5_000)
-
-    assert [each.value for each in log.read()] == [*before, b"0", b"1"]
-    assert len(parts_of(log)) == (meanwhile in ("nothing", "a transaction"))
     check_books(log)
+
+
+@pytest.mark.parametrize("last", [0, 5], ids=["a repeat", "a gap"])
+def test_one_wrong_sequence_leaves_all_the_parts_unappended(new_log, last):
+    log = new_log(segment_bytes=1 << 30)
+    command = write_parts(log, *([batch(b"v", producer=(7, 0, each))] for each in (0, 1, last)))
+    before = dict(log.rows)
+    assert log.run_command(command).code
+    assert log.rows == before
+
+
+def test_appended_parts_reserve_new_names_for_the_next(new_log):
+    log = new_log(segment_bytes=1 << 30)
+    command = replace(write_parts(log, [batch(b"v")]), reserves=2)
+    reply = log.run_command(command).checked()
+    assert [name.number for name in reply.reserved] == [1, 2]
+    log.pass_time(5_000)
+    check_books(log)
+
+
+@pytest.mark.parametrize(
+    ("bytes_max", "parts_max", "count"), [(MIB, 32, 5), (MIB, 3, 3), (MIB, 1, 1), (150, 32, 2)]
+)
+def test_a_read_takes_the_next_parts_as_far_as_they_fit(new_log, bytes_max, parts_max, count):
+    log = new_log(segment_bytes=1 << 30)
+    log.run_command(write_parts(log, *([batch(b"%d" % number)] for number in range(5))))
+    reply = log.ask(Read(0, bytes_max, parts_max=parts_max))
+    found = records_in(b"".join((reply.records, *reply.next_records)))
+    assert [each.offset for each in found] == list(range(count))
+    assert reply.offset == count
+
+
+def test_a_read_ends_before_a_missing_part_and_the_next_one_fails(new_log):
+    log = new_log(segment_bytes=1 << 30)
+    log.run_command(write_parts(log, *([batch(b"%d" % number)] for number in range(4))))
+    del log.ring.rows[sorted(log.ring.rows)[2]]
+    reply = log.ask(Read(0, MIB, parts_max=32))
+    assert (len(reply.next_records), reply.offset) == (1, 2)
+    with pytest.raises(RequestFailed):
+        log.ask(Read(2, MIB, parts_max=32))

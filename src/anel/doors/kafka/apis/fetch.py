@@ -84,6 +84,8 @@ FETCH = Api(
 )
 _TOPIC_IDS_SINCE = 13
 _BATCHES_AT_ONCE = 6_144  # Of the logs that are read concurrently: about 12 ms.
+_PARTS_AT_ONCE = 160  # The same for parts: five of KAFKA_LARGE_BYTES from each log.
+_READ_PARTS_MAX = 32  # Of one log, whose parts are smaller if its `segment.bytes` is.
 
 
 @dataclass(slots=True)
@@ -195,8 +197,11 @@ class _Fetch:
                 reads.append((each, command))
         if reads:  # A node may evaluate all of them in one turn of its loop.
             share = min(_BATCHES_AT_ONCE // len(reads), KAFKA_READ_BATCHES_MAX)
+            parts = min(_PARTS_AT_ONCE // len(reads), _READ_PARTS_MAX)
             steps = [
-                partial(self._read_one, each, replace(command, batches_max=share))
+                partial(
+                    self._read_one, each, replace(command, batches_max=share, parts_max=parts)
+                )
                 for each, command in reads
             ]
             await at_once(self._broker, steps)
@@ -215,21 +220,21 @@ class _Fetch:
             partition.error = partition_error(self._broker, partition.topic, raised, READ_AGAIN)
 
     def _keep(self, partition: _Partition, reply: Reply) -> None:
-        size_bytes = len(reply.records)
+        size_bytes = len(reply.records) + sum(map(len, reply.next_records))
         if reply.part is not None:  # It was loaded whole.
-            self._unused_bytes += reply.part.size_bytes - size_bytes
+            self._unused_bytes += reply.part.size_bytes - len(reply.records)
         # Only the first batch of a response may exceed the limits (KIP-74).
         if not self.size_bytes or size_bytes <= min(self._room_bytes, partition.room_bytes):
-            records = reply.records
-            if not records and not partition.records and reply.offset > partition.offset:
-                records = _empty_batch(reply.offset - 1)
-            if records:
-                partition.records.append(records)
+            if size_bytes:
+                partition.records += reply.records, *reply.next_records
+            elif not partition.records and reply.offset > partition.offset:
+                partition.records.append(empty := _empty_batch(reply.offset - 1))
+                size_bytes = len(empty)
             partition.aborted |= dict.fromkeys(reply.aborted)
             partition.offset = reply.offset
-            partition.room_bytes -= len(records)
-            self._room_bytes -= len(records)
-            self.size_bytes += len(records)
+            partition.room_bytes -= size_bytes
+            self._room_bytes -= size_bytes
+            self.size_bytes += size_bytes
         else:
             self._unused_bytes += size_bytes
         partition.is_full = partition.offset < reply.visible_end(
@@ -254,7 +259,7 @@ class _Fetch:
             "last_stable_offset": bounds.stable,
             "log_start_offset": bounds.start,
             "aborted_transactions": aborted if self._is_committed else None,
-            "records": b"".join(partition.records),
+            "records": partition.records,
         }
 
 

@@ -48,7 +48,7 @@ def log_program(
 async def run_command(ring: Ring, key: bytes, command: Command) -> Reply:
     """Run one command in a program of its own. The caller announces what it has changed."""
     answer = await ring.run(*log_program(ring.backend, key, [command]))
-    return commands.decode_reply(commands.split_replies(answer)[0])
+    return commands.decode_replies(answer)[0]
 
 
 def stable_batches(reply: Reply) -> list[tuple[batches.Header, bytes, bool]]:
@@ -143,7 +143,10 @@ class Logs:
         token = self._ends[key] = object()
         begun_ns = self._ring.backend.now_ns()
         reply = await self._run(key, command)
-        while not (reply.code or reply.records) and reply.offset > command.offset:
+        while (
+            not (reply.code or reply.records or reply.next_records)
+            and reply.offset > command.offset
+        ):
             command = replace(command, offset=reply.offset)
             reply = await self._run(key, command)
         if not reply.code and self._ends.get(key) is token:

@@ -42,12 +42,14 @@ def evaluate(payload: bytes, rows: Mapping[bytes, bytes], moment: Moment) -> Out
                 if stored.get(DUE, int) is not None:
                     stored.delete(DUE)
                 raise moving.overtaken()
-            if moment.is_full and isinstance(command, commands.Append):
+            if moment.is_full and isinstance(command, (commands.Append, commands.AppendParts)):
                 raise KafkaError(Code.KAFKA_STORAGE_ERROR, NoSpace().text)
             reply = _run(log, command)
             is_changed |= not isinstance(command, commands.READ_ONLY)
         except KafkaError as refusal:
             reply = Reply(refusal.code, refusal.message)
+            if isinstance(command, commands.AppendParts):  # It may be half done.
+                return Outcome(commands.encode([reply]), ())
         reply.start, reply.end, reply.stable = head.start, head.end, head.stable
         reply.size_bytes = head.size_bytes
         replies.append(reply)
@@ -102,8 +104,8 @@ def _run(log: Log, command: Command) -> Reply:
                 return Reply(reserved=moving.reserve(log, count))
         case commands.Move():
             moving.move(log, command)
-        case commands.MoveAppended(part):
-            moving.move_appended(log, part)
+        case commands.AppendParts():
+            return Reply(reserved=moving.append_parts(log, command))
         case commands.ReplaceParts():
             moving.replace_parts(log, command)
     return Reply()

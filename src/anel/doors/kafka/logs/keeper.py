@@ -99,7 +99,7 @@ class Keeper:
         """Reserve names for parts, and only then store them."""
         names = (await self.ask(commands.Reserve(len(nameless)))).reserved
         named = list(zip(names, nameless, strict=True))
-        await self.parts.write(self._key, [(name, data) for name, (_, data) in named])
+        await self.parts.write(self._key, [(name, [data]) for name, (_, data) in named])
         return [replace(part, name=name) for name, (part, _) in named]
 
     async def read_part(self, part: Part) -> bytes:

@@ -256,9 +256,6 @@ class LogRows(ObjectRows):
         value = appended_ms.to_bytes(8, "big"), *pieces
         self._batches[batch_row(last_offset)] = row.one_cell_row(_SHAPE, self.timestamp, value)
 
-    def forget_new_batches(self) -> None:
-        self._batches.clear()
-
     def delete_batch(self, header: Header) -> None:
         last_offset = header.last_offset
         abort = abort_row(header.producer_id, last_offset)
