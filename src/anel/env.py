@@ -62,6 +62,12 @@ class Env(Protocol):
             guarantee delivery.
         """
 
+    def prepare_reply(self, peer: NodeId, message: bytes) -> Callback:
+        """Return a function that sends a small message, and that any thread may call.
+
+        It may spare the node's own thread a wake-up. The message may pass earlier ones, and be lost.
+        """
+
     def is_linked(self, peer: NodeId) -> bool:
         """Return whether a link to a peer is open; it may be one whose packets are lost."""
 

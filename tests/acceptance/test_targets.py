@@ -30,8 +30,8 @@ from tests.process.kit.waiting import HANG_SECONDS
 
 
 @pytest.fixture(scope="module")
-def release_0_13(tmp_path_factory):
-    return sources(tmp_path_factory.mktemp("old"), RELEASE_0_13)
+def release_0_14(tmp_path_factory):
+    return sources(tmp_path_factory.mktemp("old"), RELEASE_0_14)
 
 
 def command_in(release):
@@ -120,8 +120,8 @@ def files_in(folder):
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-def test_release_0_13_refuses_new_backups_and_changes_nothing(tmp_path, release_0_13, key):
-    old_anel, kept = command_in(release_0_13), tmp_path / "kept"
+def test_release_0_14_refuses_new_backups_and_changes_nothing(tmp_path, release_0_14, key):
+    old_anel, kept = command_in(release_0_14), tmp_path / "kept"
     targets = [kept / "plain"], [kept / "encrypted", "--key-file", key]
     kept.mkdir()
     with Ring(tmp_path / "data", 1, has_roles=False) as ring:
@@ -129,7 +129,7 @@ def test_release_0_13_refuses_new_backups_and_changes_nothing(tmp_path, release_
         for target in targets * 2:
             ring.anel("backup", "--target", *target)
     before = files_in(kept)
-    with Ring(tmp_path / "old", 1, sources=release_0_13, has_roles=False) as ring:
+    with Ring(tmp_path / "old", 1, sources=release_0_14, has_roles=False) as ring:
         commands = [("backup", "prune", *target, "--keep", 1) for target in targets]
         for source in ([kept / "local"], *targets):
             commands.append(("restore", *source, "--data", ring.data))
@@ -163,9 +163,9 @@ def test_the_commands_refuse_a_running_ring_of_release_0_14(tmp_path):
     assert (files_in(target), files_in(new)) == (before, {})
 
 
-def test_the_twin_of_a_backup_with_paxos_rounds_switches_to_groups(tmp_path, release_0_13):
+def test_the_twin_of_a_backup_with_paxos_rounds_switches_to_groups(tmp_path, release_0_14):
     options = "--agreement", "rounds"
-    with Ring(tmp_path / "data", 3, *options, sources=release_0_13, has_roles=False) as ring:
+    with Ring(tmp_path / "data", 3, *options, sources=release_0_14, has_roles=False) as ring:
         with redis.Redis(*ring.clients().address("resp")) as door:
             door.incrby("count", 7)
         ring.anel("backup", "--to", tmp_path / "backup")

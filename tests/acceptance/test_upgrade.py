@@ -126,16 +126,16 @@ def digests(folder):
         "branch {new} --from target",
     ],
 )
-def test_0_13_refuses_the_upgraded_folders_and_their_backups_and_changes_nothing(
+def test_0_14_refuses_the_upgraded_folders_and_their_backups_and_changes_nothing(
     from_0_14, tmp_path, command
 ):
-    """It is the last release that lacks data format 9."""
+    """It is the last release that lacks data format 10."""
     folder, before = from_0_14.folder, digests(from_0_14.folder)
     words = command.format(offset=own_offset(3), new=tmp_path / "new").split()
     refused = subprocess.run(
         [sys.executable, "-c", WITH_US + REAL, *words],
         cwd=folder,
-        env=environment() | {"PYTHONPATH": str(sources(tmp_path, RELEASE_0_13))},
+        env=environment() | {"PYTHONPATH": str(sources(tmp_path, RELEASE_0_14))},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
@@ -144,9 +144,7 @@ def test_0_13_refuses_the_upgraded_folders_and_their_backups_and_changes_nothing
     )
     print(refused.stdout)
     assert refused.returncode != 0
-    # A node reads its settings first, and those that `anel up` writes have a value that it lacks.
-    reason = "aws.accept_unenforced_settings" if words[0] == "node" else "format"
-    assert reason in refused.stdout
+    assert "format" in refused.stdout
     assert "Traceback" not in refused.stdout
     assert digests(folder) == before
 

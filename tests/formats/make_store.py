@@ -2,12 +2,13 @@
 
 Run once by each release that writes what no sample has yet: python -m tests.formats.make_store NAME
 It leaves `NAME/` as a killed process would (rows in an sstable, in a blob file and in the commit
-log, leaves at a checkpoint and dirty ones) and `NAME.json`: what must be read from it. A name
+log, a state in the journal, leaves at a checkpoint and dirty ones) and `NAME.json`: what must be read from it. A name
 begins with `store-` and the format's number.
 """
 
 import hashlib
 import json
+import os
 import shutil
 import sys
 import tempfile
@@ -19,9 +20,11 @@ from anel.data.row import Entry, Kind
 from anel.storage.rocks import RocksStore
 from anel.storage.rocks_options import STATES_FAMILY
 from anel.storage.syncer import ImmediateSyncer
+from tests.kit.journals import journaled_store
 
 HERE = Path(__file__).parent
 PLAIN, WITH_TOMBSTONES, PARTS = b"p" * 16, b"t" * 16, b"f" * 16
+JOURNAL_BYTES = 1_052_672
 LONG = 1_000  # Of such values a hash is kept.
 NOT_DATA = ("LOG", "LOG.old*", "LOCK", "OPTIONS-*", "IDENTITY", "*.json", "options")
 
@@ -120,13 +123,21 @@ def _die(error: BaseException) -> None:
     raise error
 
 
+def copy_sample(name: str, to: Path) -> Path:
+    """Copy a sample, and give its journal back the zeros at its end."""
+    shutil.copytree(HERE / name, to)
+    if (journal := to / "live/journal").exists():
+        os.truncate(journal, JOURNAL_BYTES)
+    return to
+
+
 def main(name: str) -> None:
     """Make both."""
     made = HERE / name
     shutil.rmtree(made, ignore_errors=True)
     changes = mutations()
-    with tempfile.TemporaryDirectory() as folder:
-        store = open_store(Path(folder))
+    with tempfile.TemporaryDirectory() as folder, journaled_store(Path(folder)) as journaled:
+        store = journaled.store
         for change in changes[:12]:
             store.apply(change)
         store.put_metas([(b"clock", b"\x01"), (b"hint/1", b"\xff")])
@@ -138,11 +149,16 @@ def main(name: str) -> None:
             store.apply(change)
         write_parts(store)
         store.put_meta(b"ring", b"view")
+        journaled.put(b"group/stale", b"entry")
+        store.write_rows({}, [(b"group/stale", None)])
         store.when_durable(lambda: None)
+        journaled.put(b"group/journaled", b"entry")
         shutil.copytree(folder, made, ignore=shutil.ignore_patterns(*NOT_DATA))
+        journal = made / "live/journal"
+        journal.write_bytes(journal.read_bytes().rstrip(b"\0"))
+        journaled.store_all()
         text = json.dumps(content(store), indent=1)
         (HERE / f"{name}.json").write_text(text + "\n")
-        store.close()
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 
 import json
 import math
-import shutil
 from pathlib import Path
 
 import pytest
@@ -14,14 +13,14 @@ from anel.storage.integrity.file_checks import flaws_of
 from anel.storage.layout.formats import StoreFormat
 from anel.storage.rocks_files.parity import update_parity
 from tests.formats.make_samples import RELEASES, archive_of, unpack
-from tests.formats.make_store import HERE, content, open_store
+from tests.formats.make_store import HERE, content, copy_sample, open_store
 
 STORES = sorted(path.stem for path in HERE.glob("store-*.json"))
 
 
 @pytest.mark.parametrize("name", STORES)
 def test_a_store_of_this_format_holds_what_was_written(tmp_path: Path, name: str) -> None:
-    shutil.copytree(HERE / name, tmp_path / "store")
+    copy_sample(name, tmp_path / "store")
     store = open_store(tmp_path / "store")
     assert (store.recovering, store.damage) == (False, "")
     while store.work(1):
@@ -32,7 +31,7 @@ def test_a_store_of_this_format_holds_what_was_written(tmp_path: Path, name: str
 
 @pytest.mark.parametrize("name", STORES)
 def test_the_scrub_finds_no_flaw_in_the_files_of_this_format(tmp_path: Path, name: str) -> None:
-    live = shutil.copytree(HERE / name, tmp_path / "store") / "live"
+    live = copy_sample(name, tmp_path / "store") / "live"
     open_store(live.parent).close()
     update_parity(live, math.inf, lambda: True)
     for path in (*live.glob("db/*.sst"), *live.glob("db/*.blob")):

@@ -11,7 +11,7 @@ from functools import partial
 
 from anel.env import NodeId
 from anel.internode.messages import MessageType
-from anel.limits import GROUP_ENTRY_BYTES_MAX
+from anel.limits import GROUP_ENTRY_BYTES_MAX, JOURNAL_VALUE_BYTES_MAX
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.member import Member
 from anel.raft.messages import (
@@ -60,7 +60,8 @@ class Follower:
     def on_append(self, peer: NodeId, message: bytes) -> None:
         """Check the previous entry, append the new one if any, and reply after the fsync."""
         _, _, term, prev_index, prev_term, committed = APPEND.unpack_from(message)
-        log = self.member.log
+        member = self.member
+        log = member.log
         if not self.follow(peer, term):
             # The sender may lead the present term too, and then takes the index as a hint.
             self._reply(peer, log.term, log.last, status=False)
@@ -68,23 +69,29 @@ class Follower:
         if prev_index > log.last or log.needs_snapshot:
             self._reply(peer, term, log.last, status=NEEDS_SNAPSHOT * log.needs_snapshot)
             return
-        index = prev_index
+        index, entry = prev_index, message[APPEND.size :]
         if prev_index >= log.applied:
             if log.term_at(prev_index) != prev_term:
                 self._reply(peer, term, max(prev_index - 1, log.applied), status=False)
                 return
-            if len(message) > APPEND.size:
-                if self.member.host.batch.is_backlogged or self._stands_aside():
+            if entry:
+                if member.host.batch.is_backlogged or self._stands_aside():
                     return  # The leader resends it once the disk keeps up, or has room.
                 index += 1
-                if not self._append(index, message[APPEND.size :]):
+                if index > log.last and self._append_journaled(peer, index, entry):
+                    member.matched = index
+                    member.commit_later(min(committed, index), len(entry))
+                    return
+                if not self._append(index, entry):
                     self._reply(peer, term, prev_index, status=LACKS_ROWS)
                     return
         else:  # Applied entries are committed, so they match.
             index = log.applied
-        member = self.member
         member.matched = max(member.matched, index)
-        member.commit(min(committed, member.matched))
+        if entry:
+            member.commit_later(min(committed, member.matched), len(entry))
+        else:
+            member.commit(min(committed, member.matched))
         member.host.batch.when_synced(
             partial(self._reply, peer, term, index, status=True, applied=log.applied)
         )
@@ -92,6 +99,19 @@ class Follower:
     def _stands_aside(self) -> bool:
         host = self.member.host
         return host.room.stands_aside(host.self_id, self.member.group.members)
+
+    def _append_journaled(self, leader: NodeId, index: int, entry: bytes) -> bool:
+        """Append a small entry through the journal, whose thread then sends the acknowledgement."""
+        member = self.member
+        host, log = member.host, member.log
+        if len(entry) > JOURNAL_VALUE_BYTES_MAX or host.store.journal is None:
+            return False
+        # The journal syncs no rows, so this reply reports none as applied.
+        kind = MessageType.GROUP_APPEND_REPLY
+        reply = APPEND_REPLY.pack(kind, member.group.id, log.term, index, True, 0)
+        return log.append_journaled(
+            entry, items_in(entry), host.env.prepare_reply(leader, reply)
+        )
 
     def _append(self, index: int, entry: bytes) -> bool:
         log = self.member.log

@@ -23,9 +23,9 @@ from anel.storage.layout.file_names import STORE as STORE
 from anel.system.files import PRIVATE_FOLDER, sync_folder, user_id
 from anel.system.paths import exists
 
-# Format 2 has the fields of format 1. It goes with data format 9, so that a release which cannot
-# open the store refuses the folder before it counts a generation.
-FORMAT = 2
+# All formats have the same fields. The number rises with the store's format, so that a release which
+# cannot open the store refuses the folder before it counts a generation.
+FORMAT = 3
 NODE_ID_SIZE = 16
 _NAME = "node.json"
 
@@ -307,7 +307,7 @@ def identity_in(data: Path) -> Identity | None:
     try:
         kept = json.loads(path.read_bytes())
         found = kept["format"]
-        if found in (1, FORMAT):
+        if found in range(1, FORMAT + 1):
             node = NodeId(bytes.fromhex(kept["node_id"]))
             return Identity(
                 node,

@@ -435,9 +435,7 @@ class Scripted(Storm):
         verdict = super()._judge(healed_ms)
         self.world.run(self.quiet_ms)
         verdict.complaints += self._disagreements()
-        verdict.complaints += (
-            f"a sound store was set aside: {it}" for it in self.ring.wrongly_set_aside
-        )
+        verdict.complaints += self.ring.violations
         for machine in self.ring.present:
             node = machine.node
             if node is not None and node.malformed:

@@ -6,6 +6,7 @@ states     m name -> value              the node's named states (`Store`'s `meta
            c ...                        see anel.storage.large_rows
            u, v, w ...                  see anel.storage.parts.states
            x table ...                  index entries derived from records: see `Store.derive`
+           j -> number                  see anel.storage.journal.records
            r -> damage                  the store is recovering, and why
 """
 

@@ -25,6 +25,9 @@ from anel.errors import DiskFailed, Overloaded
 from anel.storage.commit import Durability, GroupCommit
 from anel.storage.integrity.named_states import declared
 from anel.storage.integrity.triage import Condition, Triage
+from anel.storage.journal.memory import MemoryJournal
+from anel.storage.journal.records import POSITION_STATE, replay
+from anel.storage.journal.writer import Journal
 from anel.storage.key_spaces import ENTRY_STATE, META, RECOVERING
 from anel.storage.large_rows import CHANGE_STATE, NUMBER_SIZE
 from anel.storage.parts.disk import MemoryDisk
@@ -111,6 +114,9 @@ class MemoryStore(RecordStore):
         commit = GroupCommit(durability, fatal or _raise, now_ns=now_ns)
         super().__init__(now_ns, commit, triage or Triage(now_ns), self.disk, _Filer(self))
         self.commit.begin_with(self._begin_sync, lambda: bool(self.undo))
+        self.journal_disk = MemoryJournal(self._sync_journal, now_ns)
+        if durability == "group" and sync is not None:
+            self.journal = Journal(self.journal_disk, commit, self.has_room)
         self._get = self._records.values.get
 
     # Simulation of crashes and faults.
@@ -125,7 +131,7 @@ class MemoryStore(RecordStore):
         """Return the store that a process started after a crash would find.
 
         It holds everything that a completed sync covered, a random prefix of the changes after
-        that, and nothing else. This store must not be used any more.
+        that, and what its journal has. This store must not be used any more.
         """
         self.close(flush=False)
         kept = random.randint(0, len(self.undo))
@@ -135,6 +141,7 @@ class MemoryStore(RecordStore):
                     where.remove(key)
                 else:
                     where.put(key, old)
+        self.journal_disk.lose_power(random)
         return self._successor(sync, fatal)
 
     def reopen(
@@ -152,6 +159,9 @@ class MemoryStore(RecordStore):
         """Return the store that a process would find if all writes so far had been synced."""
         store = MemoryStore(self._now_ns, durability=self.commit.durability, sync=self.sync)
         records, states = dict(self._records.values), dict(self._states.values)
+        if self.journal is not None:
+            states |= self.journal.unstored
+            states.pop(POSITION_STATE, None)
         store.disk.files = dict(self.disk.files)
         store.adopt(SortedMap(records), SortedMap(states), set(self._faults.rotten))
         return store
@@ -248,6 +258,7 @@ class MemoryStore(RecordStore):
         if flush and not self.is_halted:
             self.upkeep.checkpoint_all()
             self.undo.clear()
+            self.journal_disk.finish()
         self._is_open = False
 
     # The abstract methods of `RecordStore`.
@@ -401,6 +412,26 @@ class MemoryStore(RecordStore):
         else:
             self.sync(complete)
 
+    def _sync_journal(self, done: Callable[[], None]) -> None:
+        def complete() -> None:
+            if not self._is_open or self.commit.is_closed:
+                return
+            if self.fail_syncs is None:
+                done()
+            else:
+                self.commit.fail(self.fail_syncs)
+
+        if self.sync is None:
+            complete()
+        else:
+            self.sync(complete)
+
+    def _replay_journal(self) -> None:
+        if (position := self._states.values.get(POSITION_STATE)) is not None:
+            for name, value in replay(bytes(self.journal_disk.data), position).states:
+                self._states.put(name, value)
+            self._states.remove(POSITION_STATE)
+
     def _forget_undo(self, covered: int) -> None:
         count = covered - self._undo_first
         if count > 0:
@@ -419,6 +450,7 @@ class MemoryStore(RecordStore):
         if self.found_corrupt:
             store.start_recovering(self.damage)
         else:
+            self._replay_journal()
             store.disk.files = dict(self.disk.files)
             store.adopt(self._records, self._states, set())
             store._inherit(self._faults)

@@ -8,6 +8,10 @@ size. Two slots are written alternately, so a torn write spoils only one::
 
     slot = magic(8) count(8) sequence(8) manifest(8) manifest_size(8) crc32(4)     at 0 and 512
 
+The journal's thread notes its own syncs in two further slots (`anel.storage.journal.file`)::
+
+    slot = number(8) crc32(4)                                                      at 1024 and 1536
+
 Source: CORRECTNESS 6.
 """
 
@@ -27,6 +31,7 @@ from anel.system.files import open_descriptor, sync_file, write_at
 _MAGIC = b"ANELSYN1"  # On disk since format 1: never change.
 _SLOT = Struct(">8sQQQQ")
 _CRC = Struct(">I")
+_JOURNAL_SLOT = Struct(">QI")
 _SLOT_STRIDE = 512  # A disk sector: slots never share one.
 # Of the sync marker file; syncing it each time would double the fsyncs.
 SYNC_PERIOD_NS = 1_000_000_000
@@ -58,6 +63,25 @@ def read_mark(path: Path, *, raises_eio: bool = False) -> Mark | None:
         if body[:8] == _MAGIC and crc == _CRC.pack(zlib.crc32(body)):
             marks.append(Mark._make(_SLOT.unpack(body)[1:]))
     return max(marks, default=None)
+
+
+def read_journal_mark(path: Path) -> int:
+    """Return the number of the journal's last record that is known to be synced, or 0."""
+    data, numbers = _readable_bytes(path, raises_eio=True), [0]
+    for at in (2 * _SLOT_STRIDE, 3 * _SLOT_STRIDE):
+        slot = data[at : at + _JOURNAL_SLOT.size]
+        if slot == _journal_slot(number := int.from_bytes(slot[:8])):
+            numbers.append(number)
+    return max(numbers)
+
+
+def write_journal_mark(file: int, number: int, count: int) -> None:
+    """Note that the journal's sync with this count has covered a record, without an fsync."""
+    write_at(file, _journal_slot(number), (2 + count % 2) * _SLOT_STRIDE)
+
+
+def _journal_slot(number: int) -> bytes:
+    return _JOURNAL_SLOT.pack(number, zlib.crc32(number.to_bytes(8)))
 
 
 def manifest_in_use(database: Path, *, raises_eio: bool = False) -> int:

@@ -62,6 +62,11 @@ if sys.platform == "win32":
 else:
     read_at, write_at = os.pread, os.pwrite
 
+if sys.platform == "linux":
+    sync_data = os.fdatasync  # It skips the file's times, and so the file system's own journal.
+else:
+    sync_data = os.fsync
+
 
 def open_uncached(path: StrPath) -> BinaryIO:
     """Open a file for one sequential read from the disk, which neither uses nor fills the cache.

@@ -627,15 +627,16 @@ def test_damage_in_an_older_backup_is_reported_until_it_is_gone(root):
     assert suspects("6", None) == 0
 
 
-def test_entries_of_formats_1_and_3_are_read_and_a_later_one_stops_a_prune(tmp_path):
+def test_entries_of_earlier_formats_are_read_and_a_later_one_stops_a_prune(tmp_path):
     repository = Repository(FolderTarget(tmp_path))
     for name in "12":
         add(repository.target, name, name.encode())
-    assert json.loads(repository.target.read("backups/2.json"))["format"] == 3
+    assert json.loads(repository.target.read("backups/2.json"))["format"] == 4
     entry = repository.entry("1")
-    repository.target.write("backups/1.json", seal(entry, 1))
-    assert repository.entry("1") == entry
-    repository.target.write("backups/1.json", seal(entry, 4))
+    for earlier in (1, 3):
+        repository.target.write("backups/1.json", seal(entry, earlier))
+        assert repository.entry("1") == entry
+    repository.target.write("backups/1.json", seal(entry, 5))
     with pytest.raises(CommandFailed, match="has a format unknown to this release"):
         prune(repository, Keep(1))
     assert repository.names() == ["1", "2"]

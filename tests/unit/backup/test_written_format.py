@@ -44,7 +44,7 @@ def test_a_store_is_raised_before_its_first_write(tmp_path, recorded, is_damaged
     if is_damaged:
         (node.live / "synced").unlink()
     with closing(open_store(node.home / "store")) as store:
-        assert (node.home / "store/FORMAT").read_text() == "anel store format 5\n"
+        assert (node.home / "store/FORMAT").read_text() == "anel store format 6\n"
         assert store.recovering == is_damaged
 
 
@@ -62,7 +62,7 @@ def test_a_store_that_cannot_be_raised_stays_closed_and_whole(tmp_path, monkeypa
             open_store(root)
     assert recorded_format(root) == 3
     with closing(open_store(root)) as store:
-        assert (recorded_format(root), store.recovering) == (5, False)
+        assert (recorded_format(root), store.recovering) == (6, False)
 
 
 @each_format
@@ -70,9 +70,9 @@ def test_a_backup_and_a_twin_have_it_and_leave_their_source_as_it_is(tmp_path, r
     with_redis = encode(Schema({**schema().states, **redis_schema(1).states}))
     node = stopped_node(tmp_path, recorded, metas=[(b"schema", with_redis)])
     backup(str(node.home), None, str(tmp_path / "backup"), as_json=True)
-    assert numbers_in(tmp_path / "backup") == (7, 5)
+    assert numbers_in(tmp_path / "backup") == (9, 6)
     branch_ring(str(tmp_path / "twin"), str(node.home), as_json=True)
-    assert recorded_format(tmp_path / "twin/node0/store") == 5
+    assert recorded_format(tmp_path / "twin/node0/store") == 6
     StoreCopy(node.live / "db").close()
     assert recorded_format(node.home / "store") == recorded
 
@@ -83,7 +83,7 @@ def test_a_store_that_is_salvaged_in_place_has_it(tmp_path, recorded):
     node.flip(ROWS[b"k7"])
     node.salvage()
     assert (node.live / "LOST.txt").exists()
-    assert recorded_format(node.home / "store") == 5
+    assert recorded_format(node.home / "store") == 6
 
 
 @each_format
@@ -93,7 +93,7 @@ def test_a_salvaged_backup_has_its_own_number(tmp_path, recorded):
     for source in (None, tmp_path / "backup"):
         shutil.rmtree(tmp_path / "out", ignore_errors=True)
         node.salvage(source=source, to=tmp_path / "out", accept_older=True)
-        assert numbers_in(tmp_path / "out") == (8, 5)
+        assert numbers_in(tmp_path / "out") == (10, 6)
     assert recorded_format(node.home / "store") == recorded
 
 
@@ -105,11 +105,11 @@ def test_a_copy_that_has_lost_its_manifest_has_it(tmp_path):
         job.add_unlisted_copy(tmp_path / "backup" / node.home.name)
         job.copy()
         job.complete(job.judge(0, is_whole_ring=True), 0)
-    assert numbers_in(tmp_path / "out")[1] == 5
+    assert numbers_in(tmp_path / "out")[1] == 6
 
 
 def test_a_store_of_a_later_format_is_neither_backed_up_nor_salvaged(tmp_path):
-    node = stopped_node(tmp_path, 6)
+    node = stopped_node(tmp_path, 7)
     with pytest.raises(UnknownFormat):
         backup(str(node.home), None, str(tmp_path / "backup"), as_json=True)
     with pytest.raises(UnknownFormat):
@@ -117,16 +117,16 @@ def test_a_store_of_a_later_format_is_neither_backed_up_nor_salvaged(tmp_path):
 
 
 def test_manifests_of_all_formats_are_read_and_a_later_one_is_refused(tmp_path):
-    backup(str(stopped_node(tmp_path, 5).home), None, str(tmp_path / "backup"), as_json=True)
+    backup(str(stopped_node(tmp_path, 6).home), None, str(tmp_path / "backup"), as_json=True)
     (path,) = (tmp_path / "backup").rglob(MANIFEST)
 
     def read_as(number):
         path.write_text(json.dumps(json.loads(path.read_text()) | {"format": number}))
         return read_manifests(tmp_path / "backup")[0][path.parent]
 
-    assert [number for number in range(1, 9) if is_salvaged(read_as(number))] == [4, 6, 8]
+    assert [number for number in range(1, 11) if is_salvaged(read_as(number))] == [4, 6, 8, 10]
     with pytest.raises(CommandFailed, match="a format unknown to this release"):
-        read_as(9)
+        read_as(11)
 
 
 def test_tables_have_format_6_whatever_the_default_of_rocksdb(tmp_path):

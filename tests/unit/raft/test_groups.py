@@ -275,7 +275,7 @@ def test_what_was_deleted_leaves_every_disk() -> None:
     town.run(0, b"set", tag, b"1")
     assert town.run(1, b"del", tag) == b":1\r\n"
     table = table_of(town.node(0))
-    assert town.ring.machines[0].store.summary(table.id).rows == 1
+    assert town.node(0).store.summary(table.id).rows == 1
     for index in range(3):
         town.node(index).purging.interval_s = 1
         town.node(index).purging.settle_us = 0

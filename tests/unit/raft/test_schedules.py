@@ -160,9 +160,13 @@ def leader_writes_alone(_: Patch) -> list[str]:
 
 
 def writes_are_answered_early(patch: Patch) -> None:
-    patch.setattr(
-        Replicator, "_update_match_index", lambda it, _, index: it.member.commit(index)
-    )
+    real = Replicator.append
+
+    def append(replicator: Replicator, *given: Any) -> None:
+        real(replicator, *given)
+        replicator.member.commit(replicator.member.log.last)
+
+    patch.setattr(Replicator, "append", append)
 
 
 def deposed_leader_has_a_tail(_: Patch) -> list[str]:

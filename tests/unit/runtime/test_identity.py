@@ -35,9 +35,9 @@ def test_the_rings_name_never_changes(tmp_path: Path) -> None:
 
 
 def test_another_releases_folder_is_refused_untouched(tmp_path: Path) -> None:
-    text = json.dumps({"format": 3, "something": "else"})
+    text = json.dumps({"format": 4, "something": "else"})
     (tmp_path / "node.json").write_text(text)
-    with pytest.raises(UnknownFormat, match="format 3 and this release reads up to 2"):
+    with pytest.raises(UnknownFormat, match="format 4 and this release reads up to 3"):
         begin_generation(tmp_path, "anel", None)
     assert (tmp_path / "node.json").read_text() == text
 

@@ -51,7 +51,11 @@ from anel.repair.purging import Kept, Phase, unpack_kept
 from anel.repair.serial_purging import META as SERIAL_PURGE_META
 from anel.ring.ring import META as RING_META
 from anel.storage.checkpoint import copy_checkpoint, copy_database, fingerprint
+from anel.storage.damaged.new_database import NewDatabase
 from anel.storage.folder import recorded_format, write_durably
+from anel.storage.integrity.failures import with_rereads
+from anel.storage.journal.file import JournalSnapshot, Recovery
+from anel.storage.journal.records import POSITION_STATE
 from anel.storage.layout.file_names import DAMAGED, DATABASE, LIVE, PARTS, STORE
 from anel.storage.parts.copies import damage_text, link_listed, link_parts
 from anel.storage.parts.folder import name_of
@@ -281,11 +285,32 @@ def _copy_store(database: Path, target: Path) -> None:
     parts = database.with_name(PARTS)
     try:
         with held(parts):
+            journal = with_rereads(lambda: JournalSnapshot(database.parent))
             copy_database(database, target / DATABASE)
             with closing(StoreCopy(target / DATABASE)) as store:
                 link_listed(parts, target / PARTS, store.listed_parts())
+                position = store.read_state(POSITION_STATE)
     except OSError as error:
-        raise DiskFailed(f"the files in {parts} cannot be copied: {error}") from error
+        raise DiskFailed(f"the files in {database.parent} cannot be copied: {error}") from error
+    if position is not None:
+        _add_journal(journal.after(position), database.parent, target)
+
+
+def _add_journal(recovery: Recovery, live: Path, target: Path) -> None:
+    """Give a copy the log entries that only the journal of a killed or running node has."""
+    if recovery.damage:
+        raise CommandFailed(
+            f"the store in {live} is damaged: {recovery.damage}. Start its node, which recovers "
+            f"from the other replicas. If there are none, {AFTER_DAMAGE}"
+        )
+    if not recovery.states:
+        return
+    try:
+        with NewDatabase(target) as copy:
+            for name, value in recovery.states:
+                copy.states.put(name, value)
+    except Exception as error:  # rocksdict raises plain Exceptions.
+        raise DiskFailed(f"the journal in {live} cannot be copied: {error}") from error
 
 
 def _back_up(source: Path, target: Path, instant: Instant | None = None) -> _Copy:

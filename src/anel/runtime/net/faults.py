@@ -14,7 +14,7 @@ from typing import Any, cast
 import msgspec
 
 from anel.config import Strict
-from anel.env import NodeId
+from anel.env import Callback, NodeId
 from anel.errors import DiskFailed
 from anel.internode.handshake import Hello
 from anel.limits import PEER_QUEUE_BYTES_MAX
@@ -105,6 +105,12 @@ class FaultyTransport(Transport):
         self._late.append((due, peer, message))
         self._late_bytes += len(message)
         return True
+
+    def prepare_reply(self, peer: NodeId, message: bytes) -> Callback | None:
+        """Leave the reply to `send` while any fault is injected."""
+        if self.drop or self.delay_ms or self.cut_links:
+            return None
+        return super().prepare_reply(peer, message)
 
     def _send_late(self) -> None:
         late, now = self._late, self._loop.time()

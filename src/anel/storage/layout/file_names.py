@@ -24,6 +24,7 @@ DATABASE = "db"  # RocksDB.
 PARTS = "parts"  # The large parts of objects, files and logs (`anel.storage.parts.folder`).
 PARITY = "parity"  # Lets a salvage repair a table (`anel.storage.rocks_files.parity`).
 SYNCED = "synced"  # How far the last fsync reached (`anel.storage.sync_marker`).
+JOURNAL = "journal"  # Log entries that the database may lack. A clean stop removes it.
 LOGS = "logs"  # While RocksDB opens: its commit logs as they were found.
 DAMAGED = "DAMAGED"  # Exists after a process found damage, and describes it.
 SCRUB = "scrub.json"  # How far the scrub has come.

@@ -16,6 +16,7 @@ class StoreFormat(IntEnum):
     PART_FILES_AND_PACKED_HASHES = 3
     EXPIRING_FIELDS = 4  # Of hashes; also a ring view that keeps Redis in one Raft group.
     RAFT_ONLY = 5  # Data format 9: only Raft decides serial writes; Redis strings in pieces.
+    JOURNAL = 6  # Data format 10; also larger packed hashes, with patches.
 
 
 CURRENT_FORMAT = max(StoreFormat)

@@ -118,7 +118,7 @@ def request_ids_begin_again_after_a_restart(patch: Patch) -> None:
 def ack_before_sync(patch: Patch) -> None:
     real = GroupCommit.when_durable
 
-    def early(self: GroupCommit, callback: Callable[[], None], *, forced: bool) -> None:
+    def early(self: GroupCommit, callback: Callable[[], None], *, forced=False) -> None:
         if not forced:
             real(self, lambda: None, forced=False)
             callback()

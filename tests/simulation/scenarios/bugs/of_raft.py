@@ -16,6 +16,7 @@ from anel.simulation.script import Fault
 from anel.simulation.storms.conditional_script import draw_conditional_script
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.workloads.conditional_clients import Result, Workload, partition_of
+from anel.storage.records import RecordStore
 from tests.kit.groups import WAIT_MS, GroupRing
 from tests.kit.links import nothing, of_kind
 from tests.simulation.scenarios.bugs.bug import Bug
@@ -31,7 +32,17 @@ def forgotten(write, read):
     return []
 
 
-def the_power_fails_before_any_member_has_synced_a_write(_):
+def lose_power_everywhere(town):
+    for index in range(3):
+        town.stop(index, unsynced_stays=False)
+    for index in range(3):
+        town.ring.mend_disk(index)
+    town.ring.start_all()
+    assert town.world.run(WAIT_MS, town.leaders)
+
+
+def the_power_fails_before_any_member_has_synced_a_write(patch):
+    patch.setattr(RecordStore, "put_journaled", lambda *_: False)  # As for a large entry.
     town = GroupRing()
     town.add(0)
     logs, before = [town.member(index).log for index in range(3)], town.member(0).log.last
@@ -40,12 +51,7 @@ def the_power_fails_before_any_member_has_synced_a_write(_):
     write = town.ask(0, Add(1))
     assert town.world.run(WAIT_MS, lambda: all(log.last > before for log in logs))
     town.world.run(REPLIES_MS)
-    for index in range(3):
-        town.stop(index, unsynced_stays=False)
-    for index in range(3):
-        town.ring.mend_disk(index)
-    town.ring.start_all()
-    assert town.world.run(WAIT_MS, town.leaders)
+    lose_power_everywhere(town)
     return forgotten(write, town.get(0))
 
 
