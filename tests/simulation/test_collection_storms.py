@@ -12,8 +12,8 @@ from itertools import count
 import msgspec
 import pytest
 
-from anel.doors.kit.key_batcher import _KeyQueue
 from anel.doors.kit.polls.watches import LongPoll
+from anel.doors.resp.execution import batching
 from anel.doors.resp.execution.waiting import Blocked
 from anel.doors.resp.scripts.runner import _Running
 from anel.doors.resp.scripts.runs import Run
@@ -96,20 +96,20 @@ def script_answered_without_its_writes(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(_Running, "end", end)
 
 
-def a_line_runs_again_what_may_have_run(patch: pytest.MonkeyPatch) -> None:
-    real, answers = _KeyQueue._on_result, count()
+def a_batch_runs_again_what_may_have_run(patch: pytest.MonkeyPatch) -> None:
+    real, answers = batching._share_out, count()
 
-    def take(line: _KeyQueue, answer) -> None:
-        is_lost = len(line._running) > 1 and next(answers) % 3 == 0
-        real(line, InvalidRequest("too large") if is_lost else answer)
+    def share_out(batch, result):
+        is_lost = len(batch) > 1 and next(answers) % 3 == 0
+        return real(batch, InvalidRequest("too large") if is_lost else result)
 
-    patch.setattr(_KeyQueue, "_on_result", take)
+    patch.setattr(batching, "_share_out", share_out)
 
 
 @pytest.mark.parametrize(
     "plant",
     [
-        a_line_runs_again_what_may_have_run,
+        a_batch_runs_again_what_may_have_run,
         element_dropped_when_time_is_up,
         tried_again_after_an_unknown_outcome,
         script_answered_without_its_writes,

@@ -8,7 +8,7 @@ from msgspec.structs import asdict
 from anel.cli.admin.sites import redis_text
 from anel.doors.resp import transaction
 from anel.doors.resp.client import Client
-from anel.doors.resp.execution import stretches, waiting
+from anel.doors.resp.execution import pipelines, waiting
 from anel.errors import OutcomeUnknown
 from anel.programs.program import Language
 from anel.runtime.admin.redis_groups import redis_report
@@ -26,12 +26,12 @@ def pieces_run_concurrently(patch):
 
 
 def an_unknown_outcome_is_repeated(patch):
-    real = stretches._Series._on_replies
+    real = pipelines._Series._on_replies
 
     def on_replies(self, replies):
         real(self, () if isinstance(replies, OutcomeUnknown) else replies)
 
-    patch.setattr(stretches._Series, "_on_replies", on_replies)
+    patch.setattr(pipelines._Series, "_on_replies", on_replies)
 
 
 def test_storms_catch_pieces_that_run_concurrently(monkeypatch):

@@ -8,7 +8,7 @@
 A queue or a counter that many clients write is thus read, logged and written once for a whole
 batch. An idle key pays no delay. The requests on a key run in the order of their submission.
 
-Source: CORRECTNESS 19 and docs/design/redis-commands.md#commands-on-one-key.
+Source: CORRECTNESS 19.
 """
 
 from collections import deque
@@ -94,37 +94,6 @@ class KeyBatcher[K: Hashable, P]:
             request.trace = self.tracer.current
             queue.waiting.append(request)
 
-    def submit_or_pass(
-        self,
-        key: K,
-        request: Request[P],
-        execute: Execute[K, P],
-        own_key: Callable[[P], K],
-        later: Callable[[Callback], object] | None = None,
-    ) -> None:
-        """Submit a request that shares `key` with those of other senders only for efficiency.
-
-        If the batch on `key` is stuck, each sender that has no request in it goes on under a key of
-        its own until it is idle. The requests of one sender stay in order.
-
-        Args:
-            own_key: Returns the key of a request's sender.
-            later: Calls back after the time that makes a batch stuck. Without it, only
-                `let_pass` does.
-        """
-        queue, own = self.queues.get(key), own_key(request.payload)
-        if own in self.queues or (queue is not None and queue.may_pass(own)):
-            self.submit(own, request, execute)
-            return
-        self.submit(key, request, execute)
-        if queue is not None and later is not None:
-            queue.watch(own_key, later)
-
-    def let_pass(self, key: K, own_key: Callable[[P], K]) -> None:
-        """Declare the batch that runs on `key` stuck; see `submit_or_pass`."""
-        if (queue := self.queues.get(key)) is not None:
-            queue.let_pass(own_key)
-
 
 class _KeyQueue[K: Hashable, P]:
     """The requests on one key; exists only while the key is busy."""
@@ -132,12 +101,10 @@ class _KeyQueue[K: Hashable, P]:
     __slots__ = (
         "_batcher",
         "_execute",
-        "_is_watched",
         "_key",
         "_reply_bytes",
         "_running",
         "_singly",
-        "_stuck",
         "waiting",
     )
 
@@ -150,43 +117,6 @@ class _KeyQueue[K: Hashable, P]:
         self._singly = 0  # This many at the front were refused together, and run one by one.
         # The last batch's mean reply size: replies are logged and sent too.
         self._reply_bytes = 0
-        self._is_watched = False
-        self._stuck: set[K] = set()  # The own keys of the senders in a batch that is stuck.
-
-    def may_pass(self, own: K) -> bool:
-        """Return whether the running batch is stuck, and has no request of this sender."""
-        return bool(self._stuck) and own not in self._stuck
-
-    def watch(self, own_key: Callable[[P], K], later: Callable[[Callback], object]) -> None:
-        """Let the waiting requests of other senders pass, if the batch is still running `later`."""
-        if self._is_watched or self._stuck:
-            return
-        self._is_watched, watched = True, self._running
-
-        def check() -> None:
-            self._is_watched = False
-            if self._running and self._running is watched:
-                self.let_pass(own_key)
-            elif self.waiting:
-                self.watch(own_key, later)
-
-        later(check)
-
-    def let_pass(self, own_key: Callable[[P], K]) -> None:
-        """Move the waiting requests of senders that are not in the running batch to their own keys."""
-        if self._stuck:
-            return
-        batcher = self._batcher
-        self._stuck = {own_key(request.payload) for request in self._running}
-        waiting, self.waiting, self._singly = self.waiting, deque(), 0
-        for request in waiting:
-            own = own_key(request.payload)
-            if not self.may_pass(own):
-                self.waiting.append(request)
-            elif request.skip is not None and (reply := request.skip()) is not None:
-                _complete(request, reply)
-            else:
-                batcher.tracer.run(request.trace, batcher.submit, own, request, self._execute)
 
     def run(self, batch: Sequence[Request[P]]) -> None:
         """Start a batch."""
@@ -200,7 +130,6 @@ class _KeyQueue[K: Hashable, P]:
         batch, self._running = self._running, ()
         if not batch:
             return
-        self._stuck.clear()
         if len(batch) > 1 and (isinstance(result, (RequestRefused, Withdrawn)) or not result):
             self.waiting.extendleft(reversed(batch))
             self._singly = len(batch)

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from functools import partial
 
+from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import in_group
 from anel.doors.resp.programs.evaluator import evaluate
@@ -10,7 +11,7 @@ from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.doors.resp.scripts.clock import ScriptClock
 from anel.doors.resp.scripts.rehearsal import run_commands
 from anel.doors.resp.scripts.runner import ScriptRunner
-from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.scripts.runs import RUNNERS, Script
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.doors.resp.scripts.uses import ScriptUses
 from anel.doors.resp.state.key_uses import key_uses_of
@@ -83,6 +84,7 @@ def serve_scripts(node: FakeNode, lua: Interpreters, loaded: ScriptTexts | None 
     key_uses = key_uses_of(node, node.door_calls, node.notices)
     uses = ScriptUses(key_uses, node.size_limits)
     runner = ScriptRunner(lua, BY_NAME, node.now_ns, clock, loaded or ScriptTexts(), uses)
+    PeerCalls(RUNNERS, node.door_calls).functions |= {"drop": runner.drop}
     run = partial(run_commands, runner, node.notices.give)
     node.programs.register_evaluator(Language.RESP, partial(evaluate, run=run))
     node.programs.register_evaluator(

@@ -9,8 +9,7 @@
 A lock serves one transaction at a time, so without merging a shared counter could not keep up
 with many clients. The queueing is done by `anel.doors.kit.key_batcher`.
 
-Source: CORRECTNESS 19; docs/design/redis-commands.md#commands-on-one-key and
-docs/design/redis-commands.md#keys-of-several-hash-tags.
+Source: CORRECTNESS 19; docs/design/redis-commands.md#keys-of-several-hash-tags.
 """
 
 from collections.abc import Callable, Sequence

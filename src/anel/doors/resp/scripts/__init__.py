@@ -7,8 +7,9 @@ program, in a process that can be killed, and the program commits only what that
 
     the client's node
       script_commands    EVAL and FCALL find the script (`texts`, `function_commands`)
-      batches            the scripts that wait for one hash tag, a *lane*, become one program
-      questions          sends it by digests, and again with a text or with INFO's answer if asked
+      execution.batching the writes that wait become one program
+      questions          sends a script that runs alone by its digest,
+                         and again with a text or with INFO's answer if asked
     the keys' leader
       rehearsal          runs its scripts in turn on the current rows, and writes nothing
       runner             runs one in Lua (`anel.runtime.lua`), and checks and executes its commands

@@ -24,10 +24,8 @@ from anel.doors.resp.programs.payload import (
     STILL_LISTING,
     Payload,
     encode,
-    framed,
     read,
 )
-from anel.doors.resp.programs.payload import Kind as PayloadKind
 from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.scripts.runner import DROPPED
@@ -41,7 +39,6 @@ from anel.doors.resp.scripts.runs import (
 from anel.doors.resp.server.pubsub_commands import pubsub
 from anel.doors.resp.server.server_info import info
 from anel.doors.resp.server.tool_commands import wait, waitaof
-from anel.env import Callback
 from anel.errors import AnelError, InvalidRequest, Overloaded
 from anel.flow import gather
 from anel.limits import (
@@ -52,7 +49,6 @@ from anel.limits import (
     RESP_SCRIPT_PATTERNS_MAX,
     RESP_SCRIPT_QUESTION_ROUNDS_MAX,
 )
-from anel.programs.rows import no_pause
 
 _IDLE_TIMES_PER_TURN = 1_024  # A few milliseconds.
 _LISTING_POLL_MS_MIN, _LISTING_POLL_MS_MAX = 5, 200  # Each poll runs the script once or twice.
@@ -70,14 +66,9 @@ def run_scripts(
     submit: Callable[[bytes, Done], None],
     payload: bytes,
     done: Done,
-    let_pass: Callback = no_pause,
 ) -> None:
-    """Submit a payload, and resubmit it with answers while scripts in it have questions.
-
-    Args:
-        let_pass: Starts the scripts of other clients that wait behind it.
-    """
-    submit = partial(_submit_until_listed, client, submit, let_pass)
+    """Submit a payload, and resubmit it with answers while scripts in it have questions."""
+    submit = partial(_submit_until_listed, client, submit)
 
     def on_result(result: bytes | AnelError) -> None:
         if isinstance(result, bytes) and result.startswith(QUESTIONS):
@@ -91,7 +82,6 @@ def run_scripts(
 def _submit_until_listed(
     client: Client,
     submit: Callable[[bytes, Done], None],
-    let_pass: Callback,
     payload: bytes,
     done: Done,
 ) -> None:
@@ -100,10 +90,7 @@ def _submit_until_listed(
     def on_result(result: bytes | AnelError) -> None:
         if result != STILL_LISTING:
             done(result)
-        elif payload[1] == PayloadKind.BATCH:
-            done(framed(()))  # Its scripts come again singly.
         else:
-            let_pass()
             spawn(partial(_await_listing, client, submit, payload, began_ns), done)
 
     submit(payload, on_result)

@@ -1,12 +1,11 @@
-"""Commands that write one key go together, in order, each with a reply of its own."""
+"""The writes that wait at a node go together, each with a reply of its own."""
 
 from random import Random
 
 import pytest
 
 from anel.data.consistency import ConsistencyLevel
-from anel.doors.kit import key_batcher
-from anel.errors import OutcomeUnknown, Overloaded
+from anel.errors import OutcomeUnknown
 from tests.unit.doors.resp.fake_node import FakeConnection
 
 
@@ -35,7 +34,7 @@ def test_what_comes_meanwhile_is_one_program(slow: FakeConnection) -> None:
     slow.node.settle()
     assert [client.take() for client in clients] == [b":%d\r\n" % n for n in range(1, 11)]
     assert len(slow.node.programs.programs) == 2
-    assert not slow.door.batcher.queues
+    assert not slow.door.batches
 
 
 def test_a_pipeline_on_one_key_takes_few_programs_also_behind_another_command(
@@ -70,43 +69,62 @@ def test_replies_that_are_too_large_together_come_one_by_one(
     assert answered(slow, *[b"LPOP q"] * 5) == b"".join(b"$1\r\n%c\r\n" % c for c in b"abcde")
 
 
-def test_after_a_timeout_who_has_waited_longest_is_told_that_nothing_was_done(
-    slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(key_batcher, "KEY_BATCH_REQUESTS_MAX", 2)
-    take = sent_by_many(slow, b"INCR n", 5)
-    slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
-    slow.node.answer()
-    slow.node.failure = None
+def test_commands_transactions_and_pipelines_on_any_keys_share_a_program(slow):
+    first, *others = crowd(slow, 4)
+    slow.node.transactions.has_one_group = True
+    first.send(b"INCR a")
+    others[0].send(b"INCR b")
+    others[1].send(b"MULTI", b"INCR b", b"INCR c", b"EXEC")
+    others[2].send(b"INCR c", b"GET b")
     slow.node.settle()
-    replies = [reply[:7] for reply in take().split(b"\r\n")]
-    assert replies == [b"-UNKNOW", b"-ERR X3", b"-ERR X3", b":1", b":2", b""]
+    replies = [b":1\r\n", b"*2\r\n:2\r\n:1\r\n", b":2\r\n$1\r\n2\r\n"]
+    assert all(each.take().endswith(reply) for each, reply in zip(others, replies, strict=True))
+    assert len(slow.node.programs.programs) == 2
 
 
-@pytest.mark.parametrize("bound", ["KEY_BATCH_REQUESTS_MAX", "KEY_BATCH_BYTES_MAX"])
-def test_without_a_leader_nobody_waits_for_more_than_two_programs(
-    bound: str, slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(key_batcher, bound, 2)
-    take = sent_by_many(slow, b"INCR n", 20)
-    slow.node.failure = Overloaded("the key's Raft group has no leader: nothing was done")
+def test_a_watched_key_that_its_own_batch_has_changed_fails_only_that_transaction(slow):
+    clients = crowd(slow, 3)
+    for client in clients:
+        answered(client, b"WATCH n")
+    slow.send(b"LPOP n")
+    for client in clients:
+        client.send(b"MULTI", b"INCR n", b"EXEC")
+    slow.node.programs.programs.clear()
+    slow.node.settle()
+    replies = [client.take().removeprefix(b"+OK\r\n+QUEUED\r\n") for client in clients]
+    assert replies == [b"*1\r\n:1\r\n", b"*-1\r\n", b"*-1\r\n"]
+    assert len(slow.node.programs.programs) == 2
+
+
+def test_a_batch_with_an_unknown_outcome_is_not_repeated(slow: FakeConnection) -> None:
+    take = sent_by_many(slow, b"INCR n", 4)
     slow.node.answer()
     slow.node.posted.pop()()
+    slow.node.failure = OutcomeUnknown(ConsistencyLevel.SERIAL, 2, 0)
     slow.node.answer()
-    assert take().count(b"-ERR X3") == 20
-    assert not slow.door.batcher.queues
+    assert (take().count(b"-UNKNOWN"), slow.node.under_way, slow.door.batches) == (3, [], {})
+
+
+def test_the_next_batch_does_not_wait_long_for_a_slow_one(slow: FakeConnection) -> None:
+    take = sent_by_many(slow, b"INCR n", 4)
+    while slow.node.posted:  # The timer, and then the next batch.
+        slow.node.posted.pop(0)()
+    slow.node.answer(1)
+    assert take() == b":1\r\n:2\r\n:3\r\n"
+    slow.node.settle()
+    assert (take(), slow.door.batches) == (b":4\r\n", {})
 
 
 def test_pops_of_large_elements_do_not_make_one_huge_answer(
     slow: FakeConnection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answered(slow, [b"RPUSH", b"q", *[bytes(100)] * 21])
-    monkeypatch.setattr(key_batcher, "KEY_BATCH_BYTES_MAX", 250)
+    monkeypatch.setattr("anel.doors.resp.programs.execution.KEY_BATCH_BYTES_MAX", 250)
     slow.node.programs.programs.clear()
     take = sent_by_many(slow, b"LPOP q", 21)
     slow.node.settle()
     assert take().count(bytes(100)) == 21
-    assert len(slow.node.programs.programs) == 11
+    assert len(slow.node.programs.programs) == 11  # Each batch of three ends before a lone pop.
 
 
 def test_a_client_with_noloop_is_not_told_of_its_own_pipeline(slow: FakeConnection) -> None:
@@ -149,4 +167,4 @@ def test_a_blocking_pop_whose_client_left_while_it_stood_in_line_takes_nothing(
     leaving.session.closed()
     assert answered(slow, b"LLEN q") == b":1\r\n:1\r\n"
     assert answered(slow, b"LLEN q") == b":1\r\n"
-    assert not slow.door.batcher.queues
+    assert not slow.door.batches

@@ -60,14 +60,14 @@ def pipeline(client, *commands):
 
 
 def test_a_pipeline_of_scripts_shares_a_program(client):
-    assert pipeline(client, *[script()] * 20) == (counts(1, 20), 2)
+    assert pipeline(client, *[script()] * 20) == (counts(1, 20), 1)
 
 
 def test_a_long_pipeline_has_a_bounded_number_of_scripts_in_flight(client):
     client.node.is_slow = True
     client.send(*[script()] * 200)
-    (queue,) = client.door.script_batcher.queues.values()
-    assert len(queue.waiting) == RESP_IN_FLIGHT_MAX - 1
+    client.node.answer()
+    assert client.node.programs.programs[0].payload.count(scripts.SCRIPT) == RESP_IN_FLIGHT_MAX
     client.node.settle()
     assert client.take() == counts(1, 200)
 
@@ -91,7 +91,7 @@ def test_a_script_waits_for_one_on_another_hash_tag(client):
 def test_a_script_that_raises_an_error_keeps_its_writes_and_its_neighbours(client):
     broken = script(b"redis.call('INCR', 'n') return redis.error_reply('NO luck')")
     replies, commits = pipeline(client, script(), script(), broken, script())
-    assert (replies, commits) == (counts(1, 2) + b"-NO luck\r\n:4\r\n", 2)
+    assert (replies, commits) == (counts(1, 2) + b"-NO luck\r\n:4\r\n", 1)
 
 
 def test_a_script_that_is_aborted_fails_alone(client, lua):
@@ -119,6 +119,23 @@ def test_a_key_that_is_named_like_the_marker_of_scripts_can_be_watched(client, k
 def test_a_slow_script_ends_its_batch(client, lua):
     lua.meanwhile = lambda runs: runs == 3 and client.node.pass_ms(PROGRAM_SHARING_MS + 1)
     assert pipeline(client, *[script()] * 5) == (counts(1, 5), 3)
+
+
+def test_a_long_script_leaves_a_batch_that_it_shares_with_other_clients(client, monkeypatch):
+    monkeypatch.setattr("anel.programs.rows.PROGRAM_STEPS_MAX", 100)
+    long, *others = (neighbour(client) for _ in range(3))
+    client.node.is_slow = True
+    client.send(b"INCR n")
+    others[0].send(b"INCR n")
+    long.send(
+        script(b"for _ = 1, 100 do redis.call('INCR', 'm') end return redis.call('GET', 'm')")
+    )
+    others[1].send(b"INCR n")
+    while not others[0].written:
+        (client.node.under_way or client.node.posted).pop(0)()
+    assert not long.written
+    client.node.settle()
+    assert [each.take() for each in (*others, long)] == [b":2\r\n", b":3\r\n", b"$3\r\n100\r\n"]
 
 
 def test_a_script_in_a_batch_may_ask_the_server(client):
@@ -166,9 +183,11 @@ def test_overdue_scripts_of_a_closed_connection_are_dropped_with_all_that_follow
     other.send(b"SELECT 1", first)
     client.node.is_slow = True
     client.send(script())
+    client.node.settle()
     other.send(script(), script(), b"INCR n")
-    client.has_left = other.has_left = has_left
-    client.node.pass_ms(waited_ms)
+    other.has_left = has_left
+    if waited_ms >= ADMISSION_OVERDUE_MS:
+        client.node.ring_timers(waited_ms)
     client.node.settle()
     client.node.is_slow = False
     assert other.is_closed == (count == b"1")

@@ -29,14 +29,14 @@ FORMS = (
 @pytest.fixture
 def answers(monkeypatch):
     """For each piece that was evaluated: whether it only reads, and the size of its answer."""
-    found, execute = [], evaluator.execute_stretch
+    found, execute = [], evaluator.execute_batch
 
-    def watched(payload, *others):
-        outcome = execute(payload, *others)
-        found.append((payload.is_read, len(outcome.answer)))
+    def watched(execution, on_script):
+        outcome = execute(execution, on_script)
+        found.append((execution.payload.is_read, len(outcome.answer)))
         return outcome
 
-    monkeypatch.setattr(evaluator, "execute_stretch", watched)
+    monkeypatch.setattr(evaluator, "execute_batch", watched)
     return found
 
 

@@ -7,7 +7,7 @@
     the same without order between groups   [a1 a2 a3] beside [b1]
 
 The commands of one program are a *piece*. Nobody has asked for atomicity, so the leader may run
-only its first commands (`programs.stretches`). The next command then runs alone, as it does after a
+only its first commands (`programs.batches`). The next command then runs alone, as it does after a
 refusal, so that it fails alone. A piece whose outcome is unknown is never repeated.
 
 Source: CORRECTNESS 19; docs/design/redis-commands.md#pipelines.
@@ -20,26 +20,26 @@ from operator import attrgetter
 from anel.coordinator.fault import guarded
 from anel.coordinator.tracing import Trace
 from anel.doors.kit.ring import limited_of
-from anel.doors.resp.client import Client, Operation
+from anel.doors.resp.client import BatchRequest, Client, Operation
 from anel.doors.resp.declarations.command import Command
-from anel.doors.resp.execution.batching import batch_replies, did_nothing
+from anel.doors.resp.execution.batching import has_one_group, send_batch, size_of, submit
 from anel.doors.resp.execution.local_strings import run_strings
-from anel.doors.resp.execution.submitting import run_in_group, run_program
 from anel.doors.resp.execution.weak_reads import may_read_weakly
 from anel.doors.resp.layout import SHORT_KEY_BYTES, prefix_of_tag
-from anel.doors.resp.programs.payload import Kind, Payload, encode
+from anel.doors.resp.plan import ACROSS_TAGS
+from anel.doors.resp.programs.payload import SCRIPT
 from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.scripts.runner import DROPPED
 from anel.env import Callback
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, RequestFailed, RequestRefused
-from anel.limits import KEY_BATCH_BYTES_MAX, RESP_PROGRAM_KEYS_MAX
+from anel.limits import KEY_BATCH_BYTES_MAX
 from anel.notices import Notice
 from anel.programs.callers import OVERDUE
 
-# So a stretch's keys fit one program.
-_WORD_BYTES = KEY_BATCH_BYTES_MAX // RESP_PROGRAM_KEYS_MAX
 _LIMIT_SHARE = 0.02  # Of a database's size limit, which one program may pass by its own size.
 _GROWTH = 4  # After a command has run alone, pieces regain their full length in three steps.
 _SCOPE, _WRITES, _WORDS, _TRACE = map(attrgetter, ("scope", "writes", "words", "trace"))
+_SIZE = attrgetter("size_bytes")
 _DROPPED = failure(Overloaded("the client has closed its connection: nothing was done"))
 
 type Answer = Callable[[Sequence[Operation], Sequence[bytes]], None]
@@ -59,6 +59,7 @@ class _Member(Operation):
     sent: list[bytes]
     words: list[bytes]
     keys: Sequence[bytes] = ()
+    size_bytes = 0
     writes = True
     scope: int | bytes | None = 0
     trace: Trace | None = None
@@ -72,17 +73,14 @@ class _Member(Operation):
             plan = words if isinstance(words, bytes) else command.plan(words, client.database)
         except RequestRefused:  # MOVE, for example, is no program.
             return False
-        if isinstance(plan, bytes) or plan.parts[0].is_open or not plan.keys:
+        if isinstance(plan, bytes):
+            return False
+        if plan.parts[0].words[0] != SCRIPT and (plan.parts[0].is_open or not plan.keys):
             return False
         self.words, self.keys, self.writes = plan.parts[0].words, plan.keys, plan.writes
         if len(plan.parts) > 1:
             self.words = [self.words[0], *self.sent[1:]]
         return True
-
-
-def has_one_group(client: Client) -> bool:
-    """Return whether one of this node's Raft groups holds all of Redis's keys."""
-    return client.backend.transactions.share_a_group(client.table.id, None)
 
 
 class Stretch:
@@ -97,7 +95,7 @@ class Stretch:
         self._answer = answer
         self._tracer = client.door.meter.tracer
         self._members: list[_Member] = []
-        self._running = 0
+        self._running = self._next_bytes = 0
         self._room_bytes = KEY_BATCH_BYTES_MAX
         if limited := limited_of(client.backend, client.table.id, str(client.database.number)):
             self._room_bytes = min(
@@ -107,12 +105,14 @@ class Stretch:
 
     def make_room(self, words: list[bytes]) -> bool:
         """Count a command's size, and return whether it still fits."""
-        self._room_bytes -= sum(map(len, words)) + _WORD_BYTES * len(words)
+        self._next_bytes = size_of(words)
+        self._room_bytes -= self._next_bytes
         return self._room_bytes >= 0
 
     def add(self, command: Command, words: list[bytes]) -> Operation:
         member = _Member(self._client)
         member.command, member.sent, member.trace = command, words, self._tracer.current
+        member.size_bytes = self._next_bytes
         if command.is_one_step and len(words[1]) <= SHORT_KEY_BYTES:  # No plan is needed.
             member.words, member.keys = [command.step, *words[1:]], words[1:2]
             member.writes = not command.reads_keys
@@ -134,7 +134,11 @@ class Stretch:
             yield [members]
             return
         for member in members:
-            scopes = set(map(self._scope_of, member.keys))
+            # A script may use keys that it does not name, so its group is not known.
+            is_script = bool(member.keys) and member.words[0] == SCRIPT
+            scopes = set(
+                map(client.database.tag_of if is_script else self._scope_of, member.keys)
+            )
             member.scope = min(scopes) if len(scopes) == 1 else None
         if client.keeps_order_between_groups:
             yield [members]
@@ -219,22 +223,21 @@ class _Series:
             self._on_replies(replies)
 
     def _submit(self) -> None:
-        client, piece, done = self._client, self._piece, self._on_answer
-        writes, commands = any(map(_WRITES, piece)), list(map(_WORDS, piece))
-        payload = encode(Payload(Kind.BATCH, client.protocol, not writes, (), commands))
+        client, piece = self._client, self._piece
         keys = list({key: None for each in piece for key in each.keys})
-        tag = client.database.tag_of(keys[0])
-        if client.database.tag or all(client.database.tag_of(key) == tag for key in keys):
-            run_program(
-                client, tag, keys, payload, done, writes=writes, did_nothing=did_nothing
-            )
-        else:
-            run_in_group(
-                client, keys, payload, done, lambda: self._on_replies(()), writes=writes
-            )
-
-    def _on_answer(self, answer: bytes | AnelError) -> None:
-        self._on_replies(batch_replies(answer))
+        tags = dict.fromkeys(map(client.database.tag_of, keys or (b"",)))
+        request = BatchRequest(
+            client,
+            next(iter(tags)) if len(tags) == 1 else ACROSS_TAGS,
+            keys,
+            list(map(_WORDS, piece)),
+            sum(map(_SIZE, piece)),
+            self._on_replies,
+            has_script=any(each.words[0] == SCRIPT for each in piece),
+        )
+        writes = any(map(_WRITES, piece))
+        if not (writes and submit(request)):
+            send_batch([request], writes=writes)
 
     def _on_replies(self, replies: Sequence[bytes] | AnelError) -> None:
         piece = self._piece
@@ -266,6 +269,8 @@ class _Series:
 
     def _end(self, replies: Sequence[bytes]) -> None:
         """Answer the first commands, and go on with the others."""
+        if replies and replies[-1] == DROPPED and self._client.has_left():  # See `departures`.
+            replies = [*replies, *[DROPPED] * (len(self._rest) - len(replies))]
         ended, self._rest = self._rest[: len(replies)], self._rest[len(replies) :]
         self._piece = []
         traces: list[Trace] = list(filter(None, map(_TRACE, ended)))

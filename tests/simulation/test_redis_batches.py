@@ -1,0 +1,128 @@
+"""What befalls one request of a batch takes no element from the others, and lets no role through."""
+
+import pytest
+
+from anel.doors.resp.execution import batching
+from anel.internode.messages import MessageType
+from anel.security.roles import RoleContext
+from tests.kit.links import nothing, of_kind
+from tests.kit.redis_doors import Doors
+
+REQUESTS = of_kind(MessageType.GROUP_REQUEST)
+RESPONSES = of_kind(MessageType.GROUP_RESPONSE)
+FOLLOWER = 2
+JOBS = ["1", "2", "3"]
+# A command, a transaction and a pipeline, each of which pops from a queue of its own.
+POPS = {"a": ["LPOP a"], "b": ["MULTI", "LPOP b", "EXEC"], "c": ["INCR n", "LPOP c"]}
+
+
+@pytest.fixture
+def ring():
+    ring = Doors()
+    for key in POPS:
+        ring.ask(FOLLOWER, ["RPUSH", key, *JOBS])
+    return ring
+
+
+@pytest.fixture
+def sizes(monkeypatch):
+    """The number of requests in each batch that is sent."""
+    found, send = [], batching.send_batch
+    monkeypatch.setattr(
+        batching,
+        "send_batch",
+        lambda batch, *rest: found.append(len(batch)) or send(batch, *rest),
+    )
+    return found
+
+
+def hold_batch(ring, sizes):
+    """Send the pops as one batch, and keep that in the network."""
+    first = ring.pipe(FOLLOWER, "INCR first")
+    pops = {key: ring.pipe(FOLLOWER, *commands) for key, commands in POPS.items()}
+    first.reply()
+    ring.delays = REQUESTS
+    ring.world.run(5)
+    assert sizes[-1] == len(POPS)
+    return pops
+
+
+def release(ring):
+    ring.delays = nothing
+    ring.deliver()
+
+
+def popped(pending):
+    reply = pending.reply()
+    return reply[0] if isinstance(reply, list) else reply
+
+
+@pytest.mark.parametrize("is_logged", [False, True])
+def test_each_pop_of_a_batch_takes_one_element_although_its_leader_dies(ring, sizes, is_logged):
+    pops = hold_batch(ring, sizes)
+    if is_logged:
+        ring.loses = RESPONSES
+        release(ring)
+        ring.world.run(50)
+        assert ring.ask(0, "LLEN a") == "2"
+    ring.stop(0)
+    ring.loses = ring.delays = nothing
+    assert list(map(popped, pops.values())) == ["1"] * len(POPS)
+    assert [ring.ask(1, f"LRANGE {key} 0 -1") for key in POPS] == [JOBS[1:]] * len(POPS)
+
+
+@pytest.mark.parametrize("is_logged", [False, True])
+def test_a_client_that_gives_up_costs_the_others_in_its_batch_no_element(
+    ring, sizes, is_logged
+):
+    pops = hold_batch(ring, sizes)
+    if is_logged:
+        ring.loses = RESPONSES
+        release(ring)
+    ring.world.run(1_000)
+    pops["a"].client.has_left = True
+    pops["a"].client.session.input_ended()
+    ring.world.run(4_000)
+    assert ring.ask(0, "DEL a", "RPUSH a later") == "1"
+    ring.loses = nothing
+    release(ring)
+    ring.world.run(3_000)
+    assert ring.ask(0, "LRANGE a 0 -1") == ["later"]
+    for key in "bc":
+        received = ["1"] if popped(pops[key]) == "1" else []
+        assert [*received, *ring.ask(0, f"LRANGE {key} 0 -1")] == JOBS
+        assert received or not is_logged
+
+
+def test_a_client_that_gives_up_before_its_batch_is_sent_pops_nothing(ring, sizes):
+    ring.delays = REQUESTS
+    ring.pipe(FOLLOWER, "INCR first")
+    pops = {key: ring.pipe(FOLLOWER, *commands) for key, commands in POPS.items()}
+    for client in ring.doors[FOLLOWER].clients.values():
+        client.has_given_up = client.last_command == "exec"
+    release(ring)
+    assert (popped(pops["a"]), popped(pops["c"]), sizes[-1]) == ("1", "1", 2)
+    assert ring.ask(0, "LLEN b") == "3"
+
+
+def test_a_revoked_role_does_not_get_through_with_the_requests_of_another(ring):
+    class Guard:
+        def may_cancel(self):
+            return True
+
+        def postpones(self, resume):
+            return False
+
+    ring.groups(FOLLOWER)._client.guard_writes(Guard())
+    revoked, kept = RoleContext(), RoleContext()
+    commands = [("a", revoked), ("c", kept), ("a", revoked), ("c", kept), ("b", revoked)]
+    pops = []
+    for key, context in [("first", revoked), ("first", kept), *commands]:
+        connection = ring.connect(FOLLOWER)
+        connection.session._client.context = context
+        pops.append(ring.begin(connection, *POPS.get(key, ["INCR first"]), settle_ms=0))
+    revoked.is_cancelled = True
+    replies = [str(each.reply()) for each in pops[2:]]
+    assert replies[1::2] == ["1", "2"]
+    assert all("has lost a right" in reply for reply in replies[::2])
+    assert [ring.ask(0, f"LLEN {key}") for key in POPS] == ["3", "3", "1"]
