@@ -33,12 +33,30 @@ _LENGTH_AT, _FIELDS_AT = 16, 24
 _FIRST_PLACE = 0x8080808080808080
 _NO_ELEMENT = b"\0\0"
 
-pack_fields = msgspec.msgpack.Encoder().encode
+_LATEST_BYTES_MAX = 4_096  # A larger hash does not stay packed.
+
+_encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(dict[bytes, bytes]).decode
 _decode_patch = msgspec.msgpack.Decoder(tuple[int, dict[int, tuple[bytes, bytes]]]).decode
 
 
+class _Latest:
+    """The hash that was packed last. Copying 128 fields takes a tenth of the time to decode them."""
+
+    hash: tuple[bytes, dict[bytes, bytes]] = b"\x80", {}
+
+
+def pack_fields(fields: dict[bytes, bytes]) -> bytes:
+    packed = _encode(fields)
+    if len(packed) <= _LATEST_BYTES_MAX:
+        _Latest.hash = packed, fields.copy()
+    return packed
+
+
 def unpack_fields(packed: bytes) -> dict[bytes, bytes]:
+    latest, fields = _Latest.hash
+    if packed == latest:
+        return fields.copy()
     try:
         return _decode(packed)
     except msgspec.DecodeError as error:
@@ -54,7 +72,7 @@ def patch_of(stored: bytes, changed: bytes) -> bytes | None:
     except msgspec.DecodeError:
         return None
     places = {at: item for at, item in enumerate(after) if before[at : at + 1] != [item]}
-    return crc32(stored).to_bytes(4) + pack_fields((len(after), places))
+    return crc32(stored).to_bytes(4) + _encode((len(after), places))
 
 
 def patched(value: row.Entry, patch: row.Entry | None) -> bytes:
@@ -66,7 +84,7 @@ def patched(value: row.Entry, patch: row.Entry | None) -> bytes:
     length, places = _decode_patch(patch.value[4:])
     items = dict(enumerate(unpack_fields(value.value[_FIELDS_AT:]).items())) | places
     fields = dict(items[place] for place in range(length))
-    return value.value[:_LENGTH_AT] + length.to_bytes(8) + pack_fields(fields)
+    return value.value[:_LENGTH_AT] + length.to_bytes(8) + _encode(fields)
 
 
 def without_patch(entries: Iterable[row.Entry]) -> list[row.Entry]:
