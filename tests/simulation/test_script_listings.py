@@ -247,7 +247,7 @@ def test_no_number_is_given_twice_through_elections_and_restarts(seed, monkeypat
 
 
 @pytest.mark.sim
-def test_storms_catch_a_commit_that_trusts_its_rehearsal(monkeypatch):
+def test_storms_catch_a_commit_that_trusts_its_speculative_run(monkeypatch):
     monkeypatch.setattr(Partitions, "hold_keys", lambda *_: None)
     monkeypatch.setattr(
         "anel.doors.resp.programs.key_view.KeyView.has_listed",

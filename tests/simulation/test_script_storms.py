@@ -9,8 +9,8 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from anel.doors.resp.scripts import rehearsal
 from anel.doors.resp.scripts import runs as scripts
+from anel.doors.resp.scripts import speculation
 from anel.errors import Overloaded
 from anel.programs.read_set import ReadSet
 from anel.raft.leading.waiters import Waiters
@@ -109,12 +109,12 @@ def loses_the_first_of_a_script_batch(patch):
 
 
 def keeps_the_writes_of_an_aborted_script(patch):
-    real = rehearsal._Rehearsal._on_run
+    real = speculation._SpeculativeRun._on_run
 
     def on_run(self, prepared, run, events):
         real(self, prepared, replace(run, is_whole=not run.needs_more), events)
 
-    patch.setattr(rehearsal._Rehearsal, "_on_run", on_run)
+    patch.setattr(speculation._SpeculativeRun, "_on_run", on_run)
 
 
 def test_a_script_runs_again_if_the_one_before_it_does_not_commit(monkeypatch):

@@ -77,7 +77,7 @@ def test_cql(ring: LocalRing, monkeypatch: pytest.MonkeyPatch, place: str, text:
 @pytest.mark.parametrize(
     ("place", "words"),
     [
-        ("resp.scripts.rehearsal.read", (b"INCR", b"a")),
+        ("resp.scripts.speculation.read", (b"INCR", b"a")),
         ("resp.execution.running.string_in", (b"MGET", b"a", b"b")),
         ("resp.execution.running.one_command", (b"DEL", b"a")),
         ("resp.execution.batching.one_command", (b"INCR", b"a")),

@@ -1,4 +1,4 @@
-"""Runs a *stretch*: the commands on keys that wait together on one connection.
+"""Runs a *pipeline batch*: the commands on keys that wait together on one connection.
 
 ::
 
@@ -47,7 +47,7 @@ type Answer = Callable[[Sequence[Operation], Sequence[bytes]], None]
 
 
 class _Member(Operation):
-    """One command of a stretch.
+    """One command of a pipeline batch.
 
     Attributes:
         sent: The words as the client has sent them; `words` are those for a program.
@@ -83,7 +83,7 @@ class _Member(Operation):
         return True
 
 
-class Stretch:
+class PipelineBatch:
     """Collects commands with `add`, and runs them after `start`.
 
     Attributes:

@@ -8,18 +8,17 @@ program, in a process that can be killed, and the program commits only what that
     the client's node
       script_commands    EVAL and FCALL find the script (`texts`, `function_commands`)
       execution.batching the writes that wait become one program
-      questions          sends a script that runs alone by its digest,
-                         and again with a text or with INFO's answer if asked
+      questions          sends a lone script by its digest, and again with a text or an answer if asked
     the keys' leader
-      rehearsal          runs its scripts in turn on the current rows, and writes nothing
+      speculation        runs its scripts in turn on the current rows, and writes nothing
       runner             runs one in Lua (`anel.runtime.lua`), and checks and executes its commands
       runs               records those commands, so that they can be replayed without Lua
-      rehearsal          at the commit, keeps the result if nothing that was read has changed;
+      speculation        at the commit, keeps the result if nothing that was read has changed;
                          otherwise it replays the commands, and runs a script again if they
                          get other replies or if it has called TIME
 
-The leader rehearses the programs of all nodes one after another, as a *convoy* that shares an entry
-(`anel.programs.script_batches`). If a script's keys span Raft groups, the client's node does the
+The leader runs the programs of all nodes one after another, as a *script batch* that shares an
+entry (`anel.programs.script_batches`). If a script's keys span Raft groups, the client's node does the
 leader's part, under locks (`execution.across_tags`). Scripts on one key see a rising TIME
 (`clock`), and their messages keep the order of their commits (`pubsub.results`).
 

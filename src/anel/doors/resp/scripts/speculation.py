@@ -72,7 +72,7 @@ class _Ran(bytes):
     has_listed = False  # They rely on a listing of the spread database.
 
 
-class Rehearsed(_Ran):
+class Speculated(_Ran):
     """A payload whose scripts have run, together with the execution in which they did.
 
     Its bytes alone are a complete program, which replays the scripts' commands.
@@ -82,7 +82,7 @@ class Rehearsed(_Ran):
     reads: ReadSet
 
     def outcome_on(self, rows: Rows, moment: Moment) -> Outcome | None:
-        """Return the rehearsal's outcome as of `moment`, or None if what it read has changed.
+        """Return the speculative run's outcome as of `moment`, or None if what it read has changed.
 
         Raises:
             UnsureError: A key that it used has since expired by some clocks only.
@@ -108,7 +108,7 @@ class Rehearsed(_Ran):
 def _restamped(rereads: list[Reread], rows: Rows) -> dict[int, int] | None:
     """Map the old timestamps of rows to their new ones; return None if more than that changed.
 
-    The writes of an earlier program in a convoy get a later timestamp when they commit. Commands
+    The writes of an earlier program in a script batch get a later timestamp when they commit. Commands
     do compare timestamps for equality (`RankIndex.find`), so the mapping must be one to one.
     """
     if all(before == after for _, before, after in rereads):
@@ -159,7 +159,7 @@ def run_commands(
         _execute(
             run, give_notice, payload, rows, moment._replace(now_ms=due_ms, skew_ms=0), due_ms
         )
-    if isinstance(payload, Rehearsed) and isinstance(rows, Rows) and not moment.is_full:
+    if isinstance(payload, Speculated) and isinstance(rows, Rows) and not moment.is_full:
         kept = payload.outcome_on(rows, moment)
         if kept is not None:
             return kept
@@ -204,7 +204,7 @@ def _on_script(
         raise Overloaded(
             "other clients changed the script's keys, or they expired, in each of its runs: retry"
         )
-    raise UnreadyError(_Rehearsal(run, execution, reads, due_ms).run_script)
+    raise UnreadyError(_SpeculativeRun(run, execution, reads, due_ms).run_script)
 
 
 def _replay_runs(execution: Execution) -> bool:
@@ -266,7 +266,7 @@ def _without_runs(payload: Payload, at: int, cost: int) -> bytes:
     return encode(payload._replace(commands=commands))
 
 
-class _Rehearsal:
+class _SpeculativeRun:
     """Goes from one script to the next for as long as the view holds exactly their effects.
 
     Args:
@@ -323,12 +323,12 @@ class _Rehearsal:
         execution, reads = self._execution, self._reads
         commands = self._commands[:count] if self._is_batch else self._commands
         payload = encode(execution.payload._replace(commands=commands))
-        # The keys that it created keep the rehearsal's timestamp as their life, which is unique
+        # The keys that it created keep the speculative run's timestamp as their life, which is unique
         # only if it is later than their stored rows.
         if not is_kept or reads is None or reads.newest >= execution.view.new_life:
             ran = _Ran(payload)
         else:
-            ran = Rehearsed(payload)
+            ran = Speculated(payload)
             ran.execution, ran.reads = execution, reads
         ran.due_ms = self._due_ms
         ran.has_listed = execution.view.has_listed and not execution.view.lacks_listing
