@@ -90,7 +90,7 @@ def writing(request, monkeypatch):
     return request.param
 
 
-def without_lives(rows):
+def without_key_versions(rows):
     return [
         it | {"element": it["element"][8:], "value": it["value"][8 * (it["type"] == b"\4") :]}
         for it in rows
@@ -186,9 +186,12 @@ def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages(writing):
         f"{OF_TAG} ORDER BY key DESC",
         f"{SELECT} PER PARTITION LIMIT 2",
     ):
-        expected = without_lives(plain.select(text))
+        expected = without_key_versions(plain.select(text))
         for page_size in (0, 1, 7):
-            assert without_lives(ring.select(text, page_size)) == expected, (text, page_size)
+            assert without_key_versions(ring.select(text, page_size)) == expected, (
+                text,
+                page_size,
+            )
     of_key = f"{OF_TAG} AND key = 0x{b'{t}a'.hex()}"
     rows = ring.select(of_key)
     assert len(rows) == 9

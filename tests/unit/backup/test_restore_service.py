@@ -22,7 +22,7 @@ from anel.doors.kit.backups.restore_orders import (
 )
 from anel.doors.kit.ring import spawn
 from anel.doors.resp import layout
-from anel.doors.resp.element_rows import Element, State, element_row, life_start
+from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.errors import AnelError, InvalidRequest, UnknownTable
 from anel.security import changes
 from anel.security.audit import THE_NODE
@@ -127,7 +127,7 @@ def list_rows(key: bytes) -> list[tuple[bytes, bytes]]:
     prefix, suffix = layout.place(bytes(TABLE_SIZE), key)
     head = layout.Head(layout.KeyType.LIST, State(7, 3).pack(), 1, None)
     rows = [(suffix, layout.head_row(head))] + [
-        (life_start(key, 7) + b"p%d\0\0" % number, element_row(Element(b"v"), 1))
+        (elements_start(key, 7) + b"p%d\0\0" % number, element_row(Element(b"v"), 1))
         for number in range(3)
     ]
     return [(prefix[TABLE_SIZE:] + suffix, raw) for suffix, raw in rows]

@@ -6,7 +6,7 @@ from anel.data import mutation
 from anel.data.obsolete_elements import ObsoleteElements
 from anel.data.redis_rows import KEY_EXPIRY, key_version_of
 from anel.data.schema.schema import REDIS_TABLE_ID
-from anel.doors.resp.element_rows import Element, State, element_row, life_start
+from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.doors.resp.programs.evaluator import evaluate
 from anel.doors.resp.programs.payload import one_command
@@ -86,11 +86,11 @@ def test_later_purges_find_what_ended_since(ends: str, left: int) -> None:
 
 
 def test_an_element_stays_until_its_head_is_on_all_replicas() -> None:
-    head = head_row(Head(KeyType.LIST, State(life=150, length=1).pack(), 150, None))
+    head = head_row(Head(KeyType.LIST, State(key_version=150, length=1).pack(), 150, None))
     element = element_row(Element(b"old"), 50)
-    suffix = life_start(b"k", 50) + b"p\0\0"
+    suffix = elements_start(b"k", 50) + b"p\0\0"
     for instant, is_left_over in ((100, False), (200, True)):
         obsolete = ObsoleteElements(instant, key_version_of)
         assert not obsolete.is_left_over(suffix_of(b"k"), head, head)
         assert obsolete.is_left_over(suffix, element, element) is is_left_over
-    assert not obsolete.is_left_over(life_start(b"k", 150) + b"p\0\0", element, element)
+    assert not obsolete.is_left_over(elements_start(b"k", 150) + b"p\0\0", element, element)

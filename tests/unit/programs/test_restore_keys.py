@@ -7,7 +7,7 @@ from anel.data import row
 from anel.data.mutation import ROW
 from anel.data.redis_rows import TYPE, VALUE
 from anel.doors.resp import layout
-from anel.doors.resp.element_rows import Element, State, element_row, life_start
+from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.errors import CorruptData
 from anel.programs.program import Moment
 from anel.programs.restore_keys import Keys, RestoredKeys, evaluate
@@ -65,7 +65,7 @@ def list_rows(life, *values, timestamp=1, expire_at_ms=None):
         layout.KeyType.LIST, State(life, len(values)).pack(), timestamp, expire_at_ms
     )
     return [(LIST_HEAD, layout.head_row(head))] + [
-        (life_start(b"key", life) + b"p%d\0\0" % at, element_row(Element(value), timestamp))
+        (elements_start(b"key", life) + b"p%d\0\0" % at, element_row(Element(value), timestamp))
         for at, value in enumerate(values)
     ]
 

@@ -7,7 +7,7 @@ import pytest
 from anel.data import mutation, row
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID as TABLE
-from anel.doors.resp.element_rows import Element, State, element_row, life_start
+from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.storage import due_tombstones, purge
 from anel.storage.due_tombstones import DueTombstones
@@ -77,8 +77,8 @@ def string(number, stamp, end_ms=None):
 
 
 def a_list(number, stamp, length, end_ms=None):
-    head = Head(KeyType.LIST, State(life=stamp, length=length).pack(), stamp, end_ms)
-    start, value = life_start(name(number), stamp), element_row(Element(b"v"), stamp)
+    head = Head(KeyType.LIST, State(key_version=stamp, length=length).pack(), stamp, end_ms)
+    start, value = elements_start(name(number), stamp), element_row(Element(b"v"), stamp)
     elements = [(start + name(at) + b"\0\0", value) for at in range(length)]
     return [(suffix_of(name(number)), head_row(head)), *elements]
 

@@ -4,8 +4,8 @@ Code that runs at the leader uses this module.
 
 ::
 
-    head     type = 6, value = life(8) first(8) count(8) size(8) piece_bytes(4) checksum(8)
-    piece    element = life(8) "b" position(8)      value = `piece_bytes` bytes, or the rest
+    head     type = 6, value = key_version(8) first(8) count(8) size(8) piece_bytes(4) checksum(8)
+    piece    element = key_version(8) "b" position(8)      value = `piece_bytes` bytes, or the rest
 
 The head begins like a collection's, and the pieces are its elements, so purges, backups and size
 limits treat it as one (`anel.doors.resp.element_rows`). Every change writes the head.
@@ -39,7 +39,7 @@ PIECE = b"b"  # No collection has elements of this kind.
 _PIECED, _STRING = b"\6", b"\0"
 _HEAD = Struct(">QQQQIQ")
 _FIRST = 0x8080808080808080
-_LIFE_SIZE = 8
+_VERSION_SIZE = 8
 _NO_ELEMENT = b"\0\0"
 
 # What precedes the value, a head's last cell.
@@ -53,11 +53,11 @@ class Pieces(NamedTuple):
     """What the head of a string says about its pieces.
 
     Attributes:
-        life: When the string went into pieces, in microseconds.
+        key_version: When the string went into pieces, in microseconds.
         size: The length of the string.
     """
 
-    life: int
+    key_version: int
     size: int
     piece_bytes: int
     checksum: int
@@ -68,20 +68,23 @@ class Pieces(NamedTuple):
         return -(-self.size // self.piece_bytes)
 
     def pack(self) -> bytes:
-        return _HEAD.pack(self.life, _FIRST, self.length, *self[1:])
+        return _HEAD.pack(self.key_version, _FIRST, self.length, *self[1:])
 
     @classmethod
     def unpack(cls, value: bytes) -> Pieces:
         if len(value) != _HEAD.size:
             raise damaged()
-        life, _, _, size, piece_bytes, checksum = _HEAD.unpack(value)
-        return cls(life, size, piece_bytes, checksum)
+        key_version, _, _, size, piece_bytes, checksum = _HEAD.unpack(value)
+        return cls(key_version, size, piece_bytes, checksum)
 
     def keys(self, head_key: bytes) -> list[bytes]:
         """Return the pieces' store keys or suffixes, given the head's."""
-        stem, life = head_key.removesuffix(_NO_ELEMENT), (self.life + row.BIAS).to_bytes(8)
+        stem, key_version = (
+            head_key.removesuffix(_NO_ELEMENT),
+            (self.key_version + row.BIAS).to_bytes(8),
+        )
         return [
-            stem + encode_bytes(life + PIECE + (_FIRST + index).to_bytes(8))
+            stem + encode_bytes(key_version + PIECE + (_FIRST + index).to_bytes(8))
             for index in range(self.length)
         ]
 
@@ -122,7 +125,7 @@ def is_piece(key: bytes) -> bool:
     suffix = suffix_in(key)
     if not suffix.startswith(ROW):
         return False
-    return decode_bytes(suffix, decode_bytes(suffix, 1)[1])[0].startswith(PIECE, _LIFE_SIZE)
+    return decode_bytes(suffix, decode_bytes(suffix, 1)[1])[0].startswith(PIECE, _VERSION_SIZE)
 
 
 def whole_row(head: bytes, value: bytes) -> bytes:

@@ -4,8 +4,8 @@ Code that runs at the leader uses this module.
 
 They follow the key's head row (`layout`) in the same partition::
 
-    head      element = empty        type, value = life(8) first(8) length(8) rest
-    element   element = life(8) kind(1) name                       value
+    head      element = empty        type, value = key_version(8) first(8) length(8) rest
+    element   element = key_version(8) kind(1) name                       value
 
     list          p position          an element
     set           m member            empty, and \0place: its place
@@ -21,8 +21,8 @@ They follow the key's head row (`layout`) in the same partition::
     stream        see `programs.streams.stream`
     large string  see `anel.doors.kit.pieced_strings`
 
-A *life* is the timestamp at which a key was created. Deleting or overwriting a key writes only
-its head: elements whose life differs from the head's are ignored, and the purge removes them.
+A *key version* is the timestamp at which a key was created. Deleting or overwriting a key writes only
+its head: elements whose key version differs from the head's are ignored, and the purge removes them.
 
 A list's positions are consecutive from `first` on, so an index is found without counting. A set's
 members have places from 0 to `length` - 1, and the last member moves into the place of one that
@@ -77,19 +77,19 @@ class State(msgspec.Struct, frozen=True, gc=False):
     """A collection's metadata, which is stored as the value of its head row.
 
     Attributes:
-        life: When the key was created, in microseconds.
+        key_version: When the key was created, in microseconds.
         first: The position of a list's first element.
         rest: Further metadata, whose format depends on the key's type.
     """
 
-    life: int
+    key_version: int
     length: int = 0
     first: int = 0
     rest: bytes = b""
 
     def pack(self) -> bytes:
         """Encode the state as the value of a head row."""
-        return _STATE.pack(self.life, self.first + MIDDLE, self.length) + self.rest
+        return _STATE.pack(self.key_version, self.first + MIDDLE, self.length) + self.rest
 
     @classmethod
     def unpack(cls, value: bytes) -> State:
@@ -100,8 +100,8 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """
         if len(value) < _STATE.size:
             raise CorruptData("a key's row was overwritten through CQL: delete the key")
-        life, first, length = _STATE.unpack_from(value)
-        return cls(life, length, first - MIDDLE, value[_STATE.size :])
+        key_version, first, length = _STATE.unpack_from(value)
+        return cls(key_version, length, first - MIDDLE, value[_STATE.size :])
 
 
 class FieldExpiries(msgspec.Struct, frozen=True, gc=False):
@@ -170,18 +170,18 @@ class Element(msgspec.Struct, frozen=True, gc=False):
     expire_at_ms: int | None = None
 
 
-def life_start(key: bytes, life: int) -> bytes:
-    """Return the common prefix of the element suffixes of one life of a key."""
-    return ROW + encode_bytes(key) + escaped(_U64.pack(life + row.BIAS))
+def elements_start(key: bytes, key_version: int) -> bytes:
+    """Return the common prefix of the element suffixes of one version of a key."""
+    return ROW + encode_bytes(key) + escaped(_U64.pack(key_version + row.BIAS))
 
 
-def timer_suffix(key: bytes, life: int) -> bytes:
+def timer_suffix(key: bytes, key_version: int) -> bytes:
     """Return the suffix of the row that is due when a hash has expired fields to remove."""
-    return life_start(key, life) + TIMER + TIMER_END
+    return elements_start(key, key_version) + TIMER + TIMER_END
 
 
-def key_and_life(suffix: bytes) -> tuple[bytes, int]:
-    """Return the stored key and the life that an element's row belongs to."""
+def key_and_version(suffix: bytes) -> tuple[bytes, int]:
+    """Return the stored key and the key version that an element's row belongs to."""
     key, end = decode_bytes(suffix, 1)
     return key, _U64.unpack_from(decode_bytes(suffix, end)[0])[0] - row.BIAS
 

@@ -25,8 +25,8 @@ from anel.doors.resp.element_rows import (
     FieldExpiries,
     State,
     element_of,
+    elements_start,
     field_expiries_of,
-    life_start,
     timer_suffix,
 )
 from anel.doors.resp.layout import KEY_HASH_SIZE, LEASES, NO_ELEMENT, KeyType, lasting_head_of
@@ -91,7 +91,7 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
         pieces = (raw for each, raw in partition.rows(rows) if each != suffix)
         return Pieces.unpack(head.value).joined(pieces) is not None
     state, extras = State.unpack(head.value), _EXTRAS.get(head.type, ())
-    start = life_start(key := decode_bytes(suffix, 1)[0], state.life)
+    start = elements_start(key := decode_bytes(suffix, 1)[0], state.key_version)
     if summary := field_expiries_of(head):
         extras = RANK, SCORE, TIMER
     elif head.type == KeyType.HASH and state.rest:
@@ -104,7 +104,7 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
     if count != state.length * ROWS_PER_ELEMENT.get(head.type, 1):
         return False
     if head.type == KeyType.HASH:
-        return _keep_deadlines(partition, key, state.life, summary)
+        return _keep_deadlines(partition, key, state.key_version, summary)
     spans = [_under(start + kind) for kind in extras]
     if head.type == KeyType.STREAM:
         if _remove_broken_groups(partition, start) or any(map(partition.has_hole, spans)):
@@ -116,10 +116,10 @@ def _keep(partition: Remains, suffix: bytes, rows: KeyRange) -> bool:
 
 
 def _keep_deadlines(
-    partition: Remains, key: bytes, life: int, summary: FieldExpiries | None
+    partition: Remains, key: bytes, key_version: int, summary: FieldExpiries | None
 ) -> bool:
     """Return whether a hash's head, fields and deadlines agree. If so, mend what follows from them."""
-    start = life_start(key, life)
+    start = elements_start(key, key_version)
     of_fields, listed = _deadlines_in(partition, start)
     if summary is None:
         return not of_fields
@@ -132,7 +132,7 @@ def _keep_deadlines(
         return False
     if partition.is_hit(ranks := _under(start + RANK)):
         partition.remove(ranks)
-    if partition.is_hit(timer := timer_suffix(key, life)):
+    if partition.is_hit(timer := timer_suffix(key, key_version)):
         partition.put_row(timer, row.encode([due_cell(summary.first_ms or NEVER_MS, 1)]))
     return True
 
@@ -149,7 +149,7 @@ def _deadlines_in(partition: Remains, start: bytes) -> tuple[list[Deadline], lis
 
 
 def _elements(partition: Remains, start: bytes) -> Iterator[tuple[bytes, Element]]:
-    """Yield the elements of a key's life, each with its kind and name."""
+    """Yield the elements of a key's version, each with its kind and name."""
     # The read begins at the head, since elements without one count as left over.
     for suffix, raw in partition.rows((head_suffix(start), after(start))):
         if suffix.startswith(start) and (element := element_of(raw)):

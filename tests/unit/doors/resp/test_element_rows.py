@@ -12,7 +12,7 @@ from anel.doors.resp.element_rows import (
     State,
     element_of,
     element_row,
-    life_start,
+    elements_start,
     ordered,
     position,
 )
@@ -20,10 +20,10 @@ from anel.doors.resp.layout import deletion_row
 
 
 def test_the_bytes_on_disk_stay_as_they_are() -> None:
-    state = State(life=5, length=2, first=-1, rest=b"x")
+    state = State(key_version=5, length=2, first=-1, rest=b"x")
     assert state.pack().hex() == "0000000000000005808080808080807f000000000000000278"
     assert State.unpack(state.pack()) == state
-    assert life_start(b"k", 0x01020304) == b"\x04k\0\0\x80\0\xff\0\xff\0\xff\1\2\3\4"
+    assert elements_start(b"k", 0x01020304) == b"\x04k\0\0\x80\0\xff\0\xff\0\xff\1\2\3\4"
     assert position(-1).hex() == "808080808080807f"
     assert ordered(1.5).hex() == "bff8000000000000"
 

@@ -2,7 +2,7 @@
 
 A scan goes down from the last place, so a member that moves into a hole has either been returned
 or is still to come, as Redis's SCAN guarantees (see also `former_places`). A collection that
-is written anew has other places. So the cursor has a mark of the collection's life, and the scan
+is written anew has other places. So the cursor has a mark of the collection's key version, and the scan
 restarts when it finds another. Each restart makes its pages longer, so that it outruns the
 rewrites::
 
@@ -32,7 +32,7 @@ _PLACES = 1 << 32  # Redis's collections have fewer members too.
 _RESTARTS_MAX = 7  # Then the scan goes on from its place, so that it ends.
 _GROWTH = 8  # Of a page's length with each restart: five take COUNT 10 past the bound on bytes.
 _MARKS = 262_139  # The greatest prime below 2**18, so that round times give different marks.
-# The mark of a life that the running program began, and whose places it may yet change.
+# The mark of a key version that the running program began, and whose places it may yet change.
 _NEW = 0
 _MEMBER_OVERHEAD_BYTES = 64  # So that a long page also ends among tiny members.
 
@@ -61,8 +61,8 @@ class _Cursor(NamedTuple):
         if not self.place:
             return _Cursor(mark, 0, length)
         # Only a script can pass a cursor on within one program.
-        is_same_life = self.mark == mark and (mark != _NEW or is_in_script)
-        if is_same_life or self.restarts == _RESTARTS_MAX:
+        is_same_version = self.mark == mark and (mark != _NEW or is_in_script)
+        if is_same_version or self.restarts == _RESTARTS_MAX:
             return _Cursor(mark, self.restarts, min(self.place, length))
         return _Cursor(mark, self.restarts + 1, length)
 
@@ -100,9 +100,9 @@ def scan(
 
 
 def _mark_of(view: KeyView, found: Members) -> int:
-    life = found.elements.life
-    # One mark for all new lives also gives a script the same replies when it is replayed.
-    return _NEW if life == view.new_life else life % _MARKS + 1
+    key_version = found.elements.key_version
+    # One mark for all new key versions also gives a script the same replies when it is replayed.
+    return _NEW if key_version == view.new_key_version else key_version % _MARKS + 1
 
 
 def _page(

@@ -10,7 +10,7 @@ FEW = 256  # Deleting this many elements takes only a few milliseconds.
 def emptied[C: Collection](
     view: KeyView, found: C, *, kept: int, keeping_cost: float = 1
 ) -> C | None:
-    """Return a new, empty life of a key to copy the kept elements into.
+    """Return a new, empty version of a key to copy the kept elements into.
 
     Return None if deleting the other elements is cheaper than copying.
 
@@ -19,9 +19,9 @@ def emptied[C: Collection](
     """
     if (
         found.length - kept <= max(kept * keeping_cost, FEW)
-        or found.elements.life == view.new_life
+        or found.elements.key_version == view.new_key_version
     ):
         return None
     head = view.find(found.key)
     assert head is not None
-    return type(found)(view, found.key, State(view.new_life), head.expire_at_ms)
+    return type(found)(view, found.key, State(view.new_key_version), head.expire_at_ms)

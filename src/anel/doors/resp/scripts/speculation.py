@@ -323,9 +323,9 @@ class _SpeculativeRun:
         execution, reads = self._execution, self._reads
         commands = self._commands[:count] if self._is_batch else self._commands
         payload = encode(execution.payload._replace(commands=commands))
-        # The keys that it created keep the speculative run's timestamp as their life, which is unique
+        # The keys that it created keep the speculative run's timestamp as their key version, which is unique
         # only if it is later than their stored rows.
-        if not is_kept or reads is None or reads.newest >= execution.view.new_life:
+        if not is_kept or reads is None or reads.newest >= execution.view.new_key_version:
             ran = _Ran(payload)
         else:
             ran = Speculated(payload)

@@ -12,7 +12,7 @@ from anel.doors.kit.backend import Backend, Table
 from anel.doors.kit.peer_calls import tell_own_door
 from anel.doors.kit.ring import Ring
 from anel.doors.resp.databases import database_of, program_on
-from anel.doors.resp.element_rows import key_and_life
+from anel.doors.resp.element_rows import key_and_version
 from anel.doors.resp.layout import KEY_HASH_SIZE
 from anel.doors.resp.plan import items_of
 from anel.doors.resp.programs.payload import one_command
@@ -31,9 +31,11 @@ async def sweep_due(backend: Backend, table: Table, key: bytes, value: bytes) ->
 
 
 async def _sweep_fields(backend: Backend, table: Table, tag: bytes, timer: bytes) -> None:
-    database, (stored, life) = database_of(tag), key_and_life(timer)
+    database, (stored, key_version) = database_of(tag), key_and_version(timer)
     key = stored if database.tag is None else stored[KEY_HASH_SIZE:]
-    payload = one_command([b"anel.sweepfields", key, b"%d" % life], protocol=2, is_read=False)
+    payload = one_command(
+        [b"anel.sweepfields", key, b"%d" % key_version], protocol=2, is_read=False
+    )
     program = program_on(table.id, database, tag, [key], payload, writes=True)
     tell = partial(tell_own_door, "resp", backend.door_calls, "swept", database.number, key)
     try:

@@ -1,7 +1,7 @@
 """What counts towards a database's size limit: the rows of its keys that exist.
 
 Deleting a collection, or its expiry, changes none of its elements' rows. So the size of each
-collection's elements is kept in memory, by its life (`anel.doors.resp.element_rows`).
+collection's elements is kept in memory, by its key version (`anel.doors.resp.element_rows`).
 """
 
 from collections.abc import Callable
@@ -19,7 +19,7 @@ from anel.storage.gaps import is_deleted_row
 from anel.storage.store import Store
 from anel.storage.summary import after
 
-_LIFE_SIZE = 8
+_VERSION_SIZE = 8
 # An expiry is rounded up by at most 1/64 of the time to live, or 128 ms. That leaves a few thousand
 # distinct times, however many keys there are.
 _EXPIRY_BITS, _EXPIRY_BITS_DROPPED_MIN = 7, 7
@@ -32,8 +32,10 @@ class DatabaseBytes(LiveBytes):
         self, store: Store, table: bytes, name: str, replicas_of: Callable[[int], Replicas]
     ) -> None:
         super().__init__(store, table, name, replicas_of)
-        self._elements: dict[bytes, int] = {}  # Also of lives that have ended, until the purge.
-        self._expiries: dict[bytes, float] = {}  # Of the lives that have a head.
+        self._elements: dict[
+            bytes, int
+        ] = {}  # Also of key versions that have ended, until the purge.
+        self._expiries: dict[bytes, float] = {}  # Of the key versions that have a head.
         self._stored_bytes = 0  # Of all rows, live or not.
 
     @staticmethod
@@ -55,7 +57,11 @@ class DatabaseBytes(LiveBytes):
 
     def size_of_key(self, key: bytes, raw: bytes, head: Head) -> int:
         """Return the size of a Redis key, given its head row."""
-        elements = 0 if head.type == KeyType.STRING else self._elements.get(_life(key, head), 0)
+        elements = (
+            0
+            if head.type == KeyType.STRING
+            else self._elements.get(_versioned_key(key, head), 0)
+        )
         return len(key) + len(raw) + elements
 
     def dead_bytes(self) -> int:
@@ -73,11 +79,11 @@ class DatabaseBytes(LiveBytes):
             self._count_head(key, new, 1)
         elif growth := self.size_of(key, new) - self.size_of(key, old):
             end = decode_bytes(key, len(prefix_of_key(key)) + len(ROW))[1]
-            life = key[:end] + decode_bytes(key, end)[0][:_LIFE_SIZE]
-            if size_bytes := self._elements.pop(life, 0) + growth:
-                self._elements[life] = size_bytes
-            if life in self._expiries:
-                self._add(key, growth, self._expiries[life])
+            key_version = key[:end] + decode_bytes(key, end)[0][:_VERSION_SIZE]
+            if size_bytes := self._elements.pop(key_version, 0) + growth:
+                self._elements[key_version] = size_bytes
+            if key_version in self._expiries:
+                self._add(key, growth, self._expiries[key_version])
 
     def _count_head(self, key: bytes, raw: bytes, sign: int) -> None:
         if (head := lasting_head_of(raw)) is None:
@@ -86,15 +92,17 @@ class DatabaseBytes(LiveBytes):
         self._add(key, sign * self.size_of_key(key, raw, head), expiry_ms)
         if head.type != KeyType.STRING:
             if sign > 0:
-                self._expiries[_life(key, head)] = expiry_ms
+                self._expiries[_versioned_key(key, head)] = expiry_ms
             else:
-                self._expiries.pop(_life(key, head), None)
+                self._expiries.pop(_versioned_key(key, head), None)
 
 
-def _life(key: bytes, head: Head) -> bytes:
-    """Return a collection's store key up to its elements, and their life as they have it."""
-    life = (int.from_bytes(head.value[:_LIFE_SIZE]) + row.BIAS) % (1 << 8 * _LIFE_SIZE)
-    return key.removesuffix(b"\0\0") + life.to_bytes(_LIFE_SIZE)
+def _versioned_key(key: bytes, head: Head) -> bytes:
+    """Return a collection's store key up to its elements, and their key version as they have it."""
+    key_version = (int.from_bytes(head.value[:_VERSION_SIZE]) + row.BIAS) % (
+        1 << 8 * _VERSION_SIZE
+    )
+    return key.removesuffix(b"\0\0") + key_version.to_bytes(_VERSION_SIZE)
 
 
 def _rounded_expiry_ms(head: Head, raw: bytes) -> float:

@@ -93,7 +93,9 @@ class DumpedStream:
         stream.last, stream.deleted, stream.added = self._last, self._deleted, self._added
         for at, (name, dumped) in enumerate(self._groups.items()):
             read = stream.count_up_to(dumped.last) if dumped.read is None else dumped.read
-            group = Group.numbered(stream, name, dumped.last, read, stream.elements.life + at)
+            group = Group.numbered(
+                stream, name, dumped.last, read, stream.elements.key_version + at
+            )
             consumers = {each: group.add_consumer(each) for each in dumped.consumers}
             for consumer in consumers.values():
                 consumer.seen_ms, consumer.active_ms = dumped.consumers[consumer.name]

@@ -1,6 +1,6 @@
 """A consumer group of a stream: which entries its consumers got and have not acknowledged.
 
-Its rows are elements of the stream's life, beside the entries::
+Its rows are elements of the stream's key version, beside the entries::
 
     group      g name              number, last id, entries read; link
     consumer   c number name       when it was last seen, how many entries are pending; link;

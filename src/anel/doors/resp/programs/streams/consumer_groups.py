@@ -159,7 +159,7 @@ def _create(view: KeyView, stream: Stream, words: list[bytes], read: int) -> byt
         return _EXISTS
     else:
         view.tell(stream.key)
-    Group.make(stream, words[3], last, read, view.new_life)
+    Group.make(stream, words[3], last, read, view.new_key_version)
     return OK
 
 

@@ -113,7 +113,7 @@ class Stream(Collection):
     def save(self) -> None:
         """Write the head, even if the stream is empty."""
         self.rest = _REST.pack(*self.last, *self.deleted, *self.begin, self.added)
-        state = State(self.elements.life, self.length, self.first, self.rest)
+        state = State(self.elements.key_version, self.length, self.first, self.rest)
         self._view.put(self.key, state.pack(), self._expire_at_ms, self.TYPE)
 
     def add(self, id_: Id, words: Sequence[bytes]) -> None:
@@ -185,14 +185,14 @@ class Stream(Collection):
         return len(gone)
 
     def keep_only(self, kept: Iterator[Entry]) -> int | None:
-        """Trim by copying the kept entries and the consumer groups to a new life of the key.
+        """Trim by copying the kept entries and the consumer groups to a new version of the key.
 
         Returns:
             How many entries were removed; a later purge frees their rows. If there is too much
             to copy, nothing changes and the result is None.
         """
-        old, life = self.elements, self._view.new_life
-        if old.life == life:
+        old, key_version = self.elements, self._view.new_key_version
+        if old.key_version == key_version:
             return None
         rows = chain(
             ((_ENTRY, entry.id.name, _value_of(entry.words)) for entry in kept),
@@ -205,7 +205,7 @@ class Stream(Collection):
             size += len(self.key) + len(row[1]) + len(row[2])
             if size > _MOVED_BYTES_MAX or len(moved) > self.length // 2:
                 return None
-        self.elements = self._view.elements(self.key, life)
+        self.elements = self._view.elements(self.key, key_version)
         for row in moved:
             self.elements.put(*row)
         names = [name for kind, name, _ in moved if kind == _ENTRY]

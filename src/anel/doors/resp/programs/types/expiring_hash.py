@@ -153,7 +153,7 @@ class ExpiringHash(Members):
     # ------------------------------------------------------------------ saving and sweeping
 
     def save(self) -> None:
-        view, deadlines, life = self._view, self._deadlines, self.elements.life
+        view, deadlines, key_version = self._view, self._deadlines, self.elements.key_version
         now_ms = deadlines.clock.now_ms
         if deadlines.added and deadlines.first_ms < now_ms - _OVERDUE_MS:
             self._remove_expired(2 * deadlines.added)
@@ -167,9 +167,9 @@ class ExpiringHash(Members):
         if self._has_lost_fields:
             view.tell(self.key, b"hexpired")
         if not self.length:
-            view.set_timer(self.key, life, None)
+            view.set_timer(self.key, key_version, None)
         elif summary.count and not 0 < self._swept_by_ms <= summary.first_ms:
-            view.set_timer(self.key, life, summary.first_ms)
+            view.set_timer(self.key, key_version, summary.first_ms)
         self.rest, self._expire_at_ms = summary.pack(), summary.end_of_key(self.length)
         super().save()
 
@@ -185,7 +185,9 @@ class ExpiringHash(Members):
 
     def _reset_timer(self) -> None:
         """Set the timer for the first deadline. It stays without one, since it marks the form."""
-        self._view.set_timer(self.key, self.elements.life, self._deadlines.first_ms or NEVER_MS)
+        self._view.set_timer(
+            self.key, self.elements.key_version, self._deadlines.first_ms or NEVER_MS
+        )
 
     def _remove_expired(self, count_max: int) -> None:
         deadlines, size = self._deadlines, 0

@@ -224,15 +224,19 @@ def hsetex(view: KeyView, words: list[bytes]) -> bytes:
 
 
 def sweep(view: KeyView, words: list[bytes]) -> bytes:
-    """ANEL.SWEEPFIELDS key life: remove expired fields, once the timer of that life is due.
+    """ANEL.SWEEPFIELDS key key_version: remove expired fields, once the timer of that key version is due.
 
     The reply is their number, and whether the key has ended with them.
     """
-    key, life = words[1], int(words[2])
+    key, key_version = words[1], int(words[2])
     stored, count, has_ended = view.stored_head(key), 0, False
     summary = None if stored is None else field_expiries_of(stored)
-    view.set_timer(key, life, None)
-    if stored is not None and summary is not None and State.unpack(stored.value).life == life:
+    view.set_timer(key, key_version, None)
+    if (
+        stored is not None
+        and summary is not None
+        and State.unpack(stored.value).key_version == key_version
+    ):
         if (found := find_hash(view, key)) is not None:
             count, has_ended = found.expiring().sweep(), not found.length
         elif stored.expire_at_ms != summary.key_expiry_ms:

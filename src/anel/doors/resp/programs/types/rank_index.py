@@ -11,7 +11,7 @@ all members, and writes split it a little at a time. Empty buckets and nodes are
 nothing is merged.
 
 A stored set may have changed without its index. So the index is valid only if its root
-was written together with the key's head, and in the same life.
+was written together with the key's head, and in the same key version.
 
 Source: docs/design/redis.md#ranks-in-sorted-sets.
 """
@@ -60,7 +60,7 @@ class _Root(msgspec.Struct, array_like=True):
     If a bucket still has to be split, `unsplit` is a row name within that bucket.
     """
 
-    life: int
+    key_version: int
     node: _Node
     last_id: int = _ROOT
     unsplit: bytes | None = None
@@ -89,7 +89,7 @@ class RankIndex:
         if row is None or not elements.is_written_at(RANK, position(_ROOT), head_timestamp):
             return None
         root = msgspec.msgpack.decode(row.value, type=_Root)
-        return cls(elements, root) if root.life == elements.life else None
+        return cls(elements, root) if root.key_version == elements.key_version else None
 
     @classmethod
     def open(cls, elements: Elements, length: int) -> Self:
@@ -102,7 +102,7 @@ class RankIndex:
     @classmethod
     def create(cls, elements: Elements, length: int) -> Self:
         """Create an index with all `length` members in one bucket."""
-        return cls(elements, _Root(elements.life, _Node([], [length], []), unsplit=b""))
+        return cls(elements, _Root(elements.key_version, _Node([], [length], []), unsplit=b""))
 
     @property
     def is_complete(self) -> bool:

@@ -66,7 +66,7 @@ class WholeString:
             view.put(key, value, self.expire_at_ms)
             return
         piece_bytes = _PIECE_BYTES * (1 + len(key) // _KEY_BYTES_PER_PIECE)
-        empty = Pieces(view.new_life, 0, piece_bytes, 0)
+        empty = Pieces(view.new_key_version, 0, piece_bytes, 0)
         pieced = PiecedString(view, key, empty, self.expire_at_ms)
         pieced.write(0, value)
         pieced.save()
@@ -81,7 +81,7 @@ class PiecedString:
         self, view: KeyView, key: bytes, stored: Pieces, expire_at_ms: int | None
     ) -> None:
         self._view, self._key, self._stored = view, key, stored
-        self._elements = view.elements(key, stored.life)
+        self._elements = view.elements(key, stored.key_version)
         self._changed: dict[int, bytearray] = {}
         self.size, self.expire_at_ms = stored.size, expire_at_ms
 
@@ -116,13 +116,13 @@ class PiecedString:
         if self.size > _PIECED_BYTES_MAX:
             self._view.put(self._key, self.read(0, self.size), self.expire_at_ms)
             return
-        life, _, piece_bytes, checksum = self._stored
+        key_version, _, piece_bytes, checksum = self._stored
         for index, changed in self._changed.items():
             if old := self._stored_piece(index):
                 checksum ^= hash_of_piece(index, old)
             checksum ^= hash_of_piece(index, new := bytes(changed))
             self._elements.put(PIECE, position(index), new)
-        pieces = Pieces(life, self.size, piece_bytes, checksum)
+        pieces = Pieces(key_version, self.size, piece_bytes, checksum)
         self._view.put_pieces(self._key, pieces, self.expire_at_ms)
 
     def _stored_piece(self, index: int) -> bytes:
