@@ -128,7 +128,7 @@ def test_a_long_script_leaves_a_batch_that_it_shares_with_other_clients(client, 
     client.send(b"INCR n")
     others[0].send(b"INCR n")
     long.send(
-        script(b"for _ = 1, 100 do redis.call('INCR', 'm') end return redis.call('GET', 'm')")
+        script(b"while redis.pcall('INCR', 'm') ~= 100 do end return redis.call('GET', 'm')")
     )
     others[1].send(b"INCR n")
     while not others[0].written:
