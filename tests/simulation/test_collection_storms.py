@@ -15,8 +15,8 @@ import pytest
 from anel.doors.kit.polls.watches import LongPoll
 from anel.doors.resp.execution import batching
 from anel.doors.resp.execution.waiting import Blocked
+from anel.doors.resp.programs.script_runs import Run
 from anel.doors.resp.scripts.runner import _Running
-from anel.doors.resp.scripts.runs import Run
 from anel.errors import AnelError, InvalidRequest, OutcomeUnknown
 from anel.simulation.script import Fault
 from anel.simulation.storms.conditional_script import draw_conditional_script

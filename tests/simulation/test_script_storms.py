@@ -9,7 +9,7 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from anel.doors.resp.scripts import runs as scripts
+from anel.doors.resp.programs import script_runs as scripts
 from anel.doors.resp.scripts import speculation
 from anel.errors import Overloaded
 from anel.programs.read_set import ReadSet

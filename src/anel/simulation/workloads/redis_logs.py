@@ -11,8 +11,8 @@ from random import Random
 from typing import Any, Protocol
 
 from anel.config.settings import Resp
+from anel.doors.resp.programs.script_runs import Script
 from anel.doors.resp.protocol.reply import array, bulk, bulks
-from anel.doors.resp.scripts.runs import Script
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.env import Env
 from anel.errors import AnelError, InvalidRequest

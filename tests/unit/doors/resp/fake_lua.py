@@ -7,11 +7,11 @@ from anel.doors.kit.peer_calls import PeerCalls
 from anel.doors.resp.command_table import BY_NAME
 from anel.doors.resp.programs import in_group
 from anel.doors.resp.programs.evaluator import evaluate
+from anel.doors.resp.programs.script_runs import RUNNERS, Script
 from anel.doors.resp.protocol.versions import REDIS_VERSION
 from anel.doors.resp.scripts.clock import ScriptClock
-from anel.doors.resp.scripts.rehearsal import run_commands
 from anel.doors.resp.scripts.runner import ScriptRunner
-from anel.doors.resp.scripts.runs import RUNNERS, Script
+from anel.doors.resp.scripts.speculation import run_commands
 from anel.doors.resp.scripts.texts import ScriptTexts
 from anel.doors.resp.scripts.uses import ScriptUses
 from anel.doors.resp.state.key_uses import key_uses_of

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 
 from anel.data.redis_rows import digest_of
-from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.programs.script_runs import Script
 from anel.errors import AnelError
 from anel.runtime.loop import new_event_loop
 from anel.runtime.lua.processes import LuaProcesses

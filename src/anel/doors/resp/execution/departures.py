@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from anel.doors.kit.peer_calls import broadcast
 from anel.doors.resp.client import Client
 from anel.doors.resp.programs.payload import SCRIPT, Words
-from anel.doors.resp.scripts.runs import RUNNERS, script_in
+from anel.doors.resp.programs.script_runs import RUNNERS, script_in
 from anel.env import Callback
 from anel.limits import ADMISSION_OVERDUE_MS, PROGRAM_SHARING_MS
 

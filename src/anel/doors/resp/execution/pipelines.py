@@ -28,8 +28,8 @@ from anel.doors.resp.execution.weak_reads import may_read_weakly
 from anel.doors.resp.layout import SHORT_KEY_BYTES, prefix_of_tag
 from anel.doors.resp.plan import ACROSS_TAGS
 from anel.doors.resp.programs.payload import SCRIPT
+from anel.doors.resp.programs.script_runs import DROPPED
 from anel.doors.resp.protocol.failure import failure
-from anel.doors.resp.scripts.runner import DROPPED
 from anel.env import Callback
 from anel.errors import AnelError, OutcomeUnknown, Overloaded, RequestFailed, RequestRefused
 from anel.limits import KEY_BATCH_BYTES_MAX

@@ -12,7 +12,7 @@ program, in a process that can be killed, and the program commits only what that
     the keys' leader
       speculation        runs its scripts in turn on the current rows, and writes nothing
       runner             runs one in Lua (`anel.runtime.lua`), and checks and executes its commands
-      runs               records those commands, so that they can be replayed without Lua
+                         `programs.script_runs` records them, to be replayed without Lua
       speculation        at the commit, keeps the result if nothing that was read has changed;
                          otherwise it replays the commands, and runs a script again if they
                          get other replies or if it has called TIME

@@ -11,7 +11,7 @@ from functools import partial
 
 from anel.doors.resp.client import Client
 from anel.doors.resp.programs.payload import READ_KEYS
-from anel.doors.resp.scripts.runs import split_read_keys
+from anel.doors.resp.programs.script_runs import split_read_keys
 from anel.doors.resp.server.tracking_commands import watch_expiries
 
 

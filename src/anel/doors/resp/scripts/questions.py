@@ -26,16 +26,16 @@ from anel.doors.resp.programs.payload import (
     encode,
     read,
 )
-from anel.doors.resp.protocol.failure import failure
-from anel.doors.resp.pubsub.subscriptions import Kind
-from anel.doors.resp.scripts.runner import DROPPED
-from anel.doors.resp.scripts.runs import (
+from anel.doors.resp.programs.script_runs import (
+    DROPPED,
     IDLE_QUESTION,
     TEXT_QUESTION,
     Question,
     script_in,
     words_of,
 )
+from anel.doors.resp.protocol.failure import failure
+from anel.doors.resp.pubsub.subscriptions import Kind
 from anel.doors.resp.server.pubsub_commands import pubsub
 from anel.doors.resp.server.server_info import info
 from anel.doors.resp.server.tool_commands import wait, waitaof

@@ -33,7 +33,7 @@ from anel.doors.resp.programs.payload import (
     encode,
     read,
 )
-from anel.doors.resp.scripts.runs import (
+from anel.doors.resp.programs.script_runs import (
     LISTING_QUESTION,
     TEXT_QUESTION,
     QuestionsError,

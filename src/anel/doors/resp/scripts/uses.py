@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.derived.limited import LimitedTable
 from anel.doors.resp.databases import database_of
-from anel.doors.resp.scripts.runs import Script
+from anel.doors.resp.programs.script_runs import Script
 from anel.doors.resp.state.key_uses import KeyUses, Use
 
 

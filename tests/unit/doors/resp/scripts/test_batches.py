@@ -5,8 +5,8 @@ import pytest
 from anel.data.redis_rows import digest_of
 from anel.doors.resp.execution import write_effects
 from anel.doors.resp.programs import execution
+from anel.doors.resp.programs import script_runs as scripts
 from anel.doors.resp.scripts import runner
-from anel.doors.resp.scripts import runs as scripts
 from anel.errors import InvalidRequest
 from anel.limits import ADMISSION_OVERDUE_MS, PROGRAM_SHARING_MS, RESP_IN_FLIGHT_MAX
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts

@@ -13,14 +13,17 @@ from struct import Struct
 
 import msgspec
 
+from anel.doors.kit.admission import ABANDONED
 from anel.doors.resp.programs.changes import MESSAGES, Change, changes
 from anel.doors.resp.programs.key_view import KeyView
 from anel.doors.resp.programs.payload import RAN, READ_KEYS, SCRIPT
 from anel.doors.resp.programs.steps import run_step
+from anel.doors.resp.protocol.failure import failure
 from anel.doors.resp.protocol.reply import OK
 from anel.errors import CorruptData, InvalidRequest
 
 RUNNERS = "scripts"  # The name under which other nodes call a node's `ScriptRunner`.
+DROPPED = failure(ABANDONED)  # The reply of a script whose client has left before it began.
 SETRESP = b"anel.setresp"  # A pseudo-command that sets the RESP version of later replies.
 _STEPS_PER_COMMAND = 4
 _UNHASHED_BYTES_MAX = 1 << 16
