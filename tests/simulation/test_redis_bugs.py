@@ -210,6 +210,7 @@ def watched_keys_are_left_out(patch):
         return [share for share in real(self, pause) if share.places]
 
     wrap(patch, transaction.Execution, "_by_tag", by_tag)
+    patch.setattr(transaction.Execution, "_join_batch", lambda self: False)
     wrap(patch, transaction.Execution, "_run_each", lambda real, self, *_: self._run_whole())
     wrap(
         patch,
