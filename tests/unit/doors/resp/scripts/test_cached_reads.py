@@ -2,8 +2,8 @@
 
 import pytest
 
-from anel.doors.resp.pubsub.tracking import INVALIDATE_ALL
 from anel.doors.resp.programs import script_runs as runs
+from anel.doors.resp.pubsub.tracking import INVALIDATE_ALL
 from tests.unit.doors.resp.fake_lua import Interpreters, serve_scripts
 from tests.unit.doors.resp.fake_node import FakeConnection
 from tests.unit.doors.resp.server.test_tracking_commands import gone
