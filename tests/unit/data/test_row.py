@@ -122,6 +122,16 @@ def test_the_laws_catch_a_fast_path_that_ignores_equal_stamps(
     assert_fails(test_merging_is_commutative, ROWS, ROWS)
 
 
+def test_of_two_rows_of_one_shape_the_later_wins_without_being_decoded(monkeypatch) -> None:
+    def head(value: bytes, at: int) -> bytes:
+        return row.encode([row.cell(b"a", value, at - 1), row.tombstone(b"due", at, at)])
+
+    old, new = head(b"z", 10), head(b"a", 11)
+    assert row.merged((old, new)) == new
+    monkeypatch.setattr(row, "_flatten", None)
+    assert row.merge(old, new) == row.merge(new, old) == new
+
+
 def prunes(deletion: Entry, other: Entry) -> bool:
     return (
         deletion.slot == (other.name, 2, row.PRUNING)
