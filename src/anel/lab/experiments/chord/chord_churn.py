@@ -13,7 +13,7 @@ Three rules differ from the paper's. First, a joining node copies its successor'
 and a node becomes a successor only after it has answered (Zave's corrections). Second, joins
 and deaths are acted on as soon as they are known, and a newcomer looks up all its fingers at
 once. Third, the owner itself confirms a look-up, whereas the paper trusts its predecessor. The
-last table removes the second and third change, one at a time.
+last runs remove the second and third change, one at a time.
 
 Source: Stoica et al. (IEEE/ACM ToN 2003), section V.E, table III.
 """

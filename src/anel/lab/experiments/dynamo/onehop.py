@@ -248,7 +248,7 @@ the hundreds of long-lived nodes in a datacenter, one hop costs next to nothing 
 A message carries at most eight changes. At the largest size every message is full, so more
 changes would not cost more bytes, but would take longer to reach all nodes.
 
-The chapter first considers tables "with one or two entries". That is the first column, and its
-number of hops is why Chord exists.
+The chapter first considers tables "with one or two entries". A look-up then crosses a quarter
+or half of the ring on average, which is why Chord exists.
 """,
 )

@@ -319,8 +319,8 @@ not watch them all. Neither the time to the first suspicion nor the load of a no
 the size of the ring. Only the time until *all* nodes know grows, with the logarithm of the
 size.
 
-The second table shows what the chapter warns of, "should the suspicion be undue". If a tenth of
-all messages is lost, living members are declared dead, unless they are first suspected, may
-refute the suspicion, and are also probed through other members.
+The run with lost messages shows what the chapter warns of, "should the suspicion be undue". If a
+tenth of all messages is lost, living members are declared dead, unless they are first suspected,
+may refute the suspicion, and are also probed through other members.
 """,
 )
