@@ -42,6 +42,7 @@ CONTACT_DEFAULT = "127.0.0.1:8500"
 TIMEOUT_SECONDS = 2.0
 CHANGE_TIMEOUT_SECONDS = 15.0  # A schema change waits for every node that can be reached.
 RELAY_TIMEOUT_SECONDS = 2 * TIMEOUT_SECONDS  # The node first waits for the others.
+SURVEY_SECONDS = 60.0  # As long as the console waits.
 ASKED_AT_ONCE_MAX = 16
 NO_NODE = "not an Anel node"
 TLS_ONLY = "it accepts TLS only: use anel --ca FILE"
@@ -94,7 +95,7 @@ class Contact:
 
     def get_slowly(self, path: str) -> Json:
         """Like `get`, for an answer that takes many reads."""
-        return self._ask("GET", path, None, CHANGE_TIMEOUT_SECONDS)
+        return self._ask("GET", path, None, SURVEY_SECONDS)
 
     def change(self, method: str, path: str, body: Body) -> Json:
         """Send a modifying request to the first node that answers."""

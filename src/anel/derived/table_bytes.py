@@ -1,127 +1,98 @@
-"""Measures how many bytes a table's records have on this node, with a bounded amount of reading.
+"""Counts the bytes of a table's records on this node, and reads again only what has changed.
 
-A table that fits into the budget is read whole. Of a larger one, rows are drawn from all over the
-table by their rank, which the summary's counts translate into leaves. So a large partition is met
-as often as it has rows, wherever it lies. A few huge rows among millions can still be missed.
+A table is counted in blocks of token space. Each block's size is kept with the block's hash, which
+anti-entropy maintains anyway (`anel.storage.summary`). So a write costs nothing more, and a later
+count skips the blocks whose hashes are still the same.
 
-Source: Hansen and Hurwitz, "On the theory of sampling from finite populations" (1943).
+Source: docs/design/console.md#sizes.
 """
 
-from bisect import bisect_right
-from collections import Counter
-from itertools import accumulate
-from math import sqrt
+from collections.abc import Iterator
 from typing import NamedTuple
 
-from anel.env import Env
-from anel.flow import pause
 from anel.limits import KIB, LEAVES
 from anel.storage.parts.stubs import file_of, is_stub
 from anel.storage.store import Store
-from anel.storage.summary import after, leaf_bounds
+from anel.storage.summary import BLOCK_SHIFT, leaf_bounds
 
-_DRAWN_ROWS = 64
-_SLICE_ROWS, _SLICE_BYTES = 512, 256 * KIB  # Each is about a millisecond of work.
-_PAUSE_MS = 1
-_GOLDEN = (sqrt(5) - 1) / 2  # Its multiples cover [0, 1) evenly, however early they stop.
-_DRAWS_MIN = 16  # Even if a few large rows use up the budget.
+_BLOCK_LEAVES = 1 << BLOCK_SHIFT  # The summary has the hashes of such blocks ready.
+_PAGE_ROWS, _PAGE_BYTES = 512, 256 * KIB  # Each is about a millisecond of work.
+_SEEK_ROWS = 32  # A seek costs as much as reading so many rows.
+_SLICE_ROWS = 1_024
 
 
-class Budget(NamedTuple):
-    """How much may be read of a table: once in an attempt to read it whole, and once as a sample."""
-
-    rows: int
+class _Block(NamedTuple):
+    digest: int
     size_bytes: int
 
 
-class _Range:
-    """The progress of reading the records between two keys."""
-
-    def __init__(self, start: bytes, end: bytes) -> None:
-        self.start, self.end = start, end
-        self.is_read = False
-        self.rows = self.size_bytes = 0
-        self.last_row_bytes = 0.0  # The mean of the latest page.
-
-    def mean_row_bytes(self, rows: int) -> float:
-        """Return the mean size of its `rows` rows, taking the unread ones to be like the latest."""
-        unread = 0 if self.is_read else max(0, rows - self.rows)
-        return (self.size_bytes + unread * self.last_row_bytes) / max(1, self.rows + unread)
-
-
 class TableBytes:
-    """One measurement of the keys and values of a table. Deleted rows count until they are purged.
+    """Counts the keys, values and part files of one table. Deleted rows count until they are purged.
 
-    Args:
-        counts_parts: Include the parts that are stored as files.
+    Attributes:
+        size_bytes: What the present count has found so far.
+        is_complete: That count has reached the end of the table.
     """
 
-    def __init__(
-        self, env: Env, store: Store, table: bytes, budget: Budget, *, counts_parts: bool = True
-    ) -> None:
-        self._env = env
+    def __init__(self, store: Store, table: bytes) -> None:
         self._store = store
         self._table = table
-        self._budget = budget
-        self._counts_parts = counts_parts
-        self._rows = self._bytes = 0  # Read in the present phase.
-        self._slices = 0.0  # Of work since the last pause.
+        self._blocks: dict[int, _Block] = {}  # By first leaf; empty ones are left out.
+        self.restart()
 
-    async def measure(self) -> int:
-        """Return the size; raise the store's errors."""
-        whole = _Range(self._table, after(self._table))
-        if self._table not in self._store.tables():
-            return 0
+    def restart(self) -> None:
+        """Begin a new count."""
+        self.size_bytes, self.is_complete = 0, False
+        self._began_at = self._digest(0, LEAVES - 1)
+        self._steps = self._count()
+
+    def has_changed(self) -> bool:
+        """Return whether the table may have been written since the present count began."""
+        return self._began_at is None or self._began_at != self._digest(0, LEAVES - 1)
+
+    def _digest(self, first: int, last: int) -> int | None:
+        """Return the hash of some leaves; None while the summary is rebuilt after a crash."""
         summary = self._store.summary(self._table)
-        counts = summary.records_between(0, LEAVES) if summary.rows else []
-        if summary.rows <= self._budget.rows:
-            while not (whole.is_read or self._is_spent()):
-                await self._read(whole, _SLICE_ROWS)
-        if whole.is_read or not any(counts):
-            return whole.size_bytes
-        self._rows = self._bytes = 0
-        return max(whole.size_bytes, round(await self._sample(counts)))
+        return summary.span(first, last) if summary.is_complete else None
 
-    async def _sample(self, counts: list[int]) -> float:
-        ends = [*accumulate(counts)]
-        usual_rows = sorted(counts)[LEAVES // 2]
-        leaves: dict[int, _Range] = {}
-        draws = Counter[int]()
-        for draw in range(1, self._budget.rows // _DRAWN_ROWS + 1):
-            if draw > _DRAWS_MIN and self._is_spent():
-                break
-            number = bisect_right(ends, draw * _GOLDEN % 1 * ends[-1])
-            leaf = leaves.setdefault(number, _Range(*leaf_bounds(self._table, number)))
-            draws[number] += 1
-            # A leaf with many more rows than usual has a large partition, which may lie behind
-            # the usual number of other rows.
-            passed_rows = usual_rows if counts[number] > 2 * usual_rows else 0
-            while leaf.rows < passed_rows and not (leaf.is_read or self._is_spent()):
-                await self._read(leaf, _DRAWN_ROWS)
-            if not leaf.is_read:
-                await self._read(leaf, _DRAWN_ROWS)
-        means = (leaves[n].mean_row_bytes(counts[n]) * times for n, times in draws.items())
-        return ends[-1] * sum(means) / draws.total()
+    def go_on(self) -> None:
+        """Count for about two milliseconds. After an error of the store, restart the count."""
+        work = 0
+        for rows in self._steps:
+            work += rows
+            if work >= _SLICE_ROWS:
+                return
 
-    def _is_spent(self) -> bool:
-        return self._rows >= self._budget.rows or self._bytes >= self._budget.size_bytes
+    def _count(self) -> Iterator[int]:
+        """Add up the blocks, and yield the cost of each step in rows."""
+        for first in range(0, LEAVES, _BLOCK_LEAVES):
+            last = first + _BLOCK_LEAVES - 1
+            digest = self._digest(first, last)
+            known = self._blocks.pop(first, _Block(0, 0))
+            if known.digest == digest:
+                size_bytes = known.size_bytes
+                self.size_bytes += size_bytes
+            else:
+                before = self.size_bytes
+                yield from self._read(first, last)
+                size_bytes = self.size_bytes - before
+            if digest:
+                self._blocks[first] = _Block(digest, size_bytes)
+            yield 1
+        self.is_complete = True
 
-    async def _read(self, where: _Range, rows_max: int) -> None:
-        if self._slices >= 1:
-            self._slices = 0
-            await pause(self._env, _PAUSE_MS)
-        with self._store.triage.only_reading():
-            records, more = self._store.outline(where.start, where.end, rows_max, _SLICE_BYTES)
-        size_bytes = read_bytes = sum(len(key) + len(value) for key, value in records)
-        if self._counts_parts:
-            size_bytes += sum(file_of(it).size_bytes for _, it in records if is_stub(it))
-        where.is_read = not (more and records)
-        if records:
-            where.start = records[-1][0] + b"\0"
-            where.rows += len(records)
-            where.size_bytes += size_bytes
-            where.last_row_bytes = size_bytes / len(records)
-        self._rows += len(records)
-        self._bytes += read_bytes
-        # A seek costs as much as a short page.
-        self._slices += max(len(records), _DRAWN_ROWS) / _SLICE_ROWS + read_bytes / _SLICE_BYTES
+    def _read(self, first: int, last: int) -> Iterator[int]:
+        start, end = leaf_bounds(self._table, first)[0], leaf_bounds(self._table, last)[1]
+        while True:
+            with self._store.triage.only_reading():
+                records, more = self._store.outline(start, end, _PAGE_ROWS, _PAGE_BYTES)
+            read_bytes = sum(len(key) + len(value) for key, value in records)
+            self.size_bytes += read_bytes
+            self.size_bytes += sum(file_of(it).size_bytes for _, it in records if is_stub(it))
+            cost = _SEEK_ROWS + len(records) + read_bytes * _PAGE_ROWS // _PAGE_BYTES
+            is_last = not (more and records)
+            start = b"" if is_last else records[-1][0] + b"\0"
+            del records  # A count may rest here for long.
+            yield cost
+            if is_last:
+                return

@@ -9,7 +9,7 @@ from math import isclose
 
 from anel.data.log_entry import LOG_TABLE_ID
 from anel.data.schema.schema import REDIS, REDIS_TABLE
-from anel.derived.table_bytes import Budget, TableBytes
+from anel.derived.sampled_bytes import Budget, SampledBytes
 from anel.limits import MIB
 from anel.repair.services import RepairServices
 
@@ -54,6 +54,6 @@ class RedisSize:
             if count:
                 share = max(count / total_rows, _SHARE_MIN)
                 budget = Budget(*(round(share * each) for each in _BUDGET))
-                size = TableBytes(env, self._store, table, budget, counts_parts=False)
+                size = SampledBytes(env, self._store, table, budget)
                 total_bytes += await size.measure()
         return max(total_bytes / total_rows, 1)

@@ -1,69 +1,44 @@
-"""A table's measured size is within a factor of two, wherever its large rows lie."""
+"""A table's counted size is exact, and a second count reads only what has changed."""
 
 import pytest
 
-from anel.data.schema.schema import REDIS, REDIS_TABLE
-from anel.derived.table_bytes import Budget, TableBytes
-from anel.flow import Flow
-from anel.limits import MIB
-from anel.node.redis_size import RedisSize
-from anel.storage.summary import after
+from anel.derived.table_bytes import TableBytes
 from tests.kit.redis_doors import Doors
-
-SHAPES = {
-    "strings in pieces": [
-        ["SETRANGE", f"large:{n % 6}", n, "v" * 1_000_000] for n in range(12)
-    ],
-    "one large partition": [["HSET", "large", n, "v" * 40_000] for n in range(150)],
-    "one row in twenty": [["SET", f"large:{n}", "v" * 20_000] for n in range(150)],
-}
+from tests.unit.derived.test_sampled_bytes import redis_table, stored_bytes
 
 
-@pytest.fixture(scope="module", params=SHAPES)
-def ring(request):
+@pytest.fixture
+def ring():
     ring = Doors()
-    ring.ask(0, ["MSET", *(word for n in range(3_000) for word in (n, "v" * 50))])
-    for command in SHAPES[request.param]:
-        ring.ask(0, command)
+    ring.ask(0, ["MSET", *(word for n in range(300) for word in (n, "v" * 50))])
+    ring.ask(0, ["HSET", "large", *(word for n in range(20) for word in (n, "v" * 40_000))])
     ring.world.run(1_000)
     return ring
 
 
-def result_of(ring, begin):
-    found = []
-
-    async def run():
-        found.append(await begin())
-
-    Flow(ring.node(0).env, run)
-    assert ring.world.run(10_000, lambda: bool(found))
-    return found[0]
+def finished(count):
+    while not count.is_complete:
+        count.go_on()
+    return count.size_bytes
 
 
-def stored_bytes(store, table):
-    records = store.page(table, after(table), 10_000, 100 * MIB).records
-    return sum(len(key) + len(value) for key, value in records)
+def test_an_unfinished_count_is_a_lower_bound_of_the_exact_size(ring):
+    store, table = ring.node(0).store, redis_table(ring.node(0))
+    count = TableBytes(store, table)
+    count.go_on()
+    assert not count.is_complete
+    assert 0 < count.size_bytes < finished(count) == stored_bytes(store, table)
 
 
-def redis_table(node):
-    return node._repair.schema().keyspace(REDIS).table(REDIS_TABLE).id
-
-
-@pytest.mark.parametrize(
-    ("budget", "factor"), [(Budget(10_000, 64 * MIB), 1), (Budget(32_768, 2 * MIB), 2)]
-)
-def test_a_table_is_read_whole_or_sampled_all_over(ring, budget, factor):
-    node = ring.node(0)
-    table = redis_table(node)
-    measured = result_of(ring, TableBytes(node.env, node.store, table, budget).measure)
-    assert 1 / factor <= measured / stored_bytes(node.store, table) <= factor
-
-
-def test_the_checks_for_room_know_how_much_of_a_store_is_redis(ring):
-    node = ring.node(0)
-    size = RedisSize(node._repair)
-    others = size._rows()[1]
-    result_of(ring, lambda: size.sample(1))
-    own_bytes = stored_bytes(node.store, redis_table(node))
-    other_bytes = sum(stored_bytes(node.store, table) for table in others)
-    assert size.share() == pytest.approx(own_bytes / (own_bytes + other_bytes), rel=0.01)
+def test_a_second_count_reads_only_the_blocks_that_have_changed(ring, monkeypatch):
+    store, table = ring.node(0).store, redis_table(ring.node(0))
+    count, reads, outline = TableBytes(store, table), [], store.outline
+    finished(count)
+    assert not count.has_changed()
+    ring.ask(0, ["SET", "7", "v" * 5_000])
+    ring.world.run(1_000)
+    assert count.has_changed()
+    monkeypatch.setattr(store, "outline", lambda *page: reads.append(page) or outline(*page))
+    count.restart()
+    assert finished(count) == stored_bytes(store, table)
+    assert len(reads) == 1

@@ -1,9 +1,7 @@
 """DynamoDB's tables, queues and buckets in `anel top` (`anel.doors.kit.usage`)."""
 
-from bisect import bisect_right
 from collections.abc import Mapping
-from functools import cached_property
-from math import ceil
+from functools import cached_property, partial
 
 from anel.data.mutation import prefix_of
 from anel.data.schema.keyspace import Table
@@ -20,10 +18,11 @@ from anel.doors.kit.object_rows import object_in
 from anel.doors.kit.objects.rows import CATALOG, OBJECTS
 from anel.doors.kit.usage import Place, Size, Usage, sizes_or_unknown
 from anel.doors.kit.views import cell
-from anel.limits import VIEW_READS_MAX
+from anel.limits import NS_PER_MS, VIEW_READS_MAX
 from anel.security.permissions import Kind
 
-_SPANS, _MESSAGES_READ = 16, 128  # A queue of up to 2,048 small messages is read whole.
+_PAGE_MESSAGES = 500  # Decoding them takes a few milliseconds.
+_QUEUES_MS = 3_000  # For all queues together.
 _LISTINGS_MAX = 50  # Of a thousand objects each, which is a few seconds' work.
 
 
@@ -53,14 +52,15 @@ class QueueUsage(Usage):
     async def sizes(self, stored: Mapping[bytes, Stored]) -> list[Size]:
         ring = self.request.ring
         names = list(filter(self._may_read, await queue_names(ring)))
-        queues = sizes_or_unknown("queue", names, await for_each(ring, names, self._size))
+        size_of = partial(self._size, ring.backend.now_ns() + _QUEUES_MS * NS_PER_MS)
+        queues = sizes_or_unknown("queue", names, await for_each(ring, names, size_of))
         return queues + await super().sizes(stored)
 
     def _may_read(self, name: str) -> bool:
         return self.request.may_read(Kind.QUEUE.path(name))
 
-    async def _size(self, name: str) -> Size:
-        """Divide the messages into spans by their numbers, and read the beginning of each."""
+    async def _size(self, end_ns: int, name: str) -> Size:
+        """Add up a queue's messages; once the time is up, read only one more page."""
         ring, table = self.request.ring, self.keyspace.table(QUEUES)
         depth = await depth_of(ring, name, VIEW_READS_MAX)
         counts = None if depth is None else depth.description
@@ -70,26 +70,19 @@ class QueueUsage(Usage):
         prefix = prefix_of(table.id, murmur3_token(name.encode()), name.encode())
         raw = await ring.read_row(table, prefix + queue_rows.HEAD)
         head = object_in(raw, queue_rows.Head, ring.backend.now_ms())
-        first, end = depth.first_number, head.next_number if head else 0
-        width = max(ceil((end - first) / _SPANS), _MESSAGES_READ)
-        size_bytes = 0.0
-        for start in range(first, end, width):
-            size_bytes += await self._span_bytes(table, prefix, start, min(start + width, end))
-        return Size("queue", name, round(size_bytes), "about")
-
-    async def _span_bytes(self, table: Table, prefix: bytes, first: int, end: int) -> float:
-        ring = self.request.ring
-        low, high = (prefix + queue_rows.body_row(each) for each in (first, end))
-        page = await ring.read_page(table, low, high, backward=False, rows_max=_MESSAGES_READ)
-        messages = (object_in(raw, Message, ring.backend.now_ms()) for _, raw in page.rows)
-        size_bytes = sum(each.size_bytes for each in messages if each)
-        if page.resume is None or not page.rows:
-            return size_bytes
-        numbers = range(first, end)
-        read = bisect_right(
-            numbers, page.rows[-1][0], key=lambda each: prefix + queue_rows.body_row(each)
-        )
-        return size_bytes * len(numbers) / read
+        start = prefix + queue_rows.body_row(depth.first_number)
+        end = prefix + queue_rows.body_row(head.next_number if head else depth.first_number)
+        size_bytes = 0
+        while True:
+            page = await ring.read_page(table, start, end, rows_max=_PAGE_MESSAGES)
+            messages = (object_in(raw, Message, ring.backend.now_ms()) for _, raw in page.rows)
+            size_bytes += sum(each.size_bytes for each in messages if each)
+            if page.resume is None:
+                return Size("queue", name, size_bytes, "about")
+            if ring.backend.now_ns() > end_ns:
+                return Size("queue", name, size_bytes, "at least")
+            start = page.resume
+            await ring.let_others_run()
 
 
 class BucketUsage(Usage):

@@ -83,7 +83,7 @@ class Usage:
             name, figures = self.name_of(table), stored.get(table.id)
             if figures is None or (figures.is_partial and not figures.rows):
                 found.append(Size(self.kind, name, 0, "unknown"))
-            elif figures.is_partial:
+            elif figures.is_partial or figures.is_counting:
                 found.append(Size(self.kind, name, figures.size_bytes, "at least"))
             elif figures.rows:
                 found.append(Size(self.kind, name, figures.size_bytes, "about"))

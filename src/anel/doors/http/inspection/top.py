@@ -39,13 +39,15 @@ class TopReport(msgspec.Struct):
 
     Attributes:
         one_in: One of so many requests is sampled, so the counts are multiples of this.
-        silent: How many nodes gave no counts, because they did not answer.
+        silent: How many nodes gave no counts.
+        late: How many of those are up, but took too long.
     """
 
     minutes: int
     one_in: int
     silent: int
     hottest: list[Hot]
+    late: int
 
 
 class SpaceReport(msgspec.Struct):
@@ -53,11 +55,15 @@ class SpaceReport(msgspec.Struct):
 
     Attributes:
         silent: How many nodes did not measure their tables.
+        late: How many of those are up, but took too long.
+        is_counting: Some tables were not counted to their ends; the next request goes on with them.
     """
 
     largest: list[Size]
     omitted: int
     silent: int
+    late: int
+    is_counting: bool
 
 
 class Top:
@@ -87,8 +93,10 @@ class Top:
                 found.append(Hot(*place, reads[id_, key], writes[id_, key]))
             if len(found) == TOP_LISTED_MAX:
                 break
-        silent = self._backend.door_calls.count_peers() + 1 - len(answers)
-        return TopReport(minutes, ONE_IN, silent, found)
+        calls = self._backend.door_calls
+        silent = calls.count_peers() + 1 - len(answers)
+        late = max(len(calls.live_peers()) + 1 - len(answers), 0)
+        return TopReport(minutes, ONE_IN, silent, found, late)
 
     def _by_table(self, by_source: dict[str, list[HotKey]]) -> Iterator[tuple[bytes, HotKey]]:
         """Yield one node's hot keys with the ids of their tables, if the role may see them."""
@@ -119,7 +127,7 @@ class Top:
     async def space(self) -> SpaceReport:
         usages = [await self._usage(each) for each in self._backend.schema.keyspaces()]
         tables = [table for usage in usages for table in usage.tables()]
-        stored, silent = await survey(self._request.ring, tables)
+        stored, silent, late = await survey(self._request.ring, tables)
         sizes: list[Size] = []
         for usage in usages:
             try:
@@ -128,7 +136,9 @@ class Top:
                 sizes.append(Size("keyspace", usage.keyspace.name, 0, "unknown"))
         sizes = [it for it in sizes if it.bytes >= _INTERNAL_BYTES_MIN or not _is_internal(it)]
         sizes.sort(key=lambda size: (size.precision != "unknown", -size.bytes, size.name))
-        return SpaceReport(sizes[:TOP_LISTED_MAX], len(sizes[TOP_LISTED_MAX:]), silent)
+        is_counting = any(each.is_counting for each in stored.values())
+        omitted = len(sizes[TOP_LISTED_MAX:])
+        return SpaceReport(sizes[:TOP_LISTED_MAX], omitted, silent, late, is_counting)
 
     async def _usage(self, keyspace: Keyspace) -> Usage:
         if keyspace.name not in self._usages:

@@ -1,7 +1,7 @@
 """The sizes in the console's lists of tables: counted for a small table, estimated for a large one.
 
 The first rows of a large table tell only how much of what is stored is live. How much is stored, the
-nodes measure (`table_survey`).
+nodes count (`table_survey`).
 """
 
 from collections.abc import Callable, Sequence
@@ -73,4 +73,5 @@ def _texts(count: _Count | AnelError, stored: Stored | None) -> tuple[str, str]:
     # Unlike the size of a row, what the store adds to it varies little.
     added_bytes = (count.size_bytes - count.live_bytes) * factor
     size = size_text(max(count.live_bytes, round(stored.size_bytes - added_bytes)))
-    return f"about {float(f'{count.live_rows * factor:.2g}'):,.0f}", f"about {size}"
+    precision = "at least" if stored.is_counting else "about"
+    return f"about {float(f'{count.live_rows * factor:.2g}'):,.0f}", f"{precision} {size}"

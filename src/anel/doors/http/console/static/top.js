@@ -1,13 +1,15 @@
 // The page "Top": the hottest keys, and which tables, queues, topics and buckets take the space.
 
 import { get } from "./api.js";
+import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { bytes, capitalized, clock, number, plural } from "./format.js";
 import { card, choice, empty, errorBanner, heading, table } from "./widgets.js";
 
 const PERIODS = { 1: "1 minute", 5: "5 minutes", 60: "1 hour" };
 const HOT_PAUSE_MS = 3000;
-const RETRY_PAUSE_MS = 5000;
+const RETRY_PAUSE_MS = 1000;
+const REST_MS_MIN = 5000;
 const REST_FACTOR = 3; // A slow measurement is repeated less often, since the ring is already in trouble.
 const REST_MS_MAX = 30_000;
 const ROWS_MAX = 10;
@@ -22,10 +24,12 @@ export function open(page) {
     const beganMs = Date.now();
     if (space.isRunning || beganMs < space.dueMs) return false;
     page.change(() => (space.isRunning = true));
-    const { data, error } = await get("/space", {}, { isSlow: true });
+    const { data, error: reason, status } = await get("/space", {}, { isSlow: true });
+    const error = status === 0 && !cluster.error ? "The survey took too long. It will be tried again." : reason;
     const isIncomplete = !data || data.largest.some(({ precision }) => precision === "unknown") || data.silent > 0;
     const measuredMs = Date.now();
-    const dueMs = isIncomplete ? measuredMs + Math.min(REST_FACTOR * (measuredMs - beganMs), REST_MS_MAX) : Infinity;
+    const restMs = Math.min(Math.max(REST_FACTOR * (measuredMs - beganMs), REST_MS_MIN), REST_MS_MAX);
+    const dueMs = isIncomplete ? measuredMs + restMs : data.is_counting ? measuredMs : Infinity;
     page.change(() => Object.assign(space, { data, error, dueMs, measuredMs, isRunning: false }));
   }
   function measureAgain() {
@@ -49,13 +53,20 @@ export function open(page) {
 }
 
 const NAME_COLUMNS = [
-  { title: "Kind", cell: (row) => capitalized(row.kind) },
+  { title: "Kind", class: "wraps", cell: (row) => capitalized(row.kind) },
   { title: "Name", class: "value", cell: (row) => row.name },
 ];
 
 const meter = (part) => h("span.meter", { "--part": part });
 
-function hottest({ hottest: keys, one_in: oneIn, silent }) {
+/** Says which nodes gave no figures, and why; empty if all did. */
+function missingNodes({ silent, late }) {
+  const down = silent > late && `${plural(silent - late, "node")} that cannot be reached`;
+  return [down, late > 0 && `${plural(late, "node")} that took too long`].filter(Boolean).join(", and ");
+}
+
+function hottest(report) {
+  const { hottest: keys, one_in: oneIn } = report;
   const total = (key) => key.reads + key.writes;
   const columns = [
     ...NAME_COLUMNS,
@@ -64,26 +75,29 @@ function hottest({ hottest: keys, one_in: oneIn, silent }) {
     { title: "Writes", class: "number optional", cell: (key) => number(key.writes) },
     { title: "Requests", cell: (key) => [meter(total(key) / total(keys[0])), number(total(key))] },
   ];
-  const missing = `The clients of ${plural(silent, "node")}, which did not answer, are left out.`;
+  const missing = missingNodes(report);
   return [
     keys.length
-      ? table("Hottest keys", columns, keys.slice(0, ROWS_MAX))
+      ? table("Hottest keys", columns, keys.slice(0, ROWS_MAX), { stacks: true })
       : empty("No key has been sampled more than once in this period."),
-    h("p.note", `The counts are estimated from one request in ${oneIn}. `, silent > 0 && missing),
+    h("p.note", `The counts are estimated from one request in ${oneIn}. `, missing && `This leaves out the clients of ${missing}.`),
   ];
 }
 
-function largest({ largest: sizes, omitted, silent }, measuredMs) {
+function largest(report, measuredMs) {
+  const { largest: sizes, omitted, is_counting: isCounting } = report;
+  const missing = missingNodes(report);
   const most = Math.max(1, ...sizes.map((size) => size.bytes));
   const text = ({ precision, bytes: size }) =>
     precision === "unknown" ? precision : `${precision === "exact" ? "" : precision} ${bytes(size)}`.trim();
   const columns = [...NAME_COLUMNS, { title: "Size", cell: (size) => [meter(size.bytes / most), text(size)] }];
   const more = omitted > 0 && `${plural(omitted, "smaller one")} not shown.`;
   return [
-    sizes.length ? table("Largest data", columns, sizes) : empty("Nothing is stored."),
+    isCounting && h("p.banner.warn", "Large tables are still being counted, so their sizes and their order will change."),
+    sizes.length ? h("div.tall", table("Largest data", columns, sizes)) : empty("Nothing is stored."),
     h(
       "p.note",
-      `Measured at ${clock(measuredMs)}${silent ? `, without ${plural(silent, "node")}, which did not answer` : ""}. `,
+      `Measured at ${clock(measuredMs)}${missing && `, without ${missing}`}. `,
       "A size is that of one copy, before compression. Deleted rows count until they are purged. ",
       more,
     ),
