@@ -76,18 +76,25 @@ class Sized(NamedTuple):
     evictor: str = ""
 
 
+SUPERUSERS = "superusers"
+
+
 class View(NamedTuple):
     """A kind of data that the console can browse; both places are MODULE:NAME.
 
     Attributes:
         browse: Returns a page (`doors.kit.views`).
         actions: The flows of the pages' actions, by name (`doors.kit.console.actions`).
+        reads: What a role must be able to read for the view to be offered to it: a kind of
+            resource such as "queue", a KEYSPACE.TABLE, or `SUPERUSERS`. Empty if any role may
+            open it. The view still checks each request itself.
     """
 
     label: str
     summary: str
     browse: str
     actions: str = ""
+    reads: str = ""
 
 
 class QueryLanguage(NamedTuple):
@@ -297,6 +304,7 @@ register(
                 "keys by prefix and type, and their values",
                 "anel.doors.resp.console.keys:browse",
                 "anel.doors.resp.console.actions:ACTIONS",
+                reads="redis.data",
             )
         },
         query_languages={
@@ -326,12 +334,19 @@ register(
                 "Multi-value maps",
                 "keys and their conflicting values",
                 "anel.doors.http.views:browse_buckets",
+                reads="anel_buckets.versions",
             ),
-            "files": View("Files", "names and sizes", "anel.doors.http.views:browse_files"),
+            "files": View(
+                "Files",
+                "names and sizes",
+                "anel.doors.http.views:browse_files",
+                reads="anel_files.names",
+            ),
             "functions": View(
                 "Functions",
                 "their state, lag and output",
                 "anel.doors.http.views:browse_functions",
+                reads=SUPERUSERS,
             ),
             "roles": View(
                 "Roles", "who may log in, and do what", "anel.doors.http.views:browse_roles"
@@ -453,18 +468,21 @@ register(
                 "buckets, their objects and each object's torrent",
                 "anel.doors.aws.s3.console.pages:browse",
                 "anel.doors.aws.s3.console.actions:ACTIONS",
+                reads="s3-bucket",
             ),
             "sqs": View(
                 "SQS queues",
                 "queues and their messages, without receiving them",
                 "anel.doors.aws.console.queues:browse_queues",
                 "anel.doors.aws.console.queue_actions:QUEUE_ACTIONS",
+                reads="queue",
             ),
             "sns": View(
                 "SNS topics",
                 "topics and their subscriptions",
                 "anel.doors.aws.console.queues:browse_topics",
                 "anel.doors.aws.console.queue_actions:TOPIC_ACTIONS",
+                reads="sns-topic",
             ),
         },
         query_languages={
@@ -542,12 +560,14 @@ register(
                 "topics, partitions and records",
                 "anel.doors.kafka.console.pages:browse_topics",
                 "anel.doors.kafka.console.actions:TOPIC_ACTIONS",
+                reads="kafka-topic",
             ),
             "groups": View(
                 "Kafka consumer groups",
                 "groups and their lag",
                 "anel.doors.kafka.console.pages:browse_groups",
                 "anel.doors.kafka.console.actions:GROUP_ACTIONS",
+                reads="group",
             ),
         },
     )

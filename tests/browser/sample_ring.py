@@ -51,7 +51,7 @@ ORDER = json.dumps(
 
 
 class SampleRing:
-    """Three nodes of `anel up --faults`, and a client for each protocol."""
+    """The nodes of `anel up --faults`, and a client for each protocol."""
 
     def __init__(self, up: UpProcess) -> None:
         self.up = up
@@ -81,15 +81,16 @@ class SampleRing:
         for client in (self.redis, self.dynamodb, self.sqs, self.sns, self.s3):
             client.close()
 
-    def http(self, method: str, path: str, body: object = None) -> bytes:
+    def http(self, method: str, path: str, body: object = None, node: int = 0) -> bytes:
         data = None if body is None else json.dumps(body).encode()
         headers = {"Content-Type": "application/json"}
-        with urlopen(Request(self.url + path, data, headers, method=method)) as response:
+        url = f"http://127.0.0.1:{self.up.port(node, 'http')}/{path}"
+        with urlopen(Request(url, data, headers, method=method)) as response:
             return response.read()
 
-    def is_settled(self) -> bool:
+    def is_settled(self, count: int = 3) -> bool:
         nodes = json.loads(self.http("GET", "status"))["nodes"]
-        return [(node["state"], node["in_sync"]) for node in nodes] == [("up", True)] * 3
+        return [(node["state"], node["in_sync"]) for node in nodes] == [("up", True)] * count
 
     def fill(self) -> None:
         """Store some of every kind of data, each with a hostile key or value among it."""

@@ -61,6 +61,7 @@ def traffic(page: Page, ring: SampleRing) -> Iterator[str]:
         row.get_by_role("link").click()
         page.get_by_role("heading", name="Messages").wait_for()
         yield "request"
+        yield from visit(page, ring, hot_keys="top")
         page.goto(f"{ring.url}#/overview")
         page.wait_for_timeout(1000 * max(1, charts_are_full - time.monotonic()))
         yield "overview"

@@ -1,13 +1,17 @@
 """The console's figures are those of the present whole, or say which part they stand for."""
 
 import json
+import re
 from contextlib import closing
 
 import pytest
 import redis
+from cassandra.query import BatchStatement, BatchType
 from playwright.sync_api import expect
 
 from anel.doors.kafka.groups import embedded
+from anel.doors.kit.console import table_survey
+from anel.limits import MIB
 from anel.testing import cluster
 from anel.testing.cql import cql_session
 from tests.browser.audit import audit
@@ -87,6 +91,59 @@ def test_the_lag_includes_partitions_and_groups_without_a_commit(page, console, 
     expect(lags).to_have_text(["3,000", "3,000", "2,500"])
 
 
+def test_the_lag_leaves_out_deleted_records(console, wire):
+    topic = wire.create("trimmed")
+    wire.append(topic, *[b"x"] * 402)
+    checked(Member(wire, "trimmed").commit(topic, 0))
+    wire.delete_records(topic, 350)
+    console.open("groups", "trimmed")
+    expect(fact(console, "Lag")).to_have_text("52")
+    expect(column(console, 3)).to_have_text(["0 (before the log's start, 350)"])
+
+
+def test_the_count_of_a_prefix_goes_on_when_earlier_rows_make_room(console, node):
+    with redis.Redis(*node.address("resp"), db=3) as cache:
+        cache.mset({f"user:{n}" if n % 5 == 0 else f"plain{n}": 1 for n in range(1000)})
+        console.open("redis", "db3")
+        end, go_on = console.main.get_by_text("This is the end"), console.button("Continue")
+
+        def has_ended():
+            if go_on.is_visible():
+                go_on.click()
+            return end.is_visible()
+
+        wait_until(has_ended)
+        users = console.main.get_by_role("row").filter(has_text="user:*")
+        expect(users.get_by_role("cell", name="200 keys", exact=True)).to_be_visible()
+        cache.flushdb()
+
+
+def test_a_message_that_the_console_publishes_can_be_unsubscribed_from(console, node, sqs):
+    with closing(aws.connect(node.url("aws"), "sns")) as sns:
+        queue, topic = Queue(sqs, "subscriber"), sns.create_topic(Name="news")["TopicArn"]
+        sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=queue.arn)
+    console.open("sns", "news")
+    console.do("Publish", Body="hello")
+    (message,) = wait_until(lambda: queue.receive(1))
+    url = json.loads(message["Body"])["UnsubscribeURL"]
+    assert url.startswith(f"{node.url('aws')}/?Action=Unsubscribe")
+
+
+def test_a_redrive_that_fails_says_so_and_what_helps(page, console, sqs):
+    parked = Queue(sqs, "parked")
+    policy = json.dumps({"deadLetterTargetArn": parked.arn, "maxReceiveCount": 1})
+    source = Queue(sqs, "source", RedrivePolicy=policy)
+    parked.fill(["no dead letter"])
+    console.open("sqs", "parked")
+    console.do("Redrive")
+    expect(console.main.get_by_role("alert")).to_contain_text("name a destination queue")
+    expect(console.main.locator(".banner.good")).to_have_count(0)
+    audit(page, with_axe=False)
+    console.do("Redrive", Destination_queue="source")
+    wait_until(lambda: source.counts()[0] == 1)
+    expect(console.main.get_by_role("alert")).to_have_count(0)
+
+
 def test_aborted_and_pending_records_are_marked_also_while_following(page, console, wire):
     topic, producer = wire.create("payments"), Producer(wire, "payer").init()
     for value, commits in ((b"kept", True), (b"dropped", False)):
@@ -152,6 +209,8 @@ def test_old_versions_are_deleted_and_then_their_bucket(page, console, node):
         assert stored() == ["d/kept", "other", "other"]
 
         s3.delete_object(Bucket="drafts", Key="d/kept")
+        console.open("s3", "drafts", "d/", "kept")
+        expect(console.main).to_contain_text("To restore the object, open a version")
         console.open("s3", "drafts")
         expect(console.button("Delete bucket")).to_be_disabled()
         expect(console.main).to_contain_text("once its old versions are gone")
@@ -159,6 +218,53 @@ def test_old_versions_are_deleted_and_then_their_bucket(page, console, node):
         console.do("Delete old versions")
         console.do("Delete bucket")
         assert not s3.list_buckets()["Buckets"]
+
+
+def test_top_finds_large_rows_among_many_small_ones(page):
+    def write(table, values):
+        insert = session.prepare(f"INSERT INTO sized.{table} (p, c, v) VALUES (?, ?, ?)")
+        for partition, sizes in values:
+            batch = BatchStatement(BatchType.UNLOGGED)
+            for row, size in enumerate(sizes):
+                batch.add(insert, [partition, row, b"v" * size])
+            session.execute(batch)
+
+    with long_timeouts(), cluster(1) as alone, cql_session(alone) as session:
+        replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+        session.execute(f"CREATE KEYSPACE sized WITH replication = {replication}")
+        for table in ("mixed", "even"):
+            session.execute(
+                f"CREATE TABLE sized.{table} (p int, c int, v blob, PRIMARY KEY (p, c))"
+            )
+        write("mixed", ((p, [10] * 1000 if p < 160 else [2 * MIB]) for p in range(230)))
+        write("even", ((p, [2 * MIB]) for p in range(55)))
+        page.goto(f"{alone.nodes[0].url('http')}/#/top")
+        sizes = page.get_by_role("region", name="Largest data").locator("tbody tr")
+        expected = [
+            re.compile(r"sized\.mixed\s*about 1[45]\d\sMiB"),
+            re.compile(r"sized\.even\s*about 110\sMiB"),
+        ]
+        expect(sizes).to_have_text(expected)
+
+
+def test_top_says_what_is_unfinished_and_which_nodes_took_too_long(
+    page, console, ring, monkeypatch
+):
+    with redis.Redis(*ring.nodes[0].address("resp")) as cache:
+        cache.set("uncounted", "v")
+    with monkeypatch.context() as patch:
+        patch.setattr(table_survey, "_COUNT_MS", 0)
+        page.goto(f"{console.url}/#/top")
+        expect(console.main).to_contain_text("still being counted")
+        expect(console.main.get_by_role("row", name="all databases")).to_contain_text(
+            "at least"
+        )
+    expect(console.main).not_to_contain_text("still being counted")
+    with monkeypatch.context() as patch:
+        patch.setattr(table_survey, "_RUNNING_MAX", 0)
+        patch.setattr(table_survey, "_WAIT_MS", 0)
+        console.button("Measure again").click()
+        expect(console.main).to_contain_text("without 3 nodes that took too long")
 
 
 def test_sizes_include_a_few_large_values_and_return_after_a_healing(
@@ -177,7 +283,7 @@ def test_sizes_include_a_few_large_values_and_return_after_a_healing(
             future.result()
         for number in range(250):  # This partition lies behind the first 1,250 rows.
             session.execute(insert, [3, number + 1, "v" * 40_000])
-    Queue(sqs, "mixed").fill(["m" * 100_000] * 10 + ["m"] * 60)
+    Queue(sqs, "mixed").fill(["m"] * 200 + ["m" * 100_000] * 10 + ["m"] * 60)
     console.open("cql")
     expect(column(console, 6)).to_contain_text("about 9.")
 
@@ -185,7 +291,7 @@ def test_sizes_include_a_few_large_values_and_return_after_a_healing(
         return page.get_by_role("region", name="Largest data").get_by_role("row", name=name)
 
     page.goto(f"{console.url}/#/top")
-    expect(size("all databases")).to_contain_text("about 11.")
+    expect(size("all databases")).to_contain_text(re.compile(r"about (11\.|12 )"))
     expect(size("k.t")).to_contain_text("about 9.")
     expect(size("mixed")).to_contain_text("about 977 KiB")
     audit(page)

@@ -1,13 +1,18 @@
 """The console of a ring that asks for passwords: logins, and what a role gets to see."""
 
+import re
 from collections.abc import Iterator
 
 import pytest
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import Session
+from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
 from anel import testing
+from anel.doors.http.endpoints import GETS
+from anel.doors.http.inspection.routes import ROUTES
+from anel.security.permissions import Kind
 from anel.testing.local_ring import LocalRing
 from tests.browser.audit import audit
 from tests.browser.conftest import TIMEOUT_MS
@@ -96,3 +101,37 @@ def test_a_role_sees_only_what_it_may_read(page: Page, home: str, superuser: Ses
 
     page.context.clear_cookies()  # As when the session ends.
     expect(page.get_by_role("heading", name="Log in")).to_be_visible()
+
+
+def test_a_role_with_one_bucket_learns_no_other_names(
+    page: Page, ring: LocalRing, home: str, superuser: Session
+) -> None:
+    def add_role() -> None:
+        roles = ring.nodes[0].server.node.roles
+        role = replace(roles.get("ana"), name="eva", is_superuser=False, permissions={})
+        roles.take({"eva": role.granted(Kind.S3_BUCKET.path("photos"), "SELECT")})
+
+    replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+    superuser.execute(f"CREATE KEYSPACE payroll WITH replication = {replication}", timeout=60)
+    superuser.execute("CREATE TABLE payroll.wages (id int PRIMARY KEY)", timeout=60)
+    ring.call(add_role)
+    page.goto(home)
+    log_in(page, "eva", "secret")
+    expect(page.locator("#health")).to_contain_text("1 of 1 up")
+    for path in (*GETS, *ROUTES, "/data?path=cql", "/data?path=dynamodb"):
+        assert not re.search("payroll|wages", page.request.get(home + path[1:]).text()), path
+    for route in ("lookup", "why"):
+        answers = (
+            page.request.get(f"{home}{route}?key=1&table=payroll.{it}")
+            for it in ("wages", "none")
+        )
+        assert [each.status for each in answers] == [403, 403]
+    page.get_by_role("link", name="Ring", exact=True).click()
+    expect(page.get_by_role("combobox")).to_contain_text("Redis")
+    expect(page.get_by_role("combobox")).not_to_contain_text(".")
+
+    page.get_by_role("link", name="Data", exact=True).click()
+    tiles = page.locator(".tiles b")
+    expect(tiles).to_have_text(["CQL tables", "DynamoDB tables", "S3 buckets", "Roles"])
+    for tile in page.request.get(f"{home}data").json()["rows"]:
+        assert page.request.get(f"{home}data", params={"path": tile["path"][0]}).ok

@@ -10,6 +10,7 @@ from contextlib import closing, contextmanager, suppress
 
 import pytest
 import redis
+from cassandra.query import BatchStatement, BatchType
 from playwright.sync_api import expect
 
 from anel.testing.free_ports import free_offset
@@ -54,14 +55,14 @@ def fact(page, name):
 
 
 @contextmanager
-def fault(ring, do, *nodes):
+def fault(ring, do, *nodes, through=0):
     for node in nodes:
-        ring.http("POST", "faults", {"do": do, "node": node})
+        ring.http("POST", "faults", {"do": do, "node": node}, through)
     try:
         yield
     finally:
         for node in nodes:
-            ring.http("POST", "faults", {"do": "heal", "node": node})
+            ring.http("POST", "faults", {"do": "heal", "node": node}, through)
         wait_until(
             lambda: json.loads(ring.http("GET", "ring/status"))["health"]["state"] == "well"
         )
@@ -77,6 +78,59 @@ def test_a_key_of_another_database_is_looked_up(page, ring):
     expect(rows(page, "Versions of each cell").filter(has_text="in database 1")).to_be_visible()
     why = json.loads(ring.http("GET", "why?key=elsewhere&database=1"))
     expect(fact(page, "Token")).to_have_text(why["token"])
+
+
+def test_a_key_is_looked_up_as_the_other_pages_show_it(page, ring):
+    ring.redis.mset({"0xdeadbeef": "wallet", b"a\xff": "binary"})
+    ring.cql.execute(
+        "CREATE TABLE shop.days (city text, n int, v text, PRIMARY KEY ((city, n)))"
+    )
+    ring.cql.execute("INSERT INTO shop.days (city, n, v) VALUES ('Lisboa', 7, 'compound')")
+    page.goto(f"{ring.url}#/ring")
+    for table, key, value in (
+        ("redis", "0xdeadbeef", "wallet"),
+        ("redis", r"a\xff", "binary"),
+        ("shop.days", "Lisboa, 7", "compound"),
+    ):
+        page.get_by_role("combobox").select_option(table)
+        page.get_by_role("textbox", name="Key").fill(key)
+        page.get_by_role("button", name="Look up").click()
+        expect(rows(page, "Versions of each cell").filter(has_text=value)).to_be_visible()
+
+
+def open_sampled(page, ring, send, text):
+    """Send a request until the list has it, and return the steps of its diagram."""
+
+    def is_listed():
+        send()
+        page.wait_for_timeout(500)
+        return row.is_visible()
+
+    row = rows(page, "Requests").filter(has_text=text).first
+    page.goto(f"{ring.url}#/requests")
+    wait_until(is_listed)
+    row.get_by_role("link").click()
+    return page.get_by_role("region", name="Sequence diagram").get_by_role("listitem")
+
+
+def test_a_large_batch_names_its_table_and_has_its_steps(page, ring):
+    insert = ring.cql.prepare("INSERT INTO shop.orders (day, id) VALUES (3, ?)")
+    batch = BatchStatement(BatchType.UNLOGGED)
+    for number in range(300):
+        batch.add(insert, [number])
+    steps = open_sampled(
+        page, ring, lambda: ring.cql.execute(batch), "300 statements on shop.orders"
+    )
+    expect(steps.filter(has_text=re.compile(r"node \d to node \d: Write"))).to_have_count(2)
+
+
+@pytest.mark.parametrize("node", range(3))
+def test_the_time_of_a_script_is_a_step_and_its_reply_is_the_last_result(page, ring, node):
+    script, key = "for i = 1, 3e7 do end return redis.call('INCR', KEYS[1])", f"script:{node}"
+    with redis.Redis("127.0.0.1", ring.up.port(node, "resp")) as client:
+        steps = open_sampled(page, ring, lambda: client.eval(script, 1, key), key)
+    expect(steps.filter(has_text="Work on EVAL").first).to_be_visible()
+    assert "Result" not in " ".join(steps.all_inner_texts()).partition("Reply")[2]
 
 
 def test_a_route_is_that_of_anel_lookup(page, ring):

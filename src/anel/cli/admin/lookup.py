@@ -142,16 +142,11 @@ def _route(route: dict[str, Any], names: dict[str, str]) -> str:
         for number, visit in enumerate(visits)
     ]
     total = sum(visit["microseconds"] for visit in visits)
-    straight = route["one_hop"]
     rows.append(("", "", f"{len(visits) - 1} hops", f"{total} us"))
-    rows.append(
-        (
-            straight["identifier"],
-            names.get(straight["node"], straight["node"][:8]),
-            "direct, one-hop routing",
-            f"{straight['microseconds']} us",
-        )
-    )
+    if straight := route["one_hop"]:
+        name = names.get(straight["node"], straight["node"][:8])
+        took = f"{straight['microseconds']} us"
+        rows.append((straight["identifier"], name, "direct, one-hop routing", took))
     way = " -> ".join(visit["identifier"] for visit in visits)
     head = ("identifier", "node", "found by", "round trip")
     return (

@@ -72,6 +72,7 @@ class BatchMessage:
         self._when_read = when_read
         self._sources: list[_Source] = []
         self._parts: list[tuple[Plan, Sequence[Value]]] = []
+        request.batch = self._parts
         self._texts: dict[bytes, Statement] = {}
         self._words = 0  # The total in `_texts`.
         self._steps = self._run()
@@ -84,7 +85,8 @@ class BatchMessage:
             RequestRefused: A statement is invalid or not prepared.
         """
         for _ in self._steps:
-            self._door.backend.post(guarded(self._go_on, self._request.done))
+            go_on = guarded(self._go_on, self._request.done)
+            self._door.backend.post(self._request.in_trace(go_on))
             return
 
     def _go_on(self) -> None:

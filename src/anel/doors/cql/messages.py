@@ -121,7 +121,7 @@ def _run_once_made(request: Request, steps: Generator[None, None, Statement]) ->
         return
     if not request.is_abandoned:
         go_on = guarded(partial(_run_once_made, request, steps), request.done)
-        request.session.door.backend.post(go_on)
+        request.session.door.backend.post(request.in_trace(go_on))
 
 
 def prepare(request: Request, flags: int, body: bytes) -> None:
@@ -151,8 +151,6 @@ def batch(request: Request, flags: int, body: bytes) -> None:
     """BATCH: run several statements, prepared or not, as one."""
     if not request.session.door.backend.ready:
         raise NotReady(NOT_READY)
-
-    request.is_batch = True
 
     def is_read() -> None:
         if flags & wire.TRACING:

@@ -16,12 +16,14 @@ from anel.doors.http.backend import (
     LookupReport,
     RingQuestion,
     RingWish,
+    StatusReport,
 )
 from anel.doors.http.backup import backup
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.failure import answering, failure
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import SCRAPE, SEEDS, Tracker, tracker_error
+from anel.doors.http.hidden_names import visible_keyspaces, visible_status
 from anel.doors.http.metrics import Sample, render
 from anel.doors.http.restore import restore
 from anel.doors.kit.http import JSON, Request, Respond, Response
@@ -115,11 +117,13 @@ class Endpoints:
             "/healthz": self._healthz,
             "/livez": lambda _: _json({"live": True}),
             "/readyz": self._readyz,
-            "/status": lambda request: _json(backend.status(request.principal.name)),
+            "/status": lambda request: _json(self._status(request)),
             "/ring": lambda _: _json(backend.ring_report()),
             "/lookup": self._lookup,
             "/metrics": lambda _: drained(self.metrics(())),
-            "/keyspaces": lambda _: _json(backend.keyspaces()),
+            "/keyspaces": lambda request: _json(
+                visible_keyspaces(request.principal, backend.keyspaces())
+            ),
             "/faults": lambda _: _json(backend.faults.report()),
         }
         self._posts: dict[str, Callable[[bytes, Respond], None]] = {
@@ -162,7 +166,7 @@ class Endpoints:
         elif request.method in ("GET", "HEAD") and request.path in GETS:
             try:
                 if request.path == _STATUSES:
-                    self._backend.relay.statuses(lambda statuses: respond(_json(statuses)))
+                    self._statuses(request, respond)
                     return
                 if request.path == _RING_STATUS:
                     self._ring_status(request, respond)
@@ -196,16 +200,32 @@ class Endpoints:
                 )
             )
 
+    def _status(self, request: Request) -> StatusReport:
+        who = request.principal
+        return msgspec.convert(
+            visible_status(who, self._backend.status(who.name)), StatusReport
+        )
+
+    def _statuses(self, request: Request, respond: Respond) -> None:
+        def done(statuses: dict[str, object]) -> None:
+            who = request.principal
+            respond(_json({node: visible_status(who, each) for node, each in statuses.items()}))
+
+        self._backend.relay.statuses(done)
+
     def _ring_status(self, request: Request, respond: Respond) -> None:
         def done(status: object) -> None:
-            respond(failure(status) if isinstance(status, AnelError) else _json(status))
+            if isinstance(status, AnelError):
+                respond(failure(status))
+            else:
+                respond(_json(visible_status(request.principal, status)))
 
         self._backend.relay.ring_status(request.principal.name, done)
 
     def _page(self, request: Request) -> Response:
         from anel.doors.http.console.pages import console_page  # Only for browsers.
 
-        return console_page(self._backend.status(request.principal.name), request.user)
+        return console_page(self._status(request), request.user)
 
     def _functions(self, request: Request, respond: Respond) -> None:
         self._backend.functions.answer(request, respond)
@@ -239,7 +259,16 @@ class Endpoints:
 
     def _trace(self, request: Request, respond: Respond) -> None:
         def found(report: LookupReport | RequestFailed) -> None:
-            respond(failure(report) if isinstance(report, RequestFailed) else _json(report))
+            if isinstance(report, RequestFailed):
+                respond(failure(report))
+            elif (
+                report.route and report.route.failure
+            ):  # The error comes with the route so far.
+                error = failure(NotReady(report.route.failure))
+                body = msgspec.json.decode(error.body) | {"route": report.route}
+                respond(error._replace(body=msgspec.json.encode(body)))
+            else:
+                respond(_json(report))
 
         self._backend.trace(self._found(request), _bits(request), found, _start(request))
 

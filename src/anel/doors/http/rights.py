@@ -2,6 +2,7 @@
 
 /kv/..., /files/...          SELECT or MODIFY on the table of buckets, or of files' names
 /files//BUCKET/HASH          SELECT on that bucket of S3, for an object that has a torrent
+/lookup                      a permission on the table, so that an answer reveals no name
 POST /seeds                  SELECT on files' names: a seed serves what it may read
 POST /keyspaces              what the CQL statement needs: CREATE, ALTER, DROP
 /functions...                a superuser, as errors and output may quote data; states are open
@@ -11,12 +12,13 @@ everything else by POST      a superuser
 
 import msgspec
 
-from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, FILES
+from anel.data.schema.schema import BUCKETS, BUCKETS_TABLE, FILES, REDIS
 from anel.doors.http import functions
 from anel.doors.http.buckets import endpoint as buckets
 from anel.doors.http.endpoints import KeyspaceChange
 from anel.doors.http.files import endpoint as files
 from anel.doors.http.files.tracker import SEEDS
+from anel.doors.http.hidden_names import may_know
 from anel.doors.kit.http import Request
 from anel.errors import NotAuthorised
 from anel.files.rows import NAMES
@@ -51,6 +53,8 @@ def refusal_of(who: Principal, request: Request) -> NotAuthorised | None:
         return _lacking(who, Permission.SELECT if is_read else Permission.MODIFY, table)
     if request.path == SEEDS:
         return _lacking(who, Permission.SELECT, _TABLES[files.ROOT])
+    if request.path == "/lookup":
+        return _refusal_of_lookup(who, request.query.get("table", [""])[-1])
     quotes_data = request.path.startswith(functions.LIST_PATH)
     if request.method in _READS and (not quotes_data or request.path == functions.STATES_PATH):
         return None
@@ -64,6 +68,14 @@ def refusal_of(who: Principal, request: Request) -> NotAuthorised | None:
     if who is ANYONE or who.is_superuser:
         return None
     return NotAuthorised(f"{request.path[:100]} requires a superuser, which {who.name} is not")
+
+
+def _refusal_of_lookup(who: Principal, name: str) -> NotAuthorised | None:
+    keyspace, _, table = name[:200].partition(".")
+    if keyspace == REDIS or not name or may_know(who, keyspace, table):
+        return None
+    resource = table_path(keyspace, table) if table else keyspace_path(keyspace)
+    return _lacking(who, Permission.SELECT, resource)
 
 
 def _refusal_of_change(who: Principal, body: bytes) -> NotAuthorised | None:

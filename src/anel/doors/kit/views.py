@@ -187,6 +187,7 @@ class Sheet(msgspec.Struct):
             steps. It is the share of the data that has been searched, or 0 if that is not known.
         follow: Asks, as `Browse.after`, for newer rows. They come newest first.
         is_changing: The page shows work in progress, so the browser asks for it again and again.
+        warning: What has gone wrong with the item shown, and what to do about it.
         image: The URL of a picture that is safe to show.
         allows_writes: Whether this node accepts actions. The HTTP door fills it in.
     """
@@ -210,6 +211,7 @@ class Sheet(msgspec.Struct):
     searched: float | None = None
     follow: str = ""
     is_changing: bool = False
+    warning: str = ""
     image: str = ""
     actions: list[Action] = []
     allows_writes: bool = False

@@ -14,7 +14,7 @@ from anel.doors.http.backend import (
     RouteReport,
     VisitReport,
 )
-from anel.env import short
+from anel.env import NodeId, short
 from anel.errors import ConfigurationError, InvalidRequest, NotReady, RequestFailed
 from anel.lab.fingers import lookup
 from anel.lab.fingers.router import Router
@@ -82,12 +82,15 @@ class ChordOnNode:
                 done(found)
                 return
             visits = [_visit(visit) for visit in found.visits]
-            one_hop = _visit(found.one_hop)
-            report.route = RouteReport(str(found.key), found.bits, visits, one_hop)
+            one_hop = found.one_hop and _visit(found.one_hop)
+            report.route = RouteReport(
+                str(found.key), found.bits, visits, one_hop, found.failure
+            )
             done(report)
 
+        up = (NodeId(bytes.fromhex(each.id)) for each in report.replicas if each.state == "up")
         try:
-            self.tracer.trace(int(report.token), bits, traced, start)
+            self.tracer.trace(int(report.token), bits, traced, start, next(up, None))
         except ConfigurationError as error:
             raise InvalidRequest(f"{error}; leave the number of bits out") from error
 

@@ -69,13 +69,15 @@ class Trace(NamedTuple):
         key: The key's identifier.
         bits: The width of identifiers.
         visits: The hops of the finger route, from its start to the owner.
-        one_hop: The direct request to the owner, for comparison.
+        one_hop: The direct request to a replica, for comparison; None if it got no answer.
+        failure: Why the route breaks off at its last visit; empty if it reaches the owner.
     """
 
     key: int
     bits: int
     visits: list[Visit]
-    one_hop: Visit
+    one_hop: Visit | None
+    failure: str = ""
 
 
 type Traced = Callable[[Trace | RequestFailed], None]
@@ -92,8 +94,17 @@ class RouteTracer:
         self._positions: Positions | None = None
         self._of: object = None
 
-    def trace(self, token: int, bits: int, done: Traced, start: int | None = None) -> None:
+    def trace(
+        self,
+        token: int,
+        bits: int,
+        done: Traced,
+        start: int | None = None,
+        replica: NodeId | None = None,
+    ) -> None:
         """Trace the route to a token, from the vnode at `start` or from this node's nearest.
+
+        The direct request goes to `replica`, or else to the token's owner.
 
         Raises:
             InvalidRequest: No vnode has the identifier `start`.
@@ -109,7 +120,7 @@ class RouteTracer:
         node = positions.node_at(start)
         if node is None:
             raise InvalidRequest(f"no vnode has the identifier {start} of {bits} bits")
-        _Walk(self, positions, key, done).arrive(Visit(start, node, 0, 0))
+        _Walk(self, positions, key, replica, done).arrive(Visit(start, node, 0, 0))
 
     def on_route_step(self, peer: NodeId, message: bytes) -> None:
         """Serve ROUTE_STEP."""
@@ -171,11 +182,17 @@ class _Walk:
     """A trace in progress."""
 
     def __init__(
-        self, tracer: RouteTracer, positions: Positions, key: int, done: Traced
+        self,
+        tracer: RouteTracer,
+        positions: Positions,
+        key: int,
+        replica: NodeId | None,
+        done: Traced,
     ) -> None:
         self._tracer = tracer
         self._positions = positions
         self._key = key
+        self._replica = replica
         self._done = done
         self._visits: list[Visit] = []
 
@@ -192,27 +209,31 @@ class _Walk:
         return StepRequest(position, self._key, self._positions.bits)
 
     def _told(self, reply: Reply | str, took_us: int) -> None:
-        self._visits[-1] = self._visits[-1]._replace(took_us=took_us)
         if isinstance(reply, str):
             self._end(reply)
-        elif reply.entry == 0:
+            return
+        self._visits[-1] = self._visits[-1]._replace(took_us=took_us)
+        if reply.entry == 0:
             self._go_straight(self._visits[-1])
         else:
             self.arrive(Visit(reply.position, NodeId(reply.node), reply.entry, 0))
 
     def _go_straight(self, owner: Visit) -> None:
-        """Ask the owner directly, as every client request does."""
+        """Ask a replica directly, as every client request does."""
+        node = self._replica or owner.node
+        position = self._positions.entry_of(node, self._key)
+        target = owner if position is None else Visit(position, node, 0, 0)
 
         def told(reply: Reply | str, took_us: int) -> None:
-            if isinstance(reply, str):
-                self._end(reply)
-                return
-            straight = owner._replace(entry=0, took_us=took_us)
+            straight = (
+                None if isinstance(reply, str) else target._replace(entry=0, took_us=took_us)
+            )
             self._done(Trace(self._key, self._positions.bits, self._visits, straight))
 
-        hop = Hop(0, owner.position, owner.node, is_owner=True)
-        self._tracer.ask(hop, self._question(owner.position), told)
+        hop = Hop(0, target.position, target.node, is_owner=True)
+        self._tracer.ask(hop, self._question(target.position), told)
 
     def _end(self, why: str) -> None:
         way = " -> ".join(str(visit.position) for visit in self._visits)
-        self._done(NotReady(f"the route {way} ends there: {why}"))
+        failure = f"the route {way} ends there: {why}"
+        self._done(Trace(self._key, self._positions.bits, self._visits, None, failure))

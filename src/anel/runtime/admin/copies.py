@@ -16,6 +16,7 @@ from anel.node.node import Node
 from anel.runtime.admin.key_lookup import partition_key, redis_database
 from anel.storage.store import Record
 
+_LEADS = "leads"  # Sent between nodes: never change it.
 _TIMEOUT_MS = 1_000  # Below the two seconds that CLI commands wait for a node.
 
 
@@ -36,14 +37,47 @@ def read_copies(
         start = prefix = prefix_of(table.id, murmur3_token(key), key)
         end = after(prefix)
     token = token_of_key(prefix)
-    member = node.groups.owner_of(prefix) if table.is_serial and node.groups.is_on else None
-    leader = None if member is None else member.leader
     shape = shape_of(table, keyspace.type)
     page = PageRequest(node.ring.epoch, False, WHY_ROWS_MAX, RANGE_BYTES_MAX, start, end)
     replicas = node.ring.replicas(token, keyspace.replication)
-    _Reading(node, replicas, lambda copies: done(Copies(shape, token, leader, copies))).start(
-        page
-    )
+
+    def on_copies(copies: dict[bytes, Copy | None]) -> None:
+        heard = [each for each in replicas if table.is_serial and copies[each] is not None]
+        _find_leader(node, heard, prefix, lambda it: done(Copies(shape, token, it, copies)))
+
+    _Reading(node, replicas, on_copies).start(page)
+
+
+def answer_leader_calls(node: Node) -> None:
+    """Tell other nodes whether this one leads the Raft group of a partition."""
+
+    def answer(_: NodeId, prefix: bytes) -> bytes:
+        member = node.groups.owner_of(prefix) if node.groups.is_on else None
+        return b"yes" if member is not None and member.leader == node.settings.node else b""
+
+    node.door_calls.answerers[_LEADS] = answer
+
+
+def _find_leader(
+    node: Node, replicas: list[NodeId], prefix: bytes, done: Callable[[NodeId | None], None]
+) -> None:
+    """Ask one replica after the other. A follower's word would name a leader that has just failed."""
+    if not replicas:
+        done(None)
+        return
+    replica, *others = replicas
+
+    def on_answer(leads: bytes) -> None:
+        if leads:
+            done(replica)
+        else:
+            _find_leader(node, others, prefix, done)
+
+    calls = node.door_calls
+    if replica == node.settings.node:
+        on_answer(calls.answerers[_LEADS](replica, prefix))
+    else:
+        calls.ask_one(_LEADS, prefix, replica, calls.timeout_ms, on_answer)
 
 
 class _Reading:

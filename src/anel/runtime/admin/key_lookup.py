@@ -20,13 +20,18 @@ from anel.ring.ring_view import RingView
 REDIS = "redis"
 _HEX = "0x"
 _SHOWN = 100
+_SEPARATORS = (
+    " | ",
+    ", ",
+)  # As the console asks for a compound key, and as `anel top` prints one.
 
 
 def partition_key(keyspace: Keyspace, table: Table | None, texts: Sequence[str]) -> bytes:
     """Return the bytes of a key whose columns' values are written as in CQL, without quotes.
 
     Without a table, and in keyspace redis, the single text is the key itself, or its hex
-    digits after 0x. Collections, tuples and user types are written as JSON.
+    digits after 0x. Collections, tuples and user types are written as JSON. The columns of a
+    compound key may also stand in one text, between `_SEPARATORS`.
 
     Raises:
         InvalidRequest: The texts do not match the table's partition key columns.
@@ -36,6 +41,9 @@ def partition_key(keyspace: Keyspace, table: Table | None, texts: Sequence[str])
             raise InvalidRequest(f"only one key can be looked up at a time, not {len(texts)}")
         return _plain(texts[0])
     columns = [column for column in table.columns if column.kind == "partition"]
+    if len(texts) == 1 < len(columns):
+        splits = (texts[0].split(separator) for separator in _SEPARATORS)
+        texts = next((each for each in splits if len(each) == len(columns)), texts)
     if len(texts) != len(columns):
         names = ", ".join(f"{column.name} {column.type}" for column in columns)
         raise InvalidRequest(

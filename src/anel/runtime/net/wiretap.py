@@ -322,7 +322,8 @@ class Wiretap:
     def _received_response(self, peer: NodeId, message: bytes) -> None:
         _, stamp, attempt, reply = raft.RESPONSE.unpack_from(message)
         program = self._programs.get((HERE, stamp))
-        if program is not None and reply != raft.Reply.BUSY:
+        # A leader may answer again once the program has ended, such as after its commit.
+        if program is not None and program.is_pending and reply != raft.Reply.BUSY:
             label = _RESPONSES[raft.Reply(reply)]
             step = TraceStep(peer, HERE, "raft", label, None, self._env.wall_us())
             program.trace.add(step)

@@ -36,10 +36,12 @@ def causes(joined):
 
 @pytest.fixture
 def gathered(monkeypatch, tmp_path):
-    def gather(members, contact, *, urgent=(), **dead_for):
+    def gather(members, contact, *, urgent=(), restarted="", **dead_for):
         views = {f"{own}:1": view(own, dead, members) for own, dead in dead_for.items()}
         for each in views.values():
             each["health"]["causes"][:0] = urgent
+        for own in restarted:
+            views[f"{own}:1"]["nodes"][members.index(own)]["generation"] += 1
         monkeypatch.setattr(status, "ask_all", lambda *_: views)
         first = copy.deepcopy(views[f"{contact}:1"])
         return status.gather(contact_of(first), DataFolder(str(tmp_path)))
@@ -68,13 +70,26 @@ def test_a_node_that_answers_nobody_is_still_down(gathered):
 
 @pytest.mark.parametrize(
     "dead_for",
-    [{"a": "c", "b": "c"}, {"a": "c", "b": "c", "c": ""}, {"a": "c", "b": "", "c": "a"}],
-    ids=["dead", "just restarted", "reached through another"],
+    [{"a": "c", "b": "c"}, {"a": "c", "b": "c", "c": "", "restarted": "c"}],
+    ids=["dead", "just restarted"],
 )
-def test_there_is_no_partition_unless_two_sides_take_each_other_for_dead(gathered, dead_for):
+def test_a_process_that_has_ended_is_no_partition(gathered, dead_for):
     joined = gathered("abc", "a", **dead_for)
     assert not joined["problems"]
     assert causes(joined) == ["node cccccccc is down"]
+
+
+def test_a_node_is_cut_off_before_it_has_noticed_that_itself(gathered):
+    joined = gathered("abcde", "a", a="e", b="a", c="a", d="a", e="a")
+    assert causes(joined) == ["node aaaaaaaa is up, but cut off from the other nodes"]
+
+
+def test_a_node_that_has_answered_is_not_called_down(gathered):
+    joined = gathered("abc", "a", a="c", b="", c="a")
+    assert not joined["problems"]
+    assert causes(joined) == [
+        "node cccccccc is up, but node aaaaaaaa gets no answer from there"
+    ]
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from anel.env import NodeId
-from anel.errors import ConfigurationError, InvalidRequest, NotReady, RequestFailed
+from anel.errors import ConfigurationError, InvalidRequest, RequestFailed
 from anel.internode.messages import MessageType, pack_control
 from anel.lab.modes.route_trace import StepRequest, Trace
 from anel.lab.scenarios.figure_ring import FigureRing, node_of_identifier, token_of_identifier
@@ -59,9 +59,10 @@ def test_a_node_that_does_not_answer_is_named() -> None:
     ring.crash(FIGURE["nodes"].index(20))
     ring.world.run(100)
     failed = traced(ring, 1, 26)
-    assert isinstance(failed, NotReady)
-    assert "1 -> 18 -> 20 ends there" in failed.text
-    assert "does not answer" in failed.text
+    assert isinstance(failed, Trace)
+    assert [visit.position for visit in failed.visits] == [1, 18, 20]
+    assert "1 -> 18 -> 20 ends there" in failed.failure
+    assert "does not answer" in failed.failure
 
 
 def test_a_vnode_that_is_not_there_is_told_so(ring: FigureRing) -> None:

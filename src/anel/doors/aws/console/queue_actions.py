@@ -6,6 +6,7 @@ from anel.doors.aws.console.calls import call_service, caller_of
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.shapes import Json
 from anel.doors.kit.console.actions import Action, Done, Field, Submission, pairs_field
+from anel.env import address_text
 from anel.security.permissions import Kind, Permission
 
 _SQS, _SNS = "AmazonSQS", "2010-03-31"
@@ -104,7 +105,7 @@ async def _redrive(door: AwsDoor, form: Submission) -> Done:
     if form.optional("destination"):
         request["DestinationArn"] = _arn(form, "sqs", "destination")
     await _call(_SQS, door, form, "StartMessageMoveTask", request)
-    return Done("The redrive has started.")
+    return Done("")  # The queue's page shows its progress, or why it has failed.
 
 
 async def _create_topic(door: AwsDoor, form: Submission) -> Done:
@@ -143,9 +144,11 @@ def _arn(form: Submission, service: str, field: str) -> str:
 async def _call(
     api: str, door: AwsDoor, form: Submission, operation: str, request: Json
 ) -> Json:
-    return await call_service(
-        api, door, caller_of(form.principal, form.address), operation, request
-    )
+    # A notification's `UnsubscribeURL` names the port through which it was published.
+    places = sorted(door.backend.places("aws"), key=lambda each: not each.is_self)
+    host = address_text(places[0].address) if places else "localhost"
+    caller = caller_of(form.principal, form.address)._replace(host=host, scheme=form.scheme)
+    return await call_service(api, door, caller, operation, request)
 
 
 QUEUE_ACTIONS = {"create": _create_queue, "send": _send, "purge": _purge, "redrive": _redrive}

@@ -9,7 +9,7 @@ from anel.doors.aws.documents import Collection, Document
 from anel.doors.aws.door import AwsDoor
 from anel.doors.aws.sns.topics import NAME, decode_topic
 from anel.doors.aws.sqs import commands, context, follow_ups, moves, rows
-from anel.doors.aws.sqs.backlog import Depth, depth_of, queue_names
+from anel.doors.aws.sqs.backlog import Depth, depth_of, is_dead_letter_queue, queue_names
 from anel.doors.aws.sqs.broker import TOPICS
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.object_rows import object_in
@@ -38,6 +38,12 @@ _STATE_ROWS = rows.state_row(0).partition(b"0")[
 ]  # What the suffixes of all states start with.
 _DEPTH = ("Waiting", "In flight", "Delayed", "Oldest message")
 _STATE = ("State", "Receives", "Sent")
+_REDRIVE_FAILURES = {
+    "CouldNotDetermineMessageSource": "The last redrive failed at a message that has no source "
+    "queue to return to. Redrive again, and name a destination queue.",
+    "AWS.SimpleQueueService.NonExistentQueue": "The last redrive failed, because the queue to "
+    "which a message should move is gone. Redrive again, and name a destination queue.",
+}
 
 
 async def browse_queues(_: AwsDoor, request: Browse) -> Sheet:
@@ -119,12 +125,11 @@ class _StoredQueue:
 async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
     queue = _StoredQueue(request.ring, name)
     states, cursor = await queue.states(request.cursor)
-    found, has_dead_letters = [], False
+    found = []
     for state in states:
         if message := await queue.message(state):
             cells = [message.body, *_state_cells(state, message), message.group or None]
             found.append(row_of(cells, [name, f"message {state.number}"], VIEW_PREVIEW_CHARS))
-            has_dead_letters |= bool(message.source)
     attributes = depth.description.settings.attributes
     facts = list(zip(_DEPTH, _depth_cells(depth), strict=True))
     facts.append(("Visibility timeout", f"{attributes['VisibilityTimeout']} s"))
@@ -132,11 +137,15 @@ async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
     if target:
         receives = f"{receives_max:,} receive{'s' * (receives_max != 1)}"
         facts.append(("Dead letters", f"move to {target} after {receives}"))
+    warning = ""
     for task in depth.description.tasks[:1]:
         outcome = f"{task.status.lower()}, {task.moved:,} of {task.to_move:,} moved"
-        facts.append(
-            ("Last redrive", f"{outcome}: {task.failure}" if task.failure else outcome)
-        )
+        facts.append(("Last redrive", outcome))
+        if task.failure and depth.description.waiting:
+            warning = _REDRIVE_FAILURES.get(
+                task.failure, f"The last redrive failed: {task.failure}."
+            )
+    has_dead_letters = bool(found or cursor) and await is_dead_letter_queue(request.ring, name)
     actions = queue_actions.of_queue(name, has_dead_letters=has_dead_letters)
     note = "" if found or cursor or request.cursor else "The queue has no messages."
     return Sheet(
@@ -148,6 +157,7 @@ async def _messages(request: Browse, name: str, depth: Depth) -> Sheet:
         links=[Crumb("Dead-letter queue", [target])] if target and target != name else [],
         is_changing=any(task.status == "RUNNING" for task in depth.description.tasks),
         actions=actions,
+        warning=warning,
     )
 
 

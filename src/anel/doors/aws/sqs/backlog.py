@@ -9,6 +9,8 @@ from functools import partial
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
+import msgspec
+
 from anel.data.schema.schema import AWS
 from anel.doors.aws.sqs import commands
 from anel.doors.aws.sqs.follow_ups import QUEUE_NAMES, queue_list, queue_program
@@ -45,6 +47,16 @@ async def queue_names(ring: Ring) -> list[str]:
         documents, first = await queue_list(ring).page(first)
         names += (each.name for each in documents)
     return names
+
+
+async def is_dead_letter_queue(ring: Ring, name: str) -> bool:
+    """Return whether the redrive policy of some queue names this one."""
+    first = None if ring.backend.table(AWS, QUEUE_NAMES) is None else ""
+    while first is not None:
+        documents, first = await queue_list(ring).page(first)
+        if any(msgspec.msgpack.decode(each.content) == name for each in documents):
+            return True
+    return False
 
 
 async def depth_of(

@@ -64,12 +64,16 @@ class Chart(msgspec.Struct):
 
 
 class Report(msgspec.Struct):
-    """The answer of /backlog; step i ends at `start_ms + i * step_ms`."""
+    """The answer of /backlog; step i ends at `start_ms + i * step_ms`.
+
+    The last step is the time of the latest measurement, which began `age_ms` ago.
+    """
 
     start_ms: int
     step_ms: int
     charts: list[Chart]
     unmeasured: int
+    age_ms: int
 
 
 class _Charted(NamedTuple):
@@ -130,7 +134,9 @@ class Backlog:
         """Return the charts of what a role may see."""
         await self._refresh()
         figures = await self._visible(self._figures, who)
-        start_ms = self._backend.now_ms() - (_STEPS - 1) * _STEP_MS
+        now_ms = self._backend.now_ms()
+        end_ms = self._history[-1][0] if self._history else now_ms
+        start_ms = end_ms - (_STEPS - 1) * _STEP_MS
         steps = [self._values_at(start_ms + step * _STEP_MS) for step in range(_STEPS)]
         charts = []
         for name, charted in _CHARTS.items():
@@ -140,7 +146,8 @@ class Backlog:
                 for each in drawn[:_LINES]
             ]
             charts.append(Chart(name, len(drawn), lines))
-        return Report(start_ms, _STEP_MS, charts, sum(each.value is None for each in figures))
+        unmeasured = sum(each.value is None for each in figures)
+        return Report(start_ms, _STEP_MS, charts, unmeasured, max(now_ms - end_ms, 0))
 
     def _is_exporter(self) -> bool:
         """Return whether this node is the one that exports the backlog metrics.
@@ -187,7 +194,7 @@ class Backlog:
 
     async def _measure(self) -> None:
         backend, figures = self._backend, []
-        began_ns = backend.now_ns()
+        began_ns, began_ms = backend.now_ns(), backend.now_ms()
         for door in DOORS.values():
             for table, place in door.backlogs.items():
                 if backend.table(*table.split(".")) is not None:
@@ -196,7 +203,7 @@ class Backlog:
         self._next_ns = (
             backend.now_ns() + (_REST_MS + _REST_MS_PER_FIGURE * len(figures)) * 10**6
         )
-        self._remember(figures)
+        self._remember(figures, began_ms)
         waiters, self._waiters = self._waiters, None
         for waiter in waiters or ():
             waiter.fire(None)
@@ -211,11 +218,11 @@ class Backlog:
             return [_FAILED]
         return figures
 
-    def _remember(self, figures: list[Figure]) -> None:
+    def _remember(self, figures: list[Figure], time_ms: int) -> None:
         """Add figures to the history, one set per chart step; drop old steps if it is too big."""
-        history, now_ms = self._history, self._backend.now_ms()
-        if history and history[-1][0] // _STEP_MS == now_ms // _STEP_MS:
+        history = self._history
+        if history and history[-1][0] // _STEP_MS == time_ms // _STEP_MS:
             history.pop()
         while history and len(history) * len(figures) > BACKLOG_HISTORY_FIGURES_MAX:
             history.popleft()
-        history.append((now_ms, {(each.metric, each.labels): each.value for each in figures}))
+        history.append((time_ms, {(each.metric, each.labels): each.value for each in figures}))

@@ -5,6 +5,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from anel.data.schema.schema import REDIS
 from anel.doors.http.backend import InspectedHost
 from anel.doors.http.inspection.request_ids import RequestIds
 from anel.doors.kit.console.actions import Done, Submission
@@ -23,8 +24,9 @@ from anel.doors.kit.views import (
     read_only,
 )
 from anel.errors import InvalidRequest, UnknownTable
-from anel.registry import DOORS, OBJECT_TRANSFER, load
-from anel.security.roles import Principal
+from anel.registry import DOORS, OBJECT_TRANSFER, SUPERUSERS, View, load
+from anel.security.permissions import Kind, Permission, table_path
+from anel.security.roles import ANYONE, Principal
 
 
 class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -68,6 +70,7 @@ class Data:
             rows = [
                 Row([view.label, view.summary], [name])
                 for name, (_, view) in self._views.items()
+                if self._is_offered(view, who)
             ]
             return _response(Sheet(["View", "Shows"], rows, title="Data", crumbs=crumbs))
         name, *rest = path
@@ -96,6 +99,21 @@ class Data:
         sheet.is_partial |= bool(sheet.cursor) and sheet.searched is not None
         return _response(sheet, download)
 
+    def _is_offered(self, view: View, who: Principal) -> bool:
+        if not view.reads or who is ANYONE or who.is_superuser:
+            return True
+        if view.reads in Kind:
+            return who.may_on_some(Permission.SELECT, Kind(view.reads))
+        keyspace, _, table = view.reads.partition(".")
+        roles = self._host.backend.logins.roles.of(who.name)
+        if keyspace == REDIS and any(
+            role.redis for role in roles
+        ):  # Rules stand in for grants.
+            return True
+        return view.reads != SUPERUSERS and who.may(
+            Permission.SELECT, table_path(keyspace, table)
+        )
+
     async def act(self, who: Principal, request: Request) -> Done:
         if not self._host.config.console.allow_writes:
             raise read_only()
@@ -110,7 +128,7 @@ class Data:
             )
         await self._request_ids.claim(body.id)
         done: Done = await actions[body.action](
-            shared, Submission(who, body.values, request.client)
+            shared, Submission(who, body.values, request.client, request.scheme)
         )
         done.path = done.path and [body.view, *done.path]
         return done

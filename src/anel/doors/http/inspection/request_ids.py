@@ -3,7 +3,7 @@
 Browsers send even a POST again if a connection that they have reused breaks, and a load balancer
 may pass it to another node. So a node tells the others a request's id before it runs the request.
 
-Source: docs/design/console.md#actions.
+Source: docs/design/console.md#acting-as-a-client.
 """
 
 from collections import deque

@@ -491,6 +491,8 @@ def _topics_in(lags: Sequence[Lag]) -> list[str]:
 
 def _lag_row(lag: Lag) -> Row:
     committed = "no commit" if lag.committed is None else f"{lag.committed:,}"
+    if lag.committed is not None and lag.committed < lag.start:
+        committed += f" (before the log's start, {lag.start:,})"
     return Row([lag.topic, f"{lag.partition:,}", committed, f"{lag.end:,}", f"{lag.offsets:,}"])
 
 

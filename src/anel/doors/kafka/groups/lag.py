@@ -41,8 +41,8 @@ class Lag(NamedTuple):
 
     @property
     def offsets(self) -> int:
-        """The offsets after the commit, or else all; as in Kafka's tools, markers count too."""
-        return max(self.end - (self.start if self.committed is None else self.committed), 0)
+        """The offsets after the commit that the log still has; as in Kafka, markers count too."""
+        return max(self.end - max(self.start, self.committed or 0), 0)
 
 
 class _Places(NamedTuple):

@@ -84,11 +84,16 @@ class Done(msgspec.Struct):
 
 
 class Submission(NamedTuple):
-    """Asks for an action; `values` has its target and its fields, and is not to be trusted."""
+    """Asks for an action; `values` has its target and its fields, and is not to be trusted.
+
+    Attributes:
+        address, scheme: The browser's HOST:PORT, and whether it has used http or https.
+    """
 
     principal: Principal
     values: Mapping[str, str]
     address: str = ""
+    scheme: str = "http"
 
     def text(self, name: str) -> str:
         if name not in self.values:

@@ -116,6 +116,9 @@ async def browse(door: AwsDoor, request: Browse) -> Sheet:
             except MarkerError:
                 sheet = await _versions(store, request, folders, key)
                 sheet.facts = [("State", "deleted; its versions remain")]
+                sheet.note = (
+                    "To restore the object, open a version and press “Restore version”."
+                )
                 return sheet
             return await (_torrent if further else _object)(store, path, stored)
         if further == [_HISTORY]:

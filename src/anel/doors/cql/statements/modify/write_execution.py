@@ -128,7 +128,7 @@ class WriteExecution:
         """Continue the execution for one slice."""
         try:
             for _ in self._steps:
-                self.run.catalog.backend.post(self._go_on)
+                self.run.catalog.backend.post(self.run.call.in_trace(self._go_on))
                 return
         except Exception as error:  # noqa: BLE001 - It fails this run's call, nothing else.
             self.run.call.done(fault(error))

@@ -65,7 +65,7 @@ async function send(url, options) {
     if (response.status === 401) location.reload(); // The session has ended: show the login.
     const { ok, status, headers } = response;
     const body = await (headers.has("Content-Disposition") ? response.blob() : response.json());
-    return ok ? { data: body } : { error: body.message, status, isUnknown: leavesOpen(status) };
+    return ok ? { data: body } : { error: body.message, status, isUnknown: leavesOpen(status), body };
   } catch {
     return { error: "This node does not answer.", status: 0, isUnknown: true };
   }

@@ -7,6 +7,7 @@ import { clock, duration, number } from "./format.js";
 import { card, errorBanner, table } from "./widgets.js";
 
 const PAUSE_MS = 5000;
+const OLD_MS = 7000; // A healthy ring is measured anew for each poll.
 const POINTS_MIN = 7;
 const CHARTS = {
   depth: { title: "Queue depth", unit: "messages", subject: "Queue", value: "Waiting", format: number },
@@ -63,6 +64,9 @@ export function backlogView(page) {
     return card(
       ["Backlog", charts.length > 0 && h("span.note", `at ${clock(time.start_ms + at * time.step_ms)}`)],
       errorBanner(error),
+      charts.length > 0 &&
+        data.age_ms > OLD_MS &&
+        h("p.banner.warn", `These figures are ${duration(Math.round(data.age_ms / 1000))} old. The next measurement has not finished.`),
       data.unmeasured > 0 &&
         h("p.banner.warn", `${charts.length ? "Some" : "The"} queues and consumer groups could not be measured.`),
       h("div.charts.backlog", charts.map(column)),

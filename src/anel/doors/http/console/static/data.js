@@ -84,9 +84,10 @@ export function open(page) {
     return rowsTable(sheet, {
       controls: [
         cursor && link("First page"),
+        !cursor && listing.hasDroppedRows && h("button", { onclick: refresh }, "First page"),
         sheet.cursor && !sheet.is_partial && link("Next page", { cursor: sheet.cursor }),
       ],
-      ifEmpty: cursor ? "There are no more rows." : filter && "Nothing found.",
+      ifEmpty: cursor || listing.hasDroppedRows ? "There are no more rows." : filter && "Nothing found.",
       selection: sheet.allows_writes && sheet.actions.some(isForRows) && { selected, select },
       download,
     });
@@ -134,6 +135,7 @@ export function open(page) {
         "div.contents",
         obstacles(sheet),
         message && h("p.banner.good", { role: "status" }, message),
+        sheet.warning && h("p.banner.warn", { role: "alert" }, sheet.warning),
         !isFilterRefused && errorBanner(error || downloadError),
       ),
       (sheet.facts.length > 0 || !content.length) &&
@@ -161,7 +163,8 @@ async function nearestExisting(path) {
 function activity(page, listing) {
   const { sheet, isRunning, isFollowing } = listing;
   if (isFollowing && sheet.follow) return h("p.good", { role: "status" }, "● Following. New rows appear at the top.");
-  if (sheet.searched == null || !sheet.is_partial) return null;
+  const dropped = listing.hasDroppedRows ? " Earlier rows have made room, but the counts include them." : "";
+  if (sheet.searched == null || !sheet.is_partial) return dropped && h("p.note", `This is the end.${dropped}`);
   const share = sheet.searched ? ` at about ${Math.floor(100 * sheet.searched)} %` : "";
   const caveat = sheet.rows.some(isPrefix) ? "There may be more rows, and the counts are incomplete." : "There may be more.";
   const [running, paused] = page.parameters.get("filter") ? ["Searching", "The search"] : ["Listing", "The listing"];
@@ -170,7 +173,7 @@ function activity(page, listing) {
     "div.movement",
     h("button", { onclick: toggle }, isRunning ? "Stop" : "Continue"),
     h("progress", { value: sheet.searched || (isRunning ? null : 0), "aria-label": "Searched so far" }),
-    h("span.note", isRunning ? `${running}${share && ", now"}${share}…` : `${paused} has paused${share}. ${caveat}`),
+    h("span.note", isRunning ? `${running}${share && ", now"}${share}…` : `${paused} has paused${share}. ${caveat}${dropped}`),
   );
 }
 

@@ -33,7 +33,7 @@ const ACTIONS = {
   unlink: {
     label: "Unlink",
     help: "Only its link to the next node is cut, and a third node relays it",
-    event: "You cut the link to the next node of",
+    event: "You cut the link between",
   },
   heal: { label: "Heal", help: "End all its faults, and start it if it is stopped", event: "You healed" },
 };
@@ -61,7 +61,8 @@ export function open(page) {
     if (underWay.has(order)) return;
     underWay.add(order);
     injectedAt = performance.now();
-    page.change(() => events.add(`${ACTIONS[action].event} ${node.name}.`));
+    const subject = action === "unlink" ? `${node.name} and ${nextOf(node).name}` : node.name;
+    page.change(() => events.add(`${ACTIONS[action].event} ${subject}.`));
     ({ error } = await post("/faults", { do: action, node: node.node, other: nextOf(node).node, delay_ms: DELAY_MS }));
     if (error) events.add("That failed.");
     const answer = await get("/faults");
@@ -86,7 +87,7 @@ export function open(page) {
         "button",
         {
           class: action === "heal" && "primary",
-          title: help,
+          title: help.replace("the next node", nextOf(node).name),
           "aria-label": `${label} ${node.name}`,
           "aria-disabled": !isPossible[action],
           onclick: ({ detail: clicks }) => clicks < 2 && isPossible[action] && inject(action, node),

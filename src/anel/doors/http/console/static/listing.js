@@ -4,13 +4,14 @@
 // ends as soon as the page is stopped, hidden or closed.
 
 import { get } from "./api.js";
-import { merged } from "./merging.js";
+import { isPrefix, merged } from "./merging.js";
 
 const STEP_PAUSE_MS = 100; // Leaves the node to its clients between two steps.
 const FOLLOW_PAUSE_MS = 1000;
 const FOUND_ROWS = 50; // A search pauses once it has found so many more.
 const UNASKED_STEPS_MAX = 10; // Merely opening a page must not scan a whole large database.
 const KEPT_ROWS_MAX = 500; // The page is drawn anew every second.
+const KEPT_PREFIXES_MAX = 100; // Of those rows, the largest prefixes stay when the others make room.
 const REFUSALS = [400, 413, 414, 431]; // The request is invalid or too long.
 
 export class Listing {
@@ -20,6 +21,8 @@ export class Listing {
   #wantedRows = FOUND_ROWS;
   #stepsLeft;
   #hasFollowed = false;
+  #earlier = new Map(); // The folds of the rows that have made room, so that their counts go on.
+  hasDroppedRows = false;
   isFilterRefused = false;
 
   constructor(page, parameters, isFollowing) {
@@ -51,10 +54,18 @@ export class Listing {
   }
 
   resume() {
-    if (this.sheet.rows.length >= KEPT_ROWS_MAX) return this.#page.go({ cursor: this.sheet.cursor });
+    if (this.sheet.rows.length >= KEPT_ROWS_MAX) this.#makeRoom();
     this.#wantedRows = this.sheet.rows.length + FOUND_ROWS;
     this.#stepsLeft = Infinity;
     this.#answer.error = "";
+  }
+
+  #makeRoom() {
+    const { sheet } = this;
+    for (const { fold } of sheet.rows) if (fold) this.#earlier.set(fold.cells[0], fold);
+    const largestFirst = sheet.rows.filter(isPrefix).sort((one, other) => other.fold.count - one.fold.count);
+    sheet.rows = largestFirst.slice(0, KEPT_PREFIXES_MAX);
+    this.hasDroppedRows = true;
   }
 
   async reload() {
@@ -86,7 +97,7 @@ export class Listing {
     if (searched != null) {
       const found = next.rows.map((row) => ({ ...row, cursor }));
       const isWhole = !this.#parameters.cursor && !next.cursor;
-      next.rows = merged(sheet, found, isWhole);
+      next.rows = merged(sheet, found, this.#earlier, isWhole);
       this.#stepsLeft -= 1;
     }
     this.#answer.data = next;

@@ -10,7 +10,10 @@ import * as picture from "./ring-picture.js";
 import { card, choice, errorBanner, errorText, facts, nodeLabel, stateBadge, table } from "./widgets.js";
 
 const ROUTES = { direct: "Directly", chord: "By Chord's fingers" };
-const ONE_GROUP = "The pointer marks the key's token. Redis is kept in one Raft group, so all its keys have the same replicas.";
+const ONE_GROUP = {
+  direct: "The pointer marks the key's token. Redis is kept in one Raft group, so all its keys have the same replicas.",
+  chord: "The route ends at the owner of the key's token. Redis is kept in one Raft group, so that node need not be a replica.",
+};
 const PAUSE_MS = 2000;
 
 export function lookupView(page, asked) {
@@ -31,7 +34,7 @@ export function lookupView(page, asked) {
     const token = BigInt(lookup.data.token);
     const replicas = lookup.data.replicas.flatMap(({ id }) => cluster.nodes.filter((node) => node.id === id));
     const isOrdered = copies.data?.is_serial ?? asked.table === "redis";
-    const leaderId = !copies.error && copies.data?.replicas.find((replica) => replica.is_leader)?.node;
+    const leaderId = !copies.error && copies.data?.replicas.find((each) => each.is_leader && each.state !== "unreachable")?.node;
     const lacksMajority = isOrdered && 2 * replicas.filter(isReached).length <= replicas.length;
     const leader = isOrdered && !lacksMajority && replicas.find((node) => node.id === leaderId && isReached(node));
     const way =
@@ -48,11 +51,11 @@ export function lookupView(page, asked) {
     const summary = facts([
       ["Token", h("code", lookup.data.token)],
       ["Replicas", h("span.labels", labels)],
-      ["Raft leader", lacksMajority ? "none, for lack of a majority" : leader && nodeLabel(leader)],
+      ["Raft leader", lacksMajority ? "none, for lack of a majority" : leader ? nodeLabel(leader) : isOrdered && "not known"],
     ]);
     return {
       drawing: picture.ringPicture(`The way of a lookup from ${ownNode().name}`, layers),
-      caption: route === "direct" && lookup.data.follows_token === false ? ONE_GROUP : way.caption,
+      caption: lookup.data.follows_token === false ? ONE_GROUP[route] : way.caption,
       side: card(
         ["Lookup", choice("Route", ROUTES, route, (value) => page.go({ route: value }))],
         summary,
@@ -95,8 +98,8 @@ function startChooser(page, startId) {
 function directWay(token, replicas, { isOrdered, lacksMajority, leader }, oneHop) {
   const self = ownNode();
   const { radius, centres } = picture.nodeLayout();
-  // Only replicas know their leader. Other nodes try the first replica, which normally leads.
-  const relay = leader || (isOrdered && !lacksMajority && replicas.find(isReached)) || self;
+  const relay = leader || self;
+  const isLeaderUnknown = isOrdered && !lacksMajority && !leader;
   const others = replicas.filter((node) => node.id !== relay.id);
   const [reached, lost] = [others.filter(isReached), others.filter((node) => !isReached(node))];
   const names = listed(reached.map((node) => node.name));
@@ -109,11 +112,12 @@ function directWay(token, replicas, { isOrdered, lacksMajority, leader }, oneHop
   const isForwarded = relay.id !== self.id;
   const steps = [
     `${capitalized(self.name)} hashes the key, and finds its replicas in its own copy of the ring.`,
-    isForwarded &&
-      `It sends the request straight to ${relay.name}, ${leader ? "the leader" : "which normally leads"}.`,
+    isForwarded && `It sends the request straight to ${relay.name}, the leader.`,
+    isLeaderUnknown && "It sends the request to the replica that leads them, which replicates a write to the others.",
     leader && !isForwarded && "It is the leader itself, so the request needs no hop.",
     reached.length > 0 &&
       !lacksMajority &&
+      !isLeaderUnknown &&
       (isOrdered ? `The leader replicates a write to ${names}.` : `It sends a write to ${names} at once.`),
     lost.length > 0 && `${capitalized(namesOf(lost))} cannot be reached.`,
     lacksMajority && "A write fails, since the key has no leader without a majority of its replicas.",
@@ -125,7 +129,7 @@ function directWay(token, replicas, { isOrdered, lacksMajority, leader }, oneHop
     layers: [
       picture.nodeDiscs({ isChosen: ({ id }) => involved.includes(id), caption }),
       isForwarded && hop(self, relay, 0),
-      others.map((node) => hop(relay, node, isForwarded ? 1 : 0)),
+      !isLeaderUnknown && others.map((node) => hop(relay, node, isForwarded ? 1 : 0)),
     ],
     caption: "The pointer marks the key's token. The node of that range holds the first copy.",
     steps: [
@@ -142,7 +146,8 @@ function directWay(token, replicas, { isOrdered, lacksMajority, leader }, oneHop
   };
 }
 
-function chordWay(token, { chord, data, error }, chosen, showHop) {
+function chordWay(token, { chord, data: whole, body, error }, chosen, showHop) {
+  const data = whole ?? (body?.route && body); // A route that breaks off comes with its error.
   if (!data) return { steps: errorBanner(error) };
   const identifier = chord.identifierOf(token);
   const visits = visitsOf(chord, identifier, data);
@@ -177,8 +182,10 @@ function chordWay(token, { chord, data, error }, chosen, showHop) {
     steps: [
       h(
         "p",
-        `The key's identifier is ${identifier} of ${chord.size}, and it is found in ${plural(visits.length - 1, "hop")}.`,
+        `The key's identifier is ${identifier} of ${chord.size}`,
+        whole ? `, and it is found in ${plural(visits.length - 1, "hop")}.` : ".",
       ),
+      errorBanner(error),
       table("Hops", hopColumns, visits, { rowClass: (visit) => visit === visits[shown] && "chosen" }),
       h("h3", `Finger table of vnode ${at}`),
       table("Fingers", fingerColumns, fingers, { rowClass: (finger) => isTaken(finger) && "chosen" }),

@@ -2,11 +2,15 @@
 
 import { number } from "./format.js";
 
-/** Returns the rows of a sheet so far with those of its next step. `isWhole` says that all is counted. */
-export function merged(sheet, found, isWhole) {
+/**
+ * Returns the rows of a sheet so far with those of its next step. `earlier` has the folds of rows that
+ * are no longer shown, by their first cells. `isWhole` says that all is counted.
+ */
+export function merged(sheet, found, earlier, isWhole) {
   const byName = new Map(sheet.rows.map((row) => [nameOf(row), row]));
   for (const row of found) {
-    const known = byName.get(nameOf(row));
+    const dropped = earlier.get(row.fold?.cells[0]);
+    const known = byName.get(nameOf(row)) ?? (dropped && { fold: dropped });
     if (!known) {
       byName.set(nameOf(row), row);
     } else if (row.fold && !isSameItem(known, row)) {

@@ -4,6 +4,7 @@ import { pageLink } from "./api.js";
 import { cluster, namesOf, nodeById } from "./cluster.js";
 import { h } from "./dom.js";
 import { clock, microseconds, plural } from "./format.js";
+import { withWork } from "./gaps.js";
 import { sequenceDiagram } from "./sequence.js";
 import { card, choice, empty, errorBanner, facts, heading, nodeLabel, table } from "./widgets.js";
 
@@ -97,11 +98,11 @@ function requestView(page, kind, id) {
   };
 }
 
-function diagram({ node, steps, duration_us: durationUs }) {
+function diagram({ node, operation, steps, duration_us: durationUs }) {
   const participants = new Set(["client", node, ...steps.flatMap((step) => [step.from, step.to])]);
   const lane = (id) =>
     id === "client" ? { name: id, label: id } : { name: nodeById(id).name, label: nodeLabel(nodeById(id)) };
   const lanes = new Map([...participants].map((id) => [id, lane(id)]));
   const endUs = Math.max(1, durationUs, ...steps.flatMap((step) => [step.sent_us, step.received_us]));
-  return sequenceDiagram(lanes, steps, endUs);
+  return sequenceDiagram(lanes, withWork(steps, operation, endUs), endUs);
 }

@@ -13,7 +13,8 @@ export function open(page) {
   const key = page.parameters.getAll("key");
   const tableName = page.parameters.get("table") ?? "redis";
   const database = page.parameters.get("database");
-  const view = key.length ? lookupView(page, { table: tableName, key, database }) : ownersView(page);
+  const asked = { table: tableName, key: tableName === "redis" ? key.map(hexOf) : key, database };
+  const view = key.length ? lookupView(page, asked) : ownersView(page);
   return () => {
     const { drawing, caption, side, below } = view();
     const size = `${plural(cluster.vnodes.length, "token range")} on ${plural(cluster.nodes.length, "node")}`;
@@ -27,6 +28,13 @@ export function open(page) {
       below,
     ];
   };
+}
+
+// The routes read a key that starts with 0x as hexadecimal. Here it is text with \xNN for a byte, as on Data.
+function hexOf(text) {
+  const utf8 = (part) => [...new TextEncoder().encode(part)].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+  const parts = text.split(/\\x([0-9a-fA-F]{2})/);
+  return `0x${parts.map((part, place) => (place % 2 ? part : utf8(part))).join("")}`;
 }
 
 function lookupForm(page, tableName, key, database) {
@@ -46,8 +54,7 @@ function lookupForm(page, tableName, key, database) {
   ];
   const submit = (form) => {
     const [table, number] = form.get("table").split(" ");
-    const text = form.get("key");
-    page.go({ table, database: number, key: table === "redis" ? text : text.split(" | ") });
+    page.go({ table, database: number, key: form.get("key") });
   };
   const value = key.join(" | ");
   const input = { name: "key", value, required: true, placeholder: "user:1", autocomplete: "off" };
@@ -60,7 +67,7 @@ function lookupForm(page, tableName, key, database) {
       h("label", "In", h("select", { name: "table", "data-key": chosen }, options)),
       h("button.primary", "Look up"),
     ),
-    !key.length && h("p.note", "Separate the columns of a compound key: ", h("code", "Lisboa | 2026"), "."),
+    !key.length && h("p.note", "Write a compound key as ", h("code", "Lisboa, 2026"), ", and a byte of a Redis key as ", h("code", "\\xff"), "."),
   );
 }
 

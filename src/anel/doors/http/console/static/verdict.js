@@ -37,7 +37,10 @@ export function verdictBanner() {
   if (health.state === "well") return healing.notes.length ? h("div.note", healing.notes.map(sentence)) : null;
   const since = health.since_seconds > 1 && h("span.note", ` for ${duration(health.since_seconds)}`);
   const pages = [...new Set(health.causes.map((cause) => cause.page).filter(Boolean))];
-  const gist = [...health.causes.slice(0, 1).map((cause) => cause.text), health.effect];
+  const firstCause = health.causes.slice(0, 1).map((cause) => cause.text);
+  // The effect may end with the first cause, which the banner shows anyway.
+  const effect = health.effect.replace(`, but ${firstCause[0]?.split(": ")[0]}`, "");
+  const gist = [...firstCause, effect];
   const line = (title, content) => h("div", h("dt", title), h("dd", content));
   return h(
     "details.banner.verdict",
@@ -50,7 +53,7 @@ export function verdictBanner() {
     ),
     h(
       "dl",
-      line(health.state === "failing" ? "What fails" : "The risk", sentence(health.effect)),
+      line(health.state === "failing" ? "What fails" : "The risk", sentence(effect)),
       line("Why", health.causes.map((cause) => sentence(cause.text))),
       line("Next step", h("p", advice(nextStep))),
       healing.notes.length > 0 && line("Healing", healing.notes.map(sentence)),
