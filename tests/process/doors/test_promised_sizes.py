@@ -152,11 +152,11 @@ def test_a_list_is_searched_and_its_elements_are_moved(ring):
 
 def test_a_script_changes_a_field_in_each_of_many_large_packed_hashes(ring):
     client, fields = ring.client, {b"%04d" % number: b"x" * 22 for number in range(128)}
+    client.hset("job", mapping=fields | {b"0000": b"x" * 147})
+    copies = "for n = ARGV[1], ARGV[1] + 99 do redis.call('COPY', 'job', 'job:' .. n) end"
     for first in range(0, HASHES, 100):
-        pipeline = client.pipeline(transaction=False)
-        for number in range(first, first + 100):
-            pipeline.hset(f"job:{number}", mapping=fields | {b"0000": b"x" * 147})
-        pipeline.execute()
+        client.eval(copies, 0, first)
+    tell(f"{HASHES} hashes are stored")
     script = "for n = 0, ARGV[1] - 1 do redis.call('HSET', 'job:' .. n, '0077', n) end return 1"
     assert ring.run("a script", client.eval, script, 0, HASHES) == 1
     for number in (0, HASHES // 2, HASHES - 1):
