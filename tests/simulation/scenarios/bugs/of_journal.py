@@ -18,8 +18,8 @@ from tests.simulation.scenarios.bugs.of_raft import (
     REPLIES_MS,
     forgotten,
     lose_power_everywhere,
-    small_storm,
 )
+from tests.simulation.storms.journal_storm import journal_storm
 
 
 def with_open_journals():
@@ -136,11 +136,16 @@ def a_member_that_missed_a_journaled_write_is_the_first_to_campaign(_):
 
 
 def votes_overlook_journaled_entries(patch):
-    def acknowledged(log):
-        journal = log._batch._store.journal
-        unstored = sum(name[1:].startswith(log._name) for name in journal.unstored)
-        return max((log.last_term, log.last - unstored), log.forgotten)
+    real, ends = GroupLog.append, {}
 
+    def append(log, *given):
+        real(log, *given)
+        ends[log] = log.end
+
+    def acknowledged(log):
+        return max(min(ends.get(log, log.end), log.end), log.forgotten)
+
+    patch.setattr(GroupLog, "append", append)
     patch.setattr(GroupLog, "acknowledged", property(acknowledged))
 
 
@@ -173,30 +178,30 @@ BUGS = (
         journals_acknowledge_before_their_sync,
         the_power_fails_before_any_journal_has_synced_a_write,
         "the count 2 was acknowledged",
-        small_storm,
+        journal_storm,
     ),
     Bug(
         halves_are_reused_before_the_database_has_synced,
         the_power_fails_after_the_databases_have_hung_for_long,
         "was acknowledged",
-        small_storm,
+        journal_storm,
     ),
     Bug(
         stale_records_are_replayed,
         a_member_restarts_after_its_journaled_entry_was_replaced,
         "no order",
-        small_storm,
+        journal_storm,
     ),
     Bug(
         votes_overlook_journaled_entries,
         a_member_that_missed_a_journaled_write_is_the_first_to_campaign,
         "the count 2 was acknowledged, and then 1 was read",
-        small_storm,
+        journal_storm,
     ),
     Bug(
         journaled_entries_pass_earlier_ones,
         the_power_fails_behind_an_entry_that_waits_for_the_database,
         "a log has a gap",
-        small_storm,
+        journal_storm,
     ),
 )
