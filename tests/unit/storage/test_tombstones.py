@@ -9,8 +9,8 @@ from anel.data import mutation, row
 from anel.data.mutation import ROW, STATIC, covered_to
 from anel.limits import LEAVES
 from anel.storage import due_tombstones, purge, tombstones
-from anel.storage.due_tombstones import DueTombstones
 from anel.storage.memory import MemoryStore
+from anel.storage.space.due_tombstones import DueTombstones
 from anel.storage.store import Page, Record
 from anel.storage.tombstones import TombstoneCache
 from tests.unit.storage.rows import TABLE, prefix
