@@ -14,7 +14,8 @@ from anel.raft import evaluation
 from anel.repair import exchange
 from anel.runtime.admin.jobs import job_reports
 from anel.simulation.workloads.cql_clients import decode_rows, number
-from anel.storage import due_tombstones, gaps, large_rows, purge, record_forms, records
+from anel.storage import gaps, large_rows, purge, record_forms, records
+from anel.storage.space import due_tombstones
 from anel.storage.summary import after
 from tests.process.kit.evidence import by_length
 from tests.simulation.test_grace import Case
