@@ -15,6 +15,7 @@ from anel.limits import GROUP_ENTRY_BYTES_MAX, JOURNAL_VALUE_BYTES_MAX
 from anel.raft.election import ELECTION_TIMEOUT_MS_MAX
 from anel.raft.member import Member
 from anel.raft.messages import (
+    ACCEPTED,
     APPEND,
     APPEND_REPLY,
     ENTRY,
@@ -93,7 +94,7 @@ class Follower:
         else:
             member.commit(min(committed, member.matched))
         member.host.batch.when_synced(
-            partial(self._reply, peer, term, index, status=True, applied=log.applied)
+            partial(self._reply, peer, term, index, status=ACCEPTED, applied=log.applied)
         )
 
     def _stands_aside(self) -> bool:
@@ -108,7 +109,7 @@ class Follower:
             return False
         # The journal syncs no rows, so this reply reports none as applied.
         kind = MessageType.GROUP_APPEND_REPLY
-        reply = APPEND_REPLY.pack(kind, member.group.id, log.term, index, True, 0)
+        reply = APPEND_REPLY.pack(kind, member.group.id, log.term, index, ACCEPTED, 0)
         return log.append_journaled(
             entry, items_in(entry), host.env.prepare_reply(leader, reply)
         )

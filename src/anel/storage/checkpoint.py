@@ -30,8 +30,9 @@ from pathlib import Path
 from anel.errors import DiskFailed
 from anel.limits import MIB
 from anel.storage.folder import size_of
-from anel.storage.layout.file_names import ROCKSDICT_CONFIG
-from anel.storage.sync_marker import manifest_in_use, manifest_path
+from anel.storage.integrity.failures import with_rereads
+from anel.storage.layout.file_names import ROCKSDICT_CONFIG, SYNCED
+from anel.storage.sync_marker import manifest_in_use, manifest_path, read_journal_mark
 from anel.system.files import PRIVATE_FOLDER, open_descriptor, read_at, sync_file, sync_folder
 from anel.system.paths import exists, matching
 
@@ -153,8 +154,9 @@ def copy_checkpoint(source: Path, target: Path, names: Iterable[str]) -> None:
 
 
 def fingerprint(database: Path) -> object:
-    """Return a value that changes whenever a database is opened or written to."""
-    return {path.name: size_of(path) for path in matching(database, "*")}
+    """Return a value that changes whenever a database or its journal is opened or written to."""
+    files = {path.name: size_of(path) for path in matching(database, "*")}
+    return files, with_rereads(lambda: read_journal_mark(database.with_name(SYNCED)))
 
 
 def is_table(name: str) -> bool:

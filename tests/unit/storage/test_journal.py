@@ -10,6 +10,7 @@ import pytest
 
 from anel.limits import JOURNAL_VALUE_BYTES_MAX
 from anel.runtime import journal_thread
+from anel.storage.checkpoint import fingerprint
 from anel.storage.integrity.triage import Unreadable
 from anel.storage.journal import file as journal_file
 from anel.storage.journal.records import NUMBER, pack_record, replay
@@ -220,3 +221,22 @@ def test_a_value_that_has_the_next_number_is_no_record():
     first = pack_record(8, b"name", b"..." + NUMBER.pack(9) + b"x" * 30)
     assert replay(first + bytes(50), NUMBER.pack(7)).number == 8
     assert replay(first + pack_record(9, b"n", b"v"), NUMBER.pack(8)).states == [(b"n", b"v")]
+
+
+def test_a_new_number_in_front_of_a_stale_record_makes_no_record():
+    """A power loss may tear a write there, and so may a flipped bit change a number."""
+    stale = pack_record(1, b"name", b"stale")
+    assert replay(NUMBER.pack(9) + stale[NUMBER.size :], NUMBER.pack(8)).states == []
+
+
+def test_a_listing_has_the_journaled_states(tmp_path):
+    with journaled_store(tmp_path) as opened:
+        opened.put(name(0), value(0))
+        assert dict(opened.store.metas(b"group", b"", 10)) == expected([0])
+
+
+def test_a_journaled_write_changes_the_fingerprint(tmp_path):
+    with journaled_store(tmp_path) as opened:
+        before = fingerprint(tmp_path / "live/db")
+        opened.put(name(0), value(0))
+        assert fingerprint(tmp_path / "live/db") != before

@@ -10,9 +10,9 @@ from anel.data.schema.schema import REDIS_TABLE_ID as TABLE
 from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
 from anel.storage import purge
-from anel.storage.space import due_tombstones
 from anel.storage.layout.file_names import PURGE_MARKS
 from anel.storage.memory import MemoryStore
+from anel.storage.space import due_tombstones
 from anel.storage.space.due_tombstones import DueTombstones
 from anel.storage.space.purge_files import load_marks, save_marks
 from anel.storage.space.purge_marks import PurgeMarks

@@ -9,8 +9,8 @@ from anel.data import mutation, row
 from anel.data.mutation import ROW, STATIC, covered_to
 from anel.limits import LEAVES
 from anel.storage import purge, tombstones
-from anel.storage.space import due_tombstones
 from anel.storage.memory import MemoryStore
+from anel.storage.space import due_tombstones
 from anel.storage.space.due_tombstones import DueTombstones
 from anel.storage.store import Page, Record
 from anel.storage.tombstones import TombstoneCache

@@ -4,6 +4,8 @@
 
     record = number(8) crc32(4) name_size(2) value_size(4) name value
 
+The checksum covers all other fields, so a new number in front of a stale record makes no record.
+
 Each record sets one state, and the numbers are consecutive. The database holds its *position*: the
 number of the last record that it has, written in the same batch as that record's state. So exactly
 the records that follow the position without a gap are replayed, and all others are stale or torn.
@@ -31,7 +33,7 @@ class Replay(NamedTuple):
 
 def pack_record(number: int, name: bytes, value: bytes) -> bytes:
     body = _SIZES.pack(len(name), len(value)) + name + value
-    return _HEAD.pack(number, crc32(body)) + body
+    return _HEAD.pack(number, crc32(body, crc32(NUMBER.pack(number)))) + body
 
 
 def replay(data: bytes, position: bytes) -> Replay:
@@ -57,7 +59,7 @@ def _find(data: bytes, number: int, start: int) -> tuple[bytes, bytes, int] | No
         name_at = body_at + _SIZES.size
         value_at = name_at + name_size
         end = value_at + value_size
-        if name_size and crc32(data[body_at:end]) == _HEAD.unpack_from(data, at)[1]:
+        if crc32(data[body_at:end], crc32(wanted)) == _HEAD.unpack_from(data, at)[1]:
             return data[name_at:value_at], data[value_at:end], end
         start = at + 1
     return None
