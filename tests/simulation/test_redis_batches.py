@@ -105,6 +105,24 @@ def test_a_client_that_gives_up_before_its_batch_is_sent_pops_nothing(ring, size
     assert ring.ask(0, "LLEN b") == "3"
 
 
+def test_a_blocking_pop_that_leaves_its_batch_pops_nothing_once_its_client_has_left(
+    ring, sizes
+):
+    ring.ask(FOLLOWER, ["SADD", "large", *range(5_000)])
+    first = ring.pipe(FOLLOWER, "INCR first")
+    copy = ring.pipe(FOLLOWER, "SUNIONSTORE copy large")  # It ends the batch.
+    pop = ring.pipe(FOLLOWER, "BLPOP a 0")
+    first.reply()
+    ring.delays = REQUESTS
+    ring.world.run(5)
+    assert sizes[-1] == 2
+    pop.client.has_left = True
+    pop.client.session.input_ended()
+    release(ring)
+    assert copy.reply() == "5000"
+    assert ring.ask(0, "LRANGE a 0 -1") == JOBS
+
+
 def test_a_revoked_role_does_not_get_through_with_the_requests_of_another(ring):
     class Guard:
         def may_cancel(self):
