@@ -127,7 +127,7 @@ def unpacked_rows(key: bytes, raw: bytes) -> list[tuple[bytes, bytes]]:
     """
     head, fields = split_head(raw)
     if not fields:
-        return [(key, raw)]
+        return [(key, head)]
     stem, key_version = key.removesuffix(_NO_ELEMENT), key_version_of(head)
     stamp = next(each.timestamp for each in row.decode(head) if each.name == VALUE)
     rows = [(key, head)]

@@ -228,3 +228,10 @@ def test_a_restore_writes_packed_hashes(writing):
     ring.ask(1, "HSET other f changed")
     for report in (ring.restore(source), source.restore(ring)):
         assert [it["names"] for it in report.left_out] == [["Redis key other in database 0"]]
+
+
+def test_a_restore_recognises_a_string_that_has_replaced_a_packed_hash(writing):
+    ring = Ring().fill()
+    ring.ask(0, "SET {t}a text")
+    assert any(PATCH in raw for raw in ring.stored()) == (writing == "patched")
+    assert not ring.restore(ring).left_out
