@@ -11,7 +11,7 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.packed_hashes import PATCH, split_head
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
-from anel.doors.resp.programs import key_view
+from anel.doors.resp.programs import key_view, member_scans
 from anel.doors.resp.programs.types import hashes
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
@@ -124,6 +124,7 @@ def test_a_hash_with_rows_keeps_them():
 
 def test_random_commands_get_the_same_replies_in_both_forms(monkeypatch, writing):
     monkeypatch.setattr(hashes, "_PACKED_FIELDS_MAX", 5)
+    monkeypatch.setattr(member_scans, "_MARKS", 1)  # The two rings' key versions differ.
     packing, plain, random = Ring(), Ring(packs=False), Random(1)
     forms = (
         *(
