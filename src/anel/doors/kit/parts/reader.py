@@ -48,14 +48,19 @@ class PartReader:
 
     def read(self, take: TakePiece) -> None:
         store = self._store
-        if self._unread and self.size > FILE_PIECE_BYTES:
+        if not self._unread:  # Only now has the client taken the last piece.
+            store.large_downloads.pop(self, None)
+        elif self.size > FILE_PIECE_BYTES:
             store.large_downloads[self] = None
         size_bytes_max = FILE_PIECE_BYTES if store.is_crowded else PART_BYTES
         spawn(partial(self.next_piece, size_bytes_max), take, store.backend)
 
     def close(self) -> None:
-        self.lease.end()
         self._store.large_downloads.pop(self, None)
+        self._release_versions()
+
+    def _release_versions(self) -> None:
+        self.lease.end()
         if self._end_download is not None:
             self._end_download()
 
@@ -70,7 +75,7 @@ class PartReader:
             self.close()
             raise
         if not self._unread:
-            self.close()
+            self._release_versions()
         return piece
 
     async def _read_piece(self, size_bytes_max: int) -> bytes:

@@ -88,6 +88,17 @@ def test_beside_stalled_downloads_the_pieces_are_small_and_each_part_is_read_onc
     assert download_at_once(site, stored, 1) == [PART]
 
 
+def test_a_download_that_stalls_in_its_last_part_counts_among_the_many(site):
+    stored = site.put("b", "k", PART)
+    stalled = [site.store.read(stored) for _ in range(100)]
+    held = Counter(len(next_pieces(site, [reader])[0]) for reader in stalled)
+    whole = FILE_WHOLE_DOWNLOADS_MAX
+    assert held == {PART_BYTES: whole, FILE_PIECE_BYTES: 100 - whole}
+    for reader in stalled:
+        reader.close()
+    assert not site.store.parts.large_downloads
+
+
 def test_each_replica_writes_an_uploaded_byte_once_and_reads_none(site, reads):
     site.put("b", "k", PART * 3)
     site.wait(1_000)
