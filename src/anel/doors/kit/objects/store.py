@@ -314,7 +314,8 @@ class ObjectStore:
     ) -> Object:
         """Store an object. If its key has changed since `source`, the error is OperationAborted."""
         command = commands.Put(key, content, etag, checksum, metadata, condition, cause, source)
-        return await self.run(shard_of(bucket, key), command, Object)
+        stored = await self.run(shard_of(bucket, key), command, Object)
+        return replace(stored, extents=content.extents)
 
     async def delete(
         self,

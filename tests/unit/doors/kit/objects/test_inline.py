@@ -8,6 +8,7 @@ from anel.doors.kit.objects.rows import OBJECTS
 from anel.doors.kit.objects.sizes import BucketBytes
 from anel.files.rows import LISTS, PARTS
 from anel.limits import MIB, OBJECT_INLINE_BYTES_MAX
+from anel.raft.retries import ResultCache
 from anel.storage.summary import after
 from tests.unit.doors.kit.objects.site import Site
 
@@ -86,3 +87,15 @@ def test_its_bytes_count_once_towards_a_size_limit(site):
     put(site, "small", SMALL)
     size_bytes = sum(BucketBytes.size_of(*each) for each in rows_of(site, OBJECTS).items())
     assert len(SMALL) < size_bytes < len(SMALL) + 512
+
+
+def test_the_result_that_raft_logs_and_retains_has_none_of_the_bytes(site, monkeypatch):
+    results, add = [], ResultCache.add
+
+    def note(cache, index, items):
+        results.extend(result for _, result, _, _ in items)
+        add(cache, index, items)
+
+    monkeypatch.setattr(ResultCache, "add", note)
+    assert put(site, "k", SMALL) == site.run(site.store.get("b", "k"))
+    assert 0 < max(len(each) for each in results if b"etag" in each) < 100
