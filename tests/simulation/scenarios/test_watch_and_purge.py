@@ -32,6 +32,7 @@ def test_exec_fails_after_a_set_and_a_del_that_were_purged(is_passed: bool) -> N
     ring.ask(misled, "WATCH lock")
     ring.ask(other, "WATCH kept")
     ring.ask(0, "SET lock 1", "DEL lock")
+    ring.until(lambda: ring.rows(0) == ring.rows(1) == 3)
     purge(ring)
     if not is_passed:  # While the leader still has the tombstone, EXEC sees another version.
         ring.until(lambda: ring.rows(2) == 2)

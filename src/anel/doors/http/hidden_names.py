@@ -19,9 +19,9 @@ HIDDEN = "(hidden)"
 _BUILT_IN = frozenset({*OWNERS, REDIS, DYNAMODB})  # They have these names in every ring.
 _ON_TABLES = (Permission.SELECT, Permission.MODIFY)
 _ON_KEYSPACES = (*_ON_TABLES, Permission.CREATE, Permission.ALTER, Permission.DROP)
-_NAME = re.compile(r"(\w+)(\.\w+)?")
+_NAME = re.compile(r"(\w++)(\.\w++)?")
 # The rest of these sentences may quote any object: a job's error, and the owners of lost parts.
-_QUOTING = re.compile(r"(keeps failing to [^:]*: |They belong to ).*", re.DOTALL)
+_QUOTING = re.compile(r"(keeps failing to [^:]*+: |They belong to ).*+", re.DOTALL)
 _QUOTING_FIELDS = ("last_error", "needed_by", "writing")
 
 type Json = Any

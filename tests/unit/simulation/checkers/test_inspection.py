@@ -34,6 +34,7 @@ def ring() -> Iterator[SimulatedRing]:
 def test_what_lies_deep_in_a_private_queue_is_seen(ring: SimulatedRing) -> None:
     node = ring.machines[1].node
     assert node is not None
+    assert ring.world.run(1_000, lambda: not node.requests._waiting)
     for _ in range(TOO_MANY):
         node.requests.again(node.acceptor_refill)  # type: ignore[arg-type]  # Never told.
     node.membership.detector.__dict__["lately"] = [[0] * TOO_MANY]
