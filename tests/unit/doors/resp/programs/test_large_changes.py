@@ -82,19 +82,20 @@ def test_a_copy_needs_room_for_its_rows_but_a_trim_does_not(database, monkeypatc
 def test_the_last_large_entry_stays_in_the_log_for_retries(monkeypatch):
     monkeypatch.setattr(log, "GROUP_LOG_BYTES_MAX", 2_000)
     monkeypatch.setattr(log, "_LARGE_BYTES", 1_000)
-    ring, logs, append = one_group(), {}, log.GroupLog.append
+    ring, logs, track = one_group(), {}, log.GroupLog._track
 
-    def note(of, entry, items=()):
-        append(of, entry, items)
+    def note(of, index, entry):  # It sees the entries that go through the journal too.
+        track(of, index, entry)
         if len(entry) > 1_000:
-            logs.setdefault(of, []).append(of.last)
+            logs.setdefault(of, []).append(index)
 
-    monkeypatch.setattr(log.GroupLog, "append", note)
+    monkeypatch.setattr(log.GroupLog, "_track", note)
     for command in (
         f"RPUSH l {NUMBERS}",
         "COPY l to",
         "SET to 1",
     ):  # A pipeline shares entries.
         ring.ask(0, command)
+    assert ring.world.run(1_000, lambda: all(of.applied > max(at) for of, at in logs.items()))
     assert len(logs) == 3
     assert all(first <= of.compacted < second for of, (first, second) in logs.items())
