@@ -228,6 +228,8 @@ def check_power_loss(
         one = OneNode()
         one.machine.sync_ms = 60_000
         with pytest.MonkeyPatch.context() as patch:
+            # As for clients of different roles, the witness does not wait for the first batch.
+            patch.setattr("anel.doors.resp.execution.batching._batch_key", lambda _: None)
             if is_held_up:
                 patch.setattr(one.machine.store, "write_rows", refuse)
             written = one.send(b"MSETNX a 1 b 1")
