@@ -8,7 +8,8 @@ r"""A small Redis hash, whose fields are *packed* into its head row.
 
 A request that changes thousands of hashes writes a *patch* for most of them, since their whole
 values would not fit into one log entry. A patch holds all differences from the `value` cell with
-that CRC, and is void once that cell is written again.
+that CRC, and is void once that cell is written again. A purge removes a void patch, since a
+plain write does not read the row that it replaces.
 
 Any other hash has no `fields` there, and two rows for each field (`anel.doors.resp.element_rows`).
 A hash that has these rows is never packed again while its key has the same version.
@@ -23,6 +24,7 @@ import msgspec
 
 from anel.data import row
 from anel.data.clustering import encode_bytes
+from anel.data.purging import NEVER_DUE
 from anel.data.redis_rows import PLACE, TYPE, VALUE, key_version_of
 from anel.errors import CorruptData
 
@@ -33,6 +35,7 @@ _LENGTH_AT, _FIELDS_AT = 16, 24
 _FIRST_PLACE = 0x8080808080808080
 _NO_ELEMENT = b"\0\0"
 
+_PATCH_SLOT, _VALUE_SLOT = (row.cell(name, b"", 0).slot for name in (PATCH, VALUE))
 _LATEST_BYTES_MAX = 4_096  # A larger hash does not stay packed.
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -98,6 +101,22 @@ def without_patch(entries: Iterable[row.Entry]) -> list[row.Entry]:
         else:
             kept.append(entry)
     return kept
+
+
+def purge_patch(raw: bytes, instant: int) -> tuple[bytes, int]:
+    """Return a row without the patch that a purge may remove, and when a kept patch is due.
+
+    A void patch goes once every replica has the write that made it void (CORRECTNESS 8).
+    """
+    if not row.may_have_cell(raw, PATCH):
+        return raw, NEVER_DUE
+    entries = {entry.slot: entry for entry in row.decode(raw)}
+    patch, value = entries.pop(_PATCH_SLOT, None), entries.get(_VALUE_SLOT)
+    if patch is None or value is None or patch.timestamp > value.timestamp:
+        return raw, NEVER_DUE
+    if (issued := value.issued or value.timestamp) > instant:
+        return raw, issued
+    return row.encode(entries.values()), NEVER_DUE
 
 
 def split_head(raw: bytes) -> tuple[bytes, dict[bytes, bytes]]:

@@ -15,6 +15,7 @@ from anel.doors.resp.programs import key_view, member_scans
 from anel.doors.resp.programs.types import hashes
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
+from tests.kit.passing import PassingRing
 from tests.kit.redis_doors import Doors
 from tests.simulation.storms.backup_storm import MemoryCopy
 from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
@@ -236,3 +237,43 @@ def test_a_restore_recognises_a_string_that_has_replaced_a_packed_hash(writing):
     ring.ask(0, "SET {t}a text")
     assert any(PATCH in raw for raw in ring.stored()) == (writing == "patched")
     assert not ring.restore(ring).left_out
+
+
+def test_a_purge_removes_void_patches_and_keeps_the_others(monkeypatch):
+    ring, keys = PassingRing(), ("set", "rewritten", "patched")
+    with monkeypatch.context() as patch:
+        patch.setattr(key_view, "_WHOLE_HASHES_SHARE", 1 << 40)
+        for key in keys:
+            ring.ask(0, f"HSET {key} a {LONG} b 1")
+            ring.ask(0, f"HSET {key} b secret")
+    ring.ask(0, "SET set text")
+    ring.ask(0, "HDEL rewritten b")
+    ring.world.run(200)
+
+    def secrets():
+        bounds = REDIS_TABLE_ID, after(REDIS_TABLE_ID), 100, 1 << 30
+        pages = [ring.node(index).store.page(*bounds) for index in range(3)]
+        return sum(b"secret" in raw for page in pages for _, raw in page.records)
+
+    assert secrets() == 3 * len(keys)
+    wish = ring.wish()
+    for index in range(3):
+        ring.node(index).purging.settle_us = 0
+        ring.node(index).disk_space.wanted_purge = wish
+    ring.until(lambda: secrets() == 3)
+    assert ring.ask(0, "GET set") == "text"
+    assert ring.ask(0, "HGETALL rewritten") == ["a", LONG]
+    assert ring.ask(0, "HGETALL patched") == ["a", LONG, "b", "secret"]
+
+
+def test_a_string_that_has_replaced_a_patched_hash_takes_its_pieces_along(monkeypatch):
+    monkeypatch.setattr(key_view, "_WHOLE_HASHES_SHARE", 1 << 40)
+    ring = Ring()
+    for command in (f"HSET k a {LONG * 10}", f"HSET k b {LONG * 7}", "SET k text"):
+        ring.ask(0, command)
+    ring.ask(0, "SETRANGE k 300000 x")
+    head, *pieces = ring.stored()
+    assert PATCH in head
+    assert pieces
+    ring.ask(0, "DEL k")
+    assert ring.stored() == []

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from anel.data import mutation, row
+from anel.data.packed_hashes import PATCH
 from anel.data.redis_rows import KEY_EXPIRY
 from anel.data.schema.schema import REDIS_TABLE_ID as TABLE
 from anel.doors.resp.element_rows import Element, State, element_row, elements_start
@@ -336,3 +337,15 @@ def test_a_missing_mark_of_the_grace_is_caught(
 ):
     monkeypatch.setattr(owner, attribute, bug)
     assert any(map(leaves_covered_rows, range(12)))
+
+
+def test_a_void_patch_goes_once_every_replica_has_the_value_that_replaced_it():
+    store, text = Store(), head_row(Head(KeyType.STRING, b"text", 30, None))
+    store.put((suffix_of(b"k"), head_row(Head(KeyType.HASH, b"fields", 10, None))))
+    store.put((suffix_of(b"k"), row.encode([row.cell(PATCH, b"secret", 20)])))
+    store.purged(25)
+    store.put((suffix_of(b"k"), text))
+    store.purged(29)
+    assert b"secret" in store.get(PREFIX + suffix_of(b"k"))
+    store.purged(30)
+    assert store.get(PREFIX + suffix_of(b"k")) == text

@@ -44,7 +44,7 @@ _NO_ELEMENT = b"\0\0"
 
 # What precedes the value, a head's last cell.
 _TYPE_AND_SIZE = _PIECED + _HEAD.size.to_bytes(4)
-_HEAD_ROW_BYTES_MAX = 1_024  # With all its expiry cells and tombstones, it has some 250.
+_HEAD_END_BYTES = 1_024  # The rest of a head may be long, if it has a hash's void patch.
 
 type ReadPage = Callable[[PageQuery, Callable[[Page | AnelError], None]], None]
 
@@ -107,8 +107,8 @@ def hash_of_piece(index: int, piece: bytes) -> int:
 
 
 def seems_pieced(raw: bytes) -> bool:
-    """Return whether `pieces_in` is worth asking; this never searches a large value."""
-    return len(raw) <= _HEAD_ROW_BYTES_MAX and _TYPE_AND_SIZE in raw
+    """Return whether `pieces_in` is worth asking; this searches only the row's end."""
+    return raw.find(_TYPE_AND_SIZE, -_HEAD_END_BYTES) >= 0
 
 
 def pieces_in(raw: bytes) -> Pieces | None:
