@@ -31,12 +31,14 @@ from anel.errors import CorruptData
 PATCH = b"\0patch"  # On disk since format 10.
 # On disk since format 7: never change them.
 _HASH = b"\4"
+_SIZED_HASH = b"\0\0\0\1" + _HASH
 _LENGTH_AT, _FIELDS_AT = 16, 24
 _FIRST_PLACE = 0x8080808080808080
 _NO_ELEMENT = b"\0\0"
 
 _PATCH_SLOT, _VALUE_SLOT = (row.cell(name, b"", 0).slot for name in (PATCH, VALUE))
-_LATEST_BYTES_MAX = 4_096  # A larger hash does not stay packed.
+_HEAD_ROW_BYTES_MAX = 20_000  # No packed hash takes more, even with its patch.
+_LATEST_BYTES_MAX = 4_096  # Few larger hashes stay packed.
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(dict[bytes, bytes]).decode
@@ -103,6 +105,18 @@ def without_patch(entries: Iterable[row.Entry]) -> list[row.Entry]:
     return kept
 
 
+def counted_size(raw: bytes) -> int:
+    """Return what a row of `redis.data` counts against the bytes that one request may load.
+
+    A hash's head counts half, so that a command can name 131,072 of the largest. A program keeps
+    two copies of it, and up to five of a string, so hashes need no more memory than strings.
+    """
+    if len(raw) > _HEAD_ROW_BYTES_MAX or raw.find(_SIZED_HASH) < 0:
+        return len(raw)
+    is_hash = list(row.plain_values(raw))[-2:-1] == [_HASH]  # The type precedes the value.
+    return len(raw) // 2 if is_hash else len(raw)
+
+
 def purge_patch(raw: bytes, instant: int) -> tuple[bytes, int]:
     """Return a row without the patch that a purge may remove, and when a kept patch is due.
 
@@ -123,7 +137,7 @@ def split_head(raw: bytes) -> tuple[bytes, dict[bytes, bytes]]:
     """Return a row of `redis.data` without its packed fields, and those fields."""
     if row.may_have_cell(raw, PATCH):
         raw = row.encode(without_patch(row.decode(raw)))
-    if b"\0\0\0\1" + _HASH not in raw:  # The type with its size. Most rows need no decoding.
+    if _SIZED_HASH not in raw:  # Most rows need no decoding.
         return raw, {}
     entries = row.decode(raw)
     cells = row.live(entries, 0).cells

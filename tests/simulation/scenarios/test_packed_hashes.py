@@ -11,8 +11,12 @@ from anel.data.consistency import ConsistencyLevel
 from anel.data.packed_hashes import PATCH, split_head
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
-from anel.doors.resp.programs import key_view, member_scans
+from anel.doors.resp.programs import fetching, key_view, member_scans
 from anel.doors.resp.programs.types import hashes
+from anel.limits import RESP_FETCHED_BYTES_MAX, RESP_NAMED_BYTES_MAX
+from anel.programs import rows
+from anel.programs.transactions import shares
+from anel.simulation.groupings import LOCKS, ONE_GROUP
 from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
 from tests.kit.passing import PassingRing
@@ -277,3 +281,45 @@ def test_a_string_that_has_replaced_a_patched_hash_takes_its_pieces_along(monkey
     assert pieces
     ring.ask(0, "DEL k")
     assert ring.stored() == []
+
+
+def largest_hashes(ring, client, keys):
+    fields = {f"f{number:03}": "x" * 22 for number in range(128)} | {"f000": "x" * 147}
+    for key in keys:
+        ring.ask(client, ["HSET", key, *chain.from_iterable(fields.items())])
+    return fields
+
+
+@pytest.mark.parametrize("grouping", [ONE_GROUP, LOCKS], ids=["one group", "locks"])
+@pytest.mark.parametrize("tag", ["{t}", ""])
+def test_a_command_may_name_its_most_keys_as_packed_hashes(tag, grouping, monkeypatch):
+    ring, keys = Doors(ring=grouping), [f"{tag}h{number}" for number in range(24)]
+    largest_hashes(ring, 0, keys)
+    strings = [f"{key}s" for key in keys[:16]]
+    for key in strings:
+        ring.ask(0, ["SET", key, "\0\0\0\1\4" * 800])  # It has the bytes of a hash's type.
+    for module in (rows, shares):
+        monkeypatch.setattr(
+            module, "RESP_NAMED_BYTES_MAX", RESP_NAMED_BYTES_MAX * 16 // 131_072
+        )
+    for too_large in (keys, strings):
+        assert "Q14" in str(ring.ask(0, "MULTI", ["DEL", *too_large], "EXEC"))
+    assert ring.ask(0, ["EXISTS", *keys[:16]]) == "16"
+    assert ring.ask(0, "MULTI", ["DEL", *keys[:16]], "EXEC") == ["16"]
+
+
+def test_a_transaction_with_locks_fetches_packed_hashes_at_half_their_size(monkeypatch):
+    ring, keys = Doors(ring=LOCKS), [f"h{number}" for number in range(30)]
+    largest_hashes(ring, 0, keys)
+    monkeypatch.setattr(fetching, "RESP_FETCHED_BYTES_MAX", RESP_FETCHED_BYTES_MAX // 1_000)
+    copy = "COPY h0 other"  # Its keys have different tags, so the transaction fetches all rows.
+    assert "may read" in str(ring.ask(0, "MULTI", copy, ["DEL", *keys], "EXEC"))
+    assert ring.ask(0, "MULTI", copy, ["DEL", *keys[:20]], "EXEC") == ["1", "20"]
+
+
+def test_a_request_may_change_as_many_packed_hashes_as_it_may_read(monkeypatch):
+    ring, keys = Ring(), [f"{{t}}h{number}" for number in range(16)]
+    largest_hashes(ring, 0, keys)
+    monkeypatch.setattr(key_view, "RESP_REQUEST_BYTES_MAX", (48 << 20) * 16 // 131_072)
+    changes = [f"HSET {key} f001 new" for key in keys]
+    assert ring.ask(0, "MULTI", *changes, "EXEC") == ["0"] * len(keys)

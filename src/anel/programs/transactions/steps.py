@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from anel.data import row
 from anel.data.mutation import STATIC, restamp_record, stamp_of_record
+from anel.data.packed_hashes import counted_size
 from anel.derived.due_index import due_cell
 from anel.limits import RESP_NAMED_BYTES_MAX
 from anel.programs.growth import judged
@@ -266,7 +267,7 @@ def _answer(
     """Return a step's outcome, or only its size if that is more than its coordinator allows."""
     size_bytes = 0
     if any(language == Language.RESP for language, _ in step.calls):
-        size_bytes = max(sum(map(len, rows.values())), sum(map(len, answers)))
+        size_bytes = max(sum(map(counted_size, rows.values())), sum(map(len, answers)))
     if size_bytes > step.bytes_max:
         return Veto(_encode(Result(size_bytes=size_bytes, is_withheld=True)))
     result = Result(answers, stamp, size_bytes=size_bytes)
