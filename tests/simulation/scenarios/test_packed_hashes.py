@@ -323,3 +323,30 @@ def test_a_request_may_change_as_many_packed_hashes_as_it_may_read(monkeypatch):
     monkeypatch.setattr(key_view, "RESP_REQUEST_BYTES_MAX", (48 << 20) * 16 // 131_072)
     changes = [f"HSET {key} f001 new" for key in keys]
     assert ring.ask(0, "MULTI", *changes, "EXEC") == ["0"] * len(keys)
+
+
+@pytest.mark.parametrize("growth", ["new 1", f"f001 {LONG}"], ids=["fields", "bytes"])
+def test_a_request_grows_more_hashes_than_it_could_give_rows(growth, monkeypatch):
+    ring, keys = Ring(), [f"{{t}}h{number}" for number in range(20)]
+    fields = largest_hashes(ring, 0, keys) | dict([growth.split()])
+    monkeypatch.setattr(key_view, "GROUP_CHANGE_BYTES_MAX", 100_000)
+    replies = ring.ask(0, "MULTI", *(f"HSET {key} {growth}" for key in keys), "EXEC")
+    assert replies == [str(len(fields) - 128)] * len(keys)
+    assert len(ring.packed()) == len(keys) - 1
+    for key in keys:
+        assert ring.ask(0, f"HGETALL {key}") == list(chain.from_iterable(fields.items()))
+        assert ring.ask(0, f"HSET {key} f002 {'y' * 22}") == "0"
+    assert ring.packed() == []
+
+
+@pytest.mark.parametrize(
+    "command", [["HEXPIRE", 100, "FIELDS", 1, "f001"], ["HSET", "f001", "x" * 5_000]]
+)
+def test_a_request_that_must_give_rows_to_too_many_hashes_does_nothing(command, monkeypatch):
+    ring, keys = Ring(), [f"{{t}}h{number}" for number in range(20)]
+    largest_hashes(ring, 0, keys)
+    before = ring.stored()
+    monkeypatch.setattr(key_view, "GROUP_CHANGE_BYTES_MAX", 100_000)
+    reply = ring.ask(0, "MULTI", *([command[0], key, *command[1:]] for key in keys), "EXEC")
+    assert "Q3: a command or transaction may change at most 100000 bytes" in str(reply)
+    assert ring.stored() == before
