@@ -24,11 +24,9 @@ import msgspec
 
 from anel.data import row
 from anel.data.clustering import encode_bytes
-from anel.data.purging import NEVER_DUE
-from anel.data.redis_rows import PLACE, TYPE, VALUE, key_version_of
+from anel.data.redis_rows import PATCH, PLACE, TYPE, VALUE, key_version_of
 from anel.errors import CorruptData
 
-PATCH = b"\0patch"  # On disk since format 10.
 # On disk since format 7: never change them.
 _HASH = b"\4"
 _SIZED_HASH = b"\0\0\0\1" + _HASH
@@ -36,7 +34,6 @@ _LENGTH_AT, _FIELDS_AT = 16, 24
 _FIRST_PLACE = 0x8080808080808080
 _NO_ELEMENT = b"\0\0"
 
-_PATCH_SLOT, _VALUE_SLOT = (row.cell(name, b"", 0).slot for name in (PATCH, VALUE))
 _HEAD_ROW_BYTES_MAX = 20_000  # No packed hash takes more, even with its patch.
 _LATEST_BYTES_MAX = 4_096  # Few larger hashes stay packed.
 
@@ -108,29 +105,13 @@ def without_patch(entries: Iterable[row.Entry]) -> list[row.Entry]:
 def counted_size(raw: bytes) -> int:
     """Return what a row of `redis.data` counts against the bytes that one request may load.
 
-    A hash's head counts half, so that a command can name 131,072 of the largest. A program keeps
-    two copies of it, and up to five of a string, so hashes need no more memory than strings.
+    A hash's head counts half, so that a command can name 131,072 of the largest. A program needs
+    about 10 KB for each, which is five times what it counts, as for a string.
     """
     if len(raw) > _HEAD_ROW_BYTES_MAX or raw.find(_SIZED_HASH) < 0:
         return len(raw)
     is_hash = list(row.plain_values(raw))[-2:-1] == [_HASH]  # The type precedes the value.
     return len(raw) // 2 if is_hash else len(raw)
-
-
-def purge_patch(raw: bytes, instant: int) -> tuple[bytes, int]:
-    """Return a row without the patch that a purge may remove, and when a kept patch is due.
-
-    A void patch goes once every replica has the write that made it void (CORRECTNESS 8).
-    """
-    if not row.may_have_cell(raw, PATCH):
-        return raw, NEVER_DUE
-    entries = {entry.slot: entry for entry in row.decode(raw)}
-    patch, value = entries.pop(_PATCH_SLOT, None), entries.get(_VALUE_SLOT)
-    if patch is None or value is None or patch.timestamp > value.timestamp:
-        return raw, NEVER_DUE
-    if (issued := value.issued or value.timestamp) > instant:
-        return raw, issued
-    return row.encode(entries.values()), NEVER_DUE
 
 
 def split_head(raw: bytes) -> tuple[bytes, dict[bytes, bytes]]:

@@ -7,6 +7,7 @@ r"""The layout of rows of `redis.data` that all doors share: a key's partition a
     value     the value of a string or of an element
     \0place   the position of a set's member among the members
     \0until   when a hash's field expires, in milliseconds; 0 if it does not
+    \0patch   changes to a packed hash (`anel.data.packed_hashes`)
 
 The Redis door writes these rows (`anel.doors.resp.layout`). CQL may give `type` and `value`
 their own times to live; the key then expires with the earlier of them.
@@ -17,15 +18,18 @@ Source: Redis Cluster's rule of hash tags.
 from hashlib import sha1
 
 from anel.data import row
+from anel.data.purging import NEVER_DUE
 from anel.data.row_expiry import RowExpiry
 
 TYPE = b"type"  # On disk since format 1.
 VALUE = b"value"
 PLACE = b"\0place"
 UNTIL = b"\0until"  # On disk since format 8.
+PATCH = b"\0patch"  # On disk since format 10.
 SCRIPTS_META = b"script/"  # A Lua script in the store, followed by its digest. Never change it.
 _STRING = b"\0"
 _VERSION_SIZE = 8
+_PATCH_SLOT, _VALUE_SLOT = (row.cell(name, b"", 0).slot for name in (PATCH, VALUE))
 # The row of a string without an expiry, from its shape to the end of its type.
 _PLAIN_STRING = row.encode([row.cell(TYPE, _STRING, 0), row.cell(VALUE, b"", 0)])[
     row.SHAPE_AT : -4
@@ -70,11 +74,28 @@ def head_with_key_version(head: bytes, key_version: bytes) -> bytes:
     )
 
 
+def purge_patch(raw: bytes, instant: int) -> tuple[bytes, int]:
+    """Return a row without the patch that a purge may remove, and when a kept patch is due.
+
+    A void patch goes once every replica has the write that made it void (CORRECTNESS 8).
+    """
+    if not row.may_have_cell(raw, PATCH):
+        return raw, NEVER_DUE
+    entries = {entry.slot: entry for entry in row.decode(raw)}
+    patch, value = entries.pop(_PATCH_SLOT, None), entries.get(_VALUE_SLOT)
+    if patch is None or value is None or patch.timestamp > value.timestamp:
+        return raw, NEVER_DUE
+    if (issued := value.issued or value.timestamp) > instant:
+        return raw, issued
+    return row.encode(entries.values()), NEVER_DUE
+
+
 KEY_EXPIRY = RowExpiry(
     head=TYPE,
     ending=frozenset({TYPE, VALUE}),
     key_version_of=key_version_of,
     plain=_PLAIN_STRING,
+    purge_void=purge_patch,
 )
 
 

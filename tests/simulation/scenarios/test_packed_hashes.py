@@ -8,7 +8,8 @@ import pytest
 from anel.backup.reading.copies import Copies, NodeCopy
 from anel.data import row
 from anel.data.consistency import ConsistencyLevel
-from anel.data.packed_hashes import PATCH, split_head
+from anel.data.packed_hashes import split_head
+from anel.data.redis_rows import PATCH
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
 from anel.doors.resp.programs import fetching, key_view, member_scans

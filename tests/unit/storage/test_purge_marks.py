@@ -5,8 +5,7 @@ from random import Random
 import pytest
 
 from anel.data import mutation, row
-from anel.data.packed_hashes import PATCH
-from anel.data.redis_rows import KEY_EXPIRY
+from anel.data.redis_rows import KEY_EXPIRY, PATCH
 from anel.data.schema.schema import REDIS_TABLE_ID as TABLE
 from anel.doors.resp.element_rows import Element, State, element_row, elements_start
 from anel.doors.resp.layout import Head, KeyType, head_row, prefix_of_tag, suffix_of
