@@ -16,12 +16,14 @@ class DurableStore(WatchedStore):
     Attributes:
         waits: Whether acknowledgements wait for a sync, as under `group`.
         always_waits: Whether they do so even while syncs are not held.
+        is_full: Whether a full disk is simulated, which refuses every write.
     """
 
     def __init__(self, commit: GroupCommit, triage: Triage, now_ns: Callable[[], int]) -> None:
         super().__init__(commit, triage, now_ns)
         self.waits = self.always_waits = commit.tracks
         self.journal: Journal | None = None
+        self.is_full = False
 
     @property
     def is_synced(self) -> bool:
@@ -57,7 +59,9 @@ class DurableStore(WatchedStore):
     def put_journaled(self, name: bytes, value: bytes, done: Callback | None) -> bool:
         """Write a named state through the journal, if that can take it; see `Store`."""
         commit = self.commit
-        if self.journal is None or commit.is_held or commit.is_closed or self.is_halted:
+        if self.journal is None or commit.is_held or commit.is_closed:
+            return False
+        if self.is_halted or self.is_full:  # The write to the database will say so.
             return False
         return self.journal.append(META + name, value, done)
 

@@ -81,7 +81,6 @@ class MemoryStore(RecordStore):
 
     Attributes:
         fail_syncs: When set, each sync that completes from now on fails with it.
-        is_full: When set, every write is refused with DiskFailed.
         has_refused: A write was refused. As in RocksDB, all writes and syncs then fail until
             the store is reopened.
         is_slow: When set, every write of records is refused with Overloaded.
@@ -106,7 +105,6 @@ class MemoryStore(RecordStore):
         self._undo_first = 0  # The number of the change that `undo` begins with.
         self.sync = sync
         self.fail_syncs: Exception | None = None
-        self.is_full = False
         self.has_refused = False
         self.is_slow = False
         self._is_open = True

@@ -149,7 +149,7 @@ def test_a_node_that_cannot_start_is_told_with_its_reason_and_the_exit_code_is_1
     with UpProcess(data, "--nodes", "2"):
         pass
     kept = data / "node1" / "node.json"
-    kept.write_text(kept.read_text().replace('"format": 2', '"format": 99'))
+    kept.write_text(kept.read_text().replace('"format": 3', '"format": 99'))
     up = anel("up", "--detach", "--data", str(data))
     try:
         assert up.returncode == 1

@@ -158,16 +158,16 @@ async def _fetch(stage: Stage, handler: Handler, call: Call, asked: Message) -> 
     (topic, first), *others = filled
     request = trial.note("Fetch", await _name(call, topic), trial.origins.get(POLLER))
     request.is_lease = True  # The records come again only to the group's next consumer.
-    (header, batch), *later = batches.split(bytes(first["records"]))
+    (header, batch), *later = batches.split(b"".join(first["records"]))
     is_data = header.record_count > 0 and not header.attributes & batches.CONTROL
     effects = [_SHORT] if is_data and (others or later) else []
     effect = request.meets(*effects, *([_REORDERED] if others else []))
     if effect is _SHORT:
-        first["records"] = batch
+        first["records"] = [batch]
         for _, each in others:
-            each["records"] = b""
+            each["records"] = []
     elif effect is _REORDERED:
-        first["records"] = b""  # It comes with the next fetch, after the others.
+        first["records"] = []  # It comes with the next fetch, after the others.
     return answer
 
 
