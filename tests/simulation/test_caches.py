@@ -193,9 +193,9 @@ def test_a_write_that_commits_after_its_timeout_is_told_again(monkeypatch):
     held = []
     with monkeypatch.context() as stalled_disks:
         for index in range(3):
-            stalled_disks.setattr(
-                ring.node(index).store, "when_durable", lambda done, **_: held.append(done)
-            )
+            store = ring.node(index).store
+            stalled_disks.setattr(store, "put_journaled", lambda *_: False)
+            stalled_disks.setattr(store, "when_durable", lambda done, **_: held.append(done))
         assert "UNKNOWN" in str(ring.ask(0, "SET a new"))
         assert cache.take() == gone(b"a")
         ring.world.run(100)

@@ -80,6 +80,9 @@ class MachineLoop:
         self.call_soon = partial(self._call, loop.call_soon)
         self.create_future = loop.create_future
 
+    def call_soon_threadsafe(self, *call: Any) -> asyncio.Handle:
+        return self.call_soon(*call)
+
     def call_later(self, delay: float, *call: Any) -> asyncio.Handle:
         return self._call(partial(self._network.loop.call_later, delay), *call)
 

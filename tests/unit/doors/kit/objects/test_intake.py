@@ -105,7 +105,9 @@ def test_only_replaced_bytes_are_garbage_which_stops_new_uploads_alone(site):
     data = bytes(50_000)
     opened = site.run(site.store.create_upload("b", "key", Metadata()))
     part = site.put_part("b", opened, 1, data)
-    site.wait(SIZE_REPORT_MS)  # A follower that applies both entries together never has the part.
+    site.wait(
+        SIZE_REPORT_MS
+    )  # A follower that applies both entries together never has the part.
     site.run(site.store.complete_upload("b", "key", opened.id, [part], "etag-1"))
     site.run(site.store.set_tags("b", "key", {"a": "b"}))
     site.wait(SIZE_REPORT_MS)
