@@ -4,6 +4,7 @@ import json
 import re
 import zlib
 from contextlib import contextmanager, suppress
+from functools import partial
 from types import MappingProxyType
 
 from cassandra import Unauthorized
@@ -114,10 +115,9 @@ class LongLog(Sample):
             checked(producer.end(commits=number % 2 == 0))
         nodes = json.loads(clients.http("GET", "/status").body)["nodes"]
         if not any(node["release"].startswith("0.3.") for node in nodes):
-            # One Fetch returns one part.
-            wait_until(
-                lambda: len(records_in(checked(kafka.fetch(self.name, 0))["records"])) < 9
-            )
+            # A committed Fetch ends before a second part that has an aborted transaction.
+            fetch = partial(kafka.fetch, self.name, 0, isolation_level=1)
+            wait_until(lambda: len(records_in(checked(fetch())["records"])) < 9)
         checked(kafka.delete_records(self.name, 5))
 
     def change(self, clients, number):
