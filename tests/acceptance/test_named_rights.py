@@ -616,7 +616,11 @@ def pages_below(clients, path):
 def test_the_console_shows_only_its_data(app, root):
     everything, own = pages_below(root, []), pages_below(app, [])
     views = [name for door in DOORS.values() for name in door.views]
-    assert all((view,) in own for view in views)
+    for view in views:
+        assert (view,) in everything
+        status, text = get(app, "/data", path=[view])
+        assert FOREIGN not in text, view
+        assert status == 200 or (view,) not in own, view
     assert FOREIGN not in str(own)
     assert {("sqs", MINE), ("topics", MINE), ("groups", MINE)} <= own.keys()
     assert MINE in own["sns",]
