@@ -58,7 +58,7 @@ def play(arguments):
     command = f"-m tests.simulation.pairs {options} {arguments}"
     done = subprocess.run(
         [sys.executable, *shlex.split(command)],
-        cwd=HERE.parents[1],
+        cwd=HERE.parents[2],
         env=os.environ | {"PYTHONHASHSEED": "0"},
         capture_output=True,
         text=True,
