@@ -18,8 +18,9 @@ def test_make_test_plays_each_test_of_its_share_and_no_other() -> None:
         "--collect-only",
         "-m",
         "not sim",
-        str(HERE),
+        *map(str, sorted(HERE.glob("test_*.py"))),
     ]
     found = subprocess.run(collect, cwd=ROOT, capture_output=True, text=True, check=True).stdout
     names = [line for line in found.splitlines() if "::" in line]
-    assert sorted(name.rpartition("/")[2] for name in names) == sorted(QUICK)
+    own = [name for name in QUICK if "/" not in name]  # The subfolders have their own marks.
+    assert sorted(name.rpartition("/")[2] for name in names) == sorted(own)
