@@ -219,8 +219,10 @@ def test_a_leader_that_has_just_started_sends_what_it_inherits_to_older_subscrib
     ring.stop(0)
     ring.stop(1)
     ring.world.run(3_000)
-    ring.loses = lambda source, _, message: (source, message[0]) == (2, MessageType.GROUP_VOTE)
+    ring.loses = lambda _, __, message: message[0] == MessageType.GROUP_VOTE
     ring.start(1)
+    assert ring.world.run(5_000, lambda: ring.doors[1].events.subscribed_since > 0)
+    ring.loses = lambda source, _, message: (source, message[0]) == (2, MessageType.GROUP_VOTE)
     assert ring.ask(1, "GET k") == "v"
     ring.world.run(600)
     assert (ring.leaders(), ring.heard()[2]) == ([1], ["set k"])
