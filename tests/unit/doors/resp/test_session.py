@@ -271,6 +271,27 @@ def test_a_client_that_closed_its_side_gets_what_is_there(slow: FakeConnection) 
     assert slow.take() == b":1\r\n*2\r\n$1\r\nk\r\n$1\r\na\r\n+PONG\r\n"
 
 
+@pytest.mark.parametrize("has_older_waiter", [False, True])
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_a_pop_that_waits_for_its_first_attempt_is_dropped_by_a_reset_but_not_by_a_half_close(
+    slow: FakeConnection, *, is_reset: bool, has_older_waiter: bool
+) -> None:
+    other, older = (FakeConnection(slow.node, slow.door) for _ in range(2))
+    if has_older_waiter:
+        older.send(b"BLPOP k 0")
+        slow.node.settle()
+    other.send(b"RPUSH k a a")
+    while has_older_waiter and not other.written:
+        slow.node.answer()
+    slow.send(b"BLPOP none k 0")
+    (slow.session.closed if is_reset else slow.session.input_ended)()
+    slow.node.settle()
+    assert slow.take() == (b"" if is_reset else b"*2\r\n$1\r\nk\r\n$1\r\na\r\n")
+    other.send(b"LLEN k")
+    slow.node.settle()
+    assert other.take() == b":%d\r\n" % (1 + is_reset - has_older_waiter)
+
+
 def test_what_is_under_way_is_answered_though_the_client_does_not_read(
     slow: FakeConnection,
 ) -> None:

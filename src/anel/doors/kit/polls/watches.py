@@ -130,6 +130,13 @@ class LongPoll[T]:
         if not self._is_attempting:
             self._finish(None)
 
+    def stop_waiting(self) -> None:
+        """Cancel the poll, but let it make its first attempt, as if its timeout had been 0."""
+        if self.is_waiting:
+            self.cancel()
+        else:
+            self._timeout_ms = 0
+
     def _time_out(self, peers: Sequence[NodeId]) -> None:
         """End the wait, but look once more if an item may be there.
 
