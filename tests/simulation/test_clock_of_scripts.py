@@ -28,7 +28,7 @@ def step_in_first_run(monkeypatch, doors, body, nodes, skew_us, for_ms):
     """Let `body` stand for every script, and step some clocks just after the first has begun."""
     steps_us = [skew_us]
 
-    def run(interpreter, _script, _null, call, done):
+    def run(interpreter, _script, _null, call, done, is_shared):
         def begin():
             if steps_us:
                 step(doors, nodes, steps_us.pop())
@@ -94,7 +94,7 @@ def run_lua(monkeypatch, doors, skews_us, *, after_ms=0, for_ms=0):
     """Run scripts in real Lua, the first ones while node 0's clock is off by each of `skews_us`."""
     lua, skews_us = Interpreters(), iter(skews_us)
 
-    def run(interpreter, script, null, call, done):
+    def run(interpreter, script, null, call, done, is_shared):
         skew_us, set_timer = next(skews_us, 0), interpreter._env.set_timer
 
         def begin():

@@ -27,7 +27,7 @@ class SlowInterpreters(Interpreters):
         super().__init__()
         self._env = env
 
-    def run(self, script, null, call, done):
+    def run(self, script, null, call, done, is_shared):
         super().run(
             script, null, call, lambda it: self._env.set_timer(RUN_MS, partial(done, it))
         )

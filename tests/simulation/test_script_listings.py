@@ -38,7 +38,7 @@ class SlowInterpreters(Interpreters):
         super().__init__()
         self._env = env
 
-    def run(self, script, null, call, done):
+    def run(self, script, null, call, done, is_shared):
         def end(reply):
             self._env.set_timer(self.run_ms, lambda: done(reply))
 

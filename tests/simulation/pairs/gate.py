@@ -80,7 +80,7 @@ class _Lua(Interpreters):
         super().__init__()
         self._loop, self._gate = loop, gate
 
-    def run(self, script, null, call, done):
+    def run(self, script, null, call, done, is_shared):
         def end(reply):
             self._loop.call_later(0.001, self._gate.step, "script", partial(done, reply))
 

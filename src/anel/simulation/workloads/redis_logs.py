@@ -349,6 +349,7 @@ class _Interpreter:
         null: bytes,
         call: Callable[[list[bytes]], bytes],
         done: Callable[[bytes | AnelError], None],
+        is_shared: bool,
     ) -> None:
         def ask(command: Sequence[object]) -> bytes:
             return call([str(word).encode() for word in command])

@@ -31,6 +31,7 @@ class Interpreters:
     def __init__(self) -> None:
         self.aborts: dict[int, AnelError] = {}
         self.runs = self.compilations = self.pauses = 0
+        self.shared: list[bool] = []  # Whether each run was part of a shared batch.
         self.meanwhile: Callable[[int], object] = lambda _: None
         self._interpreter: Interpreter | None = None
         self._call: Callable[[list[bytes]], bytes]
@@ -41,6 +42,7 @@ class Interpreters:
         null: bytes,
         call: Callable[[list[bytes]], bytes],
         done: Callable[[bytes | AnelError], None],
+        is_shared: bool = False,
     ) -> None:
         self._call, self._text, self._abort = call, script.text, None
         job = Job(
@@ -58,6 +60,7 @@ class Interpreters:
             self._interpreter = Interpreter(self, job)
         reply = self._interpreter.run(job)
         self.runs += 1
+        self.shared.append(is_shared)
         self.meanwhile(self.runs)
         done(self._abort or self.aborts.get(self.runs, reply))
 

@@ -28,7 +28,11 @@ class Running:
         return self.processes._pools.of((is_guest, rights))
 
     def run(
-        self, *texts: bytes, is_guest: bool = False, rights: Sequence[bytes] = ()
+        self,
+        *texts: bytes,
+        is_guest: bool = False,
+        rights: Sequence[bytes] = (),
+        is_shared: bool = False,
     ) -> list[bytes | AnelError]:
         """Run scripts at once; `rights` has those of each one's caller."""
 
@@ -47,7 +51,7 @@ class Running:
                     is_guest=is_guest,
                     rights=own,
                 )
-                self.processes.run(script, b"$-1\r\n", self.call, future.set_result)
+                self.processes.run(script, b"$-1\r\n", self.call, future.set_result, is_shared)
             return await asyncio.gather(*ended)
 
         return self.loop.run_until_complete(asyncio.wait_for(all_of_them(), 60))

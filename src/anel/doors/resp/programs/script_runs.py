@@ -47,6 +47,10 @@ class KilledError(InvalidRequest):
     """SCRIPT KILL or FUNCTION KILL has ended a script."""
 
 
+class EvictedError(InvalidRequest):
+    """A script has computed for too long in a batch of several clients, and must run alone."""
+
+
 class Script(msgspec.Struct, array_like=True, frozen=True):
     """A script to run. Sent between nodes: fields are only ever added at the end.
 

@@ -176,7 +176,7 @@ def test_a_partition_sends_no_more_than_a_transaction_may_fetch(ring, monkeypatc
 
 
 def test_a_script_that_fetches_no_key_is_told_the_time(ring, monkeypatch):
-    def run(interpreter, script, null, call, done):
+    def run(interpreter, script, null, call, done, is_shared):
         call([b"DBSIZE"])
         ring.node(0).env.post(partial(done, call([b"TIME"])))
 

@@ -138,6 +138,18 @@ def test_a_long_script_leaves_a_batch_that_it_shares_with_other_clients(client, 
     assert [each.take() for each in (*others, long)] == [b":2\r\n", b":3\r\n", b"$3\r\n100\r\n"]
 
 
+@pytest.mark.parametrize("is_first", [False, True])
+def test_a_script_that_is_evicted_from_its_batch_runs_again_alone(client, lua, is_first):
+    slow, other = neighbour(client), neighbour(client)
+    lua.aborts = {1: scripts.EvictedError()}
+    client.node.is_slow = True
+    client.send(b"INCR m")
+    for each, command in [(other, b"INCR m"), (slow, script())][:: -1 if is_first else 1]:
+        each.send(command)
+    client.node.settle()
+    assert (slow.take(), other.take(), lua.shared) == (b":1\r\n", b":2\r\n", [True, False])
+
+
 def test_a_script_in_a_batch_may_ask_the_server(client):
     asks = script(b"return redis.call('INCR', 'n') + redis.call('PUBLISH', 'bell', 1)")
     assert pipeline(client, script(), script(), asks, script())[0] == counts(1, 4)
