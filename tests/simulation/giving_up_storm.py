@@ -2,6 +2,7 @@
 
 A client that gives up early closes its connection, and returns to the same node. One that gives up
 after ten seconds goes to any node, and its close is mostly lost, so that its node goes on waiting.
+Some writes share their batch with a patient client, whose counter shows how often its request has run.
 
 Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """
@@ -30,6 +31,7 @@ from tests.simulation.deadline_storm import (
 
 DURATION_MS = 16_000
 PROMISED_MS = 10_000
+PATIENT_MS = 16_000
 TIMEOUTS_MS = (700, 2_300, 5_000, PROMISED_MS, PROMISED_MS, PROMISED_MS)
 # A request that has lain unread for longer gets its usual timeout all the same, so the promise ends.
 UNREAD_MS_MAX = 6_500
@@ -105,6 +107,10 @@ class GivingUpStorm(DeadlineStorm):
     def __init__(self, script):
         super().__init__(script)
         self._door = RedisKeys(self.ring)
+        self._counters = {}  # The values that each may have.
+        self._outlasting = (
+            0  # The increments that were answered after their neighbour had left.
+        )
 
     async def _write_new_key(self, random, machine):
         key, has_failed = f"key{len(self._writes)}", False
@@ -115,7 +121,12 @@ class GivingUpStorm(DeadlineStorm):
             value = str(len(writes))
             is_large = not has_failed and random.random() < 0.5
             commands = commands_for(random, key, value + " " * BULK_BYTES * is_large)
-            visit = Visit(self.world, machine, commands, random.choice(TIMEOUTS_MS))
+            timeout_ms = random.choice(TIMEOUTS_MS)
+            for _ in range(
+                random.choice((0, 2))
+            ):  # The first makes the others wait for a batch.
+                self._increment(machine, key, timeout_ms)
+            visit = Visit(self.world, machine, commands, timeout_ms)
             reply = await visit.ended
             outcome = visit.give_up(random) if reply is None else outcome_of(reply)
             writes.append(Write(value, outcome))
@@ -131,11 +142,36 @@ class GivingUpStorm(DeadlineStorm):
             is_in_doubt = has_failed and outcome is not Outcome.REFUSED
             await self._door.sleep(1 if is_in_doubt else random.random() * 2_000)
 
+    def _increment(self, machine, tag, neighbour_ms):
+        counter = f"{{{tag}}}counter{len(self._counters)}"
+        self._counters[counter] = None, "1"
+        visit = Visit(self.world, machine, [("INCR", counter)], PATIENT_MS)
+
+        async def wait():
+            outcome = outcome_of(await visit.ended)
+            if outcome is Outcome.ACKNOWLEDGED:
+                self._counters[counter] = ("1",)
+                self._outlasting += self.world.now_ns - visit.sent_ns > neighbour_ms * MS
+            elif outcome is Outcome.REFUSED:
+                self._counters[counter] = (None,)
+
+        self._door.start(wait)
+
+    def judge_history(self, checker):
+        complaints = super().judge_history(checker)
+        for counter, allowed in self._counters.items():
+            if (value := self._door.wait(partial(self._door.read, counter))) not in allowed:
+                complaints.append(
+                    f"{counter} has counted to {value}, and not to one of {allowed}"
+                )
+        return complaints
+
     def counts(self):
         outcomes = [each.outcome for some in self._writes.values() for each in some]
         return super().counts() | {
             "closed": outcomes.count(Outcome.CLOSED),
             "given up": outcomes.count(Outcome.GIVEN_UP),
+            "outlasting": self._outlasting,
         }
 
 

@@ -143,7 +143,7 @@ def test_a_blocked_client_gets_an_element_later_than_a_write_could_be_logged():
     ring.world.run(GIVES_UP_MS + 2_000)
     ring.loses = nothing
     assert pop.reply() == ["jobs", "job"]
-    assert "UNKNOWN" in str(write.reply())
+    assert "nothing was done" in str(write.reply())
     assert ring.ask(2, "GET k") is None
 
 
@@ -193,6 +193,22 @@ def test_the_time_in_which_its_node_stood_still_counts_too(monkeypatch):
     assert value_after_a_lost_close("SET k late", unread_ms=4_000) == "later"
     monkeypatch.setattr(PauseDetector, "note_unread", lambda *_: None)
     assert value_after_a_lost_close("SET k late", unread_ms=4_000) == "late"
+
+
+@pytest.mark.parametrize("commands", [["APPEND k late"], ["INCR other", "APPEND k late"]])
+def test_it_also_counts_for_a_command_that_begins_after_its_batch_has_failed(commands):
+    ring = one_group()
+    ring.delays = REQUESTS
+    clients = [ring.connect(2) for _ in range(3)]
+    stall(ring, [2], 4_000)
+    for client, some in zip(clients, (["INCR a"], ["INCR b"], commands), strict=True):
+        for command in some:
+            ring.node(2).env.post(partial(client.session.receive, pack(command.encode())))
+    ring.world.run(GIVES_UP_MS)
+    assert ring.ask(0, "SET k later") == "OK"
+    deliver_all(ring)
+    ring.world.run(OUTCOME_TIMEOUT_MS)
+    assert ring.ask(0, "GET k") == "later"
 
 
 def without_slots(ring):

@@ -8,6 +8,8 @@ import pytest
 
 from anel.doors.resp.client import Client
 from anel.raft.deadline_renewal import AbandonedWrites
+from anel.raft.leading.next_entry import NextEntry
+from anel.raft.messages import FINAL
 from anel.raft.retries import Deadlines
 from tests.process.kit.evidence import by_length, tell
 from tests.simulation.deadline_storm import PROTOCOLS, deadline_storm
@@ -60,3 +62,13 @@ def test_a_node_that_holds_no_write_behind_an_abandoned_one_is_caught(monkeypatc
 def test_a_node_that_begins_overdue_commands_is_caught(monkeypatch):
     monkeypatch.setattr(Client, "is_overdue", lambda _: False)
     assert " holds " in first_complaint_of_clients_that_give_up()
+
+
+def test_a_leader_that_refuses_a_final_attempt_although_it_has_a_result_is_caught(monkeypatch):
+    answer = NextEntry._answer_if_repeated
+    monkeypatch.setattr(
+        NextEntry,
+        "_answer_if_repeated",
+        lambda entry, waiter: waiter[1].deadline != FINAL and answer(entry, waiter),
+    )
+    assert first_complaint_of_clients_that_give_up()

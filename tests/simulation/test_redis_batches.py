@@ -4,7 +4,9 @@ import pytest
 
 from anel.doors.resp.execution import batching
 from anel.internode.messages import MessageType
+from anel.limits import ADMISSION_OVERDUE_MS
 from anel.security.roles import RoleContext
+from anel.simulation.world import MS
 from tests.kit.links import nothing, of_kind
 from tests.kit.redis_doors import Doors
 
@@ -52,6 +54,17 @@ def release(ring):
     ring.deliver()
 
 
+def leave(pending):
+    pending.client.has_left = True
+    pending.client.session.input_ended()
+
+
+def assert_served(ring, pops, keys):
+    for key in keys:
+        assert popped(pops[key]) == "1"
+        assert ring.ask(1, f"LRANGE {key} 0 -1") == JOBS[1:]
+
+
 def popped(pending):
     reply = pending.reply()
     return reply[0] if isinstance(reply, list) else reply
@@ -80,18 +93,47 @@ def test_a_client_that_gives_up_costs_the_others_in_its_batch_no_element(
         ring.loses = RESPONSES
         release(ring)
     ring.world.run(1_000)
-    pops["a"].client.has_left = True
-    pops["a"].client.session.input_ended()
+    leave(pops["a"])
     ring.world.run(4_000)
     assert ring.ask(0, "DEL a", "RPUSH a later") == "1"
     ring.loses = nothing
     release(ring)
     ring.world.run(3_000)
     assert ring.ask(0, "LRANGE a 0 -1") == ["later"]
-    for key in "bc":
-        received = ["1"] if popped(pops[key]) == "1" else []
-        assert [*received, *ring.ask(0, f"LRANGE {key} 0 -1")] == JOBS
-        assert received or not is_logged
+    assert_served(ring, pops, "bc")
+
+
+@pytest.mark.parametrize("is_logged", [False, True])
+def test_the_others_are_served_if_a_client_gives_up_while_there_is_no_leader(
+    ring, sizes, is_logged
+):
+    pops = hold_batch(ring, sizes)
+    if is_logged:
+        ring.loses = RESPONSES
+        release(ring)
+        ring.world.run(50)
+    ring.stop(0)
+    ring.node(1).env.stall(4_000 * MS)
+    ring.loses = ring.delays = nothing
+    ring.world.run(1_000)
+    leave(pops["a"])
+    assert_served(ring, pops, "bc")
+    assert ring.ask(1, "LLEN a") == ("2" if is_logged else "3")
+
+
+def test_a_client_that_has_closed_at_once_gets_no_later_chance_from_its_batch(ring, sizes):
+    first = ring.pipe(FOLLOWER, "INCR first")
+    append, blocked = ring.pipe(FOLLOWER, "APPEND k early"), ring.pipe(FOLLOWER, "BLPOP a 0")
+    leave(append)
+    first.reply()
+    ring.loses = REQUESTS
+    ring.world.run(12_000)
+    assert sizes[-1] == 2
+    assert ring.ask(0, "SET k later") == "OK"
+    ring.loses = nothing
+    assert blocked.reply() == ["a", "1"]
+    assert "nothing was done" in str(append.reply())
+    assert ring.ask(0, "GET k") == "later"
 
 
 def test_a_client_that_gives_up_before_its_batch_is_sent_pops_nothing(ring, sizes):
@@ -114,10 +156,9 @@ def test_a_blocking_pop_that_leaves_its_batch_pops_nothing_once_its_client_has_l
     pop = ring.pipe(FOLLOWER, "BLPOP a 0")
     first.reply()
     ring.delays = REQUESTS
-    ring.world.run(5)
+    ring.world.run(ADMISSION_OVERDUE_MS)
     assert sizes[-1] == 2
-    pop.client.has_left = True
-    pop.client.session.input_ended()
+    leave(pop)
     release(ring)
     assert copy.reply() == "5000"
     assert ring.ask(0, "LRANGE a 0 -1") == JOBS

@@ -6,7 +6,8 @@ with a `Caller` therefore outlasts its timeout, in two phases::
     renewed    Its deadline moves on in short steps, so a leader may still log it. This ends when a
                client has left, or RENEWABLE_MS after the oldest one may have sent its request.
     final      Its deadline has passed for good. If an attempt may have been logged, it is sent
-               again to fetch the result, for up to OUTCOME_TIMEOUT_MS.
+               again to fetch the result, for up to OUTCOME_TIMEOUT_MS. A leader that has none logs
+               a refusal as the result, so the clients learn that nothing was done.
 
 Source: CORRECTNESS 18; docs/design/raft.md#deadlines.
 """

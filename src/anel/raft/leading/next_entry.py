@@ -31,6 +31,8 @@ from anel.raft.leading.long_runner import LeaderParts, LongRunner
 from anel.raft.leading.waiters import Waiter
 from anel.raft.messages import (
     ENTRY,
+    FINAL,
+    GIVEN_UP,
     KEPT_EXPIRING,
     ClientRequest,
     Item,
@@ -151,8 +153,7 @@ class NextEntry:
         # 8. It takes that stamp, which must not lie past its deadline. After step 9, a write whose
         # timeout has been reported could overwrite a later one that was acknowledged.
         self._stamp = stamp
-        if stamp > request.deadline and host.deadlines.is_late(request, stamp):
-            host.refuse_late(*waiter, stamp)
+        if stamp > request.deadline and self._refuse_if_late(waiter):
             return
 
         # 9. It runs on the applied rows and this entry's changes, and joins the entry.
@@ -219,6 +220,25 @@ class NextEntry:
         # A script that has run is not held up by one that began later on the whole table.
         scopes = (prefix,) if request.is_prepared else (prefix, prefix[:TABLE_SIZE])
         return self._waiters.wait_if_held(waiter, scopes)
+
+    def _refuse_if_late(self, waiter: Waiter) -> bool:
+        """Refuse a write whose deadline has passed, unless its sender has extended that.
+
+        The refusal of a final attempt is logged as the write's result. Its sender then knows that
+        no other attempt has run, or ever will.
+        """
+        request = waiter[1]
+        if request.deadline != FINAL:
+            if not self._host.deadlines.is_late(request, self._stamp):
+                return False
+            self._host.refuse_late(*waiter, self._stamp)
+        elif self._long is not None and self._long.request.id == request.id:
+            self._waiters.wait_for_long(waiter)  # That attempt will not pass step 3 again.
+        else:
+            self._host.counters.late += 1
+            item: Item = request.id, GIVEN_UP, request.program.prefix, ()
+            self._add([item], Response(*waiter, Reply.LOGGED, GIVEN_UP, None))
+        return True
 
     def _evaluate(self, peer: NodeId, request: ClientRequest) -> None:
         id_, program, stamp, write_back = request.id, request.program, self._stamp, None
