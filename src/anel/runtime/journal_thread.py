@@ -12,11 +12,11 @@ from queue import SimpleQueue
 from anel.env import Callback
 from anel.errors import DiskFailed
 from anel.runtime.env import RuntimeEnv
-from anel.storage.journal.file import HALF_BYTES, HEAD_BYTES, create_journal, write_whole
+from anel.storage.journal.file import HALF_BYTES, HEAD_BYTES, create_journal
 from anel.storage.layout.file_names import SYNCED
 from anel.storage.sync_marker import read_journal_mark, write_journal_mark
 from anel.storage.syncer import Done
-from anel.system.files import open_descriptor, sync_data
+from anel.system.files import open_descriptor, sync_data, write_at
 
 type _Job = tuple[int, bytes, Callback | None]
 """A record's offset, its bytes and its callback. Without bytes, only the callback waits."""
@@ -121,10 +121,10 @@ def _write_records(journal: int, jobs: list[_Job]) -> int:
             continue
         if at != start + len(run):
             if run:
-                write_whole(journal, run, start)
+                write_at(journal, run, start)
             start, run = at, b""
         run += record
         count += 1
     if run:
-        write_whole(journal, run, start)
+        write_at(journal, run, start)
     return count

@@ -55,12 +55,19 @@ if sys.platform == "win32":
         os.lseek(descriptor, offset, os.SEEK_SET)
         return os.read(descriptor, size)
 
-    def write_at(descriptor: int, data: bytes, offset: int, /) -> int:
+    def _write_some(descriptor: int, data: bytes, offset: int, /) -> int:
         os.lseek(descriptor, offset, os.SEEK_SET)
         return os.write(descriptor, data)
 
 else:
-    read_at, write_at = os.pread, os.pwrite
+    read_at, _write_some = os.pread, os.pwrite
+
+
+def write_at(descriptor: int, data: bytes, offset: int, /) -> None:
+    """Write all of `data`. The rest of a short write either succeeds, or raises the reason."""
+    while (size := _write_some(descriptor, data, offset)) < len(data):
+        data, offset = data[size:], offset + size
+
 
 if sys.platform == "linux":
     sync_data = os.fdatasync  # It skips the file's times, and so the file system's own journal.

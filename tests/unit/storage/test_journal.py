@@ -14,6 +14,8 @@ from anel.storage.checkpoint import fingerprint
 from anel.storage.integrity.triage import Unreadable
 from anel.storage.journal import file as journal_file
 from anel.storage.journal.records import NUMBER, pack_record, replay
+from anel.storage.sync_marker import read_journal_mark, write_journal_mark
+from anel.system import files
 from tests.kit.journals import JournaledStore, journaled_store
 from tests.kit.systems import crash_image
 from tests.unit.storage.rows import open_store
@@ -190,6 +192,16 @@ def test_a_store_without_room_for_a_journal_does_without(tmp_path, monkeypatch, 
     with journaled_store(tmp_path) as opened:
         assert not opened.store.put_journaled(name(0), value(0), None)
     assert "No space left" in caplog.text
+
+
+def test_short_writes_leave_whole_marks(tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        files, "_write_some", lambda file, data, at: os.pwrite(file, data[:5], at)
+    )
+    marker = files.open_descriptor(tmp_path / "synced", os.O_WRONLY | os.O_CREAT)
+    write_journal_mark(marker, 7, 1)
+    os.close(marker)
+    assert read_journal_mark(tmp_path / "synced") == 7
 
 
 def test_a_failed_sync_acknowledges_nothing_and_stops_the_node(tmp_path, monkeypatch):

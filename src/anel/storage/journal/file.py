@@ -32,7 +32,7 @@ def create_journal(live: Path) -> int:
     try:
         # Page by page, since the kernel would later write back larger units whole.
         for at in range(0, _FILE_BYTES, _PAGE_BYTES):
-            write_whole(file, (b"" if at else _MAGIC).ljust(_PAGE_BYTES, b"\0"), at)
+            write_at(file, (b"" if at else _MAGIC).ljust(_PAGE_BYTES, b"\0"), at)
         os.ftruncate(file, _FILE_BYTES)
         os.fsync(file)
         sync_folder(live)
@@ -40,12 +40,6 @@ def create_journal(live: Path) -> int:
         os.close(file)
         raise
     return file
-
-
-def write_whole(file: int, data: bytes, at: int) -> None:
-    """Write at an offset. The rest of a short write either succeeds, or raises the reason."""
-    while (size := write_at(file, data, at)) < len(data):
-        data, at = data[size:], at + size
 
 
 class Recovery(NamedTuple):
