@@ -15,7 +15,6 @@ from anel.internode.messages import MessageType, body_of, request_of
 from anel.raft.groups import Groups
 from anel.raft.log import GroupLog
 from anel.raft.member import Member
-from anel.raft.progress import Progress
 from anel.raft.ranges.handover import OpenRequest
 from anel.raft.ranges.ownership import Group, RangeOwnership, Span, group_of
 from anel.raft.ranges.placement import DesiredPlacement
@@ -95,16 +94,17 @@ def leader_keeps_only_a_learner(patch: Patch) -> list[str]:
 
 
 def learners_count(patch: Patch) -> None:
-    real = Replicator._update_match_index
+    real = Replicator.append
 
-    def has(leader: Replicator, node: Progress, index: int) -> None:
-        real(leader, node, index)
-        if leader.member.lead and any(
-            copy.is_nearly_done for copy in leader.member.lead.handover.senders.values()
+    def append(leader: Replicator, *entry) -> None:
+        real(leader, *entry)
+        member = leader.member
+        if member.lead and any(
+            copy.is_nearly_done for copy in member.lead.handover.senders.values()
         ):
-            leader.member.commit(index)  # With the learner they are two of three.
+            member.commit(member.log.last)  # With the learner they are two of three.
 
-    patch.setattr(Replicator, "_update_match_index", has)
+    patch.setattr(Replicator, "append", append)
 
 
 def only_copy_is_learned_twice(patch: Patch) -> list[str]:
