@@ -2,12 +2,16 @@
 
 from functools import partial
 
+from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import spawn
+from anel.doors.resp.layout import plain_value, suffix_of
 from anel.internode.messages import MessageType
 from anel.simulation.checkers.bank import Add, Result
 from anel.simulation.doors import backend_of
+from anel.simulation.ring import table_of
 from anel.simulation.workloads.kafka_clients import Producer
+from tests.kit.groups import GroupRing
 from tests.kit.links import Links, of_kind
 from tests.kit.redis_doors import Doors
 from tests.kit.ring import WAIT_MS, WholeRing
@@ -121,3 +125,15 @@ def test_a_kafka_batch_with_acks_1_is_not_acknowledged_before_a_majority_has_it(
     assert too_early == []
     assert acknowledged == ["second"]
     assert verdict.complaints == []
+
+
+def test_a_quorum_of_followers_returns_the_last_acknowledged_row_of_a_serial_table():
+    town = GroupRing()
+    for value in (b"first", b"second", b"third"):
+        town.run(0, b"set", town.partition.keys[0], value)
+    town.stop(0)
+    reader, rows = town.node(1), []
+    key = town.prefix + suffix_of(town.partition.keys[0])
+    reader.coordinator.read_row(table_of(reader), key, ConsistencyLevel.QUORUM, rows.append)
+    assert town.world.run(WAIT_MS, lambda: bool(rows))
+    assert plain_value(rows[0]) == b"third"

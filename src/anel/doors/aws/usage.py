@@ -68,7 +68,7 @@ class QueueUsage(Usage):
         if table is None or depth is None or not count:
             return Size("queue", name, 0, "exact")
         prefix = prefix_of(table.id, murmur3_token(name.encode()), name.encode())
-        raw = await ring.read_latest_row(table, prefix + queue_rows.HEAD)
+        raw = await ring.read_row(table, prefix + queue_rows.HEAD)
         head = object_in(raw, queue_rows.Head, ring.backend.now_ms())
         start = prefix + queue_rows.body_row(depth.first_number)
         end = prefix + queue_rows.body_row(head.next_number if head else depth.first_number)

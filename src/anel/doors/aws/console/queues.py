@@ -2,7 +2,6 @@
 
 from functools import partial
 
-from anel.data.consistency import ConsistencyLevel
 from anel.data.schema.schema import AWS
 from anel.doors.aws.console import queue_actions
 from anel.doors.aws.documents import Collection, Document
@@ -13,7 +12,7 @@ from anel.doors.aws.sqs.backlog import Depth, depth_of, is_dead_letter_queue, qu
 from anel.doors.aws.sqs.broker import TOPICS
 from anel.doors.kit.many_reads import for_each
 from anel.doors.kit.object_rows import object_in
-from anel.doors.kit.ring import Ring, call
+from anel.doors.kit.ring import Ring
 from anel.doors.kit.views import (
     UNKNOWN,
     Browse,
@@ -103,9 +102,8 @@ class _StoredQueue:
         self._prefix = program.prefix
 
     async def read[T](self, suffix: bytes, kind: type[T]) -> T | None:
-        backend, key = self._ring.backend, self._prefix + suffix
-        raw = await call(partial(backend.read_row, self._table, key, ConsistencyLevel.QUORUM))
-        return object_in(raw, kind, backend.now_ms())
+        raw = await self._ring.read_row(self._table, self._prefix + suffix)
+        return object_in(raw, kind, self._ring.backend.now_ms())
 
     async def states(self, cursor: str) -> tuple[list[rows.State], str]:
         """Return a page of the messages' states, newest first, and the next cursor."""

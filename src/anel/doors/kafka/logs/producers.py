@@ -34,7 +34,7 @@ class KnownProducer(NamedTuple):
 async def open_transactions(ring: Ring, key: bytes) -> dict[int, OpenTransaction]:
     """Return the transactions that are open in a log, by producer id."""
     table = own_table(ring.backend, LOGS)
-    raw = await ring.read_latest_row(table, partition_prefix(table, key) + HEAD)
+    raw = await ring.read_row(table, partition_prefix(table, key) + HEAD)
     return (object_in(raw, Head, ring.backend.now_ms()) or Head()).transactions
 
 
