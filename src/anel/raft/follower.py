@@ -91,10 +91,18 @@ class Follower:
         member.matched = max(member.matched, index)
         if entry:
             member.commit_later(min(committed, member.matched), len(entry))
+            self._accept(peer, term, index)
         else:
             member.commit(min(committed, member.matched))
-        member.host.batch.when_synced(
-            partial(self._reply, peer, term, index, status=ACCEPTED, applied=log.applied)
+            # A barrier may wait for the entries that this tick's end applies. The replies to later
+            # entries come from the journal, and will not report them.
+            member.host.env.post(partial(self._accept, peer, term, index))
+
+    def _accept(self, peer: NodeId, term: int, index: int) -> None:
+        """Acknowledge the log up to `index`, and the entries applied so far, after the fsync."""
+        applied = self.member.log.applied
+        self.member.host.batch.when_synced(
+            partial(self._reply, peer, term, index, status=ACCEPTED, applied=applied)
         )
 
     def _stands_aside(self) -> bool:

@@ -6,7 +6,9 @@ from anel.data.consistency import ConsistencyLevel
 from anel.doors.kit.objects.store import ObjectStore
 from anel.doors.kit.ring import spawn
 from anel.doors.resp.layout import plain_value, suffix_of
+from anel.doors.resp.programs.payload import one_command
 from anel.internode.messages import MessageType
+from anel.raft.leader import Leader
 from anel.simulation.checkers.bank import Add, Result
 from anel.simulation.doors import backend_of
 from anel.simulation.ring import table_of
@@ -137,3 +139,25 @@ def test_a_quorum_of_followers_returns_the_last_acknowledged_row_of_a_serial_tab
     reader.coordinator.read_row(table_of(reader), key, ConsistencyLevel.QUORUM, rows.append)
     assert town.world.run(WAIT_MS, lambda: bool(rows))
     assert plain_value(rows[0]) == b"third"
+
+
+def test_a_barrier_amid_small_writes_needs_no_further_heartbeat(monkeypatch):
+    town = GroupRing()
+    town.add(0)
+    town.world.run(200)
+    leader, machine = town.node(0), town.ring.machines[town.indexes[0]]
+    increment = one_command([b"incr", town.partition.keys[0]], protocol=2, is_read=False)
+
+    def write(_=None):
+        town.clients.submit(machine, town.partition, increment, write, writes=True)
+
+    write()
+    monkeypatch.setattr(Leader, "heartbeat", lambda *_: None)
+    for number in range(20):
+        town.world.run(number % 7)
+        passed = []
+        leader.programs.finish_pending(
+            table_of(leader), town.prefix, ConsistencyLevel.SERIAL, passed.append
+        )
+        town.world.run(HASTY_MS, partial(bool, passed))
+        assert passed == [None]
