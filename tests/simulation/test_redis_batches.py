@@ -1,11 +1,14 @@
 """What befalls one request of a batch takes no element from the others, and lets no role through."""
 
+from functools import partial
+
 import pytest
 
 from anel.doors.resp.execution import batching
 from anel.internode.messages import MessageType
 from anel.limits import ADMISSION_OVERDUE_MS
 from anel.security.roles import RoleContext
+from anel.simulation.workloads import redis_logs
 from anel.simulation.world import MS
 from tests.kit.links import nothing, of_kind
 from tests.kit.redis_doors import Doors
@@ -162,6 +165,31 @@ def test_a_blocking_pop_that_leaves_its_batch_pops_nothing_once_its_client_has_l
     release(ring)
     assert copy.reply() == "5000"
     assert ring.ask(0, "LRANGE a 0 -1") == JOBS
+
+
+@pytest.mark.parametrize("slow_key", ["other", "n"])
+def test_a_slow_script_holds_up_no_batch_that_has_run_before_it(
+    ring, sizes, monkeypatch, slow_key
+):
+    def run(interpreter, script, null, call, done, is_shared):
+        runs.append(duration_ms := int(script.text))
+        reply = [call([b"INCR", key]) for key in script.keys][-1]
+        interpreter._env.set_timer(duration_ms, partial(done, reply))
+
+    runs = []
+    monkeypatch.setattr(redis_logs._Interpreter, "run", run)
+    for text in (20, 5_000):  # The leader learns both texts.
+        ring.ask(FOLLOWER, f"EVAL {text} 1 early")
+    runs.clear()
+    batch = ["INCR first", "EVAL 20 1 n", "INCR m"]
+    pending = [ring.pipe(FOLLOWER, command) for command in batch]
+    assert ring.world.run(1_000, lambda: runs)
+    slow = ring.pipe(1, f"EVAL 5000 2 own {slow_key}")
+    assert [each.reply() for each in pending] == ["1"] * 3
+    later = [ring.pipe(FOLLOWER, f"INCR {key}") for key in ("first", "m", "m")]
+    assert [each.reply() for each in later] == ["2", "2", "3"]
+    assert not slow.is_answered
+    assert (slow.reply(), runs) == ("2" if slow_key == "n" else "1", [20, 5_000])
 
 
 def test_a_revoked_role_does_not_get_through_with_the_requests_of_another(ring):

@@ -16,7 +16,8 @@ Programs may arrive in any order, so this alone keeps no pipeline's order. Progr
 predecessor would cost a message for each script, and the log would have to remember failures too.
 
 Scripts on several partitions name theirs as they run, so their batch begins on the whole table. If
-it turns out to be slow, it is narrowed to the partitions that it has used, and those it goes on to use.
+one turns out to be slow, the programs before it commit without it. The batch is then narrowed to the
+partitions that this script has used, and those it goes on to use.
 
 Source: CORRECTNESS 16 and 23; docs/design/redis-scripts.md#how-a-script-runs,
 docs/design/transactions.md#long-programs and docs/design/write-and-read.md#clock-steps.
@@ -57,7 +58,7 @@ class Draft[T](Protocol):
     def narrow(self, running: T, /) -> bool:
         """Return whether writes to other partitions may pass this slow program.
 
-        If so, `uses` covers the partitions of its earlier runs from now on.
+        If so, `uses` covers only its own partitions from now on, with those of its earlier runs.
         """
 
     def end(self) -> None:
@@ -66,6 +67,8 @@ class Draft[T](Protocol):
 
 type Release[T] = Callable[[list[tuple[T, bytes | AnelError]], list[T]], None]
 """Takes a batch's requests with their prepared payloads or errors, and those that still wait."""
+type Commit[T] = Callable[[list[tuple[T, bytes | AnelError]]], None]
+"""Takes the prepared requests of a batch that goes on."""
 
 
 @dataclass(slots=True, eq=False)
@@ -93,8 +96,9 @@ class ScriptBatches[T]:
         narrowed: The slow batches that have given up their table.
     """
 
-    def __init__(self, env: Env, release: Release[T]) -> None:
+    def __init__(self, env: Env, release: Release[T], commit: Commit[T]) -> None:
         self._env = env
+        self._commit = commit
         self._release = release
         self.by_scope: dict[bytes, _Batch[T]] = {}
         self.narrowed: list[_Batch[T]] = []
@@ -131,12 +135,19 @@ class ScriptBatches[T]:
         """Narrow the batches that have become slow, and return the requests that waited for them."""
         released: list[T] = []
         for batch in list(self.by_scope.values()):
-            if now_ns >= batch.closes_ns and not batch.is_slow:
-                batch.is_slow = True
-                if len(batch.scope) == TABLE_SIZE and batch.draft.narrow(batch.running):
-                    self.narrowed.append(self.by_scope.pop(batch.scope))
-                    released += batch.waiting
-                    batch.waiting, batch.passed = [], 0
+            if now_ns < batch.closes_ns or batch.is_slow:
+                continue
+            is_on_table = len(batch.scope) == TABLE_SIZE
+            if is_on_table and batch.prepared:
+                # They pass a batch on the table, but not a narrowed one, so they go a turn earlier.
+                prepared, batch.prepared = batch.prepared, []
+                self._commit(prepared)
+                continue
+            batch.is_slow = True
+            if is_on_table and batch.draft.narrow(batch.running):
+                self.narrowed.append(self.by_scope.pop(batch.scope))
+                released += batch.waiting
+                batch.waiting, batch.passed = [], 0
         return released
 
     def begin(self, scope: bytes, request: T, unready: UnreadyError, draft: Draft[T]) -> None:
