@@ -2,7 +2,8 @@
 
 Every write reads its row first, on each replica. A dictionary answers in a tenth of the time that
 RocksDB takes for a row in its own cache. The store reports each change once RocksDB has accepted
-it, so a cached row is always the stored one.
+it, so a cached row is always the stored one. The absence of a row is cached too, since a leader looks
+for a new row when it evaluates a program, and again when it applies the entry.
 
 Dropping or truncating one table empties the whole cache. A cached row is served even if its bytes
 are damaged on disk, but the scrub still finds that damage.
@@ -15,6 +16,7 @@ from collections.abc import Callable
 
 CACHED_ROW_BYTES_MAX = 4096  # Larger rows are left to RocksDB's cache of blocks.
 _ENTRY_BYTES = 200  # What Python keeps for a row besides its key and value.
+_ABSENT = b"absent"  # It is told from a row by its identity.
 
 
 class RowCache:
@@ -38,8 +40,9 @@ class RowCache:
         value = self._rows.get(key)
         if value is not None:
             self._rows.move_to_end(key)
-        elif (value := self._read(key)) is not None:
-            self.put(key, value)
+            return None if value is _ABSENT else value
+        value = self._read(key)
+        self.put(key, _ABSENT if value is None else value)
         return value
 
     def put(self, key: bytes, value: bytes | None) -> None:

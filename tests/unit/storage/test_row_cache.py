@@ -34,7 +34,16 @@ def test_a_row_that_grows_too_large_or_is_removed_leaves_the_cache():
         cache.put(b"k", value)
         assert cache.get(b"k") == value
     assert len(reads) == 2
+    cache.put(b"k", None)
     assert cache.size_bytes == 0
+
+
+def test_a_missing_row_is_looked_for_once_until_it_is_written():
+    cache, reads = cache_over({}, 1 << 20)
+    assert [cache.get(b"k"), cache.get(b"k")] == [None, None]
+    cache.put(b"k", b"absent")
+    assert cache.get(b"k") == b"absent"
+    assert len(reads) == 1
 
 
 @pytest.mark.parametrize(
