@@ -13,6 +13,7 @@ Source: `strtold`, `%.17Lf` and redis-server 7.0.15's answers.
 import re
 from decimal import Decimal
 from fractions import Fraction
+from functools import lru_cache
 
 DIGITS_AFTER_POINT = 17
 _MANTISSA_BITS = 64
@@ -60,7 +61,7 @@ def _scaled(found: re.Match[bytes], base: int, scale: int, per_digit: int) -> Fr
     shift = _integer(exponent or b"0") - per_digit * len(after)
     if abs(shift) > _WORD_BYTES_MAX * 4 + _EXPONENT_MAX:
         return None
-    number = Fraction(digits) * Fraction(scale) ** shift
+    number = Fraction(digits * scale ** max(shift, 0), scale ** max(-shift, 0))
     return -number if sign == b"-" else number
 
 
@@ -79,13 +80,18 @@ def rounded(exact: Fraction) -> Fraction:
         return exact
     # 2**(power - 1) <= |exact| < 2**power, or one more.
     power = exact.numerator.bit_length() - exact.denominator.bit_length() + 1
-    if abs(exact) < Fraction(2) ** (power - 1):
+    if abs(exact) < _power_of_two(power - 1):
         power -= 1
-    unit = Fraction(2) ** max(power - _MANTISSA_BITS, _EXPONENT_MIN)
-    number = round(exact / unit) * unit
-    if abs(number) >= Fraction(2) ** _EXPONENT_MAX:
+    exponent = max(power - _MANTISSA_BITS, _EXPONENT_MIN)
+    mantissa = round(exact / _power_of_two(exponent))
+    if mantissa.bit_length() + exponent > _EXPONENT_MAX:
         raise OverflowError
-    return number
+    return mantissa * _power_of_two(exponent)
+
+
+@lru_cache(maxsize=256)
+def _power_of_two(exponent: int) -> Fraction:
+    return Fraction(2) ** exponent
 
 
 def written(number: Fraction) -> bytes:
