@@ -139,6 +139,17 @@ def test_a_transaction_publishes_even_if_it_changes_nothing_but_not_if_it_is_abo
     assert listener.take().count(b"message") == 1
 
 
+@pytest.mark.parametrize("node", range(3))
+def test_a_transaction_learns_its_receivers_from_the_sending_of_its_messages(monkeypatch, node):
+    ring = Doors()
+    for index, channels in enumerate((b"a", b"a b", b"b")):
+        ring.call(ring.connect(index), b"SUBSCRIBE " + channels)
+    ring.call(ring.connect(2), b"PSUBSCRIBE a*")
+    monkeypatch.delattr(transaction, "answer_all")
+    messages = "PUBLISH a x", "PUBLISH b x", "SPUBLISH a x", "PUBLISH a y", "PUBLISH c x"
+    assert ring.ask(node, "MULTI", "SET k 1", *messages, "EXEC") == ["OK", *"32030"]
+
+
 @pytest.mark.parametrize("is_planted", [False, True])
 @pytest.mark.parametrize(
     ("pop", "push"), [("BLPOP", "RPUSH {} x"), ("BZPOPMIN", "ZADD {} 1 x")]

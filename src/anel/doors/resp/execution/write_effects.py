@@ -5,8 +5,8 @@ from functools import partial
 
 from anel.coordinator.fanout import Done
 from anel.coordinator.fault import fault
-from anel.doors.resp.client import Client
-from anel.doors.resp.programs.changes import MESSAGES, SENT, Change
+from anel.doors.resp.client import Client, Receivers
+from anel.doors.resp.programs.changes import MESSAGES, RECEIVERS, SENT, Change
 from anel.doors.resp.programs.payload import untold
 from anel.doors.resp.pubsub.news import Item, News
 from anel.env import Callback
@@ -15,6 +15,7 @@ from anel.limits import PROGRAM_SLICE_STEPS
 from anel.programs.slices import Slices
 
 _SLICED_BYTES = 1 << 18  # A result of this size may have 10,000 events, which take 50 ms.
+_PUBLISHERS = {RECEIVERS + kind: name for name, kind in MESSAGES.items()}
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """The replies of a command that found none of its keys."""
@@ -27,6 +28,7 @@ class WriteEffects:
         reports_changes: Whether the result lists the keys that changed. That costs time, so it is
             requested only while there are listeners, and for scripts, which may write keys that
             they do not name.
+        receivers: If it is set, it gets the counts for the messages that the leader has sent.
     """
 
     __slots__ = (
@@ -36,6 +38,7 @@ class WriteEffects:
         "_has_script",
         "_is_shared",
         "_keys",
+        "receivers",
         "reports_changes",
     )
 
@@ -54,6 +57,7 @@ class WriteEffects:
         self._is_shared = is_shared
         self._did_nothing = did_nothing
         self._done = done
+        self.receivers: Receivers | None = None
         self.reports_changes = has_script or client.door.events.are_wanted
 
     def on_result(self, result: bytes | AnelError) -> None:
@@ -68,7 +72,7 @@ class WriteEffects:
                 self._start_slices(result)
                 return
             result, changes = untold(result)
-            self._publish(changes, _take_mark(changes))
+            self._publish(changes, self._take_marks(changes))
         elif door.events.are_wanted and isinstance(result, (bytes, WriteTimeout)):
             # The write has or may have happened, but no list of changes came with it.
             self._invalidate_caches()
@@ -93,7 +97,7 @@ class WriteEffects:
 
     def _publish_in_slices(self, result: bytes, pause: Callback) -> bytes:
         answer, changes = untold(result, pause)
-        is_sent = _take_mark(changes)
+        is_sent = self._take_marks(changes)
         for first in range(0, len(changes), PROGRAM_SLICE_STEPS):
             self._publish(changes[first : first + PROGRAM_SLICE_STEPS], is_sent)
             pause()
@@ -131,7 +135,10 @@ class WriteEffects:
             events.any_may_have_changed()
         events.may_have_changed(self._client.database.number, self._keys)
 
-
-def _take_mark(changes: list[Change]) -> bool:
-    """Remove the mark `SENT` from a result's events, and return whether it was there."""
-    return bool(changes) and changes[-1].event == SENT and bool(changes.pop())
+    def _take_marks(self, changes: list[Change]) -> bool:
+        """Remove what the leader has added to a result's events; return whether it has sent them."""
+        while changes and changes[-1].event.startswith(RECEIVERS):
+            mark, channel, count = changes.pop()
+            if self.receivers is not None:
+                self.receivers[_PUBLISHERS[mark], channel] = b":%d\r\n" % count
+        return bool(changes) and changes[-1].event == SENT and bool(changes.pop())

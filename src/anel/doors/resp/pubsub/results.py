@@ -3,7 +3,7 @@
 ::
 
     an entry commits          its leader sends the news of each result to every node
-    all nodes have messages   it answers the client's node, with a result that lacks the messages
+    all nodes have messages   it answers the client's node, and puts their receivers in place of the messages
     that node retries         the leader, or its successor, sends the news again under the same id
 
 A transaction that takes locks has no leader, so its coordinator sends the news after the decision
@@ -20,8 +20,8 @@ from collections.abc import Callable, Sequence
 from anel.data.mutation import PREFIX_HEAD_SIZE
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.resp.databases import database_of
-from anel.doors.resp.programs.changes import MESSAGES, SENT, Change
-from anel.doors.resp.programs.payload import TOLD, told, untold, with_change
+from anel.doors.resp.programs.changes import MESSAGES, RECEIVERS, SENT, Change
+from anel.doors.resp.programs.payload import TOLD, told, untold, with_changes
 from anel.doors.resp.pubsub.news import Audience, Counts, Item, News, NewsId
 from anel.doors.resp.pubsub.relay import Relay
 from anel.env import Callback
@@ -73,7 +73,7 @@ class ResultSender:
         news.dated = dated
 
         def on_sent(counts: Counts | None) -> None:
-            respond(None if counts is None else rest)
+            respond(None if counts is None else with_changes(rest, _receivers(news, counts)))
 
         if not news.items:
             respond(rest)
@@ -110,6 +110,13 @@ def announcement_of(
     return rest, (lambda done: send(news, lambda _: done())) if news.items else None
 
 
+def _receivers(news: News, counts: Counts) -> list[Change]:
+    """Return the events that tell a client's node how many subscribers each channel has had."""
+    channels = [(each.event[:1], each.key) for each in news.items if each.is_message]
+    by_channel = dict(zip(channels, counts, strict=False))
+    return [Change(RECEIVERS + kind, name, count) for (kind, name), count in by_channel.items()]
+
+
 def _has_subscribers(audience: Audience | None) -> bool:
     """A node without the door cannot know, so it sends all events."""
     return audience is None or audience.subscribed_since > 0
@@ -143,5 +150,5 @@ def _split(
         news.keys = list(dict.fromkeys(each.key for each in events))
         result = told(answer, paced(events, pause))
     if events and wants is not None:
-        result = with_change(result, Change(SENT, b""))
+        result = with_changes(result, [Change(SENT, b"")])
     return result, news
