@@ -58,7 +58,7 @@ class Follower:
         member.heard_ns, member.is_quiet = now_ns, is_quiet
         return True
 
-    def on_append(self, peer: NodeId, message: bytes) -> None:
+    def on_append(self, peer: NodeId, message: bytes, *, acknowledges: bool = True) -> None:
         """Check the previous entry, append the new one if any, and reply after the fsync."""
         _, _, term, prev_index, prev_term, committed = APPEND.unpack_from(message)
         member = self.member
@@ -79,7 +79,9 @@ class Follower:
                 if member.host.batch.is_backlogged or self._stands_aside():
                     return  # The leader resends it once the disk keeps up, or has room.
                 index += 1
-                if index > log.last and self._append_journaled(peer, index, entry):
+                if index > log.last and self._append_journaled(
+                    peer, index, entry, acknowledges
+                ):
                     member.matched = index
                     member.commit_later(min(committed, index), len(entry))
                     return
@@ -91,7 +93,8 @@ class Follower:
         member.matched = max(member.matched, index)
         if entry:
             member.commit_later(min(committed, member.matched), len(entry))
-            self._accept(peer, term, index)
+            if acknowledges:
+                self._accept(peer, term, index)
         else:
             member.commit(min(committed, member.matched))
             # A barrier may wait for the entries that this tick's end applies. The replies to later
@@ -109,12 +112,16 @@ class Follower:
         host = self.member.host
         return host.room.stands_aside(host.self_id, self.member.group.members)
 
-    def _append_journaled(self, leader: NodeId, index: int, entry: bytes) -> bool:
+    def _append_journaled(
+        self, leader: NodeId, index: int, entry: bytes, acknowledges: bool
+    ) -> bool:
         """Append a small entry through the journal, whose thread then sends the acknowledgement."""
         member = self.member
         host, log = member.host, member.log
         if len(entry) > JOURNAL_VALUE_BYTES_MAX or host.store.journal is None:
             return False
+        if not acknowledges:
+            return log.append_journaled(entry, items_in(entry))
         # The journal syncs no rows, so this reply reports none as applied.
         kind = MessageType.GROUP_APPEND_REPLY
         reply = APPEND_REPLY.pack(kind, member.group.id, log.term, index, ACCEPTED, 0)

@@ -74,6 +74,7 @@ def test_a_write_that_lists_keys_is_not_starved_by_keys_that_keep_expiring(comma
     first_ms = now_ms() + LIFE_MS
     for number in range(100):
         ring.ask(client, f"SET key{number} value PXAT {first_ms + 200 * number}")
+    ring.world.run(100)  # Until both followers have all entries.
     ring.stop(0)
     ring.elect(1)
     ring.world.run(first_ms + 1_050 - now_ms())

@@ -9,6 +9,7 @@ from anel.raft.ranges.ownership import Forget
 from anel.raft.write_batch import WAITING_BYTES_MAX
 from anel.simulation.ring import table_of
 from anel.simulation.workloads.conditional_clients import Workload, partition_of
+from anel.simulation.world import Weather
 from anel.storage.memory import MemoryStore
 from tests.kit.groups import GroupRing
 
@@ -64,6 +65,8 @@ def test_a_disk_that_cannot_keep_up_is_tried_now_and_then() -> None:
 def test_what_waits_for_a_disk_is_bounded_and_comes_later() -> None:
     town = GroupRing()
     town.add(0)
+    # A follower that gets entries out of order is sent no more until its disk has answered.
+    town.world.weather = Weather(delay_ms_min=0.5, delay_ms_max=0.5)
     store = slow_disk(town, 2)
     write(town, 3 * WAITING_BYTES_MAX // BIG, BIG)
     journal = town.member(2).host.batch

@@ -136,6 +136,7 @@ class Wiretap:
         if not self._listen_until_ns:
             self._send, self._env.send = self._env.send, self._on_send
             self._transport.intercept = self._on_receive
+            self._node.groups.is_traced = True
             self._env.set_timer(_SWEEP_MS, self._sweep)
         self._listen_until_ns = self._env.now_ns() + _LISTEN_MS * NS_PER_MS
 
@@ -169,6 +170,7 @@ class Wiretap:
         self._listen_until_ns = 0
         self._env.send = self._send
         self._transport.intercept = None
+        self._node.groups.is_traced = False
         self._exchanges, self._programs, self._announced, self._acks = {}, {}, {}, {}
 
     # Outgoing messages.
