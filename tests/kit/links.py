@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from anel.env import NodeId
+from anel.internode.messages import MessageType, body_of
 from anel.simulation.world import SimEnv, World
 
 Choice = Callable[[int, int, bytes], bool]
@@ -43,6 +44,10 @@ class Links:
     def _pass_on(self, source: SimEnv, peer: NodeId, message: bytes) -> None:
         if self.loses is nothing and self.delays is nothing:
             self._transmit(source, peer, message)
+            return
+        if message[0] == MessageType.GROUP_APPENDS:  # A choice sees each entry by itself.
+            for append in body_of(message, list[bytes]):
+                self._pass_on(source, peer, append)
             return
         link = self.ids.index(source.node_id), self.ids.index(peer)
         if self.delays(*link, message):

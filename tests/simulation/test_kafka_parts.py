@@ -54,14 +54,14 @@ def test_storms_meet_appends_that_are_written_as_parts(seed, monkeypatch):
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("seed", by_length([6], range(200)))
+@pytest.mark.parametrize("seed", by_length([1], range(200)))
 def test_storms_meet_several_parts_in_one_program(seed, monkeypatch):
     hurry(monkeypatch)
     count_all_appends_as_large(monkeypatch)
     counts = count_appended_parts(monkeypatch)
     verdict = BurstStorm(COURSES["kafka"].options(seed).script()).run()
     assert verdict.complaints == []
-    assert seed != 6 or max(counts) > 1  # In a few others, an open transaction is in the way.
+    assert seed != 1 or max(counts) > 1  # In a few others, an open transaction is in the way.
 
 
 @pytest.mark.sim

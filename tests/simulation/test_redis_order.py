@@ -115,9 +115,9 @@ def test_the_messages_of_transactions_come_in_the_order_of_their_commits(options
 
 def test_messages_that_the_clients_nodes_send_come_in_another_order(monkeypatch):
     monkeypatch.setattr(transaction, "_MESSAGE_BYTES_MAX", 0)
-    heard, stored = heard_and_stored(Doors(), "INCR other")
-    assert heard != stored
-    assert sorted(heard) == sorted(stored)
+    runs = [heard_and_stored(Doors(seed=seed), "INCR other") for seed in range(12)]
+    assert any(heard != stored for heard, stored in runs)
+    assert all(sorted(heard) == sorted(stored) for heard, stored in runs)
 
 
 def test_a_transaction_that_runs_tag_by_tag_publishes_once(monkeypatch):

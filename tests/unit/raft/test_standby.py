@@ -11,9 +11,16 @@ from tests.kit.groups import GroupRing
 ENTRIES = (MessageType.GROUP_APPEND, MessageType.GROUP_APPENDS)
 
 
+def quick_ring():
+    ring = GroupRing()
+    ring.ring.sync_ms_max = 0.2
+    ring.world.weather = Weather(delay_ms_min=0.2, delay_ms_max=0.2)
+    return ring
+
+
 def ring_with_standby():
     """Return a ring whose leader holds an entry, and the followers with and without it."""
-    ring = GroupRing()
+    ring = quick_ring()
     for _ in range(10):
         ring.add(0)
         for standby in (1, 2):
@@ -24,8 +31,13 @@ def ring_with_standby():
 
 def count_messages(ring, writes):
     """Return how many messages carry entries, and how many acknowledge them."""
-    kinds = []
-    ring.loses = lambda _, __, message: kinds.append(message[0])
+    kinds, transmit = [], ring.world.transmit
+
+    def count(source, peer, message):
+        kinds.append(message[0])
+        transmit(source, peer, message)
+
+    ring.world.transmit = count
     for _ in range(writes):
         ring.add(0)
     ring.world.run(3 * HEARTBEAT_MS)
@@ -33,12 +45,10 @@ def count_messages(ring, writes):
     return sum(map(kinds.count, ENTRIES)), kinds.count(MessageType.GROUP_APPEND_REPLY)
 
 
-def test_lone_writes_need_fewer_messages_than_one_for_each_follower():
-    ring = GroupRing()
-    ring.world.weather = Weather(delay_ms_min=0.2, delay_ms_max=0.2)
-    entries, acknowledgements = count_messages(ring, 100)
-    assert 100 < entries < 170
-    assert 100 < acknowledgements < 170
+def test_lone_writes_wake_little_more_than_one_follower():
+    entries, acknowledgements = count_messages(quick_ring(), 100)
+    assert 100 < entries < 115
+    assert 100 < acknowledgements < 115
 
 
 def test_on_slow_links_every_follower_gets_each_entry_at_once():
@@ -54,7 +64,7 @@ def test_a_write_waits_for_no_heartbeat_when_the_other_follower_stalls():
     began_ns = ring.world.now_ns
     for _ in range(3):
         ring.add(0)
-    assert ring.world.now_ns - began_ns < 4 * HEDGE_MS * MS
+    assert ring.world.now_ns - began_ns < 3 * HEDGE_MS * MS
 
 
 def test_a_read_at_the_standby_brings_its_entries():

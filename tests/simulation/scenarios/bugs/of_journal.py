@@ -3,6 +3,7 @@
 Source: CORRECTNESS 5, 6 and 16.
 """
 
+from anel.internode.messages import MessageType
 from anel.raft.log import GroupLog
 from anel.simulation.checkers.sequential import Add
 from anel.simulation.workloads.conditional_clients import Result
@@ -96,7 +97,7 @@ def a_member_restarts_after_its_journaled_entry_was_replaced(_):
     town.stop(2)  # With it goes the client, who would ask again.
     town.start(2)
     town.loses = lambda source, peer, message: (
-        (peer == 0 and message[0] == HEARTBEAT and source != 0)
+        (peer == 0 and message[0] in (HEARTBEAT, MessageType.GROUP_TIMEOUT_NOW))
         or (source == 0 and town.member(0).lead is not None)
     )
     for leader in (1, 2):

@@ -62,6 +62,7 @@ def acked_before_the_sync(patch):
 def a_member_that_missed_a_write_is_the_first_to_campaign(_):
     town = GroupRing()
     town.add(0)
+    town.world.run(100)  # Until a follower on standby has it too.
     # Without heartbeats, the second node has the entry and does not learn that it is committed.
     town.loses = lambda _, peer, message: peer == 2 or message[0] == HEARTBEAT
     write = town.add(0)
