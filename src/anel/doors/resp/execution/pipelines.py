@@ -38,6 +38,8 @@ from anel.programs.callers import OVERDUE
 
 _LIMIT_SHARE = 0.02  # Of a database's size limit, which one program may pass by its own size.
 _GROWTH = 4  # After a command has run alone, pieces regain their full length in three steps.
+# A longer piece pays for its own program, and would only lose a turn by waiting for the node's batch.
+_SHARING_COMMANDS_MAX = 10
 _SCOPE, _WRITES, _WORDS, _TRACE = map(attrgetter, ("scope", "writes", "words", "trace"))
 _SIZE = attrgetter("size_bytes")
 _DROPPED = failure(Overloaded("the client has closed its connection: nothing was done"))
@@ -236,7 +238,7 @@ class _Series:
             has_script=any(each.words[0] == SCRIPT for each in piece),
         )
         writes = any(map(_WRITES, piece))
-        if not (writes and submit(request)):
+        if not (writes and len(piece) < _SHARING_COMMANDS_MAX and submit(request)):
             send_batch([request], writes=writes)
 
     def _on_replies(self, replies: Sequence[bytes] | AnelError) -> None:
