@@ -59,7 +59,7 @@ class DurableStore(WatchedStore):
     def put_journaled(self, name: bytes, value: bytes, done: Callback | None) -> bool:
         """Write a named state through the journal, if that can take it; see `Store`."""
         commit = self.commit
-        if self.journal is None or commit.is_held or commit.is_closed:
+        if self.journal is None or commit.is_held or commit.is_closed or commit.is_sync_due:
             return False
         if self.is_halted or self.is_full:  # The write to the database will say so.
             return False
