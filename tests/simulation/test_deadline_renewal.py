@@ -147,6 +147,16 @@ def test_a_blocked_client_gets_an_element_later_than_a_write_could_be_logged():
     assert ring.ask(2, "GET k") is None
 
 
+def test_a_write_is_refused_although_the_roles_have_changed_during_its_wait():
+    ring = one_group()
+    ring.loses = REQUESTS
+    write = ring.begin(2, "SET k v")
+    ring.groups(0).roles_changed_at = ring.node(0).clock.now()
+    ring.world.run(GIVES_UP_MS)
+    ring.loses = nothing
+    assert "nothing was done" in str(write.reply())
+
+
 def test_a_batch_waits_for_its_outcome_although_its_first_client_has_left():
     ring = one_group()
     ring.ask(2, "RPUSH jobs second third")
