@@ -1,6 +1,8 @@
 """Other clients see pipelines, the messages of MULTI and blocking pops in Redis's order."""
 
 import re
+from functools import partial
+from itertools import permutations
 
 import pytest
 from msgspec.structs import asdict
@@ -17,7 +19,8 @@ from anel.simulation.checkers.bank import Result
 from anel.simulation.groupings import ONE_GROUP
 from anel.simulation.storms.conditional_storm import any_scripted
 from anel.simulation.world import Weather
-from tests.kit.redis_doors import Doors, SpreadDoors
+from tests.kit.redis_doors import SETTLE_MS, Doors, SpreadDoors
+from tests.unit.doors.resp.fake_node import pack
 from tools.soak_courses import COURSES
 
 
@@ -148,6 +151,18 @@ def test_a_transaction_learns_its_receivers_from_the_sending_of_its_messages(mon
     monkeypatch.delattr(transaction, "answer_all")
     messages = "PUBLISH a x", "PUBLISH b x", "SPUBLISH a x", "PUBLISH a y", "PUBLISH c x"
     assert ring.ask(node, "MULTI", "SET k 1", *messages, "EXEC") == ["OK", *"32030"]
+
+
+@pytest.mark.parametrize("make_ring", [Doors, SpreadDoors])
+def test_a_transaction_on_one_copy_counts_a_subscriber_that_leaves_with_its_message(make_ring):
+    ring = make_ring(copies=1)
+    for publisher, subscriber in 3 * list(permutations(range(3), 2)):
+        listener = ring.begin(subscriber, "SUBSCRIBE news").client
+        pending = ring.pipe(publisher, "MULTI", "SET k 1", "PUBLISH news x", "EXEC")
+        assert ring.world.run(1_000, partial(getattr, listener, "written"))
+        listener.session.receive(pack(b"UNSUBSCRIBE"))
+        assert pending.reply() == ["OK", "1"]
+        ring.world.run(SETTLE_MS)  # The next subscriber must not get this message.
 
 
 @pytest.mark.parametrize("is_planted", [False, True])
