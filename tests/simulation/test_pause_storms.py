@@ -14,9 +14,9 @@ from anel.raft import groups
 from anel.runtime.net import listener
 from anel.runtime.net.held_input import HeldInput
 from tests.kit.streams.statements import Statements
-from tests.simulation.pause_storm import PauseStorm
+from tests.simulation.pause_storm import SAFE_TIMEOUT_MS, PauseStorm
 from tests.simulation.seeds import seeds
-from tests.simulation.tuned_ring import tuned_ring
+from tests.simulation.tuned_ring import Wire, tuned_ring
 
 pytestmark = pytest.mark.sim
 
@@ -107,3 +107,41 @@ def test_an_increment_that_has_slept_in_its_wait_for_new_groups_is_refused():
         ring.servers[0].resume()
         ring.until(lambda: answer.has_come)
         assert answer.message == OVERDUE.text
+
+
+def _queue_behind_a_batch(ring, commands):
+    """Return clients of node 0, all but the first of which wait in its queue when it pauses."""
+    wires = [Wire(ring, 0, "resp") for _ in range(1 + len(commands))]
+    for wire in wires:
+        assert wire.ask("DEL first") == b":0\r\n"
+    for server in ring.servers[1:]:
+        server.pause()
+    for wire, command in zip(wires, ["INCR first", *commands], strict=True):
+        wire.send(command)
+        ring.run(10)
+    ring.servers[0].pause()
+    for server in ring.servers[1:]:
+        server.resume()
+    ring.run(SAFE_TIMEOUT_MS)
+    return wires[1:]
+
+
+def _resume_timers_first(ring):
+    """A process that was stopped may run its timers and callbacks before it reads its sockets."""
+    ring.servers[0]._running.env.resume()
+    ring.run(1)
+    ring.servers[0].resume()
+
+
+@pytest.mark.parametrize(
+    "command", ["GETSET k 1", "SET k 1\r\nSET k 1", "MULTI\r\nSET k 1\r\nEXEC"]
+)
+def test_a_write_that_has_waited_for_its_batch_through_a_pause_undoes_nothing(command):
+    with tuned_ring() as ring:
+        leaves, stays = _queue_behind_a_batch(ring, [command, "INCR other"])
+        leaves.close()
+        witness = Wire(ring, 1, "resp")
+        assert witness.ask("SET k 2") == b"+OK\r\n"
+        _resume_timers_first(ring)
+        ring.run(5_000)
+        assert (witness.ask("GET k"), stays.heard) == (b"$1\r\n2\r\n", b":1\r\n")

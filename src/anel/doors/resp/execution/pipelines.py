@@ -285,4 +285,5 @@ class _Series:
         elif self._is_starting:  # Nothing has waited, so let other connections run.
             self._client.backend.post(self.go_on)
         else:
+            self._client.backend.door_calls.pauses.check()  # See `RespDoor.on_pause`.
             self.go_on()
