@@ -29,18 +29,19 @@ WAYS = pytest.mark.parametrize("way", [Way.HERE, Way.THERE])
 class Lacking(Case):
     """Node 0 lacks a batch of many pages, and only the test starts a repair."""
 
-    def __init__(self, monkeypatch):
+    def __init__(self, monkeypatch, rows=ROWS, page_bytes=PAGE_BYTES):
         super().__init__(grace_s=None)
-        monkeypatch.setattr(difference, "RANGE_BYTES_MAX", PAGE_BYTES)
+        monkeypatch.setattr(difference, "RANGE_BYTES_MAX", page_bytes)
         self.ask("TRUNCATE k.t")
         self.ask("CREATE INDEX ON k.t (v)")
         for node in self.nodes:
             node.anti_entropy.stop()
-        self.ask(f"UPDATE k.t SET v = 'new' WHERE p = 50 AND c IN {tuple(range(ROWS))}")
+        self.ask(f"UPDATE k.t SET v = 'new' WHERE p = 50 AND c IN {tuple(range(rows))}")
         self.store = self.nodes[0].store
-        self.records = self.store.page(self.table, after(self.table), ROWS, 1 << 20).records
+        self.records = self.store.page(self.table, after(self.table), rows, 1 << 20).records
         self.leaf = leaf_of(self.records[0][0])
-        self.store.remove(self.table, self.leaf, self.leaf)
+        while self.count_stored():
+            self.store.remove(self.table, self.leaf, self.leaf)
         self.world.run(1_000)
         assert self.count_stored() == 0
 
@@ -66,9 +67,19 @@ def test_a_difference_of_many_pages_is_written_at_once(monkeypatch, way):
     assert case.count_stored() == ROWS
 
 
+@WAYS
+def test_thousands_of_rows_are_not_merged_in_one_turn_of_the_loop(monkeypatch, way):
+    case = Lacking(monkeypatch, rows=3_000, page_bytes=difference.RANGE_BYTES_MAX)
+    case.repair(way)
+    assert case.world.run(10_000, case.count_stored)
+    assert 1_000 <= case.count_stored() < 1_500
+    assert case.count(READS[0]) == 3_000
+    assert case.world.run(10_000, lambda: case.count_stored() == 3_000)
+
+
 def repaired_in_part(monkeypatch, way):
     case = Lacking(monkeypatch)
-    monkeypatch.setattr(exchange, "PARTITION_RECORDS_MAX", ROWS // 4)
+    monkeypatch.setattr(exchange, "WHOLE_RECORDS_MAX", ROWS // 4)
     flow = case.repair(way)
     assert case.world.run(10_000, case.count_stored)
     flow.close()
