@@ -2,9 +2,6 @@
 
 Counting failures in a row would not do: an election fails many rows at once, and the successes of
 other rows would hide one that always fails.
-
-A job warns only when one row keeps failing, because an election fails many rows briefly, and other
-rows' successes would hide one that always fails.
 """
 
 import logging
