@@ -192,6 +192,15 @@ def test_a_slow_script_holds_up_no_batch_that_has_run_before_it(
     assert (slow.reply(), runs) == ("2" if slow_key == "n" else "1", [20, 5_000])
 
 
+def test_a_transaction_gets_the_fencing_token_of_a_lock_that_its_batch_renews(ring, sizes):
+    ring.ask(FOLLOWER, "SET lock mine NX PX 9000")
+    ring.pipe(FOLLOWER, "INCR first")
+    ring.pipe(FOLLOWER, "SET lock mine IFEQ mine PX 9000")
+    fenced = ring.pipe(FOLLOWER, "MULTI", "ANEL.FENCE lock mine", "INCR n", "EXEC")
+    assert fenced.reply() == [ring.ask(0, "ANEL.FENCE lock mine"), "1"]
+    assert 2 in sizes
+
+
 def test_a_revoked_role_does_not_get_through_with_the_requests_of_another(ring):
     class Guard:
         def may_cancel(self):
