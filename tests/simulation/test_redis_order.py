@@ -165,6 +165,18 @@ def test_a_transaction_on_one_copy_counts_a_subscriber_that_leaves_with_its_mess
         ring.world.run(SETTLE_MS)  # The next subscriber must not get this message.
 
 
+@pytest.mark.parametrize("make_ring", [Doors, SpreadDoors])
+def test_a_transaction_on_one_copy_replies_once_all_nodes_have_its_messages(make_ring):
+    ring = make_ring(copies=1)
+    for publisher, subscriber in permutations(range(3), 2):
+        listener = ring.begin(subscriber, "SUBSCRIBE news").client
+        messages = "PUBLISH news x", "PUBLISH other y", "PUBLISH news z"
+        assert ring.ask(publisher, "MULTI", "SET k 1", *messages, "EXEC") == ["OK", *"101"]
+        listener.session.receive(pack(b"UNSUBSCRIBE"))
+        ring.world.run(SETTLE_MS)
+        assert listener.take().count(b"message") == 2
+
+
 @pytest.mark.parametrize("is_planted", [False, True])
 @pytest.mark.parametrize(
     ("pop", "push"), [("BLPOP", "RPUSH {} x"), ("BZPOPMIN", "ZADD {} 1 x")]

@@ -1,6 +1,6 @@
 """The effects of a write: keyspace events, cache invalidations and waking blocked clients."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from anel.coordinator.fanout import Done
@@ -15,7 +15,7 @@ from anel.limits import PROGRAM_SLICE_STEPS
 from anel.programs.slices import Slices
 
 _SLICED_BYTES = 1 << 18  # A result of this size may have 10,000 events, which take 50 ms.
-_PUBLISHERS = {RECEIVERS + kind: name for name, kind in MESSAGES.items()}
+_PUBLISHERS = {kind: name for name, kind in MESSAGES.items()}
 
 NOTHING = (b"*-1\r\n", b"$-1\r\n", b"_\r\n")
 """The replies of a command that found none of its keys."""
@@ -28,7 +28,7 @@ class WriteEffects:
         reports_changes: Whether the result lists the keys that changed. That costs time, so it is
             requested only while there are listeners, and for scripts, which may write keys that
             they do not name.
-        receivers: If it is set, it gets the counts for the messages that the leader has sent.
+        receivers: If it is set, it gets the counts for the program's messages.
     """
 
     __slots__ = (
@@ -38,6 +38,8 @@ class WriteEffects:
         "_has_script",
         "_is_shared",
         "_keys",
+        "_result",
+        "_unconfirmed",
         "receivers",
         "reports_changes",
     )
@@ -57,6 +59,8 @@ class WriteEffects:
         self._is_shared = is_shared
         self._did_nothing = did_nothing
         self._done = done
+        self._unconfirmed = 0  # The messages from `_send` that other nodes have yet to confirm.
+        self._result: bytes | AnelError | None = None  # Once it waits only for those.
         self.receivers: Receivers | None = None
         self.reports_changes = has_script or client.door.events.are_wanted
 
@@ -78,7 +82,10 @@ class WriteEffects:
             self._invalidate_caches()
         if door.watches.subscribers and not self._did_nothing(result):
             door.watches.notify(client.names_of(self._keys))
-        self._done(result)
+        if self._unconfirmed:
+            self._result = result
+        else:
+            self._done(result)
 
     def _start_slices(self, result: bytes) -> None:
         events = self._client.door.events
@@ -107,7 +114,10 @@ class WriteEffects:
         result = answer if isinstance(answer, bytes) else fault(answer)
         if not self._did_nothing(result):
             self._client.door.watches.notify(self._client.names_of(self._keys))
-        self._done(result)
+        if self._unconfirmed:
+            self._result = result
+        else:
+            self._done(result)
 
     def _publish(self, changes: Sequence[Change], is_sent: bool) -> None:
         """Publish a write's keyspace events, and any messages that its leader has left in them.
@@ -120,14 +130,33 @@ class WriteEffects:
             door.watches.notify(client.names_of([key for _, key, _ in changes]))
         events = []
         for change in changes:
-            if (event := change.event)[:1] not in MESSAGES.values():
-                events.append(change)
-            elif (relay := door.events.relay) is not None:
-                relay.send(News(relay.new_id(), [Item(event, change.key)]), lambda _: None)
+            if change.event[:1] in _PUBLISHERS:
+                self._send(change.event, change.key)
             else:
-                door.calls.ask(lambda _: None, "publish", event[0], change.key, event[1:])
+                events.append(change)
         if door.events.are_wanted:
             door.events.publish(database, events, None if self._is_shared else client, is_sent)
+
+    def _send(self, message: bytes, channel: bytes) -> None:
+        """Publish a message that no leader has sent, as where a node writes its only copy."""
+
+        def confirmed(counts: Iterable[int]) -> None:
+            self._note_receivers(message[:1], channel, sum(counts))
+            self._unconfirmed -= 1
+            if not self._unconfirmed and self._result is not None:
+                self._done(self._result)
+
+        door = self._client.door
+        self._unconfirmed += 1
+        if (relay := door.events.relay) is not None:
+            relay.send(News(relay.new_id(), [Item(message, channel)]), confirmed)
+        else:
+            arguments = message[0], channel, message[1:]
+            door.calls.ask(lambda counts: confirmed(counts.values()), "publish", *arguments)
+
+    def _note_receivers(self, kind: bytes, channel: bytes, count: int) -> None:
+        if self.receivers is not None:
+            self.receivers.setdefault((_PUBLISHERS[kind], channel), b":%d\r\n" % count)
 
     def _invalidate_caches(self) -> None:
         events = self._client.door.events
@@ -139,6 +168,5 @@ class WriteEffects:
         """Remove what the leader has added to a result's events; return whether it has sent them."""
         while changes and changes[-1].event.startswith(RECEIVERS):
             mark, channel, count = changes.pop()
-            if self.receivers is not None:
-                self.receivers[_PUBLISHERS[mark], channel] = b":%d\r\n" % count
+            self._note_receivers(mark.removeprefix(RECEIVERS), channel, count)
         return bool(changes) and changes[-1].event == SENT and bool(changes.pop())
