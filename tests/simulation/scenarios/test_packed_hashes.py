@@ -2,6 +2,7 @@
 
 from itertools import chain
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +13,7 @@ from anel.data.packed_hashes import split_head
 from anel.data.redis_rows import PATCH
 from anel.data.schema.schema import REDIS_TABLE_ID
 from anel.doors.cql.serial_rows import SerialRows
+from anel.doors.resp import layout
 from anel.doors.resp.programs import fetching, key_view, member_scans
 from anel.doors.resp.programs.types import hashes
 from anel.limits import RESP_FETCHED_BYTES_MAX, RESP_NAMED_BYTES_MAX
@@ -22,6 +24,7 @@ from anel.simulation.workloads.cql_clients import CqlClients, decode_rows
 from anel.storage.summary import after
 from tests.kit.passing import PassingRing
 from tests.kit.redis_doors import Doors
+from tests.kit.slicing import slice_finely
 from tests.simulation.storms.backup_storm import MemoryCopy
 from tests.simulation.storms.restores import SimulatedLink, plan_for, restore
 
@@ -182,6 +185,24 @@ def test_a_request_changes_more_packed_hashes_than_it_could_write_whole(monkeypa
     for key in keys:
         assert ring.ask(client, f"HGETALL {key}") == list(chain.from_iterable(fields.items()))
         assert int(ring.ask(client, f"TTL {key}")) > 39_000
+
+
+def test_other_writes_pass_while_a_long_program_computes_its_patches(monkeypatch):
+    ring, keys = Ring(), [f"h{number}" for number in range(20)]
+    ring.ask(0, *(f"HSET {key} long {LONG}" for key in keys), "EXPIRE h0 100")
+    monkeypatch.setattr(key_view, "_WHOLE_HASHES_SHARE", 1 << 40)
+    monkeypatch.setattr(layout, "patch_of", spy := Mock(wraps=layout.patch_of))
+    slice_finely(monkeypatch, pause_ms=10)
+    changes = *(f"HSET {key} f 1" for key in keys), "PERSIST h0", "EXPIRE h1 100"
+    large = ring.pipe(0, "MULTI", *changes, "EXEC")
+    assert ring.world.run(5_000, lambda: spy.called)
+    assert ring.ask(1, "SET lock mine NX") == "OK"
+    assert not large.is_answered
+    assert large.reply() == ["1"] * len(changes)
+    stamps = {row.stamp_of(raw) for raw in ring.stored() if PATCH in raw}
+    assert len(stamps) == 1
+    assert stamps.pop() > int(ring.ask(0, "ANEL.FENCE lock"))
+    assert ring.ask(0, "MULTI", "HGET h0 f", "TTL h0", "PERSIST h1", "EXEC") == ["1", "-1", "1"]
 
 
 def test_cql_shows_the_same_rows_in_both_forms_in_any_order_and_pages(writing):
